@@ -11,6 +11,7 @@ import type { NodeId } from '../../server/raft/types.js';
 import type { Member } from '../../server/member/member.js';
 import type { GrantTarget } from './grant-door.js';
 import type { GrantWaits } from './grant-waits.js';
+import type { Heard } from './hearing.js';
 import type { MemberProcess } from './member-clock.js';
 import type { ServedGrants } from './served-grants.js';
 import type { SessionDoor } from './session-door.js';
@@ -64,6 +65,8 @@ export interface Slot {
   readonly identityFile: SimIdentityFile;
   /** Its clock, in thousandths of true time. */
   readonly clockRate: number;
+  /** For one that joins later. */
+  heard: Heard | undefined;
   life: Life | undefined;
   crashAt: CrashMoment | undefined;
   /** The feature level that its release knows, from its next start on. */

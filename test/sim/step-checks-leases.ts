@@ -35,7 +35,7 @@ export interface LeaseChecksOptions {
 
 /** What hangs on a lease by its own word. */
 function leasesOfKeys(machine: StateMachine): Map<ByteString, bigint> {
-  const opened = machine.openRange(getAll(), undefined, Number.MAX_SAFE_INTEGER);
+  const opened = machine.openRange(getAll({ keysOnly: true }), undefined, Number.MAX_SAFE_INTEGER);
   if (!opened.ok) throw new Error(`the current state cannot be read: ${opened.code}`);
   const kvs = opened.cursor.result().kvs.filter(({ lease }) => lease !== 0n);
   return new Map(kvs.map(({ key, lease }) => [key, lease]));

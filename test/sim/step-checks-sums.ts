@@ -13,6 +13,8 @@ export interface WatchedSums {
   readonly sums: StateSums;
   /** Up to here they were looked at. */
   seenTo: LogIndex;
+  /** Up to here it had heard who the members are before it applied how they came: it may write less. */
+  readonly heardTo: LogIndex;
 }
 
 export class SumChecks {
@@ -39,7 +41,7 @@ export class SumChecks {
     watched.seenTo = sums.index;
   }
 
-  #check({ id, sums }: WatchedSums, index: LogIndex): void {
+  #check({ id, sums, heardTo }: WatchedSums, index: LogIndex): void {
     const now = sums.at(index);
     // Before a snapshot that it has taken.
     if (now === undefined) return;
@@ -47,7 +49,7 @@ export class SumChecks {
     const known = this.#known.get(key) ?? now.sum;
     this.#known.set(key, known);
     if (known !== now.sum) this.#report('sums-equal', `m${id} has ${now.sum} at ${index}, another member ${known}`);
-    if (this.#writing.has(index) && sums.at(index - 1)?.sum === now.sum) {
+    if (index > heardTo && this.#writing.has(index) && sums.at(index - 1)?.sum === now.sum) {
       this.#report('sums-see-all', `entry ${index} writes, and m${id} has ${now.sum} before and after it`);
     }
   }

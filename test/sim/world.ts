@@ -42,6 +42,7 @@ import { FaultCounts } from './fault-counts.js';
 import { GrantDoor } from './grant-door.js';
 import { GrantWaits } from './grant-waits.js';
 import { LeaseDoor } from './lease-door.js';
+import { hear, type Heard } from './hearing.js';
 import type { CrashMoment, Life, Running, Slot } from './life.js';
 import { MemberProcess } from './member-clock.js';
 import { leaseHolders, type Plan } from './plan-types.js';
@@ -199,6 +200,7 @@ export class World {
       disk,
       identityFile: new SimIdentityFile(),
       clockRate,
+      heard: undefined,
       life: undefined,
       crashAt: undefined,
       level: this.releases.firstLevel(id),
@@ -364,6 +366,15 @@ export class World {
     for (const one of watched) this.checks.checkVisible(one);
   }
 
+  /** The disk keeps what a member has begun with. Where operators change the configuration alone, nobody lists it. */
+  async #heardBy({ slot, process }: Life): Promise<Heard> {
+    const hasCommands = this.plan.faults.diskLoss !== undefined;
+    slot.heard ??= hasCommands
+      ? await hear(slot.id, process, () => this.running)
+      : { members: this.#bootstrap.members, index: 0 };
+    return slot.heard;
+  }
+
   async #boot(life: Life): Promise<void> {
     const { slot, process } = life;
     const { id, disk, identityFile } = slot;
@@ -373,8 +384,10 @@ export class World {
       engine: simEngine(disk, process),
       identityFile: identityFile.as(process, disk),
       identity: { clusterId: CLUSTER_ID, memberId: id },
-      // Whoever joins later waits for the cluster to add it. The state begins with the same members everywhere.
-      bootstrap: isFirst ? this.#bootstrap : { ...this.#bootstrap, conf: noConf, firstNumber: 1 },
+      // Whoever joins later waits for the cluster to add it, and begins with the members that it has heard of.
+      bootstrap: isFirst
+        ? this.#bootstrap
+        : { conf: noConf, members: (await this.#heardBy(life)).members, firstNumber: 1 },
       knownLevel: life.features.known,
     });
     const loaded = await store.load();
@@ -474,7 +487,7 @@ export class World {
       watches,
       sessions,
       watched,
-      sums: { id, sums: store.sums, seenTo: loaded.applied.index },
+      sums: { id, sums: store.sums, seenTo: loaded.applied.index, heardTo: slot.heard?.index ?? 0 },
       promotions,
       space,
     };

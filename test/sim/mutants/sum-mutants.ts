@@ -40,4 +40,15 @@ export const SUM_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'a new member compared where it had heard more than it had applied',
+    hazard: 'Whoever joins seems to differ from the others, and right members stop.',
+    replacements: [
+      {
+        file: 'node/state-comparison.ts',
+        find: 'this.#reached.set(id, raft.commitIndex);',
+        replace: 'this.#reached.set(id, 0);',
+      },
+    ],
+  },
 ];
