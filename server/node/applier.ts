@@ -105,17 +105,18 @@ export class Applier {
     this.#removedRevision = machine.removedRevision;
   }
 
+  /** Not while the next batch has enough of it. */
   get hasCompactionWork(): boolean {
-    return this.#machine.hasCompactionWork;
+    return this.#machine.hasCompactionWork && !this.#parts.lane.hasEnoughMaintenance;
   }
 
-  /** One slice of the removal of old revisions. Whether there is more to do. */
+  /** One slice of the removal of old revisions. Whether there is more to do now. */
   compactSlice(): boolean {
-    if (!this.#machine.hasCompactionWork) return false;
+    if (!this.hasCompactionWork) return false;
     const { writes } = this.#machine.compactionStep(LIMITS.compactionSliceKeys);
     this.#parts.lane.addMaintenance(writes);
     this.#removedRevision = this.#machine.removedRevision;
-    return this.#machine.hasCompactionWork;
+    return this.hasCompactionWork;
   }
 
   /** Whether values that the entry looks at are on the disk only. They are on their way then. */

@@ -24,6 +24,8 @@ export const LIMITS = {
   /** State writes applied in memory and not yet in the engine; apply pauses beyond it. */
   pendingWritesMax: 50_000,
   pendingWriteBytesMax: 64 * 1024 * 1024,
+  /** Removals of old revisions in one batch: it is encoded in one go, and writes of clients wait for it. */
+  pendingRemovalsMax: 4_000,
   /** A disk that takes less may cost a leader its office: every member writes a large batch as long. */
   slowWritesPerMs: 50,
   slowWriteBytesPerMs: 10 * 1024,

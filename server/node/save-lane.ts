@@ -104,6 +104,10 @@ export class SaveLane {
   get isFull(): boolean {
     return this.pendingWrites >= LIMITS.pendingWritesMax || this.#pending.writeBytes >= LIMITS.pendingWriteBytesMax;
   }
+  /** The next batch has enough of a compaction. */
+  get hasEnoughMaintenance(): boolean {
+    return this.#pending.maintenance.length >= LIMITS.pendingRemovalsMax;
+  }
   get isIdle(): boolean {
     return this.#inFlight === undefined && !this.#hasWork;
   }
@@ -228,7 +232,7 @@ export class SaveLane {
   get #isUrgent(): boolean {
     const { mustSync, afterSave, snapshot, trimTo } = this.#pending;
     const isPromised = mustSync || afterSave.length > 0 || snapshot !== undefined || trimTo !== undefined;
-    return isPromised || this.#isDemanded || this.isFull;
+    return isPromised || this.#isDemanded || this.isFull || this.hasEnoughMaintenance;
   }
 
   get #hasWork(): boolean {
