@@ -21,7 +21,8 @@ import { RangeCleaner } from './engine/range-cleaner.js';
 import { compactInParts } from './reclaim.js';
 import { openRecord } from './codec/record.js';
 import { activeOp, deleteEntryOp, entryOp, hardStateOp, identityOp, statePut } from './codec/record-ops.js';
-import { encode, encodeInSlices, type StateOps, WRITES_PER_SLICE } from './codec/state-ops.js';
+import { type EncodedBatch, encodeInSlices, isLarge } from './codec/large-batch.js';
+import { encode, type StateOps } from './codec/state-ops.js';
 import { EngineSnapshotReader } from './snapshot/snapshot-reader.js';
 import { EngineSnapshotWriter, type StagedSnapshot } from './snapshot/snapshot-writer.js';
 import { decodeRevisionRecord, StateScan } from './state-scan.js';
@@ -104,13 +105,13 @@ export class EngineMemberStore implements MemberStore {
   }
 
   save(batch: SaveBatch, { sync }: { readonly sync: boolean }): Promise<void> {
-    const { writes } = batch.state ?? { writes: [] };
-    const isLarge = writes.length > WRITES_PER_SLICE;
-    if (!isLarge && this.#lastAfterLarge === undefined) return this.#save(batch, sync);
+    const content = { entries: batch.entries ?? [], writes: batch.state?.writes ?? [] };
+    const isSliced = isLarge(content);
+    if (!isSliced && this.#lastAfterLarge === undefined) return this.#save(batch, sync);
     // Nothing of the batch counts before all of it is encoded.
-    const encoded = async (): Promise<StateOps> => encodeInSlices(this.#generation, writes, this.#host.pause);
+    const encoded = async (): Promise<EncodedBatch> => encodeInSlices(this.#generation, content, this.#host.pause);
     const before = this.#lastAfterLarge ?? Promise.resolve();
-    const save = before.then(async () => this.#save(batch, sync, isLarge ? await encoded() : undefined));
+    const save = before.then(async () => this.#save(batch, sync, isSliced ? await encoded() : undefined));
     const ended = save
       .catch(() => undefined)
       .then(() => {
@@ -120,14 +121,14 @@ export class EngineMemberStore implements MemberStore {
     return save;
   }
 
-  /** `encoded`: the writes of the state, when they were many. */
-  async #save(batch: SaveBatch, sync: boolean, encoded?: StateOps): Promise<void> {
+  /** `encoded`: of a large batch. */
+  async #save(batch: SaveBatch, sync: boolean, encoded?: EncodedBatch): Promise<void> {
     assert(this.#isLoaded, 'save before load');
     const ops: EngineOp[] = [];
     this.#saveHardState(ops, batch.hardState);
-    if (batch.entries !== undefined) this.#saveEntries(ops, batch.entries);
+    if (batch.entries !== undefined) this.#saveEntries(ops, batch.entries, encoded?.entries);
     if (batch.state !== undefined)
-      this.#saveApplied(ops, batch.state, encoded ?? encode(this.#generation, batch.state.writes));
+      this.#saveApplied(ops, batch.state, encoded?.state ?? encode(this.#generation, batch.state.writes));
     if (batch.maintenance !== undefined) pushAll(ops, encode(this.#generation, batch.maintenance).ops);
     if (batch.trimTo !== undefined) this.#saveTrim(ops, batch.trimTo);
     this.#deleteTrimmed(ops);
@@ -319,7 +320,7 @@ export class EngineMemberStore implements MemberStore {
     ops.push(hardStateOp(hardState));
   }
 
-  #saveEntries(ops: EngineOp[], entries: readonly Entry[]): void {
+  #saveEntries(ops: EngineOp[], entries: readonly Entry[], encoded?: readonly EngineOp[]): void {
     const first = entries[0];
     if (first === undefined) return;
     assert(first.index <= this.#lastIndex + 1, 'entries leave a gap in the log', {
@@ -337,7 +338,7 @@ export class EngineMemberStore implements MemberStore {
         index: entry.index,
       });
       assert(entry.term <= this.#hardState.term, 'an entry is newer than the term', { index: entry.index });
-      ops.push(entryOp(this.#generation, entry));
+      ops.push(encoded?.[offset] ?? entryOp(this.#generation, entry));
       expected = entry;
     }
     for (let stale = expected.index + 1; stale <= this.#lastIndex; stale += 1) {

@@ -108,6 +108,17 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
         expect(text(await engine.get(key('k')))).toBe('299');
       });
 
+      test('a batch that is handed over in slices takes effect in its order, and all at once', async () => {
+        const many = Array.from({ length: 4_500 }, (_, i) => put(`k${i}`, 'first'));
+        const deleted = many.slice(2).map(({ key }) => ({ type: 'del', key }) as const);
+        let isWritten = false;
+        const written = engine.write([...many, ...deleted, put('k1', 'last')], SYNC).then(() => (isWritten = true));
+        while (!isWritten) expect([undefined, 'last']).toContain(text(await engine.get(key('k1'))));
+        await written;
+        await reopen();
+        expect(await contents(engine)).toEqual(['k0=first', 'k1=last']);
+      });
+
       test('a write is visible to every read made after it resolved', async () => {
         for (let i = 0; i < 50; i += 1) {
           await engine.write([put('k', `${i}`), put(`k${i}`, 'x')], { sync: i % 2 === 0 });

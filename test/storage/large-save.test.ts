@@ -1,12 +1,15 @@
-/** A save of many writes is encoded in slices, and others run meanwhile. */
+/** A save of many or large writes is encoded in slices, and others run meanwhile. */
 import { expect, it } from 'vitest';
-import { encode, encodeInSlices } from '../../server/storage/codec/state-ops.js';
+import { encodeInSlices } from '../../server/storage/codec/large-batch.js';
+import { encode } from '../../server/storage/codec/state-ops.js';
 import { MemoryDisk } from '../../server/storage/engine/memory-disk.js';
 import { MemoryEngine } from '../../server/storage/engine/memory-engine.js';
+import { MemoryIdentityFile } from '../../server/storage/identity.js';
 import type { StateWrite } from '../../server/state/result.js';
 import { applied, dumpState, entries, hard, NO_SYNC, openStore, putRevision, SYNC } from './member-kit.js';
 
 const MANY = 5_001;
+const MEBIBYTE = 1024 * 1024;
 const LARGE: readonly StateWrite[] = Array.from({ length: MANY }, (_, sub) => putRevision(2, sub, `k${sub}`));
 
 function reply(sequence: number): StateWrite {
@@ -21,7 +24,7 @@ it('is encoded as in one go, also where replies of one run stand in two slices',
     { kind: 'grantClock', clock } as const,
     ...Array.from({ length: MANY }, (_, i) => reply(i)),
   ];
-  expect(await encodeInSlices(1, writes)).toEqual(encode(1, writes));
+  expect((await encodeInSlices(1, { entries: [], writes })).state).toEqual(encode(1, writes));
 });
 
 it('comes before the saves after it, and reads wait for all of them', async () => {
@@ -46,4 +49,32 @@ it('comes before the saves after it, and reads wait for all of them', async () =
   expect(state).toMatchObject({ applied: { index: 3 }, revisions: { length: MANY + 2 } });
   expect(ended).toEqual(['large', 'next', 'last']);
   expect(pauses).toBe(3);
+});
+
+it('pauses after each large entry and each large value, and loses none', async () => {
+  let pauses = 0;
+  const pause = async (): Promise<void> => {
+    pauses += 1;
+  };
+  const disk = new MemoryDisk();
+  const identityFile = new MemoryIdentityFile();
+  const store = await openStore(new MemoryEngine(disk), { identityFile, pause });
+  await store.load();
+  const large = entries(1, 3, 1).map((entry) => ({ ...entry, data: Buffer.alloc(MEBIBYTE, entry.index) }));
+  await store.save({ hardState: hard(1), entries: large }, SYNC);
+  expect(pauses).toBe(3);
+  const writes = [2, 3].map((main) => putRevision(main, 0, `k${main}`, String(main).repeat(MEBIBYTE)));
+  await store.save({ state: { writes, applied: applied(2, 1, 3) } }, SYNC);
+  expect(pauses).toBe(5);
+  await store.close();
+
+  const again = await openStore(new MemoryEngine(disk), { identityFile });
+  const { entries: loaded } = await again.load();
+  expect(loaded.map(({ index, data }, place) => [index, large[place]?.data.equals(data)])).toEqual([
+    [1, true],
+    [2, true],
+    [3, true],
+  ]);
+  const state = await dumpState(await again.openState(), 1_000);
+  expect(state.revisions.map(({ kv }) => kv.value.length)).toEqual([MEBIBYTE, MEBIBYTE]);
 });

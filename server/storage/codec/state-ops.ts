@@ -1,31 +1,13 @@
 /** The engine operations of one batch of state writes, and what each write adds to the sum over the state. */
 import type { StateWrite } from '../../state/result.js';
-import type { EngineOp, Pause } from '../engine/engine.js';
+import type { EngineOp } from '../engine/engine.js';
 import { stateOp } from './record-ops.js';
 import { ReplyRun } from './reply-run.js';
 import { termOfRecord, termOfWrite } from './write-term.js';
 
-/** What is encoded in one go: a few ms. */
-export const WRITES_PER_SLICE = 2000;
-
 export function encode(generation: number, writes: readonly StateWrite[]): StateOps {
   const encoded = new StateOps(generation);
   encoded.add(writes);
-  encoded.end();
-  return encoded;
-}
-
-/** The same, and others run meanwhile. */
-export async function encodeInSlices(
-  generation: number,
-  writes: readonly StateWrite[],
-  pause: Pause = () => Promise.resolve(),
-): Promise<StateOps> {
-  const encoded = new StateOps(generation);
-  for (let from = 0; from < writes.length; from += WRITES_PER_SLICE) {
-    encoded.add(writes.slice(from, from + WRITES_PER_SLICE));
-    await pause();
-  }
   encoded.end();
   return encoded;
 }

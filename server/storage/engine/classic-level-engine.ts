@@ -3,6 +3,7 @@
  * default where RocksDB's binding cannot load. Nothing here guards arguments or order of calls: GuardedEngine does.
  */
 import { mkdir } from 'node:fs/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ClassicLevel, Iterator as LevelIterator } from 'classic-level';
 import type { BindingIterator, EngineBinding } from './engine-binding.js';
 import { EngineError, engineLimits } from './engine.js';
@@ -10,6 +11,7 @@ import type { EngineErrorCode, EngineOp, KeyRange, Pair, Pause } from './engine.
 import { directoryBytes } from '../files.js';
 import { EngineFiles } from './files/engine-files.js';
 import { type EngineOptions, GuardedEngine } from './guarded-engine.js';
+import { bytesOfOp, inSlices, isOneSlice } from './slices.js';
 
 type Database = ClassicLevel<Buffer, Buffer>;
 
@@ -65,7 +67,9 @@ class ClassicLevelBinding implements EngineBinding {
 
   async write(batches: readonly (readonly EngineOp[])[], sync: boolean, repeated: number): Promise<void> {
     const operations = this.#files.operationsOf(batches, repeated);
-    await this.#files.write(translated(this.#database.batch(operations, { sync })), operations.length, sync);
+    const isSmall = isOneSlice(operations, bytesOfOp);
+    const written = isSmall ? this.#database.batch(operations, { sync }) : this.#writeLarge(operations, sync);
+    await this.#files.write(translated(written), operations.length, sync);
   }
 
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
@@ -88,6 +92,18 @@ class ClassicLevelBinding implements EngineBinding {
 
   checkFiles(pause: Pause): Promise<void> {
     return this.#files.checkAgain(pause);
+  }
+
+  async #writeLarge(operations: readonly EngineOp[], sync: boolean): Promise<void> {
+    const batch = this.#database.batch();
+    const handOver = (ops: readonly EngineOp[]): void => {
+      for (const op of ops) {
+        if (op.type === 'put') batch.put(op.key, op.value);
+        else batch.del(op.key);
+      }
+    };
+    await inSlices(operations, bytesOfOp, handOver, nextTurn);
+    await batch.write({ sync });
   }
 
   get #database(): Database {

@@ -13,6 +13,7 @@ import { directoryBytes } from '../files.js';
 import { EngineFiles } from './files/engine-files.js';
 import { type EngineOptions, GuardedEngine } from './guarded-engine.js';
 import { loadedValue, storedValue } from './rocksdb-values.js';
+import { bytesOfOp, inSlices, isOneSlice } from './slices.js';
 
 /** At the binding's default of 4 MiB a busy member stalls on memtable switches (batch p99 1.9 ms, here 0.35 ms). */
 const WRITE_BUFFER_BYTES = 64 * 1024 * 1024;
@@ -22,8 +23,6 @@ const FILL_BUFFER_BYTES = 16 * 1024 * 1024;
 const CACHE_BYTES = 32 * 1024 * 1024;
 /** Well below the usual limit of 1024 descriptors, which the peers and clients need too. */
 const OPEN_FILES_MAX = 500;
-/** Of a batch, handed over in one go: a few ms. */
-const OPERATIONS_PER_TURN = 5000;
 
 export class RocksdbEngine extends GuardedEngine {
   /** `location`: the folder of the database; made with its parents, mode 0700, when missing. */
@@ -74,16 +73,14 @@ class RocksdbBinding implements EngineBinding {
     // Half the cost of handing over an array: the binding need not look into objects.
     const batch = this.#database.batch();
     const operations = this.#files.operationsOf(batches, repeated);
-    let left = OPERATIONS_PER_TURN;
-    for (const op of operations) {
-      if (op.type === 'put') batch.put(op.key, storedValue(op.value));
-      else batch.del(op.key);
-      left -= 1;
-      if (left > 0) continue;
-      // Handing over many takes long, and others run meanwhile.
-      await nextTurn();
-      left = OPERATIONS_PER_TURN;
-    }
+    const handOver = (ops: readonly EngineOp[]): void => {
+      for (const op of ops) {
+        if (op.type === 'put') batch.put(op.key, storedValue(op.value));
+        else batch.del(op.key);
+      }
+    };
+    if (isOneSlice(operations, bytesOfOp)) handOver(operations);
+    else await inSlices(operations, bytesOfOp, handOver, nextTurn);
     const written = call<void>((done) => batch.write({ sync }, done));
     await this.#files.write(written, operations.length, sync).catch((error: unknown) => {
       this.#hasFoundDiskFull = error instanceof EngineError && error.code === 'NO_SPACE';

@@ -67,10 +67,11 @@ export class EngineFiles {
 
   /** The operations of one write, the first `repeated` batches of which were written before. */
   operationsOf(batches: readonly (readonly EngineOp[])[], repeated: number): EngineOp[] {
-    const operations = batches.flat();
+    // Many times faster than flat().
+    const operations = ([] as EngineOp[]).concat(...batches);
     this.#tables.willWrite(operations);
     if (repeated === 0) return operations;
-    return [repeatedOp(batches.slice(0, repeated).flat().length), ...operations];
+    return [repeatedOp(batches.slice(0, repeated).flat().length)].concat(operations);
   }
 
   /** `work`: the engine writes `operations`. None follows on one that fails. */

@@ -1,0 +1,43 @@
+/** A batch of many or large entries and writes is encoded in slices, and others run meanwhile. */
+import type { Entry } from '../../raft/types.js';
+import type { StateWrite } from '../../state/result.js';
+import type { EngineOp, Pause } from '../engine/engine.js';
+import { inSlices, isOneSlice } from '../engine/slices.js';
+import { entryOp } from './record-ops.js';
+import { StateOps } from './state-ops.js';
+
+export interface BatchContent {
+  readonly entries: readonly Entry[];
+  readonly writes: readonly StateWrite[];
+}
+
+export interface EncodedBatch {
+  /** One for each entry. */
+  readonly entries: readonly EngineOp[];
+  readonly state: StateOps;
+}
+
+export function isLarge({ entries, writes }: BatchContent): boolean {
+  return !isOneSlice(entries, bytesOfEntry) || !isOneSlice(writes, bytesOfWrite);
+}
+
+export async function encodeInSlices(
+  generation: number,
+  { entries, writes }: BatchContent,
+  pause: Pause = () => Promise.resolve(),
+): Promise<EncodedBatch> {
+  const ops: EngineOp[] = [];
+  const state = new StateOps(generation);
+  await inSlices(entries, bytesOfEntry, (slice) => ops.push(...slice.map((one) => entryOp(generation, one))), pause);
+  await inSlices(writes, bytesOfWrite, (slice) => state.add(slice), pause);
+  state.end();
+  return { entries: ops, state };
+}
+
+function bytesOfEntry({ data }: Entry): number {
+  return data.length;
+}
+
+function bytesOfWrite(write: StateWrite): number {
+  return write.kind === 'putRevision' ? write.kv.value.length : 0;
+}
