@@ -6,7 +6,7 @@ import { constants } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { Pace } from '../transport/pace.js';
-import { isTurnOver, nextTurn } from '../transport/turns.js';
+import { isTurnOver } from '../transport/turns.js';
 import { ConnectionError } from './connection-error.js';
 import { contentOf, flag, type Frame, FRAME_BYTES_MAX, FrameSplitter, frameType, PREFACE } from './frames.js';
 import {
@@ -49,8 +49,6 @@ const WINDOWS_PER_DEMAND = 64;
 const MUCH_BYTES = 4_096;
 /** Read in one go, whatever else there is to do. */
 const FRAMES_AT_ONCE = 32;
-/** Whoever has asked less since it last waited for the cluster goes on: what it sends may be one large value. */
-const REQUESTS_AT_ONCE = 256;
 /** For a caller to hang up once everything is said. */
 const GOODBYE_MS = 2_000;
 
@@ -74,8 +72,6 @@ export class Http2Connection implements StreamCarrier {
   #preface: Buffer | undefined = NOTHING;
   #arriving: ArrivingHeaders | undefined;
   #lastStream = 0;
-  /** Requests that are whole, since this caller last waited for the cluster. */
-  #asked = 0;
   /** Later streams are refused. */
   #acceptedMax = ANY_STREAM;
   #sendWindow = FIRST_WINDOW_BYTES;
@@ -182,17 +178,17 @@ export class Http2Connection implements StreamCarrier {
 
   /** Reads on once others have had their turn, and the cluster is no longer behind with the many requests that came from here. */
   #readOn(pace: Pace): void {
-    const isBehind = this.#asked >= REQUESTS_AT_ONCE && pace.isBehind;
-    if (!isBehind && !isTurnOver()) {
+    if (!pace.isBehind(this.#streams.size) && !isTurnOver()) {
       this.#socket.resume();
       return;
     }
-    if (isBehind) this.#asked = 0;
     this.#socket.pause();
-    void (isBehind ? pace.caughtUp() : nextTurn()).then(() => {
-      this.#read(NOTHING, pace);
-      this.#readOn(pace);
-    });
+    void pace
+      .caughtUp(() => this.#streams.size)
+      .then(() => {
+        this.#read(NOTHING, pace);
+        this.#readOn(pace);
+      });
   }
 
   #afterPreface(chunk: Buffer): Buffer {
@@ -275,7 +271,7 @@ export class Http2Connection implements StreamCarrier {
       return;
     }
     stream.receive(bytes, length);
-    if ((frame.flags & flag.endStream) !== 0) this.#hearEnd(stream);
+    if ((frame.flags & flag.endStream) !== 0) stream.receiveEnd();
   }
 
   #headers(frame: Frame): void {
@@ -301,7 +297,7 @@ export class Http2Connection implements StreamCarrier {
     const headers = this.#decoder.decode(parts.length === 1 ? part : Buffer.concat(parts));
     if (stream > this.#lastStream) this.#open(stream, headers, isAll);
     // What a client says after its data is of no interest, only that it has said all.
-    else if (isAll) this.#hearEnd(this.#streams.get(stream));
+    else if (isAll) this.#streams.get(stream)?.receiveEnd();
     else this.#blame(this.#streams.get(stream), constants.NGHTTP2_PROTOCOL_ERROR);
   }
 
@@ -316,12 +312,7 @@ export class Http2Connection implements StreamCarrier {
     else if (typeof headers === 'number') stream.reset(headers);
     else if (headers[':method'] === undefined) stream.reset(constants.NGHTTP2_PROTOCOL_ERROR);
     else stream.attend(this.#options.accept(stream, headers));
-    if (isAll) this.#hearEnd(stream);
-  }
-
-  #hearEnd(stream: Http2Stream | undefined): void {
-    this.#asked += 1;
-    stream?.receiveEnd();
+    if (isAll) stream.receiveEnd();
   }
 
   /** Ends a stream for what the caller did: as good a way to take back a call as any other. */

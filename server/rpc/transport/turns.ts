@@ -10,7 +10,7 @@ export function nextTurn(): Promise<void> {
 }
 
 /** What a turn may do of work that others bring. */
-const TURN_MS = 4;
+const TURN_MS = 2;
 /** Of the turn that goes on, once somebody has asked. */
 let begunAt: number | undefined;
 

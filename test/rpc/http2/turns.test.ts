@@ -12,7 +12,7 @@ const MUCH = frame(MUCH_TYPE, 0, Buffer.alloc(8_000));
 const REQUESTS = 160;
 const MANY = 300;
 /** Of a cluster that decides nothing, for callers whose patience never ends. */
-const stuckPace = (backlog = () => 1_000_000): Pace => new Pace({ ...systemClock, now: () => 0 }, backlog);
+const stuckPace = (backlog = () => 1_000_000): Pace => new Pace({ ...systemClock, now: () => 0 }, backlog, () => 0);
 
 function requests(count: number): readonly Buffer[] {
   return Array.from({ length: count }, (_, place) => headersFrame(2 * place + 1, flag.endStream));
@@ -52,10 +52,11 @@ it('who asks much waits while many requests wait for the cluster, and goes on by
   const pace = stuckPace(() => backlog);
   const last = 2 * MANY + 1;
   const accept: ConnectionOptions['accept'] = (stream) => {
-    stream.respond(okHeaders, true);
-    return undefined;
+    // The calls between the first and the last stay open.
+    stream.respond(okHeaders, stream.id === 1 || stream.id === last);
+    return { data: () => undefined, ended: () => undefined, drained: () => undefined, closed: () => undefined };
   };
-  const door = await serve(accept, { pace });
+  const door = await serve(accept, { pace, streamsMax: 2 * MANY });
   const client = RawClient.greet(door.port);
   const other = RawClient.greet(door.port);
   client.say(...requests(MANY), MUCH);

@@ -1,20 +1,42 @@
 import { expect, it } from 'vitest';
-import { systemClock } from '../../../server/lib/clock.js';
+import { type Clock, systemClock } from '../../../server/lib/clock.js';
 import { Pace } from '../../../server/rpc/transport/pace.js';
 
-it('a caller who sends much waits until few requests wait for the cluster', async () => {
-  let backlog = 1_000;
-  const pace = new Pace({ ...systemClock, now: () => 0 }, () => backlog);
-  expect(pace.isBehind).toBe(true);
-  setTimeout(() => {
-    backlog = 0;
-  }, 5);
-  await pace.caughtUp();
-  expect(backlog).toBe(0);
+const MANY = 1_000;
+
+/** How many ms a caller waits, where each look takes one. */
+async function waited(open: (ms: number) => number, backlog: (ms: number) => number, isIdle = false): Promise<number> {
+  let ms = 0;
+  const setTimer: Clock['setTimer'] = (callback) => {
+    ms += 1;
+    return systemClock.setTimer(callback, 0);
+  };
+  const idleMs = (): number => (isIdle ? ms : 0);
+  await new Pace({ now: () => ms, setTimer }, () => backlog(ms), idleMs).caughtUp(() => open(ms));
+  return ms;
+}
+
+const many = (): number => MANY;
+const fewAfter = (end: number) => (ms: number) => (ms < end ? MANY : 64);
+
+it('a caller who sends much waits until few of its calls are open, however many others have', async () => {
+  expect(await waited(fewAfter(40), many)).toBe(40);
+  expect(await waited(fewAfter(0), many)).toBe(0);
 });
 
-it('its requests are read in the end where the cluster decides nothing: they must be refused in time', async () => {
-  const pace = new Pace(systemClock, () => 1_000);
-  await pace.caughtUp();
-  expect(pace.isBehind).toBe(true);
+it('calls that wait for something else than the cluster do not count', async () => {
+  expect(await waited(many, fewAfter(5))).toBe(5);
+});
+
+it('a member that has nothing to do reads on soon: where the cluster decides nothing, requests must be refused in time', async () => {
+  expect(await waited(many, many, true)).toBe(10);
+});
+
+it('a member that is never idle reads on in the end', async () => {
+  expect(await waited(many, many)).toBe(250);
+});
+
+it('the event loop tells whether the member is idle', async () => {
+  await new Pace({ ...systemClock, now: () => 0 }, many).caughtUp(many);
+  expect(performance.eventLoopUtilization().idle).toBeGreaterThanOrEqual(10);
 });
