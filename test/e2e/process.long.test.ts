@@ -83,6 +83,9 @@ describe.runIf(hasSubject() && requirePeer('etcdctl'))(`${subject}: one member`,
       const named = await Promise.all(
         threads.map(async (thread) => [await readFile(`/proc/${pid}/task/${thread}/comm`, 'utf8'), thread] as const),
       );
+      // The first ones after the main thread are those of V8.
+      const helper = Number(threads[2]);
+      expect(getPriority(helper)).toBe(mayRaisePriority() ? -4 : 0);
       const merging = named.filter(([name]) => name.startsWith('rocksdb:'));
       expect(merging.length).toBeGreaterThan(0);
       const expected = mayRaisePriority() ? 0 : 3;
