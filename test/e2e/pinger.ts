@@ -1,10 +1,15 @@
 /** A process that asks a member for a small thing again and again, whatever the member does otherwise. See stalls.long.test.ts. */
+import { readdirSync } from 'node:fs';
+import { setPriority } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import { RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { serve } from '../bench/remote-process.js';
+import { mayRaisePriority } from '../harness/priority.js';
 import { RawClient } from '../harness/raw-client.js';
 
 const PAUSE_MS = 10;
+/** Before the members. Behind them it sent two of three requests only, and measured how long it waited for a processor itself. */
+const MEASURING = -15;
 
 export type PingerQuestion =
   | { readonly kind: 'start'; readonly endpoint: string }
@@ -37,6 +42,9 @@ async function ping(endpoint: string): Promise<readonly number[]> {
   return times;
 }
 
+if (process.platform === 'linux' && mayRaisePriority()) {
+  for (const thread of readdirSync('/proc/self/task')) setPriority(Number(thread), MEASURING);
+}
 serve(async (question: PingerQuestion) => {
   if (question.kind === 'stop') {
     isOver = true;
