@@ -35,7 +35,10 @@ export function crcWith(tables: CrcTables, state: number, byte: number): number 
 export function crcOver(tables: CrcTables, before: number, bytes: Uint8Array, start: number, end: number): number {
   let state = before;
   let at = start;
-  for (; at + STEP <= end; at += STEP) {
+  // First: V8 compiles the long loop while it runs, and gives that up at whatever comes behind it and has never run.
+  for (const steps = start + ((end - start) % STEP); at < steps; at += 1)
+    state = crcWith(tables, state, byteAt(bytes, at));
+  for (; at < end; at += STEP) {
     state =
       entry(tables, 7, (state ^ byteAt(bytes, at)) & 0xff) ^
       entry(tables, 6, ((state >>> 8) ^ byteAt(bytes, at + 1)) & 0xff) ^
@@ -46,7 +49,6 @@ export function crcOver(tables: CrcTables, before: number, bytes: Uint8Array, st
       entry(tables, 1, byteAt(bytes, at + 6)) ^
       entry(tables, 0, byteAt(bytes, at + 7));
   }
-  for (; at < end; at += 1) state = crcWith(tables, state, byteAt(bytes, at));
   return state;
 }
 

@@ -11,6 +11,8 @@ import { TableMerge } from './table-merge.js';
 const WRITTEN_KEYS_MAX = 64;
 /** The engine has files of its own open, and a process must not have many. */
 const TABLES_MAX = 100;
+/** So many tell what a range holds. */
+const FIRST_ENTRIES = 64;
 /** What the first entries take on average. The engines decompress larger ones faster, beside the main thread. */
 const ENTRY_BYTES_MAX = 1024;
 /** Where less is stored, the engine answers before the tables are open here. */
@@ -39,7 +41,7 @@ export class FreshTables {
 
   /** `pinned`: the engine's own iterator over the range, which reads it when the tables cannot be read here. */
   iterate(range: KeyRange, pinned: BindingIterator): BindingIterator {
-    return this.#haveAllOf(range) ? new FreshIterator(pinned, () => this.#open(range)) : pinned;
+    return this.#haveAllOf(range) ? new FreshIterator(pinned, (gte) => this.#open({ ...range, gte })) : pinned;
   }
 
   #haveAllOf({ gte, lt }: KeyRange): boolean {
@@ -60,28 +62,27 @@ export class FreshTables {
   }
 }
 
+/** The engine answers first. Most ranges end there or have large entries, and to open the tables for them would take longer. */
 class FreshIterator implements BindingIterator {
   readonly #pinned: BindingIterator;
-  readonly #open: () => Promise<TableMerge | undefined>;
+  readonly #open: (from: Buffer) => Promise<TableMerge | undefined>;
   #merge: TableMerge | undefined;
-  #source: BindingIterator | undefined;
+  #hasBegun = false;
 
-  constructor(pinned: BindingIterator, open: () => Promise<TableMerge | undefined>) {
+  constructor(pinned: BindingIterator, open: (from: Buffer) => Promise<TableMerge | undefined>) {
     this.#pinned = pinned;
     this.#open = open;
   }
 
   async next(maxEntries: number): Promise<readonly Pair[]> {
-    if (this.#source !== undefined) return this.#source.next(maxEntries);
-    this.#merge = await this.#open();
-    const first = await this.#merge?.next(maxEntries);
-    if (first !== undefined && !areLarge(first)) {
-      this.#source = this.#merge;
-      return first;
-    }
-    await this.#merge?.close();
-    this.#source = this.#pinned;
-    return this.#pinned.next(maxEntries);
+    if (this.#hasBegun) return (this.#merge ?? this.#pinned).next(maxEntries);
+    this.#hasBegun = true;
+    const count = Math.min(maxEntries, FIRST_ENTRIES);
+    const first = await this.#pinned.next(count);
+    const [lastKey] = first[count - 1] ?? [];
+    if (lastKey !== undefined && !areLarge(first))
+      this.#merge = await this.#open(Buffer.concat([lastKey, Buffer.of(0)]));
+    return first;
   }
 
   async close(): Promise<void> {

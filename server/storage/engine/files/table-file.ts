@@ -7,8 +7,8 @@ import type { Pause } from '../engine.js';
 import { CRC_START, crcWith } from '../../../lib/crc.js';
 import { CRC32C, storedCrc } from './crc32c.js';
 import { FileWindow } from './file-window.js';
-import { type IndexEntry, readBlock, readIndex, TRAILER_BYTES } from './table-block.js';
-import { type BlockPlace, readFooter } from './table-footer.js';
+import { readBlock, readIndex, TRAILER_BYTES } from './table-block.js';
+import { type BlockPlace, readFooter, type TableFooter } from './table-footer.js';
 
 /** Plain or compressed by snappy: the bindings know no other. */
 const TYPE_MAX = 1;
@@ -18,14 +18,19 @@ export function damageInTable(path: string, pause?: Pause): Promise<number | und
   const search = async (file: FileWindow): Promise<number | undefined> => {
     const footer = await readFooter(file);
     const end = typeof footer === 'number' ? footer : footer.at;
-    const index = typeof footer === 'number' ? undefined : await readIndex(file, footer);
-    const walk = new BlockWalk(file, end, index ?? []);
+    const walk = new BlockWalk(file, end, typeof footer === 'number' ? [] : await placesIn(file, footer));
     const damagedAt = await walk.run();
     if (damagedAt !== undefined) return damagedAt;
     const isBlock = ({ at, size }: BlockPlace): boolean => walk.blocks.get(at) === size;
     return typeof footer !== 'number' && isBlock(footer.metaIndex) && isBlock(footer.index) ? undefined : end;
   };
   return FileWindow.over(path, search, pause);
+}
+
+/** Of the blocks that the footer and the index know. */
+async function placesIn(file: FileWindow, footer: TableFooter): Promise<readonly BlockPlace[]> {
+  const index = await readIndex(file, footer);
+  return index === undefined ? [] : [...Array.from(index, ({ place }) => place), footer.index];
 }
 
 class BlockWalk {
@@ -37,10 +42,10 @@ class BlockWalk {
   readonly #sizes: ReadonlyMap<number, number>;
 
   /** `end`: where the footer begins. */
-  constructor(file: FileWindow, end: number, index: Iterable<IndexEntry>) {
+  constructor(file: FileWindow, end: number, known: readonly BlockPlace[]) {
     this.#file = file;
     this.#end = end;
-    this.#sizes = new Map(Array.from(index, ({ place }) => [place.at, place.size]));
+    this.#sizes = new Map(known.map(({ at, size }) => [at, size]));
   }
 
   /** Answers where the first block begins that has no end. */
