@@ -2,12 +2,20 @@
 import { connect } from 'node:http2';
 import { constants, setPriority } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
-import { PutRequest, RangeRequest } from '@quorate/proto/etcd/kv.js';
+import {
+  CompactionRequest,
+  DeleteRangeRequest,
+  DeleteRangeResponse,
+  PutRequest,
+  RangeRequest,
+} from '@quorate/proto/etcd/kv.js';
+import { fill, keyOf } from '../bench/fill.js';
 import { serve } from '../bench/remote-process.js';
 import { RawClient } from '../harness/raw-client.js';
 import { askWithoutReading } from '../harness/unread-answers.js';
 
 const MEBIBYTE = 1024 * 1024;
+const MANY_KEYS = 100_000;
 
 type Load = (endpoint: string, until: number) => Promise<void>;
 
@@ -48,11 +56,30 @@ async function leaveUnread(endpoint: string, until: number): Promise<void> {
   client.close();
 }
 
+/** Writes many keys, deletes them in one request and compacts their history. */
+async function deleteAndCompact(endpoint: string, until: number): Promise<void> {
+  const client = new RawClient(endpoint);
+  const ask = async (method: string, message: Uint8Array): Promise<Buffer> => {
+    const answer = await client.call(`/etcdserverpb.KV/${method}`, message);
+    if (!answer.ok) throw new Error(answer.text);
+    return answer.bytes;
+  };
+  const all = DeleteRangeRequest.fromPartial({ key: keyOf(0), rangeEnd: keyOf(MANY_KEYS) });
+  while (performance.now() < until) {
+    await fill(endpoint, MANY_KEYS, 100);
+    const { header } = DeleteRangeResponse.decode(await ask('DeleteRange', DeleteRangeRequest.encode(all).finish()));
+    const history = CompactionRequest.fromPartial({ revision: header?.revision ?? 0n, physical: true });
+    await ask('Compact', CompactionRequest.encode(history).finish());
+  }
+  client.close();
+}
+
 const LOADS = {
   'nothing else': (_, until) => delay(until - performance.now()),
   '40,000 puts at once': puts(40_000, 100),
   'answers of 20 MB that nobody reads': leaveUnread,
   'values of 1 MiB': puts(4, MEBIBYTE),
+  '100,000 keys that are deleted and compacted': deleteAndCompact,
 } as const satisfies Readonly<Record<string, Load>>;
 
 // It is meant to keep the members busy, not the machine.

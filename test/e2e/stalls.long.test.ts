@@ -18,6 +18,8 @@ const LOADS = [
   'answers of 20 MB that nobody reads',
   'values of 1 MiB',
 ] as const satisfies readonly LoadQuestion['kind'][];
+/** One request is applied in one go, however many keys it deletes: beside this load nobody is elected, and that is all. */
+const DELETIONS = '100,000 keys that are deleted and compacted';
 const LOAD_MS = 10_000;
 const P999_MS_MAX = 50;
 
@@ -41,6 +43,7 @@ async function delaysOf(program: 'etcd' | 'quorate'): Promise<readonly number[]>
       console.log(`${program} beside ${load}: p99.9 ${delay.toFixed(1)} ms, at first ${first.toFixed(1)} ms`);
       delays.push(Math.max(first, delay));
     }
+    console.log(`${program} beside ${DELETIONS}: p99.9 ${(await delayBeside(DELETIONS)).toFixed(1)} ms`);
     pinger.end();
     loader.end();
     expect((await cluster.untilSettled()).term).toBe(term);
