@@ -2,16 +2,9 @@
  * What a member that joins begins with: it asks the others until one of them lists it, and hears who the members are. Later it applies how
  * they came.
  */
-import type { LogIndex, NodeId } from '../../server/raft/types.js';
-import type { MemberRecord } from '../../server/state/result.js';
-import type { Life, Running } from './life.js';
+import type { NodeId } from '../../server/raft/types.js';
+import type { Heard, Life, Running } from './life.js';
 import type { MemberProcess } from './member-clock.js';
-
-/** Who the members are at an index of the log. */
-export interface Heard {
-  readonly members: readonly MemberRecord[];
-  readonly index: LogIndex;
-}
 
 const ASK_AGAIN_MS = 20;
 /** The product waits for ever. Here nobody asks again for a change that has failed, and yet every member must run in the end. */

@@ -7,11 +7,11 @@ import type { SpaceAlarm } from '../../server/member/space-alarm.js';
 import type { RaftNode } from '../../server/node/raft-node.js';
 import type { Features } from '../../server/node/features.js';
 import type { PeerReceiver } from '../../server/node/ports.js';
-import type { NodeId } from '../../server/raft/types.js';
+import type { LogIndex, NodeId } from '../../server/raft/types.js';
+import type { MemberRecord } from '../../server/state/result.js';
 import type { Member } from '../../server/member/member.js';
 import type { GrantTarget } from './grant-door.js';
 import type { GrantWaits } from './grant-waits.js';
-import type { Heard } from './hearing.js';
 import type { MemberProcess } from './member-clock.js';
 import type { ServedGrants } from './served-grants.js';
 import type { SessionDoor } from './session-door.js';
@@ -73,4 +73,10 @@ export interface Slot {
   level: number;
   /** It has left for good: nobody starts it again. */
   isGone: boolean;
+}
+
+/** Who the members are at an index of the log. */
+export interface Heard {
+  readonly members: readonly MemberRecord[];
+  readonly index: LogIndex;
 }
