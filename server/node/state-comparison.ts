@@ -84,9 +84,11 @@ export class StateComparison {
       return;
     }
     const isOld = now - round.beganAt >= (options.stateCheckMs ?? LIMITS.stateCheckMs);
-    const isDue = isOld || this.#hasNewcomer || round.compactedRevision !== this.#parts.state().compactedRevision;
+    const isDue = isOld || round.compactedRevision !== this.#parts.state().compactedRevision;
+    // A newcomer may end a doubt, and cannot be asked for the index of this round. The doubt lasts no longer for it.
+    if (this.#hasNewcomer) this.#begin(now, this.#isInDoubt(round) ? round.beganAt : now);
     // One in doubt goes on: a new one would forget since when.
-    if (isDue && !differs(round)) this.#begin(now);
+    else if (isDue && !differs(round)) this.#begin(now);
     else if (now - round.askedAt >= LIMITS.stateCheckRepeatMs) this.#repeat(round, now);
   }
 
@@ -110,16 +112,20 @@ export class StateComparison {
     return [...this.#newcomers].some((id) => this.#isComparable(id, this.#parts.store.sums.index));
   }
 
+  #isInDoubt(round: Round): boolean {
+    return differs(round) && minorityOf(round.answers, this.#parts.raft.conf.voters) === undefined;
+  }
+
   #isComparable(id: NodeId, index: LogIndex): boolean {
     return (this.#reached.get(id) ?? Infinity) <= index;
   }
 
-  #begin(now: number): void {
+  #begin(now: number, beganAt = now): void {
     const { raft, store, state } = this.#parts;
     const { compactedRevision } = state();
     const { index, latest: sum } = store.sums;
     const answers = new Map([[raft.id, sum.sum]]);
-    const round = { term: raft.term, index, sum, compactedRevision, beganAt: now, askedAt: now };
+    const round = { term: raft.term, index, sum, compactedRevision, beganAt, askedAt: now };
     this.#round = { ...round, answers };
     this.#askSilent(this.#round);
   }

@@ -175,7 +175,7 @@ describe('where no majority tells who is right', () => {
     expect(stopped()).toEqual([1n, 2n]);
   });
 
-  it('a third one that comes in time decides', async () => {
+  it.each([0, 1])('a third one that comes in time decides, with %i more writes meanwhile', async (writes) => {
     const { leader, followers } = await start(3);
     const [wrong, away] = followers;
     if (wrong === undefined || away === undefined) throw new Error('no followers');
@@ -184,6 +184,7 @@ describe('where no majority tells who is right', () => {
     await write(leader);
     await nextCheck();
     expect(stopped()).toEqual([]);
+    if (writes > 0) await write(leader, 'later');
     await cluster.start(away.node.id);
     await cluster.clock.advance(3 * LIMITS.stateCheckRepeatMs);
     expect(stopped()).toEqual([wrong.node.id]);
