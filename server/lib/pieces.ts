@@ -21,7 +21,9 @@ export function append(memory: Buffer, filled: number, piece: Buffer, expected: 
   const needed = filled + piece.length;
   let target = memory;
   if (needed > memory.length) {
-    target = Buffer.allocUnsafe(Math.max(needed, Math.min(expected, needed * GROWTH)));
+    // Also of a caller who sends more than it has said: else all of it would be copied for each byte.
+    const wanted = needed > expected ? 2 * filled : Math.min(expected, needed * GROWTH);
+    target = Buffer.allocUnsafe(Math.max(needed, wanted));
     memory.copy(target, 0, 0, filled);
   }
   piece.copy(target, filled);
