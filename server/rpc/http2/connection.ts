@@ -69,6 +69,8 @@ export class Http2Connection implements StreamCarrier {
   readonly #streams = new Map<number, Http2Stream>();
   /** Those that have more to say than could leave. */
   readonly #waiting = new Set<Http2Stream>();
+  /** Those whose request became whole since this caller last waited for the cluster, until they are answered. */
+  readonly #asked = new Set<Http2Stream>();
   #preface: Buffer | undefined = NOTHING;
   #arriving: ArrivingHeaders | undefined;
   #lastStream = 0;
@@ -158,6 +160,7 @@ export class Http2Connection implements StreamCarrier {
   forget(stream: Http2Stream): void {
     this.#streams.delete(stream.id);
     this.#waiting.delete(stream);
+    this.#asked.delete(stream);
     this.#endIfIdle();
   }
 
@@ -178,17 +181,19 @@ export class Http2Connection implements StreamCarrier {
 
   /** Reads on once others have had their turn, and the cluster is no longer behind with the many requests that came from here. */
   #readOn(pace: Pace): void {
-    if (!pace.isBehind(this.#streams.size) && !isTurnOver()) {
+    const isBehind = pace.isBehind(this.#asked.size);
+    if (!isBehind && !isTurnOver()) {
       this.#socket.resume();
       return;
     }
     this.#socket.pause();
-    void pace
-      .caughtUp(() => this.#streams.size)
-      .then(() => {
-        this.#read(NOTHING, pace);
-        this.#readOn(pace);
-      });
+    const open = (): number => this.#asked.size;
+    void pace.caughtUp(open).then(() => {
+      // What is still open may stay so for long, like a call for a lock. Nobody waits for it twice.
+      if (isBehind) this.#asked.clear();
+      this.#read(NOTHING, pace);
+      this.#readOn(pace);
+    });
   }
 
   #afterPreface(chunk: Buffer): Buffer {
@@ -271,7 +276,7 @@ export class Http2Connection implements StreamCarrier {
       return;
     }
     stream.receive(bytes, length);
-    if ((frame.flags & flag.endStream) !== 0) stream.receiveEnd();
+    if ((frame.flags & flag.endStream) !== 0) this.#hearEnd(stream);
   }
 
   #headers(frame: Frame): void {
@@ -297,7 +302,7 @@ export class Http2Connection implements StreamCarrier {
     const headers = this.#decoder.decode(parts.length === 1 ? part : Buffer.concat(parts));
     if (stream > this.#lastStream) this.#open(stream, headers, isAll);
     // What a client says after its data is of no interest, only that it has said all.
-    else if (isAll) this.#streams.get(stream)?.receiveEnd();
+    else if (isAll) this.#hearEnd(this.#streams.get(stream));
     else this.#blame(this.#streams.get(stream), constants.NGHTTP2_PROTOCOL_ERROR);
   }
 
@@ -312,7 +317,12 @@ export class Http2Connection implements StreamCarrier {
     else if (typeof headers === 'number') stream.reset(headers);
     else if (headers[':method'] === undefined) stream.reset(constants.NGHTTP2_PROTOCOL_ERROR);
     else stream.attend(this.#options.accept(stream, headers));
-    if (isAll) stream.receiveEnd();
+    if (isAll) this.#hearEnd(stream);
+  }
+
+  #hearEnd(stream: Http2Stream | undefined): void {
+    if (stream?.isClosed === false) this.#asked.add(stream);
+    stream?.receiveEnd();
   }
 
   /** Ends a stream for what the caller did: as good a way to take back a call as any other. */

@@ -26,7 +26,7 @@ export class Pace {
     this.#idleMs = idleMs;
   }
 
-  /** Whether many calls of a caller wait for the cluster. `open`: all of its calls, also those that wait for something else. */
+  /** Whether many calls of a caller wait for the cluster. `open`: its calls without an answer, whatever they wait for. */
   isBehind(open: number): boolean {
     return open > OPEN_MAX && this.#backlog() > OPEN_MAX;
   }

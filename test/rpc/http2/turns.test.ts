@@ -11,6 +11,8 @@ const MUCH_TYPE = 99;
 const MUCH = frame(MUCH_TYPE, 0, Buffer.alloc(8_000));
 const REQUESTS = 160;
 const MANY = 300;
+const nothing = (): undefined => undefined;
+const IDLE_READER = { data: nothing, ended: nothing, drained: nothing, closed: nothing };
 /** Of a cluster that decides nothing, for callers whose patience never ends. */
 const stuckPace = (backlog = () => 1_000_000): Pace => new Pace({ ...systemClock, now: () => 0 }, backlog, () => 0);
 
@@ -54,7 +56,7 @@ it('who asks much waits while many requests wait for the cluster, and goes on by
   const accept: ConnectionOptions['accept'] = (stream) => {
     // The calls between the first and the last stay open.
     stream.respond(okHeaders, stream.id === 1 || stream.id === last);
-    return { data: () => undefined, ended: () => undefined, drained: () => undefined, closed: () => undefined };
+    return IDLE_READER;
   };
   const door = await serve(accept, { pace, streamsMax: 2 * MANY });
   const client = RawClient.greet(door.port);
@@ -85,5 +87,21 @@ it('a large value does not wait for what others ask of the cluster', async () =>
   await client.settled();
   client.say(frame('data', 1, Buffer.alloc(8_000), flag.endStream));
   expect(await client.heard(({ stream, type }) => stream === 1 && type === frameType.headers)).toBeDefined();
+  await door.close();
+});
+
+it.each([
+  ['are streams that go on', 0],
+  ['wait for something else than the cluster', flag.endStream],
+])('a caller is read on while others keep the cluster busy, and its many open calls %s', async (_, flags) => {
+  const door = await serve(() => IDLE_READER, { pace: new Pace(systemClock, () => 1_000), streamsMax: 2 * MANY });
+  const client = RawClient.greet(door.port);
+  client.say(...Array.from({ length: MANY }, (_, place) => headersFrame(2 * place + 1, flags)), MUCH);
+  for (let round = 0; round < 3; round += 1) {
+    await client.settled();
+    client.say(MUCH);
+  }
+  client.say(frame('ping', 0, Buffer.from('the last')));
+  expect(await client.heard(({ payload }) => payload.toString() === 'the last')).toBeDefined();
   await door.close();
 });
