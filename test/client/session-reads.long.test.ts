@@ -18,6 +18,8 @@ import { type Broken, brokenBy, ReadingClient, type ReadKind } from './reads/rea
 import { isExploring } from '../harness/seed.js';
 
 const readsMin = isExploring ? 1_000_000 : 50_000;
+/** Of each member. */
+const answersMin = readsMin / 10;
 const roundsMin = isExploring ? 10 : 2;
 const clientCount = 3;
 
@@ -40,7 +42,11 @@ async function run(cluster: Cluster, links: DelayedLinks): Promise<Run> {
   const clients: ReadingClient[] = [];
   const sessionReads = (): number => clients.reduce((sum, { reads }) => sum + reads.session, 0);
   let hasFailed = false;
-  const isOver = (): boolean => hasFailed || (sessionReads() >= readsMin && lagging.counts.rounds >= roundsMin);
+  // On a busy machine a member may be away for most of the reads.
+  const haveAllAnswered = (): boolean =>
+    endpoints.every((one) => (transport.counts.get(one)?.answers ?? 0) > answersMin);
+  const isEnough = (): boolean => sessionReads() >= readsMin && lagging.counts.rounds >= roundsMin && haveAllAnswered();
+  const isOver = (): boolean => hasFailed || isEnough();
   const sdk = await Promise.all(
     Array.from({ length: clientCount }, () => connect(endpoints, { transport, connectTimeout: 60_000 })),
   );
@@ -104,7 +110,7 @@ describe.skipIf(!requirePeer('quorate'))('reads on members that lag, stand still
     expect(reads.session).toBeGreaterThanOrEqual(readsMin);
     expect(lags.rounds).toBeGreaterThanOrEqual(roundsMin);
     expect(writes).toBeGreaterThan(readsMin / 200);
-    for (const { answers } of counts) expect(answers).toBeGreaterThan(readsMin / 10);
+    for (const { answers } of counts) expect(answers).toBeGreaterThan(answersMin);
     expect(counts.filter(({ overtaken }) => overtaken > readsMin / 1_000).length).toBeGreaterThan(0);
   });
 });
