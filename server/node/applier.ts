@@ -8,11 +8,12 @@ import type { Entry, LogIndex } from '../raft/types.js';
 import type { Event } from '../state/result.js';
 import type { StateMachine } from '../state/state-machine.js';
 import type { AppliedPoint, LoadedMember } from '../storage/member-store.js';
-import { decodeCommand, type ProposalId } from './codec/command-codec.js';
+import { decodeCommand, deleteRangeIn, type ProposalId } from './codec/command-codec.js';
 import { commandsIn } from './entry-batch.js';
 import type { Leases } from './lease/leases.js';
 import { LIMITS } from './limits.js';
 import type { NodeObserver } from './observer.js';
+import type { NodeOptions } from './options.js';
 import type { Proposals } from './proposals.js';
 import type { SaveLane } from './save-lane.js';
 import type { StateListeners } from './state-listeners.js';
@@ -30,6 +31,7 @@ export interface ApplierParts extends ValueReaderParts {
   /** Events of one revision, in order. */
   readonly publish: (events: readonly Event[]) => void;
   readonly changes: Pick<StateListeners, 'applied' | 'grantsChanged' | 'authChanged' | 'isTold'>;
+  readonly options: Pick<NodeOptions, 'deletionSliceKeys'>;
   readonly observer?: NodeObserver | undefined;
 }
 
@@ -72,11 +74,12 @@ export class Applier {
     return this.#values.since;
   }
 
-  /** Stops early when the disk is behind, or must be asked first; the core hands out the rest again. */
+  /** Stops early when the disk is behind or must be asked first, and at a large deletion; the core hands out the rest again. */
   apply(entries: readonly Entry[]): void {
     const { raft, lane } = this.#parts;
     const before = this.#point;
     for (const entry of entries) {
+      if (this.#mustPrepare(entry)) break;
       if (lane.isFull || this.#mustRead(entry)) break;
       this.#lastIndex = entry.index;
       if (entry.data.length > 0) for (const data of commandsIn(entry.data)) this.#applyCommand(entry, data);
@@ -90,6 +93,7 @@ export class Applier {
         level: this.#machine.level,
       };
       lane.endEntry(this.#machine.revision);
+      this.#machine.forgetDeletion();
     }
     if (this.#point === before) return;
     lane.addApplied(this.#point);
@@ -117,6 +121,13 @@ export class Applier {
     this.#parts.lane.addMaintenance(writes);
     this.#removedRevision = this.#machine.removedRevision;
     return this.hasCompactionWork;
+  }
+
+  /** Whether the entry deletes many keys, and is not prepared yet. One slice of that is done then. */
+  #mustPrepare({ data }: Entry): boolean {
+    const command = deleteRangeIn(data);
+    const maxKeys = this.#parts.options.deletionSliceKeys ?? LIMITS.deletionSliceKeys;
+    return command !== undefined && this.#machine.prepareDeletion(command, maxKeys);
   }
 
   /** Whether values that the entry looks at are on the disk only. They are on their way then. */

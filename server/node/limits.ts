@@ -49,6 +49,8 @@ export const LIMITS = {
   rebuiltValueBytesMax: 4_096,
   /** Keys that one slice of a compaction looks at. */
   compactionSliceKeys: 1_000,
+  /** A deletion of more keys is prepared in slices of so many. */
+  deletionSliceKeys: 2_000,
   /** Keys that all compares of a transaction look at: about 0.2 s of work. */
   comparedKeysMax: 10_000_000,
   /** Bytes of old versions that reads fetch from the disk: one read, and all at a time. */

@@ -27,6 +27,7 @@ export interface NodeOptions {
   /** Overrides of the core's limits, for tests. */
   readonly raft?: Partial<Omit<RaftConfig, 'id' | 'boot' | 'electionTicks' | 'heartbeatTicks'>>;
   readonly turnBudgetMs?: number;
+  readonly deletionSliceKeys?: number;
 }
 
 /** Heartbeats are sent every tenth tick: fine enough that an election starts close to its drawn timeout. */

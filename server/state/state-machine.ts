@@ -36,6 +36,7 @@ import { Compaction, type CompactionSlice } from './mvcc/compaction.js';
 import { HashCursor } from './mvcc/hash-cursor.js';
 import { wholeOf } from './held-value.js';
 import type { Pin } from './mvcc/pins.js';
+import { PreparedDeletion } from './mvcc/prepared-deletion.js';
 import { RANGE_SLICE_KEYS, RangeCursor } from './mvcc/range-cursor.js';
 import { afterAllOf, type RevisionRecord } from './mvcc/revision.js';
 import { RevisionWriter } from './mvcc/revision-writer.js';
@@ -78,6 +79,7 @@ export class StateMachine {
   readonly #alarms: AlarmTable;
   readonly #compaction: Compaction;
   #level: number;
+  #deletion: PreparedDeletion | undefined;
 
   /** For a state that is already there; see StateRebuild. */
   constructor({ store, members, sessions, auth, alarms, level }: StateParts) {
@@ -265,6 +267,18 @@ export class StateMachine {
     }
   }
 
+  /** One slice of the work that `command` can do before it is applied. Whether there is more. */
+  prepareDeletion(command: DeleteRangeCommand, maxKeys: number): boolean {
+    if (this.#deletion?.isOf(command) !== true) this.#deletion = PreparedDeletion.of(this.#store, command, maxKeys);
+    this.#deletion?.step(maxKeys);
+    return this.#deletion?.isDone === false;
+  }
+
+  /** After its entry, also where that was refused. */
+  forgetDeletion(): void {
+    this.#deletion = undefined;
+  }
+
   /** Answers a txn that only reads from the state as it stands, without the log. The txn isReadOnlyTxn. */
   readTxn(txn: TxnCommand): Applied {
     assert(isReadOnlyTxn(txn), 'readTxn of a txn that writes');
@@ -332,12 +346,22 @@ export class StateMachine {
   }
 
   #applyDeleteRange(command: DeleteRangeCommand): Applied {
+    const prepared = this.#deletion;
+    if (prepared?.isDone === true && prepared.isOf(command)) return this.#applyPrepared(command, prepared);
     const refusal = checkDeleteRange(command) ?? validateDeleteRange(this.#store, command);
     if (refusal !== undefined) return this.#refused(refusal);
     const writer = new RevisionWriter(this.#store, 'delete');
     const deleted = writer.deleteRange(command);
     const prevKvs = command.prevKv ? deleted.map(wholeOf) : [];
     return this.#applied({ kind: 'deleteRange', deleted: deleted.length, prevKvs }, writer);
+  }
+
+  #applyPrepared(command: DeleteRangeCommand, deletion: PreparedDeletion): Applied {
+    const refusal = checkDeleteRange(command) ?? deletion.refusal;
+    if (refusal !== undefined) return this.#refused(refusal);
+    deletion.apply();
+    const prevKvs = command.prevKv ? deletion.events.flatMap(({ prevKv }) => (prevKv ? wholeOf(prevKv) : [])) : [];
+    return this.#applied({ kind: 'deleteRange', deleted: deletion.events.length, prevKvs }, deletion);
   }
 
   #applyTxn(command: TxnCommand): Applied {

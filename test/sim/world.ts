@@ -35,6 +35,7 @@ import { Door } from './door.js';
 import { drawSessionTtlMs } from './draw-session-ttl.js';
 import { drawQuotaBytes } from './draw-quota.js';
 import { drawFirstNumber } from './draw-first-number.js';
+import { drawDeletionSliceKeys } from './draw-deletion-slices.js';
 import { drawValueBytesMax } from './draw-unread-values.js';
 import { drawWatchLimits } from './draw-watch-limits.js';
 import { between, chance, longTail, streamOf } from './draws.js';
@@ -326,6 +327,7 @@ export class World {
       snapshotCatchUpEntries,
       ...(hasLeases(plan) ? { leaseCheckpointMs: drawLeaseCheckpointMs(plan.seed) } : {}),
       stateCheckMs: STATE_CHECK_MS,
+      deletionSliceKeys: drawDeletionSliceKeys(plan.seed),
       checkInvariants: true,
       raft: {
         applyPageEntriesMax,

@@ -101,4 +101,15 @@ export const STATE_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'deletion applied before all of it is prepared',
+    hazard: 'A deletion of many keys leaves some of them.',
+    replacements: [
+      {
+        file: 'state/mvcc/prepared-deletion.ts',
+        find: 'return this.#nextKey === undefined;',
+        replace: 'return this.#nextKey === undefined || this.events.length > 0;',
+      },
+    ],
+  },
 ];

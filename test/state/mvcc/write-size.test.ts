@@ -16,6 +16,8 @@ describe('what one request may write', () => {
     const { revision } = machine;
     expect(codeOf(machine.apply(delEverything))).toBe('TOO_MANY_WRITES');
     expect(codeOf(machine.apply(txn([delEverything])))).toBe('TOO_MANY_WRITES');
+    while (machine.prepareDeletion(delEverything, 2_000));
+    expect(codeOf(machine.apply(delEverything))).toBe('TOO_MANY_WRITES');
     expect(machine.revision).toBe(revision);
     machine.apply(del('k0'));
     const applied = machine.apply(delEverything);
