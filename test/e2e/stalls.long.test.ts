@@ -18,7 +18,7 @@ const LOADS = [
   'answers of 20 MB that nobody reads',
   'values of 1 MiB',
 ] as const satisfies readonly LoadQuestion['kind'][];
-/** One request is applied in one go, however many keys it deletes: beside this load nobody is elected, and that is all. */
+/** The last step of a deletion is not sliced. Beside this load nobody is elected, and its figure is only printed. */
 const DELETIONS = '100,000 keys that are deleted and compacted';
 const LOAD_MS = 10_000;
 const P999_MS_MAX = 50;
