@@ -66,8 +66,8 @@ export class LeaseKeeper {
   readonly #deadlines = new LeaseDeadlines();
   /** Leases from before this office that have no deadline yet; undefined once all have. */
   #untimed: Iterator<LeaseInfo> | undefined;
-  /** All that nobody has answered. */
-  readonly #open = new Set<LeaseQuestion>();
+  /** All that nobody has answered, and when they came. */
+  readonly #open = new Map<LeaseQuestion, number>();
   /** Came since the last turn: no read point covers them yet. */
   #arrived: LeaseQuestion[] = [];
   /** The expiry in flight: where it stands in the log, and who waits for the end of its leases. */
@@ -107,13 +107,13 @@ export class LeaseKeeper {
       question.refused();
       return;
     }
-    this.#open.add(question);
+    this.#open.set(question, this.#parts.clock.now());
     this.#arrived.push(question);
   }
 
   /** The office ends: nothing that was not answered will be. */
   close(): void {
-    const open = [...this.#open];
+    const open = [...this.#open.keys()];
     this.#open.clear();
     for (const question of open) question.refused();
   }
@@ -257,7 +257,8 @@ export class LeaseKeeper {
     if (this.#expiry !== undefined || !this.#deadlines.mayBeDue(now)) return;
     const due = this.#deadlines.takeDue(now, LIMITS.leasesPerExpiry, LIMITS.leaseSlice);
     // A renewal that waits for the log gets its chance: its lease is still there, and is looked at again.
-    const { over, spared } = this.#apart(due);
+    if (due.length > 0) this.#countOpenRenewals(due);
+    const { over, spared } = this.#apart(due, now);
     for (const timed of spared) this.#deadlines.giveBack(timed);
     if (over.length === 0) return;
     const leases = over.map(({ id }) => this.#granted(id));
@@ -277,10 +278,20 @@ export class LeaseKeeper {
     return { id, grantedIndex: lease.grantedIndex };
   }
 
-  #apart(due: readonly TimedLease[]): { readonly over: TimedLease[]; readonly spared: TimedLease[] } {
+  /** One that came in time may wait for long, while this member applies something large. It counts from when it came. */
+  #countOpenRenewals(due: readonly TimedLease[]): void {
+    const byId = new Map(due.map((timed) => [timed.id, timed]));
+    for (const [{ id, renew }, cameAt] of this.#open) {
+      const timed = renew ? byId.get(id) : undefined;
+      if (timed === undefined || cameAt >= timed.deadline) continue;
+      timed.deadline = Math.max(timed.deadline, cameAt + (this.#parts.leases.get(id)?.ttlMs ?? 0));
+    }
+  }
+
+  #apart(due: readonly TimedLease[], now: number): { readonly over: TimedLease[]; readonly spared: TimedLease[] } {
     const clearing = new Set(this.#clear?.ids);
-    const over = due.filter(({ id }) => !clearing.has(id));
-    return { over, spared: due.filter(({ id }) => clearing.has(id)) };
+    const isSpared = ({ id, deadline }: TimedLease): boolean => clearing.has(id) || deadline > now;
+    return { over: due.filter((timed) => !isSpared(timed)), spared: due.filter(isSpared) };
   }
 
   #expiryApplied(): void {

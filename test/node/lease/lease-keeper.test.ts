@@ -318,3 +318,40 @@ describe('what is left of long leases', () => {
     expect(scene.machine.leases.get(1n)?.remainingMs).toBe(0);
   });
 });
+
+describe('a renewal that waits while the leader applies something large', () => {
+  async function waiting(renew: boolean, askedAt: number) {
+    const scene = new Scene();
+    scene.takeOffice();
+    scene.apply(grant(1n, 5000));
+    await scene.clock.advance(askedAt);
+    const answers = scene.ask(1n, renew);
+    await scene.clock.advance(5100 - askedAt);
+    scene.turn();
+    return { scene, answers, ends: () => scene.log.filter(({ kind }) => kind === 'leaseExpire').length };
+  }
+
+  it('keeps its lease when it came in time', async () => {
+    const { scene, answers, ends } = await waiting(true, 4500);
+    expect(ends()).toBe(0);
+    scene.confirm();
+    expect(answers).toEqual([full]);
+  });
+
+  it('keeps it no longer than it would have when it came', async () => {
+    const { scene, ends } = await waiting(true, 4500);
+    await scene.clock.advance(4399);
+    scene.turn();
+    expect(ends()).toBe(0);
+    await scene.clock.advance(1);
+    scene.turn();
+    expect(ends()).toBe(1);
+  });
+
+  it.each([
+    ['came too late', true, 5050],
+    ['is only a question', false, 4500],
+  ])('keeps nothing when it %s', async (_, renew, askedAt) => {
+    expect((await waiting(renew, askedAt)).ends()).toBe(1);
+  });
+});
