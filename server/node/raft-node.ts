@@ -411,13 +411,13 @@ export class RaftNode implements PeerReceiver {
     else if (!this.#snapshots.isSending(to)) {
       const sent = this.#snapshots.send(to, message.term, message.meta.index);
       void sent.then((index) => this.#ask(() => this.#raft.reportSnapshot(to, index), undefined));
+      void sent.then((index) => this.#comparison.snapshotSent(to, index));
     }
   }
 
   /** The snapshot is the state on disk now; the state in memory follows before anything else is applied or read. */
   #reload(point: SnapshotMeta): void {
-    const { index } = point;
-    this.#proposals.snapshotInstalled(index);
+    this.#proposals.snapshotInstalled(point.index);
     void this.#parts.rebuild().then(
       (machine) =>
         this.#guard(() => {
@@ -425,7 +425,7 @@ export class RaftNode implements PeerReceiver {
           this.#isReloading = false;
           for (const { reloaded } of this.#listeners) reloaded();
           this.stateListeners.allChanged();
-          this.#parts.logger.info('snapshot installed', { index, revision: machine.revision });
+          this.#parts.logger.info('snapshot installed', { index: point.index, revision: machine.revision });
           this.#conditions.settle();
           this.#releaseReads();
           this.#turns.ask();

@@ -68,6 +68,11 @@ export class StateComparison {
     else this.#refuted(check);
   }
 
+  /** `index`: of the snapshot, if the member has taken it. Then it knows no sum from before, and is asked like one that has just come. */
+  snapshotSent(to: NodeId, index: LogIndex | undefined): void {
+    if (index !== undefined) this.#reached.delete(to);
+  }
+
   tick(now: number): void {
     this.#answer();
     const { raft, options } = this.#parts;

@@ -1,13 +1,14 @@
 /** Members whose states differ are found, and do not serve on. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { compareBigints } from '../../server/lib/bytes.js';
+import { createDeferred } from '../../server/lib/deferred.js';
 import { seededRandom } from '../../server/lib/random.js';
 import { silentLogger } from '../../server/lib/logger.js';
 import { LIMITS } from '../../server/node/limits.js';
 import { StateComparison } from '../../server/node/state-comparison.js';
 import type { Command } from '../../server/state/command.js';
 import { StateSums } from '../../server/storage/state-sums.js';
-import { NodeCluster, type RunningMember } from './node-cluster.js';
+import { type ClusterOptions, NodeCluster, type RunningMember } from './node-cluster.js';
 import { compact, put } from './requests.js';
 
 let cluster = new NodeCluster(0);
@@ -15,8 +16,11 @@ afterEach(async () => {
   for (const { node } of cluster.running) cluster.remove(node.id);
 });
 
-async function start(size: number): Promise<{ leader: RunningMember; followers: readonly RunningMember[] }> {
-  cluster = new NodeCluster(size);
+async function start(
+  size: number,
+  options: ClusterOptions = {},
+): Promise<{ leader: RunningMember; followers: readonly RunningMember[] }> {
+  cluster = new NodeCluster(size, options);
   await cluster.startAll();
   const leader = await cluster.untilLeader();
   await cluster.run(leader.kv.put(put('before', 'x')));
@@ -186,6 +190,28 @@ describe('where no majority tells who is right', () => {
     expect(stopped()).toEqual([]);
     if (writes > 0) await write(leader, 'later');
     await cluster.start(away.node.id);
+    await cluster.clock.advance(3 * LIMITS.stateCheckRepeatMs);
+    expect(stopped()).toEqual([wrong.node.id]);
+  });
+
+  it('a third one decides also when it needs a snapshot, which is of a later index than it was asked for', async () => {
+    const { leader, followers } = await start(3, { snapshotCount: 10, snapshotCatchUpEntries: 2 });
+    const [wrong, away] = followers;
+    if (wrong === undefined || away === undefined) throw new Error('no followers');
+    cluster.crash(away.node.id);
+    await cluster.clock.advance(5_000);
+    misread(wrong);
+    for (let count = 0; count < 30; count += 1) await write(leader);
+    await nextCheck();
+    const later = createDeferred<void>();
+    const open = leader.store.openSnapshot.bind(leader.store);
+    leader.store.openSnapshot = () => later.promise.then(open);
+    const { store } = await cluster.start(away.node.id);
+    await cluster.clock.advance(LIMITS.stateCheckRepeatMs);
+    await write(leader, 'later');
+    await cluster.clock.advance(LIMITS.stateCheckRepeatMs);
+    expect(store.sums.index).toBeLessThan(10);
+    later.resolve();
     await cluster.clock.advance(3 * LIMITS.stateCheckRepeatMs);
     expect(stopped()).toEqual([wrong.node.id]);
   });
