@@ -19,9 +19,10 @@ export async function hear(
   const end = process.now() + PATIENCE_MS;
   for (;;) {
     const heard = running().map(
-      ({ running: { node } }): Heard => ({
+      ({ slot, running: { node } }): Heard => ({
         members: node.machine.memberRecords(),
-        index: node.core.appliedIndex,
+        // One that has joined itself passes on what it has heard, before it has applied that.
+        index: Math.max(node.core.appliedIndex, slot.heard?.index ?? 0),
       }),
     );
     const lists = heard.filter(({ members }) => members.some((member) => member.id === id));
