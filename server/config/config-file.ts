@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import stripJsonComments from 'strip-json-comments';
 import type * as Yaml from 'yaml';
+import { decodeSavedText } from '../lib/saved-text.js';
 
 export interface FileEntry {
   /** A key below another one is "client-transport-security.cert-file". */
@@ -26,7 +27,7 @@ export function readConfigFile(path: string): readonly FileEntry[] {
   const { isAlias, isMap, isScalar, isSeq, LineCounter, parseDocument } = yaml;
   const lines = new LineCounter();
   const place = (offset = 0): string => `${path}:${lines.linePos(offset).line}`;
-  const document = parseDocument(withoutJsonComments(plain(decode(path, readBytes(path)))), { lineCounter: lines });
+  const document = parseDocument(withoutJsonComments(plain(readText(path))), { lineCounter: lines });
   const [error] = document.errors;
   if (error !== undefined) throw new Error(`${place(error.pos[0])}: ${firstLine(error.message)}`);
 
@@ -66,27 +67,13 @@ function withoutJsonComments(text: string): string {
   return /^\s*\{\s*"/.test(stripped) ? stripped : text;
 }
 
-function readBytes(path: string): Buffer {
-  let bytes: Buffer;
+function readText(path: string): string {
   try {
-    bytes = readFileSync(path);
+    const bytes = readFileSync(path);
+    if (bytes.length > FILE_BYTES_MAX) throw new Error(`${bytes.length} bytes, more than ${FILE_BYTES_MAX}`);
+    return decodeSavedText(bytes);
   } catch (error) {
     throw new Error(`config file ${path}: ${error instanceof Error ? error.message : String(error)}`, { cause: error });
-  }
-  if (bytes.length <= FILE_BYTES_MAX) return bytes;
-  throw new Error(`config file ${path}: ${bytes.length} bytes, more than ${FILE_BYTES_MAX}`);
-}
-
-/** The first character is ASCII or a byte-order mark, so that the first two bytes tell the encoding. */
-function decode(path: string, bytes: Buffer): string {
-  const [first, second] = bytes;
-  const isLittle = (first === 0xff && second === 0xfe) || (first !== 0 && second === 0);
-  const isBig = (first === 0xfe && second === 0xff) || (first === 0 && second !== 0);
-  const encoding = isLittle ? 'utf-16le' : isBig ? 'utf-16be' : 'utf-8';
-  try {
-    return new TextDecoder(encoding, { fatal: true }).decode(bytes);
-  } catch (error) {
-    throw new Error(`config file ${path}: is neither UTF-8 nor UTF-16: save it as UTF-8`, { cause: error });
   }
 }
 
