@@ -7,8 +7,6 @@ const reasons: readonly (readonly [pattern: RegExp, reason: string])[] = [
   [/ECONNREFUSED/, 'connection refused, no server listens there'],
   [/wrong version number|packet length too long/, 'the server speaks plain text, not TLS: write http://'],
   [/^Protocol error/, 'the server does not speak HTTP/2: another service listens there'],
-  // All that is said of a proxy which refuses.
-  [/^undefined/, 'the proxy did not connect to it'],
   [/^Failed to connect/, 'the server closed the connection at once: if it expects TLS, write https://'],
 ];
 
@@ -17,6 +15,11 @@ const ownFaults: readonly (readonly [pattern: RegExp, reason: string])[] = [
   [/key values mismatch/, "the key in the option tls is not that of this client's certificate"],
   [/no start line/, 'the option tls has no certificate where one belongs, or no key: were the two exchanged?'],
 ];
+
+/** Whether a call failed because no TCP connection could be opened. */
+export function isDialFailure(details: string): boolean {
+  return NO_CONNECTION.exec(details)?.[1]?.startsWith('connect E') === true;
+}
 
 /** Texts of other kinds stay as they are. */
 export function plainText(details: string): string {

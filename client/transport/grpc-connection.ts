@@ -2,17 +2,8 @@
  * One gRPC channel to one member. A unary call waits until the channel stands before it is handed over, so that a call
  * which never left is known as such without reading error texts.
  */
-import {
-  type ChannelCredentials,
-  type ChannelOptions,
-  Client,
-  type ClientDuplexStream,
-  connectivityState,
-  Metadata as GrpcMetadata,
-  type StatusObject,
-} from '@grpc/grpc-js';
-import { callStatus } from './grpc-status.js';
-import { ObservedCredentials } from './observed-credentials.js';
+import { type ClientDuplexStream, connectivityState, Metadata as GrpcMetadata, type StatusObject } from '@grpc/grpc-js';
+import { type ChannelSettings, GrpcChannel } from './grpc-channel.js';
 import { OpenCalls } from './open-calls.js';
 import type { CallStatus, Connection, Metadata, Stream, StreamHandler, UnaryDone, UnaryOptions } from './transport.js';
 
@@ -28,18 +19,18 @@ const notSent = (name: CallStatus['name'], text: string): CallStatus => ({ name,
 const GIVEN_UP: CallStatus = { name: 'CANCELLED', text: 'given up', wasSent: true };
 
 export class GrpcConnection implements Connection {
-  readonly #client: Client;
-  readonly #credentials: ObservedCredentials;
+  readonly #settings: ChannelSettings;
   readonly #calls = new OpenCalls();
+  /** Undefined before the first call. */
+  #channel: GrpcChannel | undefined;
   #isClosed = false;
 
-  constructor(address: string, credentials: ChannelCredentials, options: ChannelOptions) {
-    this.#credentials = new ObservedCredentials(credentials);
-    this.#client = new Client(address, this.#credentials, options);
+  constructor(settings: ChannelSettings) {
+    this.#settings = settings;
   }
 
   get bytesReceived(): number {
-    return this.#credentials.bytesReceived;
+    return this.#channel?.bytesReceived ?? 0;
   }
 
   unary(method: string, request: Uint8Array, options: UnaryOptions, done: UnaryDone): () => void {
@@ -70,20 +61,29 @@ export class GrpcConnection implements Connection {
       queueMicrotask(() => handler.onEnd(notSent('UNAVAILABLE', 'the connection is closed')));
       return { send: ignore, pause: ignore, resume: ignore, cancel: ignore };
     }
-    const call = this.#client.makeBidiStreamRequest<Uint8Array, Uint8Array>(
+    const channel = this.#usableChannel();
+    const call = channel.client.makeBidiStreamRequest<Uint8Array, Uint8Array>(
       method,
       identity,
       asReceived,
       grpcMetadata(metadata),
     );
-    return new GrpcStream(call, this.#calls, handler);
+    return new GrpcStream(call, channel, this.#calls, handler);
   }
 
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#client.close();
+    this.#channel?.close();
     this.#calls.reset();
+  }
+
+  /** Replaces a channel whose connection attempt timed out. The new channel resolves the name again. */
+  #usableChannel(): GrpcChannel {
+    if (this.#channel === undefined || this.#channel.timeoutReason !== undefined) {
+      this.#channel = new GrpcChannel(this.#settings, this.#channel);
+    }
+    return this.#channel;
   }
 
   /** Returns what leaves the call. */
@@ -94,7 +94,8 @@ export class GrpcConnection implements Connection {
     metadata: Metadata | undefined,
     done: UnaryDone,
   ): () => void {
-    const call = this.#client.makeUnaryRequest<Uint8Array, Uint8Array>(
+    const channel = this.#usableChannel();
+    const call = channel.client.makeUnaryRequest<Uint8Array, Uint8Array>(
       method,
       identity,
       asReceived,
@@ -102,7 +103,7 @@ export class GrpcConnection implements Connection {
       grpcMetadata(metadata),
       { deadline },
       (error, answer) => {
-        if (error !== null) done(callStatus(error, true), undefined);
+        if (error !== null) done(channel.statusOf(error, true), undefined);
         else done({ name: 'OK', text: '', wasSent: true }, answer);
       },
     );
@@ -112,22 +113,24 @@ export class GrpcConnection implements Connection {
 
   /** Calls back with what stands in the way, or with nothing once the channel stands. Never before it has returned. */
   #whenReady(deadline: number, callback: (failure: CallStatus | undefined) => void): void {
-    const channel = this.#client.getChannel();
+    let channel: GrpcChannel | undefined;
     const look = (isLate: boolean): void => {
       if (this.#isClosed) return callback(notSent('UNAVAILABLE', 'the connection is closed'));
-      const state = channel.getConnectivityState(true);
+      channel ??= this.#usableChannel();
+      if (channel.timeoutReason !== undefined) return callback(notSent('UNAVAILABLE', channel.timeoutReason));
+      const state = channel.client.getChannel().getConnectivityState(true);
       if (state === connectivityState.READY) return callback(undefined);
-      if (state === connectivityState.TRANSIENT_FAILURE) return this.#explainFailure(deadline, callback);
+      if (state === connectivityState.TRANSIENT_FAILURE) return this.#explainFailure(channel, deadline, callback);
       if (isLate) return callback(notSent('DEADLINE_EXCEEDED', 'no connection in time'));
-      channel.watchConnectivityState(state, deadline, (error) => look(error !== undefined));
+      channel.client.getChannel().watchConnectivityState(state, deadline, (error) => look(error !== undefined));
     };
     queueMicrotask(() => look(false));
   }
 
   /** A channel without a connection ends every call at once, and its status alone tells the reason. */
-  #explainFailure(deadline: number, callback: (failure: CallStatus) => void): void {
-    this.#client.makeUnaryRequest(HARMLESS_METHOD, identity, asReceived, NOTHING, { deadline }, (error) => {
-      callback(notSent('UNAVAILABLE', error === null ? 'no connection' : callStatus(error, false).text));
+  #explainFailure(channel: GrpcChannel, deadline: number, callback: (failure: CallStatus) => void): void {
+    channel.client.makeUnaryRequest(HARMLESS_METHOD, identity, asReceived, NOTHING, { deadline }, (error) => {
+      callback(notSent('UNAVAILABLE', error === null ? 'no connection' : channel.statusOf(error, false).text));
     });
   }
 }
@@ -138,7 +141,12 @@ class GrpcStream implements Stream {
   readonly #handler: StreamHandler;
   #hasEnded = false;
 
-  constructor(call: ClientDuplexStream<Uint8Array, Uint8Array>, calls: OpenCalls, handler: StreamHandler) {
+  constructor(
+    call: ClientDuplexStream<Uint8Array, Uint8Array>,
+    channel: GrpcChannel,
+    calls: OpenCalls,
+    handler: StreamHandler,
+  ) {
     this.#call = call;
     this.#calls = calls;
     this.#handler = handler;
@@ -148,7 +156,7 @@ class GrpcStream implements Stream {
     });
     // Says the same as the status, which comes with every end; unheard it would end the process.
     call.on('error', ignore);
-    call.on('status', (status: StatusObject) => this.#end(callStatus(status, true)));
+    call.on('status', (status: StatusObject) => this.#end(channel.statusOf(status, true)));
   }
 
   send(bytes: Uint8Array, done?: () => void): void {

@@ -1,5 +1,6 @@
 /** Members reached by gRPC, each over connections of its own. */
 import { type ChannelCredentials, type ChannelOptions, credentials } from '@grpc/grpc-js';
+import { systemClock } from '../lib/clock.js';
 import { type Logger, silentLogger } from '../lib/logger.js';
 import { GrpcConnection } from './grpc-connection.js';
 import { TlsCredentials, TlsMaterial, type TlsOptions } from './tls-credentials.js';
@@ -46,14 +47,7 @@ export class GrpcTransport implements Transport {
   connect(address: string): Connection {
     const means: ChannelCredentials =
       this.#tls === undefined ? credentials.createInsecure() : new TlsCredentials(this.#tls, address);
-    if (this.#proxy === undefined) return new GrpcConnection(address, means, this.#options);
-    const options = { 'grpc.default_authority': address, ...this.#options, ...throughProxy(this.#proxy, address) };
-    return new GrpcConnection(`${this.#proxy.hostname}:${this.#proxy.port || 80}`, means, options);
+    const options = { 'grpc.default_authority': address, ...this.#options };
+    return new GrpcConnection({ address, proxy: this.#proxy, credentials: means, options, clock: systemClock });
   }
-}
-
-function throughProxy({ username, password }: URL, address: string): ChannelOptions {
-  const target = { 'grpc.http_connect_target': `dns:${address}` };
-  const user = `${decodeURIComponent(username)}:${decodeURIComponent(password)}`;
-  return username === '' ? target : { ...target, 'grpc.http_connect_creds': user };
 }

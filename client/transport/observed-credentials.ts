@@ -1,24 +1,24 @@
-/**
- * The credentials of one channel, which also see its socket. grpc-js tells of a message only when all of it has come, and a
- * large one may take long on a slow line.
- */
+/** Channel credentials that report the steps of each connection attempt. grpc-js gives no other access to its sockets. */
 import type { Socket } from 'node:net';
 import { ChannelCredentials, type experimental } from '@grpc/grpc-js';
 
 type ConnectorParameters = Parameters<ChannelCredentials['_createSecureConnector']>;
 
+export interface ConnectObserver {
+  /** The name is resolved, and a TCP connection is about to be opened. */
+  onDial(): void;
+  /** The TCP connection is open. The TLS and HTTP/2 handshakes start when the promise resolves. */
+  onSocket(socket: Socket): Promise<void>;
+}
+
 export class ObservedCredentials extends ChannelCredentials {
   readonly #credentials: ChannelCredentials;
-  #socket: Socket | undefined;
+  readonly #observer: ConnectObserver;
 
-  constructor(credentials: ChannelCredentials) {
+  constructor(credentials: ChannelCredentials, observer: ConnectObserver) {
     super();
     this.#credentials = credentials;
-  }
-
-  /** On the present connection. */
-  get bytesReceived(): number {
-    return this.#socket?.bytesRead ?? 0;
+    this.#observer = observer;
   }
 
   override _isSecure(): boolean {
@@ -32,11 +32,14 @@ export class ObservedCredentials extends ChannelCredentials {
   override _createSecureConnector(...parameters: ConnectorParameters): experimental.SecureConnector {
     const connector = this.#credentials._createSecureConnector(...parameters);
     return {
-      connect: (socket) => {
-        this.#socket = socket;
+      connect: async (socket) => {
+        await this.#observer.onSocket(socket);
         return connector.connect(socket);
       },
-      waitForReady: () => connector.waitForReady(),
+      waitForReady: () => {
+        this.#observer.onDial();
+        return connector.waitForReady();
+      },
       getCallCredentials: () => connector.getCallCredentials(),
       destroy: () => connector.destroy(),
     };

@@ -1,0 +1,150 @@
+/**
+ * A grpc-js channel whose connection attempts have deadlines. Without one, an attempt to reach an address that drops packets
+ * blocks the channel until the kernel gives up, about two minutes later. When a deadline passes, the channel closes its sockets
+ * and fails its calls, and the owner creates a new channel.
+ */
+import type { Socket } from 'node:net';
+import {
+  type ChannelCredentials,
+  type ChannelOptions,
+  Client,
+  connectivityState,
+  status,
+  type StatusObject,
+} from '@grpc/grpc-js';
+import type { Clock, Timer } from '../lib/clock.js';
+import { abortableTarget } from './abortable-target.js';
+import { isDialFailure } from './connect-failure.js';
+import { callStatus } from './grpc-status.js';
+import { ObservedCredentials } from './observed-credentials.js';
+import { openTunnel } from './proxy-tunnel.js';
+import type { CallStatus } from './transport.js';
+
+/** The system resolver waits 5 s for each of up to three name servers, and a lookup cannot be canceled. */
+export const RESOLVE_TIMEOUT_MS = 20_000;
+/** For the TCP connection, including the tunnel through a proxy. */
+export const DIAL_TIMEOUT_MS = 3_000;
+/** For the TLS and HTTP/2 handshakes. An overloaded member needs longer, so each consecutive timeout adds one step. */
+export const HANDSHAKE_TIMEOUT_MS = 3_000;
+const HANDSHAKE_TIMEOUT_STEP_MS = 1_000;
+export const HANDSHAKE_TIMEOUT_MS_MAX = 10_000;
+/** How long an established connection may take to send its last frames after `close`. */
+const LINGER_MS = 1_000;
+const PROXY_FAILED = 'the proxy did not connect to it';
+
+export interface ChannelSettings {
+  /** host:port of the member. */
+  readonly address: string;
+  /** An HTTP proxy that connects to the member. */
+  readonly proxy: URL | undefined;
+  readonly credentials: ChannelCredentials;
+  readonly options: ChannelOptions;
+  readonly clock: Clock;
+}
+
+type Phase = 'name resolution' | 'TCP connection' | 'handshake';
+
+export class GrpcChannel {
+  readonly client: Client;
+  readonly #settings: ChannelSettings;
+  readonly #sockets = new AbortController();
+  #socket: Socket | undefined;
+  /** Undefined: no connection attempt is in progress. */
+  #attempt: { readonly phase: Phase; readonly timer: Timer } | undefined;
+  #handshakeTimeoutMs: number;
+  #timeoutReason: string | undefined;
+
+  /** The caller starts a call at once, which starts the first attempt. `previous`: the channel that this one replaces. */
+  constructor(settings: ChannelSettings, previous?: GrpcChannel) {
+    const { address, proxy } = settings;
+    this.#settings = settings;
+    this.#handshakeTimeoutMs = previous === undefined ? HANDSHAKE_TIMEOUT_MS : previous.#handshakeTimeoutMs;
+    const dialed = proxy === undefined ? address : `${proxy.hostname}:${proxy.port || 80}`;
+    const { target, options } = abortableTarget(dialed, this.#sockets.signal);
+    const credentials = new ObservedCredentials(settings.credentials, {
+      onDial: () => this.#onDial(),
+      onSocket: (socket) => this.#onSocket(socket),
+    });
+    this.client = new Client(target, credentials, { ...settings.options, ...options });
+    this.#enter('name resolution', RESOLVE_TIMEOUT_MS);
+    this.#followState();
+  }
+
+  /** Set when a deadline has passed. The channel is closed from then on. */
+  get timeoutReason(): string | undefined {
+    return this.#timeoutReason;
+  }
+
+  /** On the latest socket, including parts of messages: grpc-js reports a message only when it is complete. */
+  get bytesReceived(): number {
+    return this.#socket?.bytesRead ?? 0;
+  }
+
+  /** Converts the status of a call on this channel, and names the cause if the call failed for lack of a connection. */
+  statusOf(ended: StatusObject, wasSent: boolean): CallStatus {
+    const converted = callStatus(ended, wasSent);
+    if (ended.code !== status.UNAVAILABLE) return converted;
+    const isProxyDown = this.#settings.proxy !== undefined && isDialFailure(ended.details);
+    return { ...converted, text: this.#timeoutReason ?? (isProxyDown ? PROXY_FAILED : converted.text) };
+  }
+
+  /** Closes the channel and all its sockets. Safe to call again. */
+  close(): void {
+    const state = this.#state;
+    if (state === connectivityState.SHUTDOWN) return;
+    this.client.close();
+    if (state === connectivityState.READY) setTimeout(() => this.#sockets.abort(), LINGER_MS).unref();
+    else this.#sockets.abort();
+  }
+
+  get #state(): connectivityState {
+    return this.client.getChannel().getConnectivityState(false);
+  }
+
+  #followState(): void {
+    const state = this.#state;
+    if (state === connectivityState.READY || state === connectivityState.SHUTDOWN) {
+      this.#attempt?.timer.cancel();
+      this.#attempt = undefined;
+    }
+    if (state === connectivityState.READY) this.#handshakeTimeoutMs = HANDSHAKE_TIMEOUT_MS;
+    if (state === connectivityState.SHUTDOWN) return;
+    this.client.getChannel().watchConnectivityState(state, Infinity, () => this.#followState());
+  }
+
+  // grpc-js retries failed addresses and tries several in parallel. Neither restarts a phase, or the deadline would never pass.
+
+  #onDial(): void {
+    const phase = this.#attempt?.phase;
+    if (phase === undefined || phase === 'name resolution') this.#enter('TCP connection', DIAL_TIMEOUT_MS);
+  }
+
+  async #onSocket(socket: Socket): Promise<void> {
+    const { address, proxy } = this.#settings;
+    // Between the handshakes the socket has no other listener, and aborting it emits an error.
+    socket.on('error', () => undefined);
+    if (proxy !== undefined) {
+      await openTunnel(socket, proxy, address).catch((error: Error) => {
+        throw new Error(`${PROXY_FAILED}: ${error.message}`, { cause: error });
+      });
+    }
+    if (this.#attempt === undefined) return;
+    this.#socket = socket;
+    if (this.#attempt.phase !== 'handshake') this.#enter('handshake', this.#handshakeTimeoutMs);
+  }
+
+  #enter(phase: Phase, timeoutMs: number): void {
+    const state = this.#state;
+    if (state === connectivityState.READY || state === connectivityState.SHUTDOWN) return;
+    this.#attempt?.timer.cancel();
+    const timer = this.#settings.clock.setTimer(() => {
+      const isSlowHandshake = phase === 'handshake' && this.#socket?.destroyed === false;
+      this.#handshakeTimeoutMs = isSlowHandshake
+        ? Math.min(HANDSHAKE_TIMEOUT_MS_MAX, timeoutMs + HANDSHAKE_TIMEOUT_STEP_MS)
+        : HANDSHAKE_TIMEOUT_MS;
+      this.#timeoutReason = `no answer within ${timeoutMs} ms (${phase})`;
+      this.close();
+    }, timeoutMs);
+    this.#attempt = { phase, timer };
+  }
+}

@@ -1,0 +1,82 @@
+/** Each phase of a connection attempt has a deadline. The socket is closed then, and the next attempt resolves the name again. */
+import { promises as dns } from 'node:dns';
+import { credentials } from '@grpc/grpc-js';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { silentLogger } from '../../../client/lib/logger.js';
+import { type ChannelSettings, DIAL_TIMEOUT_MS, RESOLVE_TIMEOUT_MS } from '../../../client/transport/grpc-channel.js';
+import { GrpcConnection } from '../../../client/transport/grpc-connection.js';
+import { TlsCredentials, TlsMaterial } from '../../../client/transport/tls-credentials.js';
+import type { CallStatus } from '../../../client/transport/transport.js';
+import { portThatDropsPackets, portThatStaysSilent, recordSockets } from '../../harness/silent-addresses.js';
+import { VirtualClock } from '../../node/virtual-clock.js';
+
+function setUp(port: number, settings: Partial<ChannelSettings> = {}) {
+  const lookup = vi.spyOn(dns, 'lookup').mockResolvedValue([{ address: '127.0.0.1', family: 4 }] as never);
+  const clock = new VirtualClock();
+  const connection = new GrpcConnection({
+    address: `member.test:${port}`,
+    proxy: undefined,
+    credentials: credentials.createInsecure(),
+    options: {
+      'grpc.use_local_subchannel_pool': 1,
+      'grpc.service_config_disable_resolution': 1,
+      'grpc.enable_http_proxy': 0,
+    },
+    clock,
+    ...settings,
+  });
+  onTestFinished(() => {
+    connection.close();
+    lookup.mockRestore();
+  });
+  const call = (): Promise<CallStatus> =>
+    new Promise((resolve) => void connection.unary('/any/Call', Buffer.alloc(0), { timeoutMs: 60_000 }, resolve));
+  return { lookup, clock, connection, call, sockets: recordSockets() };
+}
+
+it('gives up an address that drops packets, closes the socket and resolves the name again', async () => {
+  const { lookup, clock, connection, call, sockets } = setUp(await portThatDropsPackets());
+  const stream = new Promise((onEnd) => void connection.stream('/any/Stream', {}, { onMessage: onEnd, onEnd }));
+  const first = call();
+  await expect.poll(() => sockets.length).toBe(1);
+  await clock.advance(DIAL_TIMEOUT_MS);
+  const failure = { name: 'UNAVAILABLE', text: 'no answer within 3000 ms (TCP connection)' };
+  expect(await first).toMatchObject({ ...failure, wasSent: false });
+  expect(await stream).toMatchObject(failure);
+  expect(sockets[0]?.destroyed).toBe(true);
+  void call();
+  await expect.poll(() => sockets.length).toBe(2);
+  expect(lookup).toHaveBeenCalledTimes(2);
+  connection.close();
+  expect([sockets[1]?.destroyed, clock.pendingTimers]).toEqual([true, 0]);
+});
+
+it.each([
+  ['HTTP/2', credentials.createInsecure()],
+  ['TLS', new TlsCredentials(new TlsMaterial({}, silentLogger), 'member.test:1')],
+])('gives up a %s handshake, and allows the next one more time', async (_, channelCredentials) => {
+  const { clock, call, sockets } = setUp(await portThatStaysSilent(), { credentials: channelCredentials });
+  for (const [attempt, timeoutMs] of [3_000, 4_000].entries()) {
+    const status = call();
+    await expect.poll(() => sockets[attempt]?.connecting).toBe(false);
+    await clock.advance(timeoutMs);
+    expect((await status).text).toBe(`no answer within ${timeoutMs} ms (handshake)`);
+    expect(sockets[attempt]?.destroyed).toBe(true);
+  }
+});
+
+it('gives up a proxy that does not answer CONNECT', async () => {
+  const { clock, call, sockets } = setUp(1, { proxy: new URL(`http://127.0.0.1:${await portThatStaysSilent()}`) });
+  const status = call();
+  await expect.poll(() => sockets[0]?.connecting).toBe(false);
+  await clock.advance(DIAL_TIMEOUT_MS);
+  expect([(await status).name, sockets[0]?.destroyed]).toEqual(['UNAVAILABLE', true]);
+});
+
+it('gives up a name lookup that hangs', async () => {
+  const { lookup, clock, call } = setUp(1);
+  lookup.mockReturnValue(new Promise(() => undefined));
+  const status = call();
+  await clock.advance(RESOLVE_TIMEOUT_MS);
+  expect((await status).text).toBe('no answer within 20000 ms (name resolution)');
+});

@@ -1,0 +1,43 @@
+/** Loopback addresses at which a connection attempt hangs, without root, and the sockets that this process opens. */
+import { channel } from 'node:diagnostics_channel';
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { Worker } from 'node:worker_threads';
+import { onTestFinished } from 'vitest';
+
+const BLOCKED_LISTENER = `
+  const server = require('node:net').createServer().listen({ host: '127.0.0.1', port: 0, backlog: 1 }, () => {
+    require('node:worker_threads').parentPort.postMessage(server.address().port);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
+  });`;
+
+/** Returns a port of 127.0.0.1 that drops SYN packets: Linux does so while the accept queue of a listener is full. */
+export async function portThatDropsPackets(): Promise<number> {
+  const worker = new Worker(BLOCKED_LISTENER, { eval: true });
+  const [port] = (await once(worker, 'message')) as [number];
+  const queued = [connect(port, '127.0.0.1'), connect(port, '127.0.0.1')];
+  onTestFinished(async () => {
+    for (const socket of queued) socket.destroy();
+    await worker.terminate();
+  });
+  await Promise.all(queued.map((socket) => once(socket, 'connect')));
+  return port;
+}
+
+/** Returns a port of 127.0.0.1 that accepts connections and never sends a byte. */
+export async function portThatStaysSilent(): Promise<number> {
+  const server = createServer((socket) => socket.on('error', () => undefined).resume()).listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  return (server.address() as AddressInfo).port;
+}
+
+/** Collects the client sockets that are created from now until the end of the test. */
+export function recordSockets(): readonly Socket[] {
+  const sockets: Socket[] = [];
+  const record = (message: unknown): void => void sockets.push((message as { socket: Socket }).socket);
+  const created = channel('net.client.socket');
+  created.subscribe(record);
+  onTestFinished(() => created.unsubscribe(record));
+  return sockets;
+}
