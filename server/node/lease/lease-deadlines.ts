@@ -12,6 +12,8 @@ export interface TimedLease {
   readonly id: bigint;
   /** Monotonic ms. Never moved back. */
   deadline: number;
+  /** The deadline without renewals that are still unconfirmed, which the next leader may not honour. Clients see this one. */
+  confirmedDeadline: number;
   /** Monotonic ms; undefined: nobody has renewed it since this member counts. */
   renewedAt: number | undefined;
   /** The address of the client that did so last. */
@@ -38,7 +40,15 @@ export class LeaseDeadlines {
   }
 
   add(id: bigint, deadline: number): TimedLease {
-    const timed = { id, deadline, renewedAt: undefined, renewedBy: '', heapAt: deadline, isGone: false };
+    const timed = {
+      id,
+      deadline,
+      confirmedDeadline: deadline,
+      renewedAt: undefined,
+      renewedBy: '',
+      heapAt: deadline,
+      isGone: false,
+    };
     this.#byId.set(id, timed);
     this.#heap.push(timed);
     return timed;

@@ -66,8 +66,8 @@ export class LeaseKeeper {
   readonly #deadlines = new LeaseDeadlines();
   /** Leases from before this office that have no deadline yet; undefined once all have. */
   #untimed: Iterator<LeaseInfo> | undefined;
-  /** All that nobody has answered, and when they came. */
-  readonly #open = new Map<LeaseQuestion, number>();
+  /** All that nobody has answered. */
+  readonly #open = new Set<LeaseQuestion>();
   /** Came since the last turn: no read point covers them yet. */
   #arrived: LeaseQuestion[] = [];
   /** The expiry in flight: where it stands in the log, and who waits for the end of its leases. */
@@ -107,13 +107,14 @@ export class LeaseKeeper {
       question.refused();
       return;
     }
-    this.#open.set(question, this.#parts.clock.now());
+    if (question.renew) this.#postponeExpiry(question.id);
+    this.#open.add(question);
     this.#arrived.push(question);
   }
 
   /** The office ends: nothing that was not answered will be. */
   close(): void {
-    const open = [...this.#open.keys()];
+    const open = [...this.#open];
     this.#open.clear();
     for (const question of open) question.refused();
   }
@@ -207,8 +208,9 @@ export class LeaseKeeper {
     const timed = this.#timed(lease);
     const { caller = '' } = question;
     timed.renewedAt = this.#parts.clock.now();
-    this.#parts.observer?.renewed(timed.deadline - timed.renewedAt, lease.ttlMs);
+    this.#parts.observer?.renewed(timed.confirmedDeadline - timed.renewedAt, lease.ttlMs);
     timed.deadline = timed.renewedAt + lease.ttlMs;
+    timed.confirmedDeadline = timed.deadline;
     // Each message brings its own copy of the same address: one for a lease is enough.
     if (timed.renewedBy !== caller) timed.renewedBy = caller;
     this.#tell(question, { ttlMs: lease.ttlMs, leftMs: lease.ttlMs });
@@ -223,7 +225,7 @@ export class LeaseKeeper {
   }
 
   #left(lease: LeaseInfo): number {
-    return Math.max(0, this.#timed(lease).deadline - this.#parts.clock.now());
+    return Math.max(0, this.#timed(lease).confirmedDeadline - this.#parts.clock.now());
   }
 
   // Deadlines
@@ -231,6 +233,15 @@ export class LeaseKeeper {
   #timed(lease: LeaseInfo): TimedLease {
     const timed = this.#deadlines.get(lease.id);
     return timed ?? this.#deadlines.add(lease.id, this.#since + (lease.remainingMs || lease.ttlMs));
+  }
+
+  /** A renewal may wait long for its response while the leader applies a large entry. If it is in time, it counts from its arrival. */
+  #postponeExpiry(id: bigint): void {
+    const lease = this.#parts.leases.get(id);
+    if (lease === undefined) return;
+    const timed = this.#timed(lease);
+    const now = this.#parts.clock.now();
+    if (now < timed.deadline) timed.deadline = now + lease.ttlMs;
   }
 
   #timeSlice(): void {
@@ -257,8 +268,7 @@ export class LeaseKeeper {
     if (this.#expiry !== undefined || !this.#deadlines.mayBeDue(now)) return;
     const due = this.#deadlines.takeDue(now, LIMITS.leasesPerExpiry, LIMITS.leaseSlice);
     // A renewal that waits for the log gets its chance: its lease is still there, and is looked at again.
-    if (due.length > 0) this.#countOpenRenewals(due);
-    const { over, spared } = this.#apart(due, now);
+    const { over, spared } = this.#apart(due);
     for (const timed of spared) this.#deadlines.giveBack(timed);
     if (over.length === 0) return;
     const leases = over.map(({ id }) => this.#granted(id));
@@ -278,20 +288,10 @@ export class LeaseKeeper {
     return { id, grantedIndex: lease.grantedIndex };
   }
 
-  /** One that came in time may wait for long, while this member applies something large. It counts from when it came. */
-  #countOpenRenewals(due: readonly TimedLease[]): void {
-    const byId = new Map(due.map((timed) => [timed.id, timed]));
-    for (const [{ id, renew }, cameAt] of this.#open) {
-      const timed = renew ? byId.get(id) : undefined;
-      if (timed === undefined || cameAt >= timed.deadline) continue;
-      timed.deadline = Math.max(timed.deadline, cameAt + (this.#parts.leases.get(id)?.ttlMs ?? 0));
-    }
-  }
-
-  #apart(due: readonly TimedLease[], now: number): { readonly over: TimedLease[]; readonly spared: TimedLease[] } {
+  #apart(due: readonly TimedLease[]): { readonly over: TimedLease[]; readonly spared: TimedLease[] } {
     const clearing = new Set(this.#clear?.ids);
-    const isSpared = ({ id, deadline }: TimedLease): boolean => clearing.has(id) || deadline > now;
-    return { over: due.filter((timed) => !isSpared(timed)), spared: due.filter(isSpared) };
+    const over = due.filter(({ id }) => !clearing.has(id));
+    return { over, spared: due.filter(({ id }) => clearing.has(id)) };
   }
 
   #expiryApplied(): void {

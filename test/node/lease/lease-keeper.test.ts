@@ -338,6 +338,18 @@ describe('a renewal that waits while the leader applies something large', () => 
     expect(answers).toEqual([full]);
   });
 
+  it('does not raise the reported time to live before it is confirmed', async () => {
+    const scene = new Scene();
+    scene.takeOffice();
+    scene.apply(grant(1n, 5000));
+    await scene.clock.advance(4500);
+    const answers = scene.ask(1n, false);
+    scene.turn();
+    scene.ask(1n);
+    scene.confirm();
+    expect(answers).toEqual([{ ttlMs: 5000, leftMs: 500 }]);
+  });
+
   it('keeps it no longer than it would have when it came', async () => {
     const { scene, ends } = await waiting(true, 4500);
     await scene.clock.advance(4399);
