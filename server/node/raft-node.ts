@@ -411,7 +411,7 @@ export class RaftNode implements PeerReceiver {
     else if (!this.#snapshots.isSending(to)) {
       const sent = this.#snapshots.send(to, message.term, message.meta.index);
       void sent.then((index) => this.#ask(() => this.#raft.reportSnapshot(to, index), undefined));
-      void sent.then((index) => this.#comparison.snapshotSent(to, index));
+      void sent.then((index) => index !== undefined && this.#comparison.snapshotInstalled(to));
     }
   }
 

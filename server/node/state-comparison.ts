@@ -68,9 +68,9 @@ export class StateComparison {
     else this.#refuted(check);
   }
 
-  /** `index`: of the snapshot, if the member has taken it. Then it knows no sum from before, and is asked like one that has just come. */
-  snapshotSent(to: NodeId, index: LogIndex | undefined): void {
-    if (index !== undefined) this.#reached.delete(to);
+  /** A member that has installed a snapshot has no sums from before it, so it is compared like a member that has just connected. */
+  snapshotInstalled(member: NodeId): void {
+    this.#reached.delete(member);
   }
 
   tick(now: number): void {
