@@ -8,7 +8,8 @@ import type { Entry, LogIndex } from '../raft/types.js';
 import type { Event } from '../state/result.js';
 import type { StateMachine } from '../state/state-machine.js';
 import type { AppliedPoint, LoadedMember } from '../storage/member-store.js';
-import { decodeCommand, deleteRangeIn, type ProposalId } from './codec/command-codec.js';
+import { decodeCommand, type ProposalId } from './codec/command-codec.js';
+import type { LoggedCommand } from './codec/logged-command.js';
 import { commandsIn } from './entry-batch.js';
 import type { Leases } from './lease/leases.js';
 import { LIMITS } from './limits.js';
@@ -43,6 +44,8 @@ export class Applier {
   #lastIndex: LogIndex;
   /** Up to which revision old history is gone from the disk. */
   #removedRevision: number;
+  /** The decoded commands of the next entry, if it had to wait. The machine keeps a preparation by command object. */
+  #waiting: { readonly index: LogIndex; readonly commands: readonly LoggedCommand[] } | undefined;
 
   constructor(machine: StateMachine, point: AppliedPoint, parts: ApplierParts) {
     this.#machine = machine;
@@ -79,10 +82,13 @@ export class Applier {
     const { raft, lane } = this.#parts;
     const before = this.#point;
     for (const entry of entries) {
-      if (this.#mustPrepare(entry)) break;
-      if (lane.isFull || this.#mustRead(entry)) break;
+      const commands = this.#takeCommands(entry);
+      if (this.#mustPrepare(commands) || lane.isFull || this.#mustRead(commands)) {
+        this.#waiting = { index: entry.index, commands };
+        break;
+      }
       this.#lastIndex = entry.index;
-      if (entry.data.length > 0) for (const data of commandsIn(entry.data)) this.#applyCommand(entry, data);
+      if (commands.length > 0) for (const logged of commands) this.#applyCommand(entry, logged);
       else this.#parts.proposals.entryApplied(entry.term, undefined, undefined);
       this.#point = {
         index: entry.index,
@@ -93,7 +99,6 @@ export class Applier {
         level: this.#machine.level,
       };
       lane.endEntry(this.#machine.revision);
-      this.#machine.forgetDeletion();
     }
     if (this.#point === before) return;
     lane.addApplied(this.#point);
@@ -103,6 +108,7 @@ export class Applier {
   /** A snapshot became the state: `machine` was rebuilt from it. */
   replace(machine: StateMachine, point: Omit<AppliedPoint, 'revision' | 'level'>): void {
     this.#values.giveUp();
+    this.#waiting = undefined;
     this.#machine = machine;
     this.#point = { ...point, revision: machine.revision, level: machine.level };
     this.#lastIndex = point.index;
@@ -123,26 +129,30 @@ export class Applier {
     return this.hasCompactionWork;
   }
 
-  /** Whether the entry deletes many keys, and is not prepared yet. One slice of that is done then. */
-  #mustPrepare({ data }: Entry): boolean {
-    const command = deleteRangeIn(data);
-    const maxKeys = this.#parts.options.deletionSliceKeys ?? LIMITS.deletionSliceKeys;
-    return command !== undefined && this.#machine.prepareDeletion(command, maxKeys);
+  #takeCommands({ index, data }: Entry): readonly LoggedCommand[] {
+    const waiting = this.#waiting;
+    this.#waiting = undefined;
+    if (waiting?.index === index) return waiting.commands;
+    return data.length === 0 ? [] : commandsIn(data).map(decodeCommand);
+  }
+
+  /** Runs one slice if the entry deletes many keys, and returns whether more slices follow. Only puts share an entry. */
+  #mustPrepare(commands: readonly LoggedCommand[]): boolean {
+    const command = commands[0]?.command;
+    if (command === undefined || command.kind === 'put') return false;
+    return this.#machine.prepareDeletion(command, this.#parts.options.deletionSliceKeys ?? LIMITS.deletionSliceKeys);
   }
 
   /** Whether values that the entry looks at are on the disk only. They are on their way then. */
-  #mustRead({ data }: Entry): boolean {
-    if (this.#machine.unreadBytes === 0 || data.length === 0) return false;
+  #mustRead(commands: readonly LoggedCommand[]): boolean {
+    if (this.#machine.unreadBytes === 0) return false;
     const { isTold } = this.#parts.changes;
-    const unread = new Set(
-      commandsIn(data).flatMap((one) => this.#machine.unreadValuesOf(decodeCommand(one).command, isTold)),
-    );
+    const unread = new Set(commands.flatMap(({ command }) => this.#machine.unreadValuesOf(command, isTold)));
     if (unread.size > 0) this.#values.start(this.#machine, unread);
     return unread.size > 0;
   }
 
-  #applyCommand(entry: Entry, data: Uint8Array): void {
-    const { id, command, stamp, caller } = decodeCommand(data);
+  #applyCommand(entry: Entry, { id, command, stamp, caller }: LoggedCommand): void {
     if (command.kind === 'raiseLevel') this.#checkLevel(command.level);
     const { observer } = this.#parts;
     observer?.applying();

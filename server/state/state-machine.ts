@@ -39,7 +39,7 @@ import type { Pin } from './mvcc/pins.js';
 import { PreparedDeletion } from './mvcc/prepared-deletion.js';
 import { RANGE_SLICE_KEYS, RangeCursor } from './mvcc/range-cursor.js';
 import { afterAllOf, type RevisionRecord } from './mvcc/revision.js';
-import { RevisionWriter } from './mvcc/revision-writer.js';
+import { type PreparedKeys, RevisionWriter } from './mvcc/revision-writer.js';
 import { Store } from './mvcc/store.js';
 import { comparedKeys, decidePath, executePath, validateDeleteRange, validatePath, validatePut } from './mvcc/txn.js';
 import { type IsTold, unreadFrom, type UnreadSlice, unreadValuesOf } from './mvcc/unread-values.js';
@@ -78,8 +78,9 @@ export class StateMachine {
   readonly #auth: AuthTable;
   readonly #alarms: AlarmTable;
   readonly #compaction: Compaction;
+  /** A preparation is garbage collected with its command, whether that was applied, refused or dropped. */
+  readonly #deletions = new WeakMap<Command, PreparedDeletion>();
   #level: number;
-  #deletion: PreparedDeletion | undefined;
 
   /** For a state that is already there; see StateRebuild. */
   constructor({ store, members, sessions, auth, alarms, level }: StateParts) {
@@ -130,7 +131,7 @@ export class StateMachine {
 
   /** What `command` looks at of them, or ends before watchers. It is applied once keepValue() was given each, and readTxn likewise. */
   unreadValuesOf(command: Command, isTold: IsTold = () => false): readonly UnreadKeyValue[] {
-    return this.unreadBytes === 0 ? [] : unreadValuesOf(this.#store, command, isTold);
+    return this.unreadBytes === 0 ? [] : unreadValuesOf(this.#store, command, isTold, this.#prepared(command));
   }
 
   /** For whoever goes through all keys, from '' on. */
@@ -243,9 +244,11 @@ export class StateMachine {
       case 'leaseGrant':
         return this.#told(grantLease(this.#store, command, entryIndex));
       case 'leaseRevoke':
-        return this.#told(revokeLease(this.#store, command, this.#sessions.timeMs));
+        return this.#told(revokeLease(this.#store, command, this.#sessions.timeMs, this.#prepared(command)));
       case 'leaseExpire':
-        return this.#told(expireLeases(this.#store, command, entryTerm, this.#sessions.timeMs));
+        return this.#told(
+          expireLeases(this.#store, command, entryTerm, this.#sessions.timeMs, this.#prepared(command)),
+        );
       case 'leaseCheckpoint':
         return this.#told(checkpointLeases(this.#store, command, entryTerm));
       case 'sessionOpen':
@@ -267,16 +270,21 @@ export class StateMachine {
     }
   }
 
-  /** One slice of the work that `command` can do before it is applied. Whether there is more. */
-  prepareDeletion(command: DeleteRangeCommand, maxKeys: number): boolean {
-    if (this.#deletion?.isOf(command) !== true) this.#deletion = PreparedDeletion.of(this.#store, command, maxKeys);
-    this.#deletion?.step(maxKeys);
-    return this.#deletion?.isDone === false;
+  /**
+   * Runs one slice of the preparation of a command that deletes more than `sliceKeys` keys, and returns whether more slices follow.
+   * Pass the same command object to every call and to `apply`.
+   */
+  prepareDeletion(command: Command, sliceKeys: number): boolean {
+    const begun = this.#deletions.get(command);
+    const deletion = begun?.isCurrent === true ? begun : PreparedDeletion.of(this.#store, command, sliceKeys);
+    if (deletion === undefined) return false;
+    this.#deletions.set(command, deletion);
+    return deletion.step();
   }
 
-  /** After its entry, also where that was refused. */
-  forgetDeletion(): void {
-    this.#deletion = undefined;
+  #prepared(command: Command): PreparedKeys | undefined {
+    const deletion = this.#deletions.get(command);
+    return deletion?.isCurrent === true ? deletion.keys : undefined;
   }
 
   /** Answers a txn that only reads from the state as it stands, without the log. The txn isReadOnlyTxn. */
@@ -346,31 +354,23 @@ export class StateMachine {
   }
 
   #applyDeleteRange(command: DeleteRangeCommand): Applied {
-    const prepared = this.#deletion;
-    if (prepared?.isDone === true && prepared.isOf(command)) return this.#applyPrepared(command, prepared);
-    const refusal = checkDeleteRange(command) ?? validateDeleteRange(this.#store, command);
+    const prepared = this.#prepared(command);
+    const refusal = checkDeleteRange(command) ?? validateDeleteRange(this.#store, command, prepared);
     if (refusal !== undefined) return this.#refused(refusal);
-    const writer = new RevisionWriter(this.#store, 'delete');
+    const writer = new RevisionWriter(this.#store, 'delete', prepared);
     const deleted = writer.deleteRange(command);
     const prevKvs = command.prevKv ? deleted.map(wholeOf) : [];
     return this.#applied({ kind: 'deleteRange', deleted: deleted.length, prevKvs }, writer);
-  }
-
-  #applyPrepared(command: DeleteRangeCommand, deletion: PreparedDeletion): Applied {
-    const refusal = checkDeleteRange(command) ?? deletion.refusal;
-    if (refusal !== undefined) return this.#refused(refusal);
-    deletion.apply();
-    const prevKvs = command.prevKv ? deletion.events.flatMap(({ prevKv }) => (prevKv ? wholeOf(prevKv) : [])) : [];
-    return this.#applied({ kind: 'deleteRange', deleted: deletion.events.length, prevKvs }, deletion);
   }
 
   #applyTxn(command: TxnCommand): Applied {
     const malformed = checkTxn(command);
     if (malformed !== undefined) return this.#refused(malformed);
     const path = decidePath(this.#store, command);
-    const refusal = validatePath(this.#store, path);
+    const prepared = this.#prepared(command);
+    const refusal = validatePath(this.#store, path, prepared);
     if (refusal !== undefined) return this.#refused(refusal);
-    const writer = new RevisionWriter(this.#store, 'txn');
+    const writer = new RevisionWriter(this.#store, 'txn', prepared);
     const results = executePath(writer, path);
     return this.#applied({ kind: 'txn', succeeded: path.succeeded, results }, writer);
   }

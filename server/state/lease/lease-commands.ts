@@ -6,13 +6,14 @@
  */
 import type { ByteString } from '../../lib/bytes.js';
 import type {
+  Command,
   LeaseCheckpointCommand,
   LeaseExpireCommand,
   LeaseGrantCommand,
   LeaseGranted,
   LeaseRevokeCommand,
 } from '../command.js';
-import { RevisionWriter } from '../mvcc/revision-writer.js';
+import { type PreparedKeys, RevisionWriter } from '../mvcc/revision-writer.js';
 import type { Store } from '../mvcc/store.js';
 import { type Refusal, refuse } from '../refusal.js';
 import type { CommandResult, Event, LeaseInfo, StateWrite } from '../result.js';
@@ -50,9 +51,14 @@ export function grantLease(
   };
 }
 
-export function revokeLease(store: Store, { id }: LeaseRevokeCommand, timeMs: number): LeaseOutcome | Refusal {
+export function revokeLease(
+  store: Store,
+  { id }: LeaseRevokeCommand,
+  timeMs: number,
+  prepared?: PreparedKeys,
+): LeaseOutcome | Refusal {
   if (store.leases.get(id) === undefined) return refuse('LEASE_NOT_FOUND', `lease ${id}`);
-  const { events, writes } = endKeys(store, id, 'leaseRevoked');
+  const { events, writes } = endKeys(store, id, 'leaseRevoked', prepared);
   const grants = store.grants.endLeases([id], 'leaseRevoked', timeMs);
   return {
     result: { kind: 'leaseRevoke' },
@@ -62,25 +68,35 @@ export function revokeLease(store: Store, { id }: LeaseRevokeCommand, timeMs: nu
   };
 }
 
-/** Each lease that it ends takes its keys in one revision of its own, in the order in which they are named. */
-export function expireLeases(
-  store: Store,
-  { term, leases }: LeaseExpireCommand,
-  entryTerm: number,
-  timeMs: number,
-): LeaseOutcome {
-  const expired: bigint[] = [];
-  const events: Event[] = [];
-  const writes: StateWrite[] = [];
+/** Returns the leases that a command ends, in order. It does not check the term of an expiry. */
+export function leasesEndedBy(store: Store, command: Command): readonly bigint[] {
+  if (command.kind === 'leaseRevoke') return [command.id];
+  const ids = new Set<bigint>();
   let taken = 0;
-  for (const named of term === entryTerm ? leases : []) {
+  for (const named of command.kind === 'leaseExpire' ? command.leases : []) {
     const { id } = named;
-    if (find(store, named) === undefined) continue;
+    if (find(store, named) === undefined || ids.has(id)) continue;
     const hangsOnIt = store.leases.keyCount(id) + store.grants.onLease(id);
     if (taken > 0 && taken + hangsOnIt > EXPIRE_KEYS_TARGET) break;
     taken += hangsOnIt;
-    const writer = endKeys(store, id, 'leaseExpired');
-    expired.push(id);
+    ids.add(id);
+  }
+  return [...ids];
+}
+
+/** Each lease that it ends takes its keys in one revision of its own, in the order in which they are named. */
+export function expireLeases(
+  store: Store,
+  command: LeaseExpireCommand,
+  entryTerm: number,
+  timeMs: number,
+  prepared?: PreparedKeys,
+): LeaseOutcome {
+  const expired = command.term === entryTerm ? leasesEndedBy(store, command) : [];
+  const events: Event[] = [];
+  const writes: StateWrite[] = [];
+  for (const id of expired) {
+    const writer = endKeys(store, id, 'leaseExpired', prepared);
     for (const event of writer.events) events.push(event);
     for (const write of writer.writes) writes.push(write);
     writes.push({ kind: 'deleteLease', id });
@@ -121,9 +137,10 @@ function endKeys(
   store: Store,
   id: bigint,
   cause: 'leaseRevoked' | 'leaseExpired',
+  prepared: PreparedKeys | undefined,
 ): Pick<RevisionWriter, 'events' | 'writes'> {
-  const writer = new RevisionWriter(store, cause);
-  writer.deleteKeys(store.leases.keysOf(id));
+  const writer = new RevisionWriter(store, cause, prepared);
+  writer.deleteLeaseKeys(id);
   store.leases.remove(id);
   return writer;
 }

@@ -1,89 +1,130 @@
 /**
- * The events and writes of a deletion of many keys, made in slices before it is applied. To make them takes most of its time, and in one go
- * it would keep a member from its heartbeats. Nothing changes meanwhile: with or without them, the deletion does the same.
+ * The first step of a large deletion, run in slices before its command is applied: find the keys, sort those of a lease, and allocate
+ * their events and writes. In a single event-loop turn this work would delay heartbeats. The store is only read, and the command has
+ * the same effect with and without preparation.
  */
-import type { ByteString } from '../../lib/bytes.js';
-import type { Refusal } from '../refusal.js';
-import type { Event, StateWrite } from '../result.js';
-import type { KeyHistory } from './key-history.js';
+import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
+import { checkTxn } from '../check-request.js';
+import type { Command, TxnCommand, TxnOp } from '../command.js';
+import { leasesEndedBy } from '../lease/lease-commands.js';
+import type { DeleteCause } from '../result.js';
 import { endOf, isSingleKey, type KeyRange } from './key-range.js';
-import { tombstone } from './revision-writer.js';
+import { allocateDeletion, type KeyDeletion, liveHistoryOf, type PreparedKeys } from './revision-writer.js';
+import { SlicedSort } from './sliced-sort.js';
 import type { Store } from './store.js';
+import { decidePath, type TakenPath } from './txn.js';
+import { comparesUnreadValue } from './unread-values.js';
 import { WriteSize } from './write-size.js';
 
+/** Yields at the end of each slice. */
+type Slices = Generator<void, void>;
+
 export class PreparedDeletion {
-  /** One of each for every key, in order. */
-  readonly events: Event[] = [];
-  readonly writes: StateWrite[] = [];
-  readonly #histories: KeyHistory[] = [];
+  /** Holds complete ranges and leases only. Any other is deleted without preparation. */
+  readonly keys: PreparedKeys = new Map();
   readonly #store: Store;
-  readonly #range: KeyRange;
-  readonly #main: number;
+  readonly #revision: number;
   readonly #size: WriteSize;
-  /** Undefined once it is done. */
-  #nextKey: ByteString | undefined;
-  #refusal: Refusal | undefined;
+  readonly #slices: Slices;
+  readonly #sliceKeys: number;
+  /** Keys that the current slice may still visit. */
+  #budget = 0;
+  /** The command exceeds the write limits and will be refused, so allocating more would only waste memory. */
+  #isTooLarge = false;
 
-  private constructor(store: Store, range: KeyRange) {
+  private constructor(store: Store, command: Command, sliceKeys: number) {
     this.#store = store;
-    this.#range = range;
-    this.#main = store.revision + 1;
+    this.#revision = store.revision;
     this.#size = new WriteSize(store);
-    this.#nextKey = range.key;
+    this.#sliceKeys = sliceKeys;
+    this.#slices = this.#prepare(command);
   }
 
-  /** Undefined for a range of `maxKeys` or fewer. */
-  static of(store: Store, range: KeyRange, maxKeys: number): PreparedDeletion | undefined {
-    if (isSingleKey(range) || store.keys.scan(range.key, endOf(range), maxKeys, () => true) === undefined)
+  /**
+   * Returns undefined if the command visits at most `sliceKeys` keys, if it is a malformed transaction, and while the branch of a
+   * transaction depends on a value that has not been read from disk.
+   */
+  static of(store: Store, command: Command, sliceKeys: number): PreparedDeletion | undefined {
+    if (countKeys(store, command, sliceKeys + 1) <= sliceKeys) return undefined;
+    if (command.kind === 'txn' && (checkTxn(command) !== undefined || comparesUnreadValue(store, command)))
       return undefined;
-    return new PreparedDeletion(store, range);
+    return new PreparedDeletion(store, command, sliceKeys);
   }
 
-  get isDone(): boolean {
-    return this.#nextKey === undefined;
+  /** False once any key has been written since the preparation began. */
+  get isCurrent(): boolean {
+    return this.#revision === this.#store.revision;
   }
 
-  /** The deletion would write too much. */
-  get refusal(): Refusal | undefined {
-    return this.#refusal;
+  /** Runs one slice. Returns whether more slices follow. */
+  step(): boolean {
+    this.#budget = this.#sliceKeys;
+    return this.#slices.next().done !== true;
   }
 
-  /** Whether it is that of this range, and no key was written since it began. */
-  isOf({ key, rangeEnd }: KeyRange): boolean {
-    return key === this.#range.key && rangeEnd === this.#range.rangeEnd && this.#main === this.#store.revision + 1;
-  }
-
-  /** Goes through up to `maxKeys` keys. */
-  step(maxKeys: number): void {
-    if (this.#nextKey === undefined) return;
-    this.#nextKey = this.#store.keys.scan(this.#nextKey, endOf(this.#range), maxKeys, (history) => this.#add(history));
-  }
-
-  /** False: that is more than one request may write. */
-  #add(history: KeyHistory): boolean {
-    const prevKv = history.live;
-    if (prevKv === undefined) return true;
-    this.#refusal = this.#size.addDelete({ key: prevKv.key, rangeEnd: '' });
-    const revision = { main: this.#main, sub: this.events.length };
-    const kv = tombstone(prevKv.key, revision.main);
-    this.#histories.push(history);
-    this.events.push({ type: 'delete', kv, revision, prevKv, cause: 'delete' });
-    this.writes.push({ kind: 'putRevision', revision, tombstone: true, kv, cause: 'delete' });
-    return this.#refusal === undefined;
-  }
-
-  /** Once it is done and not refused. */
-  apply(): void {
-    const { events } = this;
-    if (events.length > 0) this.#store.advance(this.#main);
-    for (const [sub, history] of this.#histories.entries()) {
-      const event = events[sub] as Event;
-      // Its value may have come into memory since.
-      const prevKv = history.live;
-      if (prevKv !== event.prevKv) events[sub] = { ...event, prevKv };
-      history.append(event.kv, sub);
-      this.#store.leases.move(event.kv.key, prevKv?.lease ?? 0n, 0n);
-      this.#store.countWrite(event.kv, prevKv);
+  *#prepare(command: Command): Slices {
+    if (command.kind === 'deleteRange') yield* this.#prepareRange(command, 'delete');
+    else if (command.kind === 'txn') yield* this.#preparePath(decidePath(this.#store, command));
+    else {
+      const cause = command.kind === 'leaseRevoke' ? 'leaseRevoked' : 'leaseExpired';
+      for (const id of leasesEndedBy(this.#store, command)) yield* this.#prepareLease(id, cause);
     }
   }
+
+  *#preparePath({ ops }: TakenPath): Slices {
+    for (const op of ops) {
+      if (op.kind === 'txn') yield* this.#preparePath(op.path);
+      else if (op.kind === 'deleteRange' && !isSingleKey(op)) yield* this.#prepareRange(op, 'txn');
+    }
+  }
+
+  *#prepareRange(range: KeyRange, cause: DeleteCause): Slices {
+    const deletions: KeyDeletion[] = [];
+    let next: ByteString | undefined = range.key;
+    while (next !== undefined && !this.#isTooLarge) {
+      if (this.#budget === 0) yield;
+      next = this.#store.keys.scan(next, endOf(range), this.#budget, (history, key) => {
+        this.#budget -= 1;
+        if (history.live === undefined) return true;
+        deletions.push(allocateDeletion(history, cause));
+        this.#isTooLarge = this.#size.addDelete({ key, rangeEnd: '' }) !== undefined;
+        return !this.#isTooLarge;
+      });
+    }
+    if (!this.#isTooLarge) this.keys.set(range, deletions);
+  }
+
+  *#prepareLease(id: bigint, cause: DeleteCause): Slices {
+    const unsorted: ByteString[] = [];
+    this.#store.leases.everyKey(id, (key) => unsorted.push(key) > 0);
+    const sort = new SlicedSort(unsorted, compareByteStrings, Infinity);
+    let sorted: readonly ByteString[] | undefined;
+    while ((sorted = sort.step(this.#sliceKeys)) === undefined) yield;
+    const deletions: KeyDeletion[] = [];
+    for (const key of sorted) {
+      if (this.#budget === 0) yield;
+      this.#budget -= 1;
+      deletions.push(allocateDeletion(liveHistoryOf(this.#store, key), cause));
+    }
+    this.keys.set(id, deletions);
+  }
+}
+
+/** Counts the keys in the ranges and leases that `op` may delete, tombstones and both branches included. May stop at `max`. */
+function countKeys(store: Store, op: Command | TxnOp, max: number): number {
+  let count = 0;
+  if (op.kind === 'txn') count = countBranchKeys(store, op, max);
+  else if (op.kind === 'leaseRevoke' || op.kind === 'leaseExpire') {
+    for (const id of leasesEndedBy(store, op)) count += store.leases.keyCount(id);
+  } else if (op.kind === 'deleteRange' && !isSingleKey(op)) {
+    store.keys.scan(op.key, endOf(op), max, () => (count += 1) > 0);
+  }
+  return count;
+}
+
+function countBranchKeys(store: Store, { success, failure }: TxnCommand, max: number): number {
+  let count = 0;
+  for (const op of success) count += countKeys(store, op, max - count);
+  for (const op of failure) count += countKeys(store, op, max - count);
+  return count;
 }

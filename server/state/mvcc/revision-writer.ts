@@ -3,14 +3,34 @@
  * first write; a request that writes nothing leaves it where it was. What may be refused is refused before.
  */
 import { assert } from '../../lib/assert.js';
-import type { ByteString } from '../../lib/bytes.js';
+import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
 import type { DeleteRangeCommand, FenceOp, PutCommand } from '../command.js';
 import { raiseFence } from '../grant/fence-mark.js';
 import type { DeleteCause, Event, HeldKeyValue, KeyValue, Revision, StateWrite } from '../result.js';
 import { wholeOf } from '../held-value.js';
 import { KeyHistory } from './key-history.js';
+import { endOf, type KeyRange } from './key-range.js';
 import { afterAllOf } from './revision.js';
+import { SortedKeys } from './sorted-keys.js';
 import type { Store } from './store.js';
+
+type Writable<T> = { -readonly [Field in keyof T]: T[Field] };
+
+/**
+ * The event and the write that delete one key. A deletion has two steps: `allocateDeletion` creates these objects and can run in
+ * advance; RevisionWriter then fills in the revision and the previous value, and changes the store.
+ */
+export interface KeyDeletion {
+  readonly history: KeyHistory;
+  readonly event: Writable<Omit<Event, 'kv' | 'revision'>> & {
+    readonly kv: Writable<KeyValue>;
+    readonly revision: Writable<Revision>;
+  };
+  readonly write: StateWrite;
+}
+
+/** By range operation or lease ID: the deletions of the keys that it had before the command, in key order. */
+export type PreparedKeys = Map<KeyRange | bigint, readonly KeyDeletion[]>;
 
 export class RevisionWriter {
   #events: Event[] = [];
@@ -18,10 +38,14 @@ export class RevisionWriter {
   readonly #store: Store;
   readonly #cause: DeleteCause;
   readonly #begin: number;
+  readonly #prepared: PreparedKeys | undefined;
+  /** Keys that this request has created, and that prepared ranges therefore lack. */
+  #created: SortedKeys<KeyHistory> | undefined;
 
   /** `cause`: why whatever it deletes is deleted. */
-  constructor(store: Store, cause: DeleteCause) {
+  constructor(store: Store, cause: DeleteCause, prepared?: PreparedKeys) {
     this.#store = store;
+    this.#prepared = prepared;
     this.#cause = cause;
     this.#begin = store.revision;
   }
@@ -47,9 +71,9 @@ export class RevisionWriter {
   /** Returns what the key was before. */
   put(command: PutCommand): HeldKeyValue | undefined {
     const { key } = command;
-    const history = this.#store.keys.get(key);
+    let history = this.#store.keys.get(key);
     const prevKv = history?.live;
-    const revision = this.#next();
+    const revision = { main: this.#begin + 1, sub: this.#nextSub() };
     const kv: KeyValue = {
       key,
       value: command.ignoreValue && prevKv !== undefined ? wholeOf(prevKv).value : command.value,
@@ -58,9 +82,12 @@ export class RevisionWriter {
       version: prevKv === undefined ? 1 : prevKv.version + 1,
       lease: command.ignoreLease && prevKv !== undefined ? prevKv.lease : command.lease,
     };
-    if (history === undefined) this.#store.keys.set(key, new KeyHistory(kv, revision.sub));
-    else history.append(kv, revision.sub);
-    this.#record('put', kv, revision, prevKv);
+    if (history === undefined) {
+      history = new KeyHistory(kv, revision.sub);
+      this.#store.keys.set(key, history);
+    } else history.append(kv, revision.sub);
+    if (this.#prepared !== undefined && prevKv === undefined) (this.#created ??= new SortedKeys()).set(key, history);
+    this.#record({ type: 'put', kv, revision, prevKv }, { kind: 'putRevision', revision, tombstone: false, kv });
     return prevKv;
   }
 
@@ -73,49 +100,66 @@ export class RevisionWriter {
   /** Returns what was deleted, in key order. */
   deleteRange(command: DeleteRangeCommand): readonly HeldKeyValue[] {
     const deleted: HeldKeyValue[] = [];
-    this.#store.everyLive(command, (prevKv, history) => {
-      this.#delete(prevKv, history);
-      deleted.push(prevKv);
-      return true;
-    });
+    for (const deletion of this.#preparedRange(command) ?? this.#allocateRange(command)) {
+      const prevKv = this.#delete(deletion);
+      if (prevKv !== undefined) deleted.push(prevKv);
+    }
     return deleted;
   }
 
-  /** In the order given. All of them exist. */
-  deleteKeys(keys: readonly ByteString[]): void {
-    for (const key of keys) {
-      const history = this.#store.keys.get(key);
-      const prevKv = history?.live;
-      assert(history !== undefined && prevKv !== undefined, 'a key to delete does not exist', { key });
-      this.#delete(prevKv, history);
-    }
+  /** Deletes the keys attached to a lease, in key order. */
+  deleteLeaseKeys(id: bigint): void {
+    const store = this.#store;
+    const deletions =
+      this.#prepared?.get(id) ??
+      store.leases.keysOf(id).map((key) => allocateDeletion(liveHistoryOf(store, key), this.#cause));
+    for (const deletion of deletions) this.#delete(deletion);
   }
 
-  #delete(prevKv: HeldKeyValue, history: KeyHistory): void {
-    const revision = this.#next();
-    const kv = tombstone(prevKv.key, revision.main);
+  #allocateRange(range: KeyRange): readonly KeyDeletion[] {
+    const deletions: KeyDeletion[] = [];
+    this.#store.everyLive(range, (_, history) => deletions.push(allocateDeletion(history, this.#cause)) > 0);
+    return deletions;
+  }
+
+  /** Returns the prepared deletions of a range, merged with those of the keys that this request has created in it. */
+  #preparedRange(range: KeyRange): readonly KeyDeletion[] | undefined {
+    const prepared = this.#prepared?.get(range);
+    if (prepared === undefined) return undefined;
+    // The objects become events, so they must not be used twice.
+    this.#prepared?.delete(range);
+    const created: KeyDeletion[] = [];
+    const add = (history: KeyHistory): boolean => created.push(allocateDeletion(history, this.#cause)) > 0;
+    this.#created?.scan(range.key, endOf(range), Infinity, add);
+    if (created.length === 0) return prepared;
+    // Both lists are sorted, so this sort is one merge.
+    return prepared.concat(created).sort((a, b) => compareByteStrings(a.event.kv.key, b.event.kv.key));
+  }
+
+  /** Returns the deleted version, or undefined if an earlier operation of this request has already deleted the key. */
+  #delete({ history, event, write }: KeyDeletion): HeldKeyValue | undefined {
+    const prevKv = history.live;
+    if (prevKv === undefined) return undefined;
+    const { kv, revision } = event;
+    revision.main = this.#begin + 1;
+    revision.sub = this.#nextSub();
+    kv.modRevision = revision.main;
+    event.prevKv = prevKv;
     history.append(kv, revision.sub);
-    this.#record('delete', kv, revision, prevKv);
+    this.#record(event, write);
+    return prevKv;
   }
 
-  #next(): Revision {
+  #nextSub(): number {
     const sub = this.#events.length;
     if (sub === 0) this.#store.advance(this.#begin + 1);
-    return { main: this.#begin + 1, sub };
+    return sub;
   }
 
-  #record(type: Event['type'], kv: KeyValue, revision: Revision, prevKv: HeldKeyValue | undefined): void {
+  #record(event: Event, write: StateWrite): void {
+    const { kv, prevKv } = event;
     this.#store.leases.move(kv.key, prevKv?.lease ?? 0n, kv.lease);
     this.#store.countWrite(kv, prevKv);
-    if (type === 'put') {
-      this.#add({ type, kv, revision, prevKv }, { kind: 'putRevision', revision, tombstone: false, kv });
-      return;
-    }
-    const cause = this.#cause;
-    this.#add({ type, kv, revision, prevKv, cause }, { kind: 'putRevision', revision, tombstone: true, kv, cause });
-  }
-
-  #add(event: Event, write: StateWrite): void {
     if (this.#events.length === 0) {
       // Most requests write once, and an array that a first element is pushed into gets room for seventeen.
       this.#events = [event];
@@ -125,6 +169,24 @@ export class RevisionWriter {
     this.#events.push(event);
     this.#writes.push(write);
   }
+}
+
+/** The first step of deleting a key. It changes nothing in the store. */
+export function allocateDeletion(history: KeyHistory, cause: DeleteCause): KeyDeletion {
+  const revision = { main: 0, sub: 0 };
+  const kv = tombstone(history.key, 0);
+  return {
+    history,
+    event: { type: 'delete', kv, revision, prevKv: undefined, cause },
+    write: { kind: 'putRevision', revision, tombstone: true, kv, cause },
+  };
+}
+
+/** Asserts that the key exists. */
+export function liveHistoryOf(store: Store, key: ByteString): KeyHistory {
+  const history = store.keys.get(key);
+  assert(history?.live !== undefined, 'a key to delete does not exist', { key });
+  return history;
 }
 
 /** Version 0 marks it: no key that exists has that. */

@@ -21,7 +21,7 @@ import type { HeldKeyValue, PendingRange, TxnOpResult } from '../result.js';
 import { wholeOf } from '../held-value.js';
 import { endOf, FROM_KEY_ON, isSingleKey } from './key-range.js';
 import { afterAllOf } from './revision.js';
-import type { RevisionWriter } from './revision-writer.js';
+import type { PreparedKeys, RevisionWriter } from './revision-writer.js';
 import type { Store } from './store.js';
 import { WriteSize } from './write-size.js';
 
@@ -103,11 +103,11 @@ function isSatisfied(result: CompareResult, order: number): boolean {
 }
 
 /** Every put of the taken path, then every range: etcd's order, which decides what a doubly wrong txn is told. */
-export function validatePath(store: Store, path: TakenPath): Refusal | undefined {
+export function validatePath(store: Store, path: TakenPath, prepared?: PreparedKeys): Refusal | undefined {
   return (
     new PutValidation(store).validate(path) ??
     validateRanges(store, path) ??
-    validateSize({ size: new WriteSize(store), room: new LeaseRoom(store) }, path)
+    validateSize({ size: new WriteSize(store, prepared), room: new LeaseRoom(store) }, path)
   );
 }
 
@@ -129,8 +129,12 @@ function validateSize(sizes: Sizes, path: TakenPath): Refusal | undefined {
   return undefined;
 }
 
-export function validateDeleteRange(store: Store, command: DeleteRangeCommand): Refusal | undefined {
-  return new WriteSize(store).addDelete(command);
+export function validateDeleteRange(
+  store: Store,
+  command: DeleteRangeCommand,
+  prepared?: PreparedKeys,
+): Refusal | undefined {
+  return new WriteSize(store, prepared).addDelete(command);
 }
 
 class PutValidation {

@@ -1,9 +1,11 @@
 /** Values that a start has left on the disk, and that nobody has read since. */
 import type { ByteString } from '../../lib/bytes.js';
-import type { Command, TxnOp } from '../command.js';
-import type { UnreadKeyValue } from '../result.js';
+import type { Command, TxnCommand, TxnOp } from '../command.js';
+import { leasesEndedBy } from '../lease/lease-commands.js';
+import type { HeldKeyValue, UnreadKeyValue } from '../result.js';
 import { isInMemory } from '../held-value.js';
 import type { KeyRange } from './key-range.js';
+import type { PreparedKeys } from './revision-writer.js';
 import type { Store } from './store.js';
 
 export interface UnreadSlice {
@@ -29,25 +31,30 @@ export type IsTold = (key: ByteString) => boolean;
  * Those that a command looks at, and those that it ends and somebody is told. Applying never waits, so they are read before. It names too
  * many rather than too few: of a transaction, those of both branches.
  */
-export function unreadValuesOf(store: Store, command: Command, isTold: IsTold): readonly UnreadKeyValue[] {
+export function unreadValuesOf(
+  store: Store,
+  command: Command,
+  isTold: IsTold,
+  prepared?: PreparedKeys,
+): readonly UnreadKeyValue[] {
   const unread = new Set<UnreadKeyValue>();
-  const lookAt = (range: KeyRange, isNeeded = true): void =>
-    store.everyLive(range, (kv) => {
-      if (!isInMemory(kv) && (isNeeded || isTold(kv.key))) unread.add(kv);
-      return true;
-    });
+  const add = (kv: HeldKeyValue | undefined, isNeeded: boolean): true => {
+    if (kv !== undefined && !isInMemory(kv) && (isNeeded || isTold(kv.key))) unread.add(kv);
+    return true;
+  };
+  const lookAt = (range: KeyRange, isNeeded = true): void => store.everyLive(range, (kv) => add(kv, isNeeded));
   const endLease = (id: bigint): void => {
-    for (const key of store.leases.keysOf(id)) lookAt({ key, rangeEnd: '' }, false);
+    const deletions = prepared?.get(id);
+    if (deletions === undefined) for (const key of store.leases.keysOf(id)) add(store.live(key), false);
+    else for (const { history } of deletions) add(history.live, false);
   };
   const visit = (op: Command | TxnOp): void => {
     if (op.kind === 'put') {
       lookAt({ key: op.key, rangeEnd: '' }, op.prevKv || op.ignoreValue);
     } else if (op.kind === 'deleteRange') {
       lookAt(op, op.prevKv);
-    } else if (op.kind === 'leaseRevoke') {
-      endLease(op.id);
-    } else if (op.kind === 'leaseExpire') {
-      for (const { id } of op.leases) endLease(id);
+    } else if (op.kind === 'leaseRevoke' || op.kind === 'leaseExpire') {
+      for (const id of leasesEndedBy(store, op)) endLease(id);
     } else if (op.kind === 'fence') {
       lookAt({ key: op.key, rangeEnd: '' });
     } else if (op.kind === 'txn') {
@@ -57,4 +64,18 @@ export function unreadValuesOf(store: Store, command: Command, isTold: IsTold): 
   };
   visit(command);
   return [...unread];
+}
+
+/** Whether a comparison of the transaction, at any depth, needs a value that has not been read from disk. */
+export function comparesUnreadValue(store: Store, { compares, success, failure }: TxnCommand): boolean {
+  if (store.unreadBytes === 0) return false;
+  const isUnread = (range: KeyRange): boolean => {
+    let isRead = true;
+    store.everyLive(range, (kv) => (isRead = isInMemory(kv)));
+    return !isRead;
+  };
+  return (
+    compares.some((compare) => compare.target === 'value' && isUnread(compare)) ||
+    [...success, ...failure].some((op) => op.kind === 'txn' && comparesUnreadValue(store, op))
+  );
 }

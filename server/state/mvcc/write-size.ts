@@ -5,18 +5,22 @@
  */
 import type { FenceOp, PutCommand } from '../command.js';
 import { type Refusal, refuse } from '../refusal.js';
+import type { HeldKeyValue } from '../result.js';
 import { valueBytesOf } from '../held-value.js';
 import { isSingleKey, type KeyRange } from './key-range.js';
+import type { PreparedKeys } from './revision-writer.js';
 import type { Store } from './store.js';
 import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from './write-limits.js';
 
 export class WriteSize {
   readonly #store: Store;
+  readonly #prepared: PreparedKeys | undefined;
   #writes = 0;
   #bytes = 0;
 
-  constructor(store: Store) {
+  constructor(store: Store, prepared?: PreparedKeys) {
     this.#store = store;
+    this.#prepared = prepared;
   }
 
   addPut(put: PutCommand): Refusal | undefined {
@@ -32,10 +36,13 @@ export class WriteSize {
   addDelete(range: KeyRange): Refusal | undefined {
     if (isSingleKey(range)) return this.#add(range.key.length);
     let refusal: Refusal | undefined;
-    this.#store.everyLive(range, ({ key }) => {
+    const fits = ({ key }: HeldKeyValue): boolean => {
       refusal = this.#add(key.length);
       return refusal === undefined;
-    });
+    };
+    const prepared = this.#prepared?.get(range);
+    if (prepared === undefined) this.#store.everyLive(range, fits);
+    else prepared.every(({ event }) => fits(event.kv));
     return refusal;
   }
 

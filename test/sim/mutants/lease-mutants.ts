@@ -3,6 +3,7 @@ import type { Mutant, Replacement } from './mutant.js';
 
 const KEEPER = 'node/lease/lease-keeper.ts';
 const COMMANDS = 'state/lease/lease-commands.ts';
+const WRITER = 'state/mvcc/revision-writer.ts';
 const TABLE = 'state/lease/lease-table.ts';
 
 /** The lease table's own assertions: what hangs where is not looked at any more. */
@@ -69,8 +70,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: COMMANDS,
-        find: 'const named of term === entryTerm ? leases : []) {\n    const { id } = named;',
-        replace: 'const named of leases) {\n    const { id } = named;',
+        find: 'command.term === entryTerm ? leasesEndedBy(store, command) : [];',
+        replace: 'leasesEndedBy(store, command);',
       },
       ...DEPOSED_GOES_ON,
     ],
@@ -239,9 +240,9 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     hazard: 'The end of a lease forgets one of its keys. The lease table looks away.',
     replacements: [
       {
-        file: COMMANDS,
-        find: 'writer.deleteKeys(store.leases.keysOf(id));',
-        replace: 'writer.deleteKeys(store.leases.keysOf(id).slice(1));',
+        file: WRITER,
+        find: 'store.leases.keysOf(id)',
+        replace: 'store.leases.keysOf(id).slice(1)',
       },
       ...TABLE_ASSERTS_NOTHING,
     ],
@@ -252,7 +253,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: COMMANDS,
-        find: "const { events, writes } = endKeys(store, id, 'leaseRevoked');",
+        find: "const { events, writes } = endKeys(store, id, 'leaseRevoked', prepared);",
         replace: 'store.leases.remove(id);\n  const [events, writes]: [Event[], StateWrite[]] = [[], []];',
       },
       ...TABLE_ASSERTS_NOTHING,
@@ -268,9 +269,9 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
         replace: '    if (from !== 0n && to === 0n) this.#detach(key, from);',
       },
       {
-        file: COMMANDS,
-        find: 'writer.deleteKeys(store.leases.keysOf(id));',
-        replace: 'writer.deleteKeys(store.leases.keysOf(id).filter((key) => store.live(key) !== undefined));',
+        file: WRITER,
+        find: 'store.leases.keysOf(id)',
+        replace: 'store.leases.keysOf(id).filter((key) => store.live(key) !== undefined)',
       },
       ...TABLE_ASSERTS_NOTHING,
     ],
@@ -293,11 +294,11 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: COMMANDS,
-        find: '  const writer = new RevisionWriter(store, cause);\n  writer.deleteKeys(store.leases.keysOf(id));',
+        find: '  const writer = new RevisionWriter(store, cause, prepared);\n  writer.deleteLeaseKeys(id);',
         replace:
           '  const writers = store.leases.keysOf(id).map((key) => {\n' +
           '    const one = new RevisionWriter(store, cause);\n' +
-          '    one.deleteKeys([key]);\n' +
+          "    one.deleteRange({ kind: 'deleteRange', key, rangeEnd: '', prevKv: false });\n" +
           '    return one;\n' +
           '  });\n' +
           '  const events = writers.flatMap((one) => one.events);\n' +

@@ -19,8 +19,8 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'node/applier.ts',
-        find: 'if (entry.data.length > 0) for',
-        replace: "if (entry.data.length > 0 && entry.kind !== 'conf') for",
+        find: 'if (commands.length > 0) for',
+        replace: "if (commands.length > 0 && entry.kind !== 'conf') for",
       },
     ],
   },

@@ -31,11 +31,11 @@ export const NODE_MUTANTS: readonly Mutant[] = [
       {
         file: 'node/applier.ts',
         find:
-          'if (entry.data.length > 0) for (const data of commandsIn(entry.data)) this.#applyCommand(entry, data);\n' +
+          'if (commands.length > 0) for (const logged of commands) this.#applyCommand(entry, logged);\n' +
           '      else this',
         replace:
           'if (entry.data.length > 0) {\n        let isDone = true;\n' +
-          '        for (const data of commandsIn(entry.data)) isDone = this.#applyCommand(entry, data);\n' +
+          '        for (const logged of commands) isDone = this.#applyCommand(entry, logged);\n' +
           '        if (!isDone) continue;\n      } else this',
       },
       {
@@ -46,8 +46,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
       },
       {
         file: 'node/applier.ts',
-        find: '#applyCommand(entry: Entry, data: Uint8Array): void {',
-        replace: '#applyCommand(entry: Entry, data: Uint8Array): boolean {',
+        find: '}: LoggedCommand): void {',
+        replace: '}: LoggedCommand): boolean {',
       },
       {
         file: 'node/applier.ts',

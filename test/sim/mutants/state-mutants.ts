@@ -20,8 +20,8 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'node/applier.ts',
-        find: 'if (lane.isFull || this.#mustRead(entry)) break;',
-        replace: 'if (lane.isFull) break;',
+        find: 'lane.isFull || this.#mustRead(commands)',
+        replace: 'lane.isFull',
       },
       {
         file: 'state/held-value.ts',
@@ -57,12 +57,8 @@ export const STATE_MUTANTS: readonly Mutant[] = [
       },
       {
         file: 'state/mvcc/revision-writer.ts',
-        find: '    this.#store.everyLive(command, (prevKv, history) => {\n      this.#delete(prevKv, history);',
-        replace:
-          '    const found: [KeyValue, KeyHistory][] = [];\n' +
-          '    this.#store.everyLive(command, (prevKv, history) => found.push([prevKv, history]) > 0);\n' +
-          '    found.sort(([, a], [, b]) => a.place - b.place);\n' +
-          '    found.forEach(([prevKv, history]) => {\n      this.#delete(prevKv, history);',
+        find: '    return deletions;',
+        replace: '    return deletions.sort((a, b) => a.history.place - b.history.place);',
       },
     ],
   },
@@ -107,8 +103,37 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'state/mvcc/prepared-deletion.ts',
-        find: 'return this.#nextKey === undefined;',
-        replace: 'return this.#nextKey === undefined || this.events.length > 0;',
+        find: 'while (next !== undefined && !this.#isTooLarge) {',
+        replace: 'while (next !== undefined && deletions.length === 0) {',
+      },
+    ],
+  },
+  {
+    name: 'prepared lease keys are not sorted',
+    hazard: 'The keys of a large lease are deleted in the order of attachment, which differs after a restart.',
+    replacements: [
+      { file: 'state/mvcc/prepared-deletion.ts', find: 'const key of sorted', replace: 'const key of unsorted' },
+    ],
+  },
+  {
+    name: 'prepared lease end has the wrong cause',
+    hazard: 'Watchers see the keys of a large revoked lease as expired, and the reverse.',
+    replacements: [
+      {
+        file: 'state/mvcc/prepared-deletion.ts',
+        find: "? 'leaseRevoked' : 'leaseExpired'",
+        replace: "? 'leaseExpired' : 'leaseRevoked'",
+      },
+    ],
+  },
+  {
+    name: 'prepared transaction keeps a key',
+    hazard: 'A large range deletion inside a transaction skips its first key.',
+    replacements: [
+      {
+        file: 'state/mvcc/prepared-deletion.ts',
+        find: 'this.keys.set(range, deletions);',
+        replace: "this.keys.set(range, deletions.slice(cause === 'txn' ? 1 : 0));",
       },
     ],
   },
