@@ -32,6 +32,7 @@ import { randomId } from './grant/random-id.js';
 import { type Clock, systemClock } from './lib/clock.js';
 import { createWarningLogger, type Logger } from './lib/logger.js';
 import { type Random, systemRandom } from './lib/random.js';
+import { decodeSavedSecret } from './lib/saved-text.js';
 import { GrpcTransport } from './transport/grpc-transport.js';
 import { Connections } from './transport/connections.js';
 import { type MemberDoor, MemoryTransport } from './transport/memory-transport.js';
@@ -134,7 +135,7 @@ export async function connect(
 
 function textOf(path: string): string {
   try {
-    return readFileSync(path, 'utf8');
+    return decodeSavedSecret(readFileSync(path));
   } catch (error) {
     throw new QuorateError('INVALID_ARGUMENT', { detail: `cannot read the password: ${String(error)}`, cause: error });
   }
@@ -378,7 +379,8 @@ function clientOf(basis: Basis, { caller, isExactlyOnce }: Opened): Client {
     },
     observe: streams,
     memberTime: () => basis.memberTime.wallTime(basis.clock.now()),
-    openWatch: (range, from, prevKv, isKnown, onBehind) => watches.open({ range, from, prevKv, isKnown }, onBehind),
+    openWatch: (range, from, prevKv, isKnown, onBehind, allowFuture) =>
+      watches.open({ range, from, prevKv, isKnown, allowFuture }, onBehind),
     stats() {
       caller.count();
       return { ...stats };

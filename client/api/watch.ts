@@ -16,6 +16,11 @@ import { traceWatch, type WatchTrace } from './tracing.js';
 export interface WatchOptions {
   /** The first revision of interest. Default: whatever happens from now on. Not together with `initial`. */
   readonly from?: Revision;
+  /**
+   * Wait for a `from` that the cluster has not reached yet. Default: false, so a `from` beyond the next revision yields
+   * `resync` and logs a warning, because it usually comes from a cluster that was since restored or rebuilt.
+   */
+  readonly allowFuture?: boolean;
   /** Begin with the range as it is now. */
   readonly initial?: boolean;
   /** Add to each event the key as it was before. */
@@ -27,6 +32,7 @@ export interface WatchOptions {
 /** The last one is that of keyspaces. Who misspells `from` would else miss events. */
 export const WATCH_OPTIONS: NamesOf<WatchOptions & { readonly invalid: unknown }> = {
   from: true,
+  allowFuture: true,
   initial: true,
   prevKv: true,
   signal: true,
@@ -63,6 +69,7 @@ export interface WatchPorts {
     prevKv: boolean,
     isKnown: boolean,
     onBehind: (revision: Revision) => void,
+    allowFuture: boolean,
   ) => NewsSource;
   /** Reads a page of the range. */
   readonly read: (
@@ -208,7 +215,15 @@ export class Watch implements AsyncIterable<WatchBatch> {
     endsAtCompaction: boolean,
   ): AsyncGenerator<WatchBatch, Revision | undefined, undefined> {
     const onBehind = (revision: Revision): void => this.#tell('behind', revision);
-    const source = this.#ports.open(this.#range, from, this.#options.prevKv ?? false, endsAtCompaction, onBehind);
+    const { prevKv, allowFuture } = this.#options;
+    const source = this.#ports.open(
+      this.#range,
+      from,
+      prevKv ?? false,
+      endsAtCompaction,
+      onBehind,
+      allowFuture ?? false,
+    );
     this.#source = source;
     try {
       if (this.#ending.signal.aborted) return undefined;

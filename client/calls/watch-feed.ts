@@ -41,11 +41,14 @@ export class WatchFeed {
   /** Up to where that history was told meanwhile. */
   #toldAhead = 0;
   #isOver = false;
+  /** The start revision that the user gave, until the cluster is known to have reached it. */
+  #unverifiedFrom: number | undefined;
 
   constructor(spec: WatchSpec, hooks: WatchFeedHooks) {
     this.#spec = spec;
     this.#hooks = hooks;
     this.#position = new WatchPosition(spec.from, spec.isKnown);
+    this.#unverifiedFrom = spec.isKnown === true || spec.allowFuture === true ? undefined : spec.from;
   }
 
   /** What a member must be asked for now. */
@@ -55,6 +58,9 @@ export class WatchFeed {
   /** Up to where everything was told. 0: nothing yet. */
   get told(): number {
     return this.#position.told;
+  }
+  get unverifiedFrom(): number | undefined {
+    return this.#unverifiedFrom;
   }
   get isFull(): boolean {
     return this.#isFull;
@@ -91,6 +97,7 @@ export class WatchFeed {
   began(revision: Revision): void {
     if (this.#position.next === undefined) this.#isAhead = this.#hooks.isChanging();
     this.#position.began(revision);
+    if (revision + 1 >= (this.#unverifiedFrom ?? 0)) this.#unverifiedFrom = undefined;
     if (this.#hasBegun) return;
     this.#hasBegun = true;
     this.#push({ kind: 'began', revision });
@@ -120,6 +127,14 @@ export class WatchFeed {
     this.#isAhead = false;
     this.#toldAhead = 0;
     if (isThere || this.#position.told === 0) return;
+    this.#position.beginAnew(last);
+    this.#push({ kind: 'compacted', revision: (last + 1) as Revision });
+  }
+
+  /** The start revision lies beyond `newest`, the newest revision of the cluster. The watch resyncs and continues after it. */
+  rewind(newest: Revision): void {
+    const last = Math.max(newest, this.told);
+    this.#unverifiedFrom = undefined;
     this.#position.beginAnew(last);
     this.#push({ kind: 'compacted', revision: (last + 1) as Revision });
   }

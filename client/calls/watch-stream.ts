@@ -6,6 +6,7 @@ import { backoffMs } from '../core/backoff.js';
 import type { Revision } from '../core/ids.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Timer } from '../lib/clock.js';
+import type { Logger } from '../lib/logger.js';
 import { Queue } from '../lib/queue.js';
 import { MalformedMessage } from '../wire/byte-reader.js';
 import type { Namespace } from '../wire/key-range.js';
@@ -37,6 +38,7 @@ const ignore = (): void => undefined;
 
 export interface WatchStreamOptions extends MemberStreamOptions {
   readonly namespace: Namespace;
+  readonly logger: Pick<Logger, 'warn'>;
   readonly history: Pick<History, 'isChanging' | 'isOf' | 'saw' | 'doubt'>;
 }
 
@@ -169,6 +171,21 @@ export class WatchStream {
     this.#ask(feed);
   }
 
+  /** The member has not reached `from`. It may only lag, so a linearizable read decides whether the cluster has. */
+  #verifyFrom(feed: WatchFeed, from: number): void {
+    const rewind = (newest: Revision): void => {
+      if (!this.#feeds.has(feed) || feed.unverifiedFrom === undefined) return;
+      this.#options.logger.warn(
+        `a watch starts from revision ${from}, but the newest revision of the cluster is ${newest}: the cluster may have been ` +
+          'restored or rebuilt, so the watch resyncs. To wait for a future revision, set allowFuture',
+      );
+      this.#release(feed);
+      feed.rewind(newest);
+      this.#ask(feed);
+    };
+    this.#options.history.doubt({ told: from - 1, beginAnew: rewind });
+  }
+
   // Answers in
 
   #onMessage(bytes: Uint8Array): void {
@@ -204,7 +221,8 @@ export class WatchStream {
       this.#feeds.set(feed, answer.watchId);
       this.#byId.set(answer.watchId, feed);
       feed.began(answer.revision);
-      if (answer.revision >= feed.told) history.saw(feed.told);
+      if (feed.told === 0 && feed.unverifiedFrom !== undefined) this.#verifyFrom(feed, feed.unverifiedFrom);
+      else if (answer.revision >= feed.told) history.saw(feed.told);
       else history.doubt({ told: feed.told, beginAnew: (revision) => this.#beginAnew(feed, revision) });
     } else {
       this.#cancel(answer.watchId);

@@ -31,8 +31,7 @@ export function environmentSettings(environment: Environment, read: (path: strin
   const [user, ...rest] = (valueOf('USER') ?? '').split(':');
   if (user === undefined || user === '') return { endpoints, ...(hasTls && { tls: given }) };
   const file = valueOf('PASSWORD_FILE');
-  const password =
-    rest.length > 0 ? rest.join(':') : (valueOf('PASSWORD') ?? (file && read(file).replace(/\r?\n$/, '')));
+  const password = rest.length > 0 ? rest.join(':') : (valueOf('PASSWORD') ?? (file && read(file)));
   if (password === undefined) {
     const detail = `${prefix}_USER is set without a password: set ${prefix}_PASSWORD or ${prefix}_PASSWORD_FILE`;
     throw new QuorateError('INVALID_ARGUMENT', { detail });

@@ -46,6 +46,7 @@ export class WatchPosition {
   /** The history is another one, and goes on after `revision`. */
   beginAnew(revision: number): void {
     this.#next = revision + 1;
+    this.#isKnown = true;
   }
 
   /** History begins at `revision` now: what lay between is lost. */

@@ -28,6 +28,8 @@ export interface WatchSpec {
   readonly prevKv: boolean;
   /** `from` follows what the cluster has told. Default: it is the user's. */
   readonly isKnown?: boolean;
+  /** Wait for a `from` that the cluster has not reached, instead of resyncing. */
+  readonly allowFuture?: boolean;
 }
 
 export function watchCreateMessage(namespace: Namespace, { range, from, prevKv }: WatchSpec): Uint8Array {

@@ -1,7 +1,14 @@
 /** Members that come back on empty disks: what clients that were connected make of it. */
 import { channel } from 'node:diagnostics_channel';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { type Client, connect, type ConnectOptions, type Status, type WatchBatch } from '../../client/index.js';
+import {
+  type Client,
+  connect,
+  type ConnectOptions,
+  revision,
+  type Status,
+  type WatchBatch,
+} from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
 import { type MemberDoor, MemoryTransport } from '../../client/transport/memory-transport.js';
 import { type RunningServer, startServer } from '../../server/index.js';
@@ -69,6 +76,26 @@ describe('a cluster that was started anew', () => {
     expect(heard).toEqual([change]);
     expect(warnings.filter((text) => text.includes('another history'))).toHaveLength(1);
     channel('quorate:history').unsubscribe(listen);
+  });
+
+  it('resyncs a watch from a revision that it has not reached, unless allowFuture is set', async () => {
+    const client = await connected();
+    const waiting = client
+      .watch('k', { from: revision(4), allowFuture: true })
+      [Symbol.asyncIterator]()
+      .next();
+    const upToDate = client
+      .watch('k', { from: revision(2) })
+      [Symbol.asyncIterator]()
+      .next();
+    const resumed = client.watch('k', { from: revision(3) })[Symbol.asyncIterator]();
+    expect((await resumed.next()).value).toEqual({ kind: 'resync', revision: 2 });
+    await client.kv.put('k', '2');
+    expect((await resumed.next()).value).toMatchObject({ kind: 'events', revision: 2 });
+    expect((await upToDate).value).toMatchObject({ kind: 'events', revision: 2 });
+    for (const value of ['3', '4']) await client.kv.put('k', value);
+    expect((await waiting).value).toMatchObject({ kind: 'events', revision: 4 });
+    expect(warnings).toEqual([expect.stringContaining('from revision 3, but the newest revision of the cluster is 1')]);
   });
 
   it('gives no client the session of another, though it gives the same ids again', async () => {

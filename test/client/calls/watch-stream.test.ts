@@ -25,6 +25,7 @@ class Setup {
     onReplaced: ({ revision }) => this.openStreams.beginAnew(revision),
   });
   readonly reconnects: string[] = [];
+  readonly warnings: string[] = [];
   readonly stream: WatchStream;
   readonly feed: WatchFeed;
   refresh = (): Promise<void> => Promise.resolve();
@@ -40,6 +41,7 @@ class Setup {
       random: { below: (bound) => this.below(bound) },
       openStreams: this.openStreams,
       history: this.history,
+      logger: { warn: (text) => void this.warnings.push(text) },
       onReconnect: (member, reason) => this.reconnects.push(`${member} ${reason}`),
     });
     this.feed = this.open(from);
@@ -399,4 +401,14 @@ describe('a watch stream', () => {
     expect(setup.members.streams.length).toBe(1);
     expect(setup.clock.pendingTimers).toBe(0);
   });
+});
+
+it('a watch does not resync when only its member lags behind its start revision', async () => {
+  const setup = new Setup(21);
+  setup.history.begin(() => Promise.resolve(revision(20)));
+  setup.created(5);
+  await setup.clock.settle();
+  setup.events(21);
+  const kinds = [(await setup.feed.next())?.kind, (await setup.feed.next())?.kind];
+  expect([kinds, setup.warnings, setup.asked]).toEqual([['began', 'events'], [], '+21']);
 });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { environmentSettings } from '../../../client/core/environment.js';
 
-const read = (path: string): string => `what ${path} holds\n`;
+const read = (path: string): string => `what ${path} holds`;
 
 describe('the settings of the environment', () => {
   it.each([
