@@ -54,6 +54,10 @@ export interface Reporting {
   readonly invalid: 'report';
 }
 
+interface KeysOnly {
+  readonly keysOnly: true;
+}
+
 /** A key or a value in the store that does not fit. */
 export interface InvalidEntry {
   readonly kv: KeyValue;
@@ -127,12 +131,18 @@ export class Keyspace<Input, Output, Key> {
     return found === null ? null : this.#entry(found);
   }
 
-  /** Rejects with INVALID_VALUE when one value does not fit, unless `invalid` is 'report'. */
+  /**
+   * Lists the entries. With `keysOnly`, values are neither fetched nor validated, and each `value` is undefined. Rejects with
+   * INVALID_VALUE when a key or value does not fit, unless `invalid` is 'report'.
+   */
+  list(options: ListOptions & KeysOnly & Reporting): Promise<EntryReport<Key, undefined>>;
+  list(options: ListOptions & KeysOnly): Promise<EntryList<Key, undefined>>;
   list(options: ListOptions & Reporting): Promise<EntryReport<Key, Output>>;
   list(options?: ListOptions): Promise<EntryList<Key, Output>>;
-  async list(options: ListOptions & Partial<Reporting> = {}): Promise<EntryList<Key, Output>> {
-    const { entries, ...rest } = await this.#kv.list({ prefix: this.#prefix }, { ...options, keysOnly: false });
-    return { ...rest, ...(await this.#entries(entries, options)) };
+  async list(options: ListOptions & Partial<Reporting> = {}): Promise<EntryList<Key, Output | undefined>> {
+    const { invalid: _, ...listOptions } = options;
+    const { entries, ...rest } = await this.#kv.list({ prefix: this.#prefix }, listOptions);
+    return { ...rest, ...(await (options.keysOnly ? this.#withoutValues() : this).#entries(entries, options)) };
   }
 
   /** Ends with INVALID_VALUE at the first value that does not fit, unless `invalid` is 'report'. */
@@ -141,8 +151,13 @@ export class Keyspace<Input, Output, Key> {
   async *scan(
     options: Omit<ScanOptions, 'keysOnly'> & Partial<Reporting> = {},
   ): AsyncGenerator<ScannedEntry<Key, Output> | Entry<Key, Output>, void, undefined> {
-    for await (const kv of this.#kv.scan({ prefix: this.#prefix }, options)) {
-      yield options.invalid === 'report' ? await this.#scanned(kv) : await this.#entry(kv);
+    const { invalid, ...scanOptions } = options;
+    if ((options as ScanOptions).keysOnly) {
+      const detail = 'keyspace.scan does not support keysOnly: use keyspace.list or kv.scan';
+      throw new QuorateError('INVALID_ARGUMENT', { detail });
+    }
+    for await (const kv of this.#kv.scan({ prefix: this.#prefix }, scanOptions)) {
+      yield invalid === 'report' ? await this.#scanned(kv) : await this.#entry(kv);
     }
   }
 
@@ -227,6 +242,13 @@ export class Keyspace<Input, Output, Key> {
       if (error instanceof QuorateError) return { kind: 'invalid', event, error };
       throw error;
     }
+  }
+
+  /** The same keys, with every value read as undefined. */
+  #withoutValues(): Keyspace<Input, undefined, Key> {
+    const value = { '~standard': { version: 1, vendor: 'quorate', validate: () => ({ value: undefined }) } } as const;
+    const codec = { encode: () => '', decode: () => undefined };
+    return new Keyspace<Input, undefined, Key>(this.#kv, this.#watch, this.#prefix, { value, codec, key: this.#keys });
   }
 
   #path(key: Key): string {

@@ -24,6 +24,8 @@ import { cmp, type Condition, get, put, putFields, type PutOptions, Txn } from '
 export interface ReadOptions extends CallOptions {
   /** Default: 'linearizable'. */
   readonly consistency?: Consistency;
+  /** Read the store as it was at this revision. Short for `consistency: { revision }`, and overrides a named consistency. */
+  readonly revision?: Revision;
 }
 
 export interface ListOptions extends ReadOptions {
@@ -66,8 +68,8 @@ interface Update {
 const CALL_OPTIONS: NamesOf<CallOptions> = { signal: true, timeout: true };
 /** Who writes `ttl` here, as other stores have it, would else find the key there for ever. */
 const PUT_OPTIONS: NamesOf<PutOptions & CallOptions> = { lease: true, prevKv: true, keepLease: true, ...CALL_OPTIONS };
-/** Who writes `revision` here would else read another one. */
-const READ_OPTIONS: NamesOf<ReadOptions> = { consistency: true, ...CALL_OPTIONS };
+const READ_OPTIONS: NamesOf<ReadOptions> = { consistency: true, revision: true, ...CALL_OPTIONS };
+const LIST_OPTIONS: NamesOf<ListOptions> = { limit: true, keysOnly: true, sort: true, ...READ_OPTIONS };
 const SCAN_OPTIONS: NamesOf<ScanOptions> = { pageSize: true, keysOnly: true, ...READ_OPTIONS };
 const DELETE_OPTIONS: NamesOf<{ readonly prevKv?: boolean } & CallOptions> = { prevKv: true, ...CALL_OPTIONS };
 const NONE = {};
@@ -106,12 +108,13 @@ export class Kv {
   /** Null: the key does not exist. */
   get(key: Bytes, options: ReadOptions = NONE): Promise<KeyValue | null> {
     this.#lookAt('get', options, READ_OPTIONS);
-    return this.#call(() => this.#requests.get(key, options.consistency ?? 'linearizable'), options);
+    return this.#call(() => this.#requests.get(key, consistencyOf(options)), options);
   }
 
   /** All keys of a range at one moment. */
-  list(range: KeyRange, options: ListOptions = {}): Promise<RangeResult> {
-    return this.#call(() => this.#requests.range(range, options.consistency ?? 'linearizable', options), options);
+  list(range: KeyRange, options: ListOptions = NONE): Promise<RangeResult> {
+    this.#lookAt('list', options, LIST_OPTIONS);
+    return this.#call(() => this.#requests.range(range, consistencyOf(options), options), options);
   }
 
   /** How many keys a range has. */
@@ -119,7 +122,7 @@ export class Kv {
     this.#lookAt('count', options, READ_OPTIONS);
     const wanted = { countOnly: true };
     const { count } = await this.#call(
-      () => this.#requests.range(range, options.consistency ?? 'linearizable', wanted),
+      () => this.#requests.range(range, consistencyOf(options), wanted),
       options,
     );
     return count;
@@ -132,7 +135,8 @@ export class Kv {
    */
   async *scan(range: KeyRange, options: ScanOptions = NONE): AsyncGenerator<KeyValue, void, undefined> {
     this.#lookAt('scan', options, SCAN_OPTIONS);
-    const { pageSize = PAGE_SIZE, keysOnly = false, consistency = 'linearizable' } = options;
+    const { pageSize = PAGE_SIZE, keysOnly = false } = options;
+    const consistency = consistencyOf(options);
     checkWhole('pageSize', pageSize, 0);
     let limit = pageSize;
     const fetch = async (part: KeyRange, at: Consistency): Promise<RangeResult> => {
@@ -259,6 +263,17 @@ export class Kv {
     }
     return this.#caller.call(request, options);
   }
+}
+
+/** Throws INVALID_ARGUMENT when `revision` contradicts `consistency`. */
+function consistencyOf({ consistency, revision }: ReadOptions): Consistency {
+  const level = consistency ?? 'linearizable';
+  if (revision === undefined || revision === null) return level;
+  if (typeof level === 'object' && 'revision' in level && level.revision !== revision) {
+    const detail = `revision is ${revision}, but consistency.revision is ${level.revision}`;
+    throw new QuorateError('INVALID_ARGUMENT', { detail });
+  }
+  return { revision };
 }
 
 function conditionOf(key: Bytes, expected: Expected): Condition {

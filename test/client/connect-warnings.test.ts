@@ -53,7 +53,7 @@ it('a client warns once of each option that its calls, watches, locks and schedu
     const misspelt = { ttlMs: 60_000 } as object;
     const redis = { ttl: 60 } as object;
     for (let call = 0; call < 3; call += 1) await client.kv.put('k', 'v', redis);
-    const old = { revision: 7 } as object;
+    const old = { rev: 7 } as object;
     for (let call = 0; call < 3; call += 1) await client.kv.get('k', old);
     for await (const _ of client.kv.scan('k', { keysOnly: true, pageSize: 1, timeout: 5_000, ...old }));
     await client.kv.delete('k', { prevKv: true, ...{ prefix: true } });
@@ -67,8 +67,8 @@ it('a client warns once of each option that its calls, watches, locks and schedu
   });
   const ignored = [
     'client.kv.put ignores "ttl": its options are lease',
-    'client.kv.get ignores "revision": its options are consistency',
-    'client.kv.scan ignores "revision"',
+    'client.kv.get ignores "rev": its options are consistency',
+    'client.kv.scan ignores "rev"',
     'client.kv.delete ignores "prefix"',
     'client.watch ignores "startRevision": its options are from',
     'client.mutex ignores "ttlMs"',
