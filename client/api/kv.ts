@@ -121,10 +121,7 @@ export class Kv {
   async count(range: KeyRange, options: ReadOptions = NONE): Promise<number> {
     this.#lookAt('count', options, READ_OPTIONS);
     const wanted = { countOnly: true };
-    const { count } = await this.#call(
-      () => this.#requests.range(range, consistencyOf(options), wanted),
-      options,
-    );
+    const { count } = await this.#call(() => this.#requests.range(range, consistencyOf(options), wanted), options);
     return count;
   }
 

@@ -23,7 +23,9 @@ it('reads return the state at the revision option, and refuse two different revi
   expect((await client.kv.list({ prefix: 'r/' }, { revision })).count).toBe(1);
   expect(await client.kv.count({ prefix: 'r/' }, { revision })).toBe(1);
   expect((await client.kv.scan({ prefix: 'r/' }, { revision }).next()).value?.text()).toBe('old');
-  await expect(client.kv.get('r/a', { revision, consistency: { revision: later } })).rejects.toThrow('consistency.revision');
+  await expect(client.kv.get('r/a', { revision, consistency: { revision: later } })).rejects.toThrow(
+    'consistency.revision',
+  );
 });
 
 it('keyspace.list with keysOnly returns keys without values, and keyspace.scan refuses the option', async () => {
