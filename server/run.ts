@@ -4,6 +4,7 @@
  */
 import { ConfigError, loadConfig, usage, type LoadedConfig, type ServerConfig } from './config/config.js';
 import type { Environment } from './config/config-sources.js';
+import { etcdDataRefusal } from './etcd-data.js';
 import { FatalError, type ExitReason } from './exit-reason.js';
 import { leaveMsMax } from './kubernetes/leaving.js';
 import { InvariantError } from './lib/assert.js';
@@ -64,6 +65,12 @@ export async function run(host: HostProcess, start: StartServer): Promise<ExitRe
   if (loaded.action !== 'run') {
     host.printOut(loaded.action === 'help' ? usage() : `quorate ${ownVersion()}\n`);
     return 'stopped';
+  }
+  // startServer checks this too. Here the commands get the user's own flags, and no JSON log escapes them.
+  const refusal = etcdDataRefusal(loaded.config.dataDir, host.args);
+  if (refusal !== undefined) {
+    host.printError(`quorate: ${refusal}\n`);
+    return 'badDataDir';
   }
   const logger = host.createLogger(loaded.config.logLevel);
   for (const warning of loaded.warnings) logger.warn(warning);

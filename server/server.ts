@@ -14,6 +14,7 @@ import { checkDependencies, checkServerConfig } from './config/embedded-options.
 import { DiskSpace, spaceAt } from './disk-space.js';
 import type { DiscoveryParts, ResolveSrv } from './discovery.js';
 import type { JoinParts } from './join.js';
+import { checkEtcdData } from './etcd-data.js';
 import type { ExitReason } from './exit-reason.js';
 import { reasonOf, startFailure } from './fatal-reason.js';
 import { freshState } from './fresh-state.js';
@@ -109,6 +110,7 @@ export async function startServer(
   checkServerConfig(config);
   if (clock !== systemClock && config.dataDir !== ':memory:') throw new ConfigError([NO_CLOCK]);
   const { name, dataDir } = config;
+  checkEtcdData(config, logger);
   const tokens = await tokenSchemeOf(config);
   logger.info('starting', { version: ownVersion(), name, dataDir });
   const measures = new Measures(systemClock);

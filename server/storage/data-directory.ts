@@ -11,7 +11,7 @@ import { codeOf, ifThere, isMissing, syncPath } from './files.js';
 import { type IdentityFile, identityMissing, parseIdentity } from './identity.js';
 import { DAMAGE_ADVICE, DataDirectoryError } from './storage-errors.js';
 
-const IDENTITY_FILE = 'identity.json';
+export const IDENTITY_FILE = 'identity.json';
 const DIRECTORY_MODE = 0o700;
 const FILE_MODE = 0o600;
 const GROUP_AND_OTHER = 0o077;
