@@ -3,7 +3,6 @@
  * default where RocksDB's binding cannot load. Nothing here guards arguments or order of calls: GuardedEngine does.
  */
 import { mkdir } from 'node:fs/promises';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ClassicLevel, Iterator as LevelIterator } from 'classic-level';
 import type { BindingIterator, EngineBinding } from './engine-binding.js';
 import { EngineError, engineLimits } from './engine.js';
@@ -11,7 +10,7 @@ import type { EngineErrorCode, EngineOp, KeyRange, Pair, Pause } from './engine.
 import { directoryBytes } from '../files.js';
 import { EngineFiles } from './files/engine-files.js';
 import { type EngineOptions, GuardedEngine } from './guarded-engine.js';
-import { bytesOfOp, inSlices, isOneSlice } from './slices.js';
+import { bytesOfOp, fillBatch, isOneSlice } from './slices.js';
 
 type Database = ClassicLevel<Buffer, Buffer>;
 
@@ -96,13 +95,7 @@ class ClassicLevelBinding implements EngineBinding {
 
   async #writeLarge(operations: readonly EngineOp[], sync: boolean): Promise<void> {
     const batch = this.#database.batch();
-    const handOver = (ops: readonly EngineOp[]): void => {
-      for (const op of ops) {
-        if (op.type === 'put') batch.put(op.key, op.value);
-        else batch.del(op.key);
-      }
-    };
-    await inSlices(operations, bytesOfOp, handOver, nextTurn);
+    await fillBatch(batch, operations);
     await batch.write({ sync });
   }
 

@@ -4,7 +4,6 @@
  * first. Nothing here guards arguments or order of calls: GuardedEngine does.
  */
 import { mkdir } from 'node:fs/promises';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Database, Iterator as RocksdbIterator } from 'rocksdb';
 import type { BindingIterator, EngineBinding } from './engine-binding.js';
 import { EngineError, engineLimits } from './engine.js';
@@ -13,7 +12,7 @@ import { directoryBytes } from '../files.js';
 import { EngineFiles } from './files/engine-files.js';
 import { type EngineOptions, GuardedEngine } from './guarded-engine.js';
 import { loadedValue, storedValue } from './rocksdb-values.js';
-import { bytesOfOp, inSlices, isOneSlice } from './slices.js';
+import { fillBatch } from './slices.js';
 
 /** At the binding's default of 4 MiB a busy member stalls on memtable switches (batch p99 1.9 ms, here 0.35 ms). */
 const WRITE_BUFFER_BYTES = 64 * 1024 * 1024;
@@ -73,14 +72,8 @@ class RocksdbBinding implements EngineBinding {
     // Half the cost of handing over an array: the binding need not look into objects.
     const batch = this.#database.batch();
     const operations = this.#files.operationsOf(batches, repeated);
-    const handOver = (ops: readonly EngineOp[]): void => {
-      for (const op of ops) {
-        if (op.type === 'put') batch.put(op.key, storedValue(op.value));
-        else batch.del(op.key);
-      }
-    };
-    if (isOneSlice(operations, bytesOfOp)) handOver(operations);
-    else await inSlices(operations, bytesOfOp, handOver, nextTurn);
+    const filling = fillBatch(batch, operations, storedValue);
+    if (filling !== undefined) await filling;
     const written = call<void>((done) => batch.write({ sync }, done));
     await this.#files.write(written, operations.length, sync).catch((error: unknown) => {
       this.#hasFoundDiskFull = error instanceof EngineError && error.code === 'NO_SPACE';

@@ -1,4 +1,5 @@
 /** Cuts a batch into what is encoded, or handed to an engine, in one go. Others run in between. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { EngineOp, Pause } from './engine.js';
 
 /** Either takes a few ms. */
@@ -18,6 +19,32 @@ export async function inSlices<T>(
     await pause();
     from = end;
   }
+}
+
+/** The chained batch of either binding. */
+interface NativeBatch {
+  put(key: Buffer, value: Buffer): unknown;
+  del(key: Buffer): unknown;
+}
+
+/**
+ * Adds `operations` to `batch`, and yields to the event loop after each slice. A single slice is added synchronously, and the result is
+ * undefined. `storedValue` converts a value to the form that the engine stores.
+ */
+export function fillBatch(
+  batch: NativeBatch,
+  operations: readonly EngineOp[],
+  storedValue: (value: Buffer) => Buffer = (value) => value,
+): Promise<void> | undefined {
+  const add = (slice: readonly EngineOp[]): void => {
+    for (const op of slice) {
+      if (op.type === 'put') batch.put(op.key, storedValue(op.value));
+      else batch.del(op.key);
+    }
+  };
+  if (!isOneSlice(operations, bytesOfOp)) return inSlices(operations, bytesOfOp, add, nextTurn);
+  add(operations);
+  return undefined;
 }
 
 export function isOneSlice<T>(items: readonly T[], bytesOf: (item: T) => number): boolean {

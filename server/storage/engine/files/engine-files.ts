@@ -1,8 +1,8 @@
 /**
  * Checks the files of RocksDB and LevelDB before the engine opens them, because the engines skip what does not read back and delete it
- * then. It never changes them. server/adr/0019 says why this is our task, and what the checks prove.
+ * then. Its only change is to truncate a torn manifest edit. server/adr/0019 says why this is our task, and what the checks prove.
  */
-import { stat } from 'node:fs/promises';
+import { stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifThere } from '../../files.js';
 import type { BindingIterator } from '../engine-binding.js';
@@ -11,7 +11,7 @@ import { damagedFile, damagedFiles } from './damage.js';
 import { EngineFolder, type FolderNames } from './engine-folder.js';
 import { FreshTables } from './fresh-tables.js';
 import { LogChain, repeatedOp } from './log-chain.js';
-import type { Table } from './manifest.js';
+import type { Table, TornTail } from './manifest.js';
 import { readSyncMark, SyncMark } from './sync-mark.js';
 import type { TablePlace } from './table-cursor.js';
 import { damageInTable } from './table-file.js';
@@ -39,15 +39,17 @@ export class EngineFiles {
    * another process has it open, whose files change while they are read here.
    */
   async check(tryLock: () => Promise<void>): Promise<void> {
-    try {
-      await this.#check();
-    } catch (error: unknown) {
-      const refusal = await tryLock().then(
-        () => undefined,
-        (reason: unknown) => reason,
-      );
-      throw refusal instanceof EngineError && refusal.code === 'LOCKED' ? refusal : error;
-    }
+    const tornTail = await this.#check().catch(async (error: unknown) => {
+      await refuseLocked(tryLock);
+      throw error;
+    });
+    if (tornTail === undefined) return;
+    // The engines refuse most torn edits. All files that the earlier edits need are intact, so dropping this edit loses nothing.
+    await refuseLocked(tryLock);
+    const { path, at, size } = tornTail;
+    // If the file has grown, another process was still writing the edit.
+    if ((await ifThere(stat(path)))?.size !== size) return this.check(tryLock);
+    await truncate(path, at);
   }
 
   /** As Engine.checkFiles. The log is read at a start alone, which checks it. */
@@ -105,7 +107,7 @@ export class EngineFiles {
     }
   }
 
-  async #check(): Promise<void> {
+  async #check(): Promise<TornTail | undefined> {
     // First: what is written meanwhile must not look lost.
     const { path } = this.#folder;
     const synced = await readSyncMark(path);
@@ -113,7 +115,7 @@ export class EngineFiles {
     const { logs, tables } = names;
     const manifest = await this.#folder.readManifest();
     if (manifest === undefined) {
-      if (logs.size + tables.size === 0 && synced === undefined) return;
+      if (logs.size + tables.size === 0 && synced === undefined) return undefined;
       throw damagedFiles(`${join(path, 'CURRENT')} is missing`);
     }
     if (logs.size === 0 && (manifest.tables.size > 0 || synced !== undefined)) {
@@ -127,6 +129,7 @@ export class EngineFiles {
     this.#openedAt = chain.end;
     // The engine begins with writing all of it to new, synced files.
     this.#synced = chain.end;
+    return manifest.tornTail;
   }
 
   /** None when a write from before the opening is not in them. */
@@ -149,6 +152,12 @@ export class EngineFiles {
     const at = await damageInTable(path, pause);
     if (at !== undefined) throw damagedFile(path, at);
   }
+}
+
+async function refuseLocked(tryLock: () => Promise<void>): Promise<void> {
+  await tryLock().catch((error: unknown) => {
+    if (error instanceof EngineError && error.code === 'LOCKED') throw error;
+  });
 }
 
 /** Whether an engine has ever written into the folder, if there is one. */

@@ -32,6 +32,8 @@ export interface LogGap {
   readonly at: number;
   /** The file ends inside the record, or a sector of it was never written. Anything else is damage. */
   readonly isTorn: boolean;
+  /** The offset of the record's first fragment, if that fragment is intact. */
+  readonly begunAt?: number | undefined;
 }
 
 type Visit = (record: LogRecord | LogGap) => void;
@@ -106,9 +108,10 @@ class RecordReader {
   }
 
   #gap(at: number, isTorn: boolean): void {
+    const begunAt = this.#begun?.at;
     this.#begun = undefined;
     this.#isBehindGap = true;
-    this.#visit({ isGap: true, at, isTorn });
+    this.#visit({ isGap: true, at, isTorn, begunAt });
   }
 }
 

@@ -16,6 +16,16 @@ export interface Manifest {
   readonly firstLog: number;
   /** Every write up to this one is in a table or in a log that is replayed. */
   readonly lastWrite: number;
+  /** Set if a crash left the last edit incomplete. */
+  readonly tornTail: TornTail | undefined;
+}
+
+export interface TornTail {
+  readonly path: string;
+  /** The offset of the incomplete edit. */
+  readonly at: number;
+  /** The size of the file when it was read. */
+  readonly size: number;
 }
 
 interface Draft {
@@ -47,15 +57,17 @@ const LAST_DETAIL = 1;
 /** Rejects with EngineError CORRUPTION. An edit that a crash has torn never took effect. */
 export async function readManifest(path: string): Promise<Manifest> {
   const draft: Draft = { tables: new Map(), firstLog: 0, lastWrite: undefined };
-  let gapAt: number | undefined;
+  let tornAt: number | undefined;
   const size = await readLogRecords(path, Infinity, (record) => {
-    if (gapAt !== undefined || (record.isGap && !record.isTorn)) throw damagedFile(path, gapAt ?? record.at);
-    if (record.isGap) gapAt = record.at;
+    if (record.isGap && !record.isTorn) throw damagedFile(path, tornAt ?? record.at);
+    // A torn edit can leave a gap in each of its blocks. A later edit proves that it was synced, so the gap is corruption.
+    if (tornAt !== undefined && (!record.isGap || record.begunAt !== undefined)) throw damagedFile(path, tornAt);
+    if (record.isGap) tornAt ??= record.begunAt ?? record.at;
     else if (!takeEdit(draft, record.payload)) throw damagedFile(path, record.at);
   });
   const { tables, firstLog, lastWrite } = draft;
-  if (lastWrite === undefined) throw damagedFile(path, gapAt ?? size);
-  return { tables, firstLog, lastWrite };
+  if (lastWrite === undefined) throw damagedFile(path, tornAt ?? size);
+  return { tables, firstLog, lastWrite, tornTail: tornAt === undefined ? undefined : { path, at: tornAt, size } };
 }
 
 function takeEdit(draft: Draft, bytes: Buffer): boolean {

@@ -7,6 +7,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { everyKey } from '../../../../server/storage/codec/keys.js';
 import { createEngine } from '../../../../server/storage/engine/choose-engine.js';
 import type { Engine, EngineOp } from '../../../../server/storage/engine/engine.js';
+import { storedCrcOf } from '../../../../server/storage/engine/files/crc32c.js';
 import { readFailure } from '../../../../server/storage/engine/files/damage.js';
 import { LogChain } from '../../../../server/storage/engine/files/log-chain.js';
 import { readSyncMark } from '../../../../server/storage/engine/files/sync-mark.js';
@@ -24,6 +25,17 @@ test('a place that the disk cannot read any more is damage, other failures are n
 /** A disk that is full, for this process alone. */
 function limitFiles(bytes: number | 'unlimited'): void {
   execFileSync('prlimit', ['--pid', String(process.pid), `--fsize=${bytes}:`]);
+}
+
+const BLOCK_BYTES = 32 * 1024;
+
+/** A fragment of a manifest record (type 1: whole, 2: first, 4: last) that sets the previous log number to 0, `fields` times. */
+function fragment(type: number, fields: number): Buffer {
+  const bytes = Buffer.concat([Buffer.alloc(7), Buffer.alloc(2 * fields, Buffer.of(9, 0))]);
+  bytes.writeUInt16LE(2 * fields, 4);
+  bytes[6] = type;
+  bytes.writeInt32LE(storedCrcOf(bytes, 6, bytes.length));
+  return bytes;
 }
 
 describe.each(ENGINES)('%s', (name) => {
@@ -229,6 +241,86 @@ describe.each(ENGINES)('%s', (name) => {
       await writeFile(path, bytes);
     }
     expect(await keys()).toBe(60);
+  });
+
+  /** Appends an edit that changes nothing and starts 1,001 bytes before a block boundary. */
+  async function manifestAcrossBlocks(): Promise<{ path: string; bytes: Buffer }> {
+    await fill();
+    const path = await file(/^MANIFEST/);
+    const written = await readFile(path);
+    const parity = written.length % 2 === 0 ? [] : [fragment(1, 1)];
+    const start = Buffer.concat([written, ...parity]);
+    const padding = fragment(1, (BLOCK_BYTES - 1_001 - start.length - 7) / 2);
+    return { path, bytes: Buffer.concat([start, padding, fragment(2, 497), fragment(4, 600)]) };
+  }
+
+  test.each([
+    ['all of it', -1_001, 1_207],
+    ['its first fragment', -1_001, 0],
+    ['its last fragment', 0, 1_207],
+    ['the sectors at the boundary', -512, 512],
+  ])('the last manifest edit is dropped if a power cut zeroed %s', async (_, from, to) => {
+    const { path, bytes } = await manifestAcrossBlocks();
+    await writeFile(path, bytes.fill(0, BLOCK_BYTES + from, BLOCK_BYTES + to));
+    expect(await keys()).toBe(60);
+  });
+
+  test('a zeroed manifest edit is corruption if another edit follows it', async () => {
+    const { path, bytes } = await manifestAcrossBlocks();
+    bytes.fill(0, BLOCK_BYTES - 512, BLOCK_BYTES + 512);
+    for (const next of [fragment(1, 1), fragment(2, 1)]) {
+      await writeFile(path, Buffer.concat([bytes, next]));
+      expect(await refusal()).toContain(`${path} is damaged: it cannot be read from byte ${BLOCK_BYTES - 1_001} on`);
+    }
+  });
+
+  test('a zeroed manifest edit that had taken effect is corruption, and is not truncated', async () => {
+    await fill();
+    await during((engine) => engine.compactRange(everyKey));
+    const path = await file(/^MANIFEST/);
+    const bytes = await readFile(path);
+    let last = 0;
+    for (let at = 0; at < bytes.length; at += 7 + bytes.readUInt16LE(at + 4)) last = at;
+    const zeroed = Buffer.concat([bytes.subarray(0, last), Buffer.alloc(2 * BLOCK_BYTES)]);
+    await writeFile(path, zeroed);
+    await refusal();
+    expect((await readFile(path)).length).toBe(zeroed.length);
+  });
+
+  test.each([
+    [-1_024, 0],
+    [0, 1_024],
+    [-512, 512],
+  ])('the last log record is dropped if bytes %i to %i around a block boundary are zeroed', async (from, to) => {
+    let synced = Buffer.alloc(0);
+    await during(async (engine) => {
+      await engine.write([put('synced')], SYNC);
+      synced = await readFile(join(location, 'synced'));
+      await engine.write([put('torn', 70_000)], SYNC);
+    });
+    await writeFile(join(location, 'synced'), synced);
+    const log = await file(/\.log$/);
+    await writeFile(log, (await readFile(log)).fill(0, BLOCK_BYTES + from, BLOCK_BYTES + to));
+    expect(await keys()).toBe(1);
+  });
+
+  test('a large batch yields to the event loop between slices', async () => {
+    let turn = 0;
+    const lastReadIn: number[] = [];
+    const operations = Array.from({ length: 6_000 }, (_, place) => ({
+      type: 'put' as const,
+      key: Buffer.from(`key ${place}`),
+      get value(): Buffer {
+        lastReadIn[place] = turn;
+        return Buffer.from('value');
+      },
+    }));
+    let ticker = setImmediate(function tick() {
+      turn += 1;
+      ticker = setImmediate(tick);
+    });
+    await during((engine) => engine.write(operations, SYNC)).finally(() => clearImmediate(ticker));
+    expect(new Set(lastReadIn).size).toBe(3);
   });
 
   test('files that another process changes are no damage: the directory is in use', async () => {

@@ -6,6 +6,9 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { everyKey } from '../../../../server/storage/codec/keys.js';
 import { createEngine } from '../../../../server/storage/engine/choose-engine.js';
 import type { Engine, EngineOp, KeyRange } from '../../../../server/storage/engine/engine.js';
+import { FileWindow } from '../../../../server/storage/engine/files/file-window.js';
+import { readIndex } from '../../../../server/storage/engine/files/table-block.js';
+import { readFooter } from '../../../../server/storage/engine/files/table-footer.js';
 import { drain } from '../../../contract/engine.contract.js';
 import { chance, pick, streamOf } from '../../../sim/draws.js';
 import { ENGINES, failureOf, NO_SYNC } from '../../member-kit.js';
@@ -118,11 +121,16 @@ describe.each(ENGINES)('%s', (name) => {
     const bytes = await readFile(join(location, table));
     // Behind the first entries, which the engine reads itself.
     const middle = bytes.length >> 1;
+    const block = await FileWindow.over(join(location, table), async (file) => {
+      const footer = await readFooter(file);
+      const index = typeof footer === 'number' ? undefined : await readIndex(file, footer);
+      return [...(index ?? [])].findLast(({ place }) => place.at <= middle)?.place;
+    });
     bytes.writeUInt8(bytes.readUInt8(middle) ^ 1, middle);
     await writeFile(join(location, table), bytes);
     expect(await failureOf(drain(engine.iterate(everyKey), 10))).toMatchObject({
       code: 'CORRUPTION',
-      message: expect.stringContaining(`${join(location, table)} is damaged: it cannot be read from byte `),
+      message: `${join(location, table)} is damaged: it cannot be read from byte ${block?.at} on`,
     });
   });
 });
