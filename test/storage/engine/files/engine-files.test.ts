@@ -276,12 +276,13 @@ describe.each(ENGINES)('%s', (name) => {
 
   test('a zeroed manifest edit that had taken effect is corruption, and is not truncated', async () => {
     await fill();
-    await during((engine) => engine.compactRange(everyKey));
-    const path = await file(/^MANIFEST/);
-    const bytes = await readFile(path);
-    let last = 0;
-    for (let at = 0; at < bytes.length; at += 7 + bytes.readUInt16LE(at + 4)) last = at;
-    const zeroed = Buffer.concat([bytes.subarray(0, last), Buffer.alloc(2 * BLOCK_BYTES)]);
+    let [path, zeroed] = ['', Buffer.alloc(0)];
+    await during(async (engine) => {
+      path = await file(/^MANIFEST/);
+      zeroed = Buffer.concat([await readFile(path), Buffer.alloc(2 * BLOCK_BYTES)]);
+      await engine.write([put('a0'), put('c9')], SYNC);
+      await engine.compactRange(everyKey);
+    });
     await writeFile(path, zeroed);
     await refusal();
     expect((await readFile(path)).length).toBe(zeroed.length);
@@ -292,7 +293,7 @@ describe.each(ENGINES)('%s', (name) => {
     [0, 1_024],
     [-512, 512],
   ])('the last log record is dropped if bytes %i to %i around a block boundary are zeroed', async (from, to) => {
-    let synced = Buffer.alloc(0);
+    let synced: Buffer = Buffer.alloc(0);
     await during(async (engine) => {
       await engine.write([put('synced')], SYNC);
       synced = await readFile(join(location, 'synced'));
