@@ -4,6 +4,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
+import { openBackupInput } from './backup-input.js';
 import { ConfigError, loadConfig, type ServerConfig } from './config/config.js';
 import { type ExitReason, FatalError } from './exit-reason.js';
 import { startFailure } from './fatal-reason.js';
@@ -27,6 +28,7 @@ const USAGE = `Usage: quorate restore FILE [flags]
 
 Makes a data directory from a backup: a file of \`etcdctl snapshot save\`, taken from Quorate or from etcd 3.4 and newer. The member that starts
 there is the first one of a new cluster. Others join it with an empty data directory.
+FILE may be compressed with gzip, and may be a pipe, or - for stdin.
 
   --bump-revision N   go on N revisions after the last one of the backup. 0 keeps all history, and is safe only if nothing was written
                       after the backup. Default: above every revision that the former cluster can have given out. Fencing tokens go on above
@@ -80,7 +82,7 @@ function failureOf(error: unknown, file: string): readonly [ExitReason, string] 
 /** Throws ConfigError. */
 function wishesOf(args: readonly string[]): Wishes {
   const [first = ''] = args;
-  const file = first.startsWith('-') ? '' : first;
+  const file = first.startsWith('-') && first !== '-' ? '' : first;
   const others: string[] = [];
   let isChecked = true;
   let bump: string | undefined;
@@ -117,7 +119,7 @@ async function restoreTo(
   { file, isChecked, bumpRevision }: Wishes,
   { clock }: RestoreHost,
 ): Promise<string> {
-  const opened = await openBackupFile(file, { isChecked });
+  const opened = await openBackupFile(await openBackupInput(file, config.dataDir), { isChecked });
   try {
     const directory = await openDataDirectory(config.dataDir);
     const made = await readIdentity(directory.identityFile);

@@ -1,5 +1,4 @@
 /** A backup becomes a cluster again: the command as people call it, and what clients of the former cluster see. */
-import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
@@ -106,16 +105,6 @@ describe('a backup that cannot be restored', () => {
     const { reason, error } = await restored(file, '--data-dir', target());
     expect(reason).toBe('badBackup');
     expect(error).toContain(`"${file}" cannot be restored: ${message}`);
-    expect(existsSync(target())).toBe(false);
-  });
-
-  it('because it is a pipe is not waited for', async () => {
-    const pipe = join(folder, 'pipe');
-    execFileSync('mkfifo', [pipe]);
-    for (const options of [[], ['--skip-hash-check']]) {
-      const { reason, error } = await restored(pipe, ...options, '--data-dir', target());
-      expect([reason, error]).toEqual(['badBackup', expect.stringContaining('it is no regular file')]);
-    }
     expect(existsSync(target())).toBe(false);
   });
 

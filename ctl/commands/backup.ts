@@ -3,28 +3,29 @@ import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
-import { checkBackup, saveBackup } from '../connection/backup-file.js';
+import { checkBackup, isStandardStream, saveBackup } from '../connection/backup-file.js';
 import { Failure } from '../core/failure.js';
 import { oneLine, shownSize } from '../output/text.js';
 import { doneView } from '../output/view.js';
 import type { Command } from './command.js';
 
-export const save: Command = async ({ args, output, cluster }) => {
+export const save: Command = async ({ args, output, cluster, host, signal }) => {
   const [path = ''] = args;
   const { calls } = await cluster();
   const { response, member } = await calls.any(MaintenanceDefinition, MaintenanceDefinition.methods.status, {});
   if (response.leader === 0n) {
     output.note(`${member} knows no leader: the backup holds what this member knows, which may be old`);
   }
-  const facts = await saveBackup(calls, member, path);
+  const facts = await saveBackup(calls, member, path, { host, signal });
   const text = `${path}: ${shownSize(facts.bytes)}, the state at revision ${facts.revision}`;
-  await output.show(doneView(oneLine(text), { file: path, ...facts }, path));
+  if (isStandardStream(path, 1)) output.note(oneLine(text));
+  else await output.show(doneView(oneLine(text), { file: path, ...facts }, path));
   return 'done';
 };
 
-export const check: Command = async ({ args, output }) => {
+export const check: Command = async ({ args, output, signal }) => {
   const [path = ''] = args;
-  const facts = await checkBackup(path);
+  const facts = await checkBackup(path, signal);
   const text = `${path}: whole, ${shownSize(facts.bytes)}, SHA-256 ${facts.sha256}`;
   await output.show(doneView(oneLine(text), { file: path, ...facts }, facts.sha256));
   return 'done';

@@ -1,103 +1,166 @@
-/** Backups: a bbolt database as etcd writes it, and its SHA-256 after it. */
-import { createHash } from 'node:crypto';
-import { constants } from 'node:fs';
-import { type FileHandle, open, rename, rm, stat } from 'node:fs/promises';
+/** Writes backups to files, pipes and stdout, and reads them back. */
+import { constants, createReadStream, createWriteStream, fstatSync, openSync, type Stats, statSync } from 'node:fs';
+import { open, rename, rm } from 'node:fs/promises';
+import { Socket } from 'node:net';
+import { pipeline as chain, Writable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { setTimeout as delay } from 'node:timers/promises';
+import { createGunzip, createGzip } from 'node:zlib';
 import { MaintenanceDefinition, SnapshotRequest } from '@quorate/proto/etcd/maintenance.js';
-import { Failure } from '../core/failure.js';
+import { exitCodes } from '../core/exit.js';
+import { Failure, misuse } from '../core/failure.js';
+import type { Host } from '../core/host.js';
+import { type BackupFacts, BackupVerifier } from './backup-format.js';
 import type { MemberCalls } from './member-calls.js';
 
-const HASH_BYTES = 32;
-const SLICE_BYTES = 1024 * 1024;
-/** Where the first page of a bbolt database says what it is. */
-const MAGIC = { at: 16, value: 0xed_0c_da_ed } as const;
+const READER_POLL_MS = 50;
+/** A backup holds every key and the password hashes. */
+const FILE_MODE = 0o600;
+/** Links to open files, which a rename must not replace. */
+const DESCRIPTOR_PATH = /^\/dev\/(stderr|fd\/\d+)$|^\/proc\/[^/]+\/fd\/\d+$/;
 
-export interface BackupFacts {
-  readonly bytes: number;
-  readonly sha256: string;
+interface Io {
+  readonly host: Host;
+  readonly signal: AbortSignal;
 }
 
-/** Only a whole backup gets the name. Resolves with the revision as well. */
+/** Whether `path` is `-`, or another name of stdin (0) or stdout (1), such as /dev/stdout. */
+export function isStandardStream(path: string, descriptor: 0 | 1): boolean {
+  if (path === '-') return true;
+  const [named, opened] = [statOf(path), fstatSync(descriptor)];
+  return named !== undefined && named.ino !== 0 && named.ino === opened.ino && named.dev === opened.dev;
+}
+
+/** A regular file gets its name only when the backup is complete. A name that ends in `.gz` selects gzip. */
 export async function saveBackup(
   calls: MemberCalls,
   member: string,
   path: string,
+  { host, signal }: Io,
 ): Promise<BackupFacts & { readonly revision: number }> {
-  const there = await stat(path).catch(() => undefined);
-  // The backup would take the place of the device itself: of /dev/null, for root.
-  if (there !== undefined && !there.isFile())
-    throw new Failure('failed', `cannot write the backup: ${path} is no regular file`);
-  const part = `${path}.part`;
-  try {
-    const revision = await download(calls, member, part);
-    const facts = await checkBackup(part);
-    await rename(part, path);
-    return { ...facts, revision };
-  } catch (error) {
-    await rm(part, { force: true });
-    throw isFileError(error)
-      ? new Failure('failed', `cannot write the backup: ${error.message}`, { cause: error })
-      : error;
-  }
-}
-
-async function download(calls: MemberCalls, member: string, part: string): Promise<number> {
-  const { snapshot } = MaintenanceDefinition.methods;
-  // It holds every key and the hashes of passwords.
-  const file = await open(part, 'w', 0o600);
+  const verifier = new BackupVerifier();
   let revision = 0n;
-  try {
-    const pieces = calls.messages(member, MaintenanceDefinition, snapshot, (stream) => {
+  async function* download(): AsyncGenerator<Uint8Array> {
+    const pieces = calls.messages(member, MaintenanceDefinition, MaintenanceDefinition.methods.snapshot, (stream) => {
       stream.send(SnapshotRequest.encode({}).finish());
       stream.finish?.();
     });
     for await (const { header, blob } of pieces) {
       revision = header?.revision ?? revision;
-      await file.writeFile(blob);
+      verifier.add(blob);
+      yield blob;
     }
-    await file.sync();
-  } finally {
-    await file.close();
   }
-  return Number(revision);
+  const writeTo = async (sink: Writable): Promise<BackupFacts & { readonly revision: number }> => {
+    if (path.endsWith('.gz')) await pipeline(download(), createGzip(), sink, { signal });
+    else await pipeline(download(), sink, { signal });
+    return { ...verifier.finish(), revision: Number(revision) };
+  };
+  try {
+    const stream = await openStream(path, { host, signal });
+    return await (stream === undefined ? replaceFile(path, writeTo) : writeTo(stream));
+  } catch (error) {
+    if (!isFileError(error)) throw error;
+    throw new Failure('failed', `cannot write the backup: ${error.message}`, { cause: error });
+  }
 }
 
-/** Throws Failure when the file is not whole. */
-export async function checkBackup(path: string): Promise<BackupFacts> {
-  let file: FileHandle;
+/** Returns undefined for a regular file, or one that does not exist yet. */
+async function openStream(path: string, { host, signal }: Io): Promise<Writable | undefined> {
+  if (isStandardStream(path, 1)) {
+    if (host.isTerminal) throw misuse('a backup is binary data, and stdout is a terminal', 'redirect or pipe it');
+    return sinkOf((chunk) => printChunk(host, chunk));
+  }
+  const stats = statOf(path);
+  if (stats === undefined || (stats.isFile() && !DESCRIPTOR_PATH.test(path))) return undefined;
+  if (stats.isBlockDevice()) throw new Failure('failed', `cannot write the backup: ${path} is a block device`);
+  if (!stats.isFIFO()) return createWriteStream(path);
+  // A blocking open would wait for the reader too, but no signal could interrupt it.
+  for (;;) {
+    try {
+      return new Socket({ fd: openSync(path, constants.O_WRONLY | constants.O_NONBLOCK), readable: false });
+    } catch (error) {
+      if (!isFileError(error) || error.code !== 'ENXIO') throw error;
+    }
+    await delay(READER_POLL_MS, undefined, { signal });
+  }
+}
+
+/** quoratectl exits with 0 when the reader closes stdout, as `head` does. For a backup that is a failure. */
+async function printChunk(host: Host, chunk: Buffer): Promise<void> {
+  const fail = (code: number): void => {
+    if (code !== exitCodes.done) return;
+    host.printError('quoratectl: cannot write the backup: the reader closed stdout\n');
+    process.exitCode = exitCodes.failed;
+  };
+  process.once('exit', fail);
+  await host.print(chunk).finally(() => process.off('exit', fail));
+}
+
+async function replaceFile<T>(path: string, write: (sink: Writable) => Promise<T>): Promise<T> {
+  const part = `${path}.part`;
+  const file = await open(part, 'w', FILE_MODE);
   try {
-    // A pipe would be waited for until somebody writes there.
-    file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
+    const result = await write(sinkOf((chunk) => file.writeFile(chunk)));
+    await file.sync();
+    await file.close();
+    await rename(part, path);
+    return result;
   } catch (error) {
+    await file.close();
+    await rm(part, { force: true });
+    throw error;
+  }
+}
+
+/** Throws Failure unless the backup is complete and intact. */
+export async function checkBackup(path: string, signal: AbortSignal): Promise<BackupFacts> {
+  const verifier = new BackupVerifier();
+  try {
+    const source = isStandardStream(path, 0) ? process.stdin : openSource(path);
+    const sink = sinkOf(async (chunk) => verifier.add(chunk));
+    await Promise.race([pipeline(decompressed(source), sink), rejectOnAbort(signal)]);
+  } catch (error) {
+    if (error instanceof Failure) throw error;
     throw new Failure('failed', `cannot read the backup: ${String(error)}`, { cause: error });
   }
-  try {
-    return await checked(file);
-  } finally {
-    await file.close();
-  }
+  return verifier.finish();
 }
 
-async function checked(file: FileHandle): Promise<BackupFacts> {
-  const stats = await file.stat();
-  if (!stats.isFile())
-    throw new Failure('failed', 'this is no regular file: save what comes from a pipe to a disk first');
-  const { size } = stats;
-  const end = size - HASH_BYTES;
-  const hash = createHash('sha256');
-  const slice = Buffer.alloc(SLICE_BYTES);
-  for (let position = 0; position < end; ) {
-    const { bytesRead } = await file.read(slice, 0, Math.min(SLICE_BYTES, end - position), position);
-    if (bytesRead === 0) break;
-    const isBackup = position > 0 || (bytesRead >= MAGIC.at + 4 && slice.readUInt32LE(MAGIC.at) === MAGIC.value);
-    if (!isBackup) throw new Failure('failed', 'this is no backup: neither Quorate nor etcd begins one so');
-    hash.update(slice.subarray(0, bytesRead));
-    position += bytesRead;
+function rejectOnAbort(signal: AbortSignal): Promise<never> {
+  return new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason), { once: true }));
+}
+
+/** A blocking read of a pipe would keep the process from exiting. */
+function openSource(path: string): AsyncIterable<Buffer> {
+  const fd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
+  return fstatSync(fd).isFIFO() ? new Socket({ fd, writable: false }) : createReadStream('', { fd });
+}
+
+async function* decompressed(source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  const chunks = source[Symbol.asyncIterator]();
+  const first = await chunks.next();
+  if (first.done === true) return;
+  async function* all(): AsyncGenerator<Buffer> {
+    yield first.value;
+    yield* { [Symbol.asyncIterator]: () => chunks };
   }
-  const wanted = Buffer.alloc(HASH_BYTES);
-  if (end > 0) await file.read(wanted, 0, HASH_BYTES, end);
-  const sha256 = hash.digest('hex');
-  if (end > 0 && sha256 === wanted.toString('hex')) return { bytes: size, sha256 };
-  throw new Failure('failed', 'the backup is damaged or was cut short: its SHA-256 is another one than it says');
+  // The first chunk of a pipe can be a single byte. A bbolt file starts with 0.
+  const isGzip = first.value[0] === 0x1f;
+  yield* isGzip ? chain(all(), createGunzip(), () => undefined) : all();
+}
+
+function sinkOf(write: (chunk: Buffer) => Promise<void>): Writable {
+  return new Writable({ write: (chunk: Buffer, _encoding, done) => void write(chunk).then(() => done(), done) });
+}
+
+function statOf(path: string): Stats | undefined {
+  try {
+    return statSync(path);
+  } catch {
+    // Opening the path reports the cause.
+    return undefined;
+  }
 }
 
 function isFileError(error: unknown): error is NodeJS.ErrnoException {

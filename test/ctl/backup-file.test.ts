@@ -1,17 +1,71 @@
+/** Backups through stdout, pipes and gzip, and the errors for other formats. */
 import { execFileSync } from 'node:child_process';
-import { lstatSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFile, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
-import { saveBackup } from '../../ctl/connection/backup-file.js';
-import type { MemberCalls } from '../../ctl/connection/member-calls.js';
+import { gunzipSync, gzipSync } from 'node:zlib';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { createConfig } from '../../server/config/config.js';
+import type { RunningServer } from '../../server/run.js';
+import { startServer } from '../../server/server.js';
+import { backUp, restored } from '../restoring.js';
+import { runCtl } from './fake-host.js';
 
-it('a backup does not take the place of a pipe or a device', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-backup-'));
-  const path = join(folder, 'pipe');
-  execFileSync('mkfifo', [path]);
-  const calls = { messages: () => expect.unreachable('nothing is asked for') } as unknown as MemberCalls;
-  await expect(saveBackup(calls, 'm1', path)).rejects.toThrow(`${path} is no regular file`);
-  expect(lstatSync(path).isFIFO()).toBe(true);
+const folder = mkdtempSync(join(tmpdir(), 'quorate-backup-'));
+const pipe = join(folder, 'pipe');
+let server: RunningServer;
+let backup: Buffer;
+
+beforeAll(async () => {
+  const urls = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
+  server = await startServer(createConfig({ 'data-dir': join(folder, 'member'), ...urls }));
+  backup = await backUp(server);
+  execFileSync('mkfifo', [pipe]);
+});
+afterAll(async () => {
+  await server.stop();
   rmSync(folder, { recursive: true });
+});
+
+const ctl = (...args: readonly string[]) =>
+  runCtl(['backup', ...args], {
+    environment: { QUORATE_ENDPOINTS: server.clientUrls.join(), XDG_CONFIG_HOME: folder },
+  });
+
+it('save writes to stdout, a pipe and a gzip file, and check reads each result from a pipe', async () => {
+  const { bytes } = await ctl('save', '-');
+  const [piped, saved] = await Promise.all([readFile(pipe), ctl('save', pipe)]);
+  expect(saved.code).toBe(0);
+  await ctl('save', join(folder, 'b.gz'));
+  const compressed = readFileSync(join(folder, 'b.gz'));
+  for (const content of [bytes, piped, compressed, gunzipSync(compressed)]) {
+    const [checked] = await Promise.all([ctl('check', pipe), writeFile(pipe, content)]);
+    expect(checked).toMatchObject({ code: 0, errors: '' });
+  }
+});
+
+it('restore reads gzip from a pipe', async () => {
+  const restoring = restored(pipe, '--data-dir', join(folder, 'piped'));
+  await writeFile(pipe, gzipSync(backup));
+  expect(await restoring).toMatchObject({ reason: 'stopped', error: '' });
+});
+
+it.each<[string, () => Buffer]>([
+  ['a zip archive', () => Buffer.from('PK\x03\x04')],
+  ['a tar archive', () => gzipSync(execFileSync('tar', ['-cf', '-', '-C', folder, 'pipe']))],
+  ['compressed with zstd', () => Buffer.from('28b52ffd', 'hex')],
+  ['compressed with xz', () => Buffer.from('fd377a585a00', 'hex')],
+  ['compressed with bzip2', () => Buffer.from('BZh9')],
+  ['member/snap/db', () => backup.subarray(0, -32)],
+  ['cut short', () => backup.subarray(0, 8_192)],
+  ['unexpected end of file', () => gzipSync(backup).subarray(0, -20)],
+])('check and restore report "%s" and leave nothing behind', async (cause, content) => {
+  const file = join(folder, 'other');
+  writeFileSync(file, content());
+  const before = readdirSync(folder);
+  expect(await ctl('check', file)).toMatchObject({ code: 1, errors: expect.stringContaining(cause) });
+  const result = await restored(file, '--data-dir', join(folder, 'untouched'));
+  expect(result).toMatchObject({ reason: 'badBackup', error: expect.stringContaining(cause) });
+  expect(readdirSync(folder)).toEqual(before);
 });

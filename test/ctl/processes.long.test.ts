@@ -93,6 +93,13 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl in a shell', () => {
     await expect(shell(`quoratectl backup restore ${folder}/nothing.db`)).rejects.toMatchObject({ code: 12 });
   });
 
+  it('pipes a backup through gzip into restore, and fails if the reader closes the pipe', async () => {
+    const restore = `quoratectl backup restore - --data-dir ${folder}/piped`;
+    expect(await shell(`set -o pipefail; quoratectl backup save - | gzip | ${restore}`)).toContain('restored revision');
+    expect(await shell('quoratectl backup save /dev/stdout | quoratectl backup check -')).toContain('SHA-256');
+    await expect(shell('set -o pipefail; quoratectl backup save - | true')).rejects.toMatchObject({ code: 1 });
+  });
+
   it('runs a command at the times of a rule, under a lock', async () => {
     const file = join(folder, 'runs');
     const rule = ['--rule', '* * * * * *', '--timezone', 'UTC'];

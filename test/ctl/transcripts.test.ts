@@ -2,7 +2,6 @@
  * Every command of `quoratectl` against a member in memory, in each form of its answer. The transcripts stand in test/testdata/ctl; `vitest -u`
  * rewrites them, and the diff is the review.
  */
-import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -241,8 +240,6 @@ it('backups', async () => {
   writeFileSync(join(folder, 'text'), 'no backup, but long enough to have a checksum at its end');
   await text.all(`backup check ${join(folder, 'text')}`);
   await text.all('backup check /nowhere/at/all');
-  execFileSync('mkfifo', [join(folder, 'pipe')]);
-  await text.one(`backup check ${join(folder, 'pipe')}`);
   await text.matches('backups');
 });
 

@@ -3,9 +3,10 @@
  * process: it has nothing else to do.
  */
 import { createHash } from 'node:crypto';
-import { constants, readSync } from 'node:fs';
-import { type FileHandle, open } from 'node:fs/promises';
+import { readSync } from 'node:fs';
+import type { FileHandle } from 'node:fs/promises';
 import { BackupError } from '../storage-errors.js';
+import { openMeta } from './bolt-page.js';
 import { BoltReader, type ReadAt } from './bolt-reader.js';
 
 const HASH_BYTES = 32;
@@ -13,6 +14,19 @@ const HASH_BYTES = 32;
 const SECTOR_BYTES = 512;
 const SLICE_BYTES = 1024 * 1024;
 const BLOCK_BYTES = 64 * 1024;
+/** Enough for bbolt's meta page and for every signature. */
+export const HEAD_BYTES = 512;
+/** Offset, signature and name. `quoratectl backup check` has the same list. */
+const FORMATS = [
+  [0, '504b0304', 'a zip archive'],
+  [257, '7573746172', 'a tar archive'],
+  [0, '377abcaf271c', 'a 7z archive'],
+  [0, '1f8b', 'compressed with gzip twice'],
+  [0, '28b52ffd', 'compressed with zstd'],
+  [0, 'fd377a585a00', 'compressed with xz'],
+  [0, '425a68', 'compressed with bzip2'],
+  [0, '04224d18', 'compressed with lz4'],
+] as const;
 
 export interface BackupFile {
   readonly backup: BoltReader;
@@ -21,34 +35,42 @@ export interface BackupFile {
 
 /** `isChecked` false: also for a copy of etcd's own database, which has no checksum. Rejects with BackupError. */
 export async function openBackupFile(
-  path: string,
+  file: FileHandle,
   { isChecked }: { readonly isChecked: boolean },
 ): Promise<BackupFile> {
-  let file: FileHandle | undefined;
   try {
-    // A pipe would be waited for until somebody writes there.
-    file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
-    if (!(await file.stat()).isFile())
-      throw new BackupError('UNREADABLE', 'it is no regular file: save what comes from a pipe to a disk first');
-    if (isChecked) await checkHash(file);
-    return { backup: new BoltReader(inBlocks(file.fd)), close: () => (file as FileHandle).close() };
+    const head = await filled(file, 0, Buffer.alloc(HEAD_BYTES));
+    refuseOtherFormat(head, isChecked && head.length > 0);
+    if (isChecked) await checkHash(file, head);
+    return { backup: new BoltReader(inBlocks(file.fd)), close: () => file.close() };
   } catch (error: unknown) {
-    await file?.close();
+    await file.close();
     throw error instanceof BackupError ? error : unreadable(error);
   }
 }
 
-function unreadable(error: unknown): BackupError {
+/** Throws BackupError if `head` starts a known archive format, or, with `needsMeta`, anything but a bbolt database. */
+export function refuseOtherFormat(head: Buffer, needsMeta: boolean): void {
+  if (openMeta(head) !== undefined) return;
+  const format = FORMATS.find(([at, signature]) => head.toString('hex', at).startsWith(signature));
+  if (format !== undefined) throw new BackupError('UNREADABLE', `it is ${format[2]}: unpack the backup first`);
+  if (needsMeta) throw new BackupError('DAMAGED', 'it is no backup of etcd or Quorate, or its first page is damaged');
+}
+
+export function unreadable(error: unknown): BackupError {
   const reason = error instanceof Error ? error.message : String(error);
   return new BackupError('UNREADABLE', `it cannot be read: ${reason}`, { cause: error });
 }
 
-async function checkHash(file: FileHandle): Promise<void> {
+async function checkHash(file: FileHandle, head: Buffer): Promise<void> {
   const { size } = await file.stat();
   if (size % SECTOR_BYTES !== HASH_BYTES) {
-    const text = `it has no checksum at its end, at ${size} bytes: it was cut short, or is a copy of etcd's own database, which \
---skip-hash-check restores`;
-    throw new BackupError('NO_CHECKSUM', text);
+    const meta = openMeta(head);
+    const isDatabase = meta !== undefined && size >= meta.pages * meta.pageBytes && size % meta.pageBytes === 0;
+    const cause = isDatabase
+      ? "it is a database like etcd's member/snap/db, which --skip-hash-check restores"
+      : 'it was cut short';
+    throw new BackupError('NO_CHECKSUM', `it has no checksum at its end, at ${size} bytes: ${cause}`);
   }
   const hash = createHash('sha256');
   const end = size - HASH_BYTES;
