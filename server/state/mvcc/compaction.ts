@@ -44,7 +44,7 @@ export class Compaction {
     return this.#pass !== undefined || this.#store.removableTo > this.#removedTo;
   }
 
-  /** Goes through up to `max` keys, or tells up to `max` removals. */
+  /** Visits up to `max` keys and removes up to `max` versions. */
   step(max: number): CompactionSlice {
     assert(max >= 1, 'a slice without keys', { max });
     if (this.#pass === undefined && this.hasWork) this.#pass = new Pass(this.#store, this.#store.removableTo);
@@ -63,9 +63,6 @@ class Pass {
   readonly #store: Store;
   /** Undefined once all keys were walked. */
   #nextKey: ByteString | undefined = '';
-  /** Gone from memory and not yet told: a flat list as KeyHistory.compact makes it for each key. */
-  #untold: (readonly number[])[] = [];
-  #toldOfFirst = 0;
 
   constructor(store: Store, bound: number) {
     this.#store = store;
@@ -73,48 +70,35 @@ class Pass {
   }
 
   get isDone(): boolean {
-    return this.#nextKey === undefined && this.#untold.length === 0;
+    return this.#nextKey === undefined;
   }
 
+  /** Visits up to `max` keys and removes up to `max` versions. A long history takes several steps. */
   step(max: number): readonly StateWrite[] {
-    if (this.#untold.length === 0 && this.#nextKey !== undefined) this.#walk(this.#nextKey, max);
-    return this.#tell(max);
-  }
-
-  #walk(from: ByteString, max: number): void {
-    const dead: ByteString[] = [];
-    this.#nextKey = this.#store.keys.scan(from, undefined, max, (history, key) => {
-      const gone = history.compact(this.bound);
-      if (gone.length > 0) {
-        this.#untold.push(gone);
-        this.#store.countRemoved(bytesIn(gone));
-      }
-      if (history.isGone(this.bound)) dead.push(key);
-      return true;
-    });
-    for (const key of dead) this.#store.keys.delete(key);
-  }
-
-  #tell(max: number): readonly StateWrite[] {
+    if (this.#nextKey === undefined) return [];
     const writes: StateWrite[] = [];
-    let finished = 0;
-    for (const gone of this.#untold) {
-      while (this.#toldOfFirst < gone.length && writes.length < max) {
-        const [main = 0, sub = 0] = gone.slice(this.#toldOfFirst, this.#toldOfFirst + STRIDE);
-        writes.push({ kind: 'deleteRevision', revision: { main, sub } });
-        this.#toldOfFirst += STRIDE;
-      }
-      if (this.#toldOfFirst < gone.length) break;
-      this.#toldOfFirst = 0;
-      finished += 1;
-    }
-    this.#untold.splice(0, finished);
+    const dead: ByteString[] = [];
+    let unfinished: ByteString | undefined;
+    const next = this.#store.keys.scan(this.#nextKey, undefined, max, (history, key) => {
+      const removable = history.removableVersions(this.bound);
+      if (removable === 0) return true;
+      const room = max - writes.length;
+      this.#recordRemovals(history.compact(this.bound, room), writes);
+      if (removable > room) unfinished = key;
+      else if (history.isGone(this.bound)) dead.push(key);
+      return unfinished === undefined;
+    });
+    this.#nextKey = unfinished ?? next;
+    for (const key of dead) this.#store.keys.delete(key);
     return writes;
   }
-}
 
-function bytesIn(gone: readonly number[]): number {
-  let bytes = 0;
-  for (let at = STRIDE - 1; at < gone.length; at += STRIDE) bytes += gone[at] ?? 0;
-  return bytes;
+  /** Counts the versions that `KeyHistory.compact` returned, and adds their deletions to `writes`. */
+  #recordRemovals(gone: readonly number[], writes: StateWrite[]): void {
+    for (let at = 0; at < gone.length; at += STRIDE) {
+      const [main = 0, sub = 0, , bytes = 0] = gone.slice(at, at + STRIDE);
+      writes.push({ kind: 'deleteRevision', revision: { main, sub } });
+      this.#store.countRemoved(bytes);
+    }
+  }
 }

@@ -11,6 +11,7 @@
 import type { ByteString } from '../../lib/bytes.js';
 import type { HeldKeyValue, KeyValue, Revision } from '../result.js';
 import { isInMemory } from '../held-value.js';
+import { ChunkedNumbers } from './chunked-numbers.js';
 import { isVisibleAt, storedBytes } from './revision.js';
 
 /** An older version: its value and its lease are on disk only. */
@@ -26,11 +27,16 @@ export type SelectedVersion = HeldKeyValue | PastVersion;
 
 /** Numbers for each older version. */
 export const STRIDE = 4;
+/**
+ * A history with more older versions than this is stored in chunks of this many versions. The list of chunks would reach
+ * V8's array limit at 7 billion versions of one key, which need more than 200 GiB of heap.
+ */
+export const HISTORY_CHUNK_VERSIONS = 64;
 
 export class KeyHistory {
   #latest: HeldKeyValue;
   #sub: number;
-  #older: number[] | undefined;
+  #older: number[] | ChunkedNumbers | undefined;
   /** The createRevision of the first entry of #older. */
   #firstCreated = 0;
 
@@ -49,14 +55,20 @@ export class KeyHistory {
   }
 
   /** `kv.version` is 0 for a tombstone. Invariant: revisions only rise. */
-  append(kv: HeldKeyValue, sub: number): void {
+  append(kv: HeldKeyValue, sub: number, chunkVersions = HISTORY_CHUNK_VERSIONS): void {
     const { modRevision, version, createRevision } = this.#latest;
     const bytes = storedBytes(this.#latest);
     if (this.#older === undefined) {
       this.#older = [modRevision, this.#sub, version, bytes];
       this.#firstCreated = createRevision;
-    } else {
+    } else if (Array.isArray(this.#older) && this.#older.length < chunkVersions * STRIDE) {
       this.#older.push(modRevision, this.#sub, version, bytes);
+    } else {
+      if (Array.isArray(this.#older)) this.#older = new ChunkedNumbers(this.#older);
+      this.#older.push(modRevision);
+      this.#older.push(this.#sub);
+      this.#older.push(version);
+      this.#older.push(bytes);
     }
     this.#latest = kv;
     this.#sub = sub;
@@ -96,18 +108,25 @@ export class KeyHistory {
     return first <= this.#olderCount && this.#mainOf(first) === main && this.#subOf(first) === sub;
   }
 
+  /** Returns the number of versions that a compaction at `bound` still has to remove. */
+  removableVersions(bound: number): number {
+    return this.#firstKept(bound);
+  }
+
   /**
-   * Forgets what the compaction rule does not keep. Returns it as a flat list like #older, oldest first: a hot key may
-   * lose a million versions at once, and whoever writes that down does it in slices.
+   * Removes the oldest versions that the compaction rule does not keep, at most `maxVersions` of them. Returns them
+   * oldest first, as `STRIDE` numbers each. If that includes the final tombstone, the caller must discard this history.
    */
-  compact(bound: number): readonly number[] {
-    const kept = this.#firstKept(bound);
-    if (kept === 0) return [];
+  compact(bound: number, maxVersions = Infinity, chunkVersions = HISTORY_CHUNK_VERSIONS): readonly number[] {
+    const count = Math.min(this.#firstKept(bound), maxVersions);
+    if (count === 0) return [];
     const older = this.#older ?? [];
-    const gone = older.slice(0, kept * STRIDE);
-    if (kept > this.#olderCount) gone.push(this.#latest.modRevision, this.#sub, 0, storedBytes(this.#latest));
-    this.#firstCreated = this.#createdAt(kept);
-    this.#older = kept < this.#olderCount ? older.slice(kept * STRIDE) : undefined;
+    const remaining = this.#olderCount - count;
+    const gone = older.slice(0, count * STRIDE);
+    if (remaining < 0) gone.push(this.#latest.modRevision, this.#sub, 0, storedBytes(this.#latest));
+    this.#firstCreated = this.#createdAt(count);
+    if (remaining > chunkVersions && !Array.isArray(older)) older.dropFirst(count * STRIDE);
+    else this.#older = remaining > 0 ? older.slice(count * STRIDE) : undefined;
     return gone;
   }
 
@@ -135,7 +154,7 @@ export class KeyHistory {
     let low = 0;
     let high = this.#olderCount;
     while (low < high) {
-      const middle = (low + high) >>> 1;
+      const middle = Math.floor((low + high) / 2);
       if (holds(this.#number(middle, 0), this.#number(middle, 1))) low = middle + 1;
       else high = middle;
     }
@@ -158,6 +177,7 @@ export class KeyHistory {
   }
 
   #number(entry: number, field: 0 | 1 | 2): number {
-    return this.#older?.[entry * STRIDE + field] ?? 0;
+    const index = entry * STRIDE + field;
+    return (Array.isArray(this.#older) ? this.#older[index] : this.#older?.get(index)) ?? 0;
   }
 }

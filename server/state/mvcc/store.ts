@@ -21,6 +21,13 @@ export interface StorePoint {
   readonly compactedRevision: number;
 }
 
+export interface StoreCounts {
+  /** Keys that exist at the current revision. */
+  readonly liveKeys: number;
+  /** Versions that a later put or delete has replaced, and that compaction has not removed yet. */
+  readonly oldVersions: number;
+}
+
 export class Store {
   /** Deleted keys included, until compaction takes their tombstones. */
   readonly keys = new SortedKeys<KeyHistory>();
@@ -31,6 +38,8 @@ export class Store {
   #compactedRevision: number;
   #bytes = 0;
   #liveBytes = 0;
+  #versions = 0;
+  #liveKeys = 0;
   #unreadBytes = 0;
   #unreadHeapBytes = 0;
 
@@ -60,6 +69,11 @@ export class Store {
     return this.#liveBytes;
   }
 
+  /** The counts from which a member estimates how much heap its keys and their history need. */
+  get counts(): StoreCounts {
+    return { liveKeys: this.#liveKeys, oldVersions: this.#versions - this.keys.size };
+  }
+
   /** Values of keys of the moment that are on the disk only. */
   get unreadBytes(): number {
     return this.#unreadBytes;
@@ -83,6 +97,8 @@ export class Store {
   countWrite(kv: HeldKeyValue, before: HeldKeyValue | undefined): void {
     const bytes = storedBytes(kv);
     this.#bytes += bytes;
+    this.#versions += 1;
+    this.#liveKeys += (kv.version > 0 ? 1 : 0) - (before === undefined ? 0 : 1);
     if (kv.version > 0) this.#liveBytes += bytes;
     if (before !== undefined) this.#liveBytes -= storedBytes(before);
     this.#countUnread(kv, 1);
@@ -95,9 +111,10 @@ export class Store {
     this.#unreadHeapBytes += sign * heapBytesOf(kv);
   }
 
-  /** A compaction has taken writes of so many bytes. */
+  /** Records that compaction has removed one version, which took `bytes` on disk. */
   countRemoved(bytes: number): void {
     this.#bytes -= bytes;
+    this.#versions -= 1;
   }
 
   /** Invariant: the revision rises by one for each request that writes. */

@@ -70,6 +70,25 @@ describe('compaction', () => {
     expect(compaction.removedTo).toBe(store.revision);
   });
 
+  it('removes a long history from memory slice by slice, and keeps the counts exact', () => {
+    const store = storeAfter(...Array.from({ length: 299 }, () => put('hot')), del('hot'), put('z'), put('z'));
+    const compaction = new Compaction(store);
+    store.compact(store.revision);
+    const states = [[store.counts.oldVersions, store.keys.size]];
+    for (let done = false; !done; ) {
+      done = compaction.step(100).done;
+      states.push([store.counts.oldVersions, store.keys.size]);
+    }
+    expect(states).toEqual([
+      [300, 2],
+      [200, 2],
+      [100, 2],
+      [1, 1],
+      [0, 1],
+    ]);
+    expect([store.counts.liveKeys, store.bytes]).toEqual([1, store.liveBytes]);
+  });
+
   it('has no work before the first compaction, and again none after', () => {
     const real = new MachineOnDisk();
     real.apply(put('a'));

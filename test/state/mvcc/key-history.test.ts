@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../server/lib/random.js';
 import { KeyHistory, STRIDE } from '../../../server/state/mvcc/key-history.js';
+import { storedBytes } from '../../../server/state/mvcc/revision.js';
 import { tombstone } from '../../../server/state/mvcc/revision-writer.js';
 import type { KeyValue, Revision } from '../../../server/state/result.js';
 import { firstSeed } from '../../harness/seed.js';
@@ -59,6 +60,23 @@ function at(history: KeyHistory, point: Revision): object | undefined {
   return { key, createRevision, modRevision, version };
 }
 
+/** Returns the greatest length that `push` gave any array while `work` ran. */
+function longestArrayDuring(work: () => void): number {
+  const { push } = Array.prototype;
+  let longest = 0;
+  const measuringPush = function (this: unknown[], ...items: unknown[]): number {
+    longest = Math.max(longest, push.apply(this, items));
+    return this.length;
+  };
+  Reflect.set(Array.prototype, 'push', measuringPush);
+  try {
+    work();
+  } finally {
+    Reflect.set(Array.prototype, 'push', push);
+  }
+  return longest;
+}
+
 describe('a key history', () => {
   // put@4 put@5 delete@6 put@7
   const writes = writesOf('ppdp');
@@ -113,6 +131,39 @@ describe('a key history', () => {
     expect(history.compact(5)).toEqual([4, 0, 1, 51]);
     expect(history.compact(6)).toEqual([5, 0, 0, 49]);
     expect(history.live).toBe(again.kv);
+  });
+
+  it.each([1, 2, 3, 5])(`in chunks of %i versions matches a list of writes (QUORATE_SEED=${SEED})`, (chunkVersions) => {
+    const random = seededRandom(SEED);
+    for (let run = 0; run < 100; run += 1) {
+      const letters = Array.from({ length: 60 }, () => (random.below(8) === 0 ? 'd' : 'p')).join('');
+      const all = writesOf(`p${letters.replaceAll(/d+/g, 'd')}`);
+      let left = all.slice(0, 1);
+      const history = historyOf(left);
+      for (const write of all.slice(1)) {
+        history.append(write.kv, write.sub, chunkVersions);
+        left.push(write);
+        if (random.below(5) !== 0) continue;
+        const bound = write.main - random.below(25);
+        const removable = left.length - keptAfter(left, bound).length;
+        expect(history.removableVersions(bound)).toBe(removable);
+        const maxVersions = random.below(12);
+        const gone = left.slice(0, Math.min(removable, maxVersions));
+        expect(history.compact(bound, maxVersions, chunkVersions)).toEqual(
+          gone.flatMap(({ main, sub, kv }) => [main, sub, kv.version, storedBytes(kv)]),
+        );
+        left = left.slice(gone.length);
+        const points = all.map(({ main }) => ({ main, sub: Infinity }));
+        expect(points.map((point) => at(history, point))).toEqual(points.map((point) => seenAt(left, point)));
+      }
+    }
+  });
+
+  it('stores 2,000 versions without an array of more than 64 versions', () => {
+    const history = historyOf(writesOf('p'));
+    const later = writesOf('p'.repeat(2_000)).slice(1);
+    const longest = longestArrayDuring(() => later.forEach(({ kv, sub }) => history.append(kv, sub)));
+    expect(longest).toBeLessThanOrEqual(64 * STRIDE);
   });
 
   it(`agrees with a list of writes, through any compactions (QUORATE_SEED=${SEED})`, () => {
