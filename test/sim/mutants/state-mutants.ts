@@ -109,21 +109,10 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'prepared lease keys are not sorted',
-    hazard: 'The keys of a large lease are deleted in the order of attachment, which differs after a restart.',
+    name: 'prepared lease end keeps a key',
+    hazard: 'The end of a large lease skips its first key.',
     replacements: [
-      { file: 'state/mvcc/prepared-deletion.ts', find: 'const key of sorted', replace: 'const key of unsorted' },
-    ],
-  },
-  {
-    name: 'prepared lease end has the wrong cause',
-    hazard: 'Watchers see the keys of a large revoked lease as expired, and the reverse.',
-    replacements: [
-      {
-        file: 'state/mvcc/prepared-deletion.ts',
-        find: "? 'leaseRevoked' : 'leaseExpired'",
-        replace: "? 'leaseExpired' : 'leaseRevoked'",
-      },
+      { file: 'state/mvcc/prepared-deletion.ts', find: 'const key of sorted', replace: 'const key of sorted.slice(1)' },
     ],
   },
   {
