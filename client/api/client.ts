@@ -196,7 +196,7 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Ends everything that this client began. Loops over watches, leaders and status end, leases are revoked, and calls that wait
+   * Ends everything that this client began. Loops over watches, leaders and status end, leases are revoked, the session is closed, and calls that wait
    * for other clients reject with CLOSED. Other calls, the jobs of schedules, the bodies of `run` and those of `lead`, whose signal is aborted,
    * may finish for at most `timeout` ms (default 5,000); where they take all of it, the leases get at most a second more. The job or body that
    * calls this first is not waited for. Safe to call again; never rejects.

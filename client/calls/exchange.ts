@@ -6,13 +6,15 @@ import type { Refusal } from '../core/session-ledger.js';
 import type { Clock, Timer } from '../lib/clock.js';
 import type { CallStatus, Connection, Metadata, Stream } from '../transport/transport.js';
 import { MalformedMessage } from '../wire/byte-reader.js';
-import { openFrame } from '../wire/client-frames.js';
-import { type Leadership, serverFrame, type Welcome } from '../wire/server-frames.js';
+import { closeSessionFrame, openFrame } from '../wire/client-frames.js';
+import { eachReply, type Leadership, serverFrame, type Welcome } from '../wire/server-frames.js';
 import { codeOfFailure, faultOf } from './call-faults.js';
 import { Incoming } from './incoming.js';
 import { WelcomePatience } from './welcome-patience.js';
 
 const METHOD = '/quorate.v1.Session/Exchange';
+/** How long `closeSession` waits for its reply at most. A session that stays open expires later. */
+const SESSION_CLOSE_MS_MAX = 1_000;
 const LOOK_MS = 1_000;
 /** After so many looks at a silent member that owes an answer it is asked for a sign of life, and after more it is left. */
 const SILENT_LOOKS = 2;
@@ -66,7 +68,7 @@ export interface ExchangeOptions {
 }
 
 export class Exchange {
-  readonly #handler: ExchangeHandler;
+  #handler: ExchangeHandler;
   readonly #clock: Clock;
   readonly #incoming: Incoming;
   readonly #stream: Stream;
@@ -101,6 +103,25 @@ export class Exchange {
     this.#stream.send(frame, () => {
       if (!this.#hasEnded) done();
     });
+  }
+
+  /** Closes the session with request `number`, then leaves. The handler is not called again. Never rejects. */
+  async closeSession(number: number, timeoutMs: number): Promise<void> {
+    if (this.#hasEnded || timeoutMs <= 0) return this.leave();
+    this.#timer.cancel();
+    await new Promise<void>((resolve) => {
+      const ignore = (): void => undefined;
+      this.#handler = {
+        onWelcome: ignore,
+        onLeadership: ignore,
+        onReplies: (bytes) => void eachReply(bytes, 0, (answered) => (answered === number ? resolve() : undefined)),
+        onEnd: () => resolve(),
+        isOwed: () => false,
+      };
+      this.#timer = this.#clock.setTimer(resolve, Math.min(timeoutMs, SESSION_CLOSE_MS_MAX));
+      this.#stream.send(closeSessionFrame(number));
+    });
+    this.leave();
   }
 
   /** Ends it from here, and says nothing more. Safe to call again. */

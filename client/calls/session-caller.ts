@@ -196,6 +196,7 @@ export class SessionCaller implements Caller {
   }
 
   async close(timeoutMs: number): Promise<void> {
+    const deadlineAt = this.#clock.now() + timeoutMs;
     this.#isClosing = true;
     // These wait for others, for as long as that takes, or nobody waits for them.
     this.#dismiss([...this.#ledger.everything().filter(({ isPatient }) => isPatient), ...this.#upkeep.calls]);
@@ -203,7 +204,10 @@ export class SessionCaller implements Caller {
       this.#idle ??= createDeferred();
       await within(this.#clock, { timeout: timeoutMs }, this.#idle.promise).catch(() => undefined);
     }
+    const exchange = this.#current?.exchange;
+    this.#current = undefined;
     this.#end();
+    await exchange?.closeSession(this.#ledger.nextNumber(), deadlineAt - this.#clock.now());
   }
 
   count(): void {
@@ -350,8 +354,6 @@ export class SessionCaller implements Caller {
     if (member !== this.#current?.member && (this.#opening ?? this.#successor) === undefined) this.#connect(member);
   }
 
-  // Requests out.
-
   #flushSoon(): void {
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
@@ -391,8 +393,6 @@ export class SessionCaller implements Caller {
     this.#holdTimer?.cancel();
     this.#holdTimer = this.#clock.setTimer(() => this.#flush(), heldUntil - now);
   }
-
-  // Replies in.
 
   #onReplies(bytes: Uint8Array): void {
     this.#reconnection.isWell();
@@ -471,8 +471,6 @@ export class SessionCaller implements Caller {
     for (const line of [this.#current, this.#opening, this.#successor]) line?.exchange.leave();
     [this.#current, this.#opening, this.#successor] = [undefined, undefined, undefined];
   }
-
-  // Ends of calls.
 
   #giveUp(call: PendingCall, code: ErrorCode, detail: string, cause?: unknown): void {
     call.outcome = call.giveUp();

@@ -50,6 +50,19 @@ export function openFrame(sessionId: bigint, clientName: string): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
+/** Closes the session: a void write that settles every sequence number, so that no write of the session can apply after it. */
+export function closeSessionFrame(number: number): Buffer {
+  const write = {
+    number,
+    sequence: 1,
+    timeoutMs: 0,
+    field: requestFields.void,
+    body: Buffer.alloc(0),
+    freshness: undefined,
+  };
+  return requestsFrame([write], Number.MAX_SAFE_INTEGER);
+}
+
 /** Gives up an earlier request, by its number. */
 export function cancelRequest(number: number, givenUp: number): FramedRequest {
   const body = Buffer.allocUnsafe(1 + varintLength(givenUp));

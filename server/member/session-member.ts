@@ -10,7 +10,12 @@ import type { LeaseGrantCommand, RangeQuery, Stamp } from '../state/command.js';
 import type { SessionWrite } from '../state/command-kinds.js';
 import type { Applied, SessionInfo } from '../state/result.js';
 import { isSessionOutcome } from '../state/session/session-outcome.js';
-import { CLIENT_NAME_LENGTH_MAX, WINDOW_BYTES, WINDOW_REPLIES } from '../state/session/session-limits.js';
+import {
+  CLIENT_NAME_LENGTH_MAX,
+  SETTLED_WHEN_CLOSED,
+  WINDOW_BYTES,
+  WINDOW_REPLIES,
+} from '../state/session/session-limits.js';
 import { Answers, map } from './answers.js';
 import { type Consistency, LINEARIZABLE } from './consistency.js';
 import type { AcquireAnswer } from './grant-member.js';
@@ -21,6 +26,7 @@ import type { RaftNode } from '../node/raft-node.js';
 import { type Asked, errorOf, type Maybe, Requests, resultOf } from './requests.js';
 import type { Leadership } from '../node/watchman.js';
 
+export { SETTLED_WHEN_CLOSED };
 export type { Asked } from './requests.js';
 export type { Leadership } from '../node/watchman.js';
 export type { SessionWrite } from '../state/command-kinds.js';
@@ -117,7 +123,8 @@ export class NodeSessionMember implements SessionMember {
   find(id: number, options?: RequestOptions): Promise<SessionInfo | undefined> {
     return this.#requests.read({ kind: 'look' }, LINEARIZABLE, options, () => {
       const { machine } = this.#parts.node;
-      return machine.ownsSession(options?.caller ?? NOBODY, id) ? machine.sessions.get(id) : undefined;
+      const session = machine.ownsSession(options?.caller ?? NOBODY, id) ? machine.sessions.get(id) : undefined;
+      return session?.settled === SETTLED_WHEN_CLOSED ? undefined : session;
     });
   }
 

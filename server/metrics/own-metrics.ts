@@ -41,7 +41,7 @@ export function addOwnMetrics(metrics: MetricSet, parts: OwnMetricsParts): void 
   metrics.gauge(
     'quorate_sessions',
     'Sessions of clients.',
-    told(() => node.machine.sessions.size),
+    told(() => node.machine.sessions.openCount),
   );
   metrics.gauge(
     'quorate_session_kept_reply_bytes',

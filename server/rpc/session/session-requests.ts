@@ -12,7 +12,7 @@ import type { Consistency } from '../../member/consistency.js';
 import type { GrantMember } from '../../member/grant-member.js';
 import type { LeaseMember } from '../../member/lease-member.js';
 import type { Member, RequestOptions } from '../../member/member.js';
-import type { Asked, SessionMember, SessionWrite, WriteAnswer } from '../../member/session-member.js';
+import { type Asked, type SessionMember, type SessionWrite, SETTLED_WHEN_CLOSED, type WriteAnswer } from '../../member/session-member.js';
 import type { Stamp } from '../../state/command.js';
 import { isReadOnlyTxn } from '../../state/read-only-txn.js';
 import { awaitToWire } from '../coordination/grant-answer.js';
@@ -141,7 +141,10 @@ export class SessionRequests {
     }
     const writing = { command: converted.command, stamp, physical: converted.physical ?? false };
     const { answer, abandon } = this.#parts.sessions.write(writing, options);
-    const failed = (error: unknown): Promise<Content> => {
+    const failed = (error: unknown): Content | Promise<Content> => {
+      // The write that closes a session settles its own number too: the refusal means success.
+      const isClose = stamp.settled === SETTLED_WHEN_CLOSED && writing.command.kind === 'void';
+      if (isClose && error instanceof QuorateError && error.code === 'SEQUENCE_SETTLED') return writeContent(VOID);
       if (!(error instanceof QuorateError) || !NOT_PROPOSED.has(error.code)) throw error;
       return this.#takeNumber(error, stamp, options).answer;
     };

@@ -3,6 +3,11 @@
 /** Sessions at one time. */
 export const SESSIONS_MAX = 65_536;
 export const CLIENT_NAME_LENGTH_MAX = 128;
+/**
+ * A client closes its session by settling up to this number, which drops its replies and refuses all its later writes. Every
+ * release applies that alike, so closing does not raise the feature level. The record stays until the session expires.
+ */
+export const SETTLED_WHEN_CLOSED = Number.MAX_SAFE_INTEGER;
 /** A day. */
 export const SESSION_TTL_MS_MAX = 86_400_000;
 

@@ -16,6 +16,7 @@ import {
   REPLY_BYTES_MAX,
   SESSION_TTL_MS_MAX,
   SESSIONS_MAX,
+  SETTLED_WHEN_CLOSED,
   WINDOW_BYTES,
   WINDOW_REPLIES,
 } from './session-limits.js';
@@ -31,7 +32,10 @@ export type Admission =
 export type SessionRecord = Extract<StateWrite, { readonly kind: 'sessionClock' | 'putSession' | 'putReply' }>;
 
 /** What others than apply may do with it. */
-export type SessionView = Pick<SessionTable, 'size' | 'bytes' | 'timeMs' | 'lastId' | 'hasOverdue' | 'get' | 'all'>;
+export type SessionView = Pick<
+  SessionTable,
+  'size' | 'openCount' | 'bytes' | 'timeMs' | 'lastId' | 'hasOverdue' | 'get' | 'all'
+>;
 
 export class SessionTable {
   /** Ascending by id, which is the order in which they came to be. */
@@ -44,6 +48,12 @@ export class SessionTable {
 
   get size(): number {
     return this.#sessions.size;
+  }
+  /** Sessions that their clients have not closed. */
+  get openCount(): number {
+    let count = 0;
+    for (const { settled } of this.#sessions.values()) if (settled !== SETTLED_WHEN_CLOSED) count += 1;
+    return count;
   }
   /** Of all replies that are kept. */
   get bytes(): number {

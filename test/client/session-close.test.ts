@@ -1,0 +1,18 @@
+import { expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../client/index.js';
+import { createConfig, startServer } from '../../server/index.js';
+
+it('client.close ends its own session and releases the kept replies', async () => {
+  const anyPort = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
+  const server = await startServer(createConfig({ 'data-dir': ':memory:', ...anyPort }));
+  onTestFinished(() => server.stop());
+  const gauges = async (): Promise<unknown> =>
+    (await (await fetch(`${server.clientUrls[0]}/metrics`)).text()).match(/^quorate_session(s|_kept_reply_bytes) .*/gm);
+  const [first, second] = [await connect(server.clientUrls), await connect(server.clientUrls)];
+  await first.kv.put('k', '1');
+  await first.close();
+  expect(await gauges()).toEqual(['quorate_sessions 1', 'quorate_session_kept_reply_bytes 0']);
+  await second.kv.put('k', '2');
+  await second.close();
+  expect(await gauges()).toEqual(['quorate_sessions 0', 'quorate_session_kept_reply_bytes 0']);
+});
