@@ -12,7 +12,13 @@ import type { Consistency } from '../../member/consistency.js';
 import type { GrantMember } from '../../member/grant-member.js';
 import type { LeaseMember } from '../../member/lease-member.js';
 import type { Member, RequestOptions } from '../../member/member.js';
-import { type Asked, type SessionMember, type SessionWrite, SETTLED_WHEN_CLOSED, type WriteAnswer } from '../../member/session-member.js';
+import {
+  type Asked,
+  type SessionMember,
+  type SessionWrite,
+  SETTLED_WHEN_CLOSED,
+  type WriteAnswer,
+} from '../../member/session-member.js';
 import type { Stamp } from '../../state/command.js';
 import { isReadOnlyTxn } from '../../state/read-only-txn.js';
 import { awaitToWire } from '../coordination/grant-answer.js';

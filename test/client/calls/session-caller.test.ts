@@ -800,9 +800,12 @@ describe('closing', () => {
     await setup.caller.close(1_000);
   });
 
-  it('at once when nothing waits, and twice without harm', async () => {
+  it('waits at most a second for the reply that closes the session, and can be repeated', async () => {
     const setup = await Setup.open();
-    await setup.caller.close(1_000);
-    await setup.caller.close(1_000);
+    const closing = setup.caller.close(5_000);
+    await setup.clock.advance(1_000);
+    await closing;
+    await setup.caller.close(5_000);
+    expect(setup.arrivals('a:1')).toEqual(['void 1']);
   });
 });
