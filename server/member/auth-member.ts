@@ -31,11 +31,11 @@ export interface AuthStatus {
   readonly revision: number;
 }
 
-/** `password` undefined: the user proves itself by a certificate. */
 export type PasswordChange = {
   readonly kind: 'addUser' | 'setPassword';
   readonly name: string;
-  readonly password: string | undefined;
+  /** In plain text, or a hash to store as it is. Undefined: the user authenticates with a certificate. */
+  readonly password: string | { readonly hash: string } | undefined;
 };
 
 export interface AuthMember {
@@ -176,7 +176,8 @@ export class NodeAuthMember implements AuthMember {
   async changePassword({ password, ...change }: PasswordChange, options?: RequestOptions): Promise<{ header: Header }> {
     // First, because a hash is dear.
     await this.#requests.allow(ADMINISTER, options);
-    const hash = password === undefined ? '' : await this.#logins.run(() => this.#secrets.hash(password));
+    const isPlain = typeof password === 'string';
+    const hash = isPlain ? await this.#logins.run(() => this.#secrets.hash(password)) : (password?.hash ?? '');
     return this.change({ ...change, password: hash }, options);
   }
 

@@ -1,6 +1,11 @@
 /** etcdserverpb.Auth: users, roles and what they may do. Converts, and passes on to the member. */
-import { AuthDefinition, type AuthRoleRevokePermissionRequest } from '@quorate/proto/etcd/auth.js';
+import {
+  AuthDefinition,
+  type AuthUserAddRequest,
+  type AuthRoleRevokePermissionRequest,
+} from '@quorate/proto/etcd/auth.js';
 import { Permission_Type, type Permission as WirePermission } from '@quorate/proto/etcd/permission.js';
+import { BCRYPT_COST_MAX, BCRYPT_COST_MIN, isBcrypt } from '../lib/bcrypt-hash.js';
 import { bytesFrom, byteStringFrom } from '../lib/bytes.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { AuthMember } from '../member/auth-member.js';
@@ -34,16 +39,18 @@ function serveUsers(calls: UnaryCalls, auth: AuthMember): void {
     AuthDefinition.methods;
   const change = async (of: AuthChange, options: RequestOptions) => headed(await auth.change(of, options));
 
-  const addUser = async ({ name, password, options: wish }: AddRequest, { options }: Context) => {
+  const addUser = async (request: AuthUserAddRequest, { options }: Context) => {
+    const { name } = request;
     // Before a hash is made of the password.
     if (name === '') throw new QuorateError('USER_EMPTY');
-    const given = wish?.noPassword === true ? undefined : password;
-    return headed(await auth.changePassword({ kind: 'addUser', name, password: given }, options));
+    const password = request.options?.noPassword === true ? undefined : (passwordFrom(request) ?? '');
+    return headed(await auth.changePassword({ kind: 'addUser', name, password }, options));
   };
   calls.serve(AuthDefinition, userAdd, addUser, { shape: { 3: FLAT } });
-  calls.serve(AuthDefinition, userChangePassword, async ({ name, password }, { options }) =>
-    headed(await auth.changePassword({ kind: 'setPassword', name, password }, options)),
-  );
+  calls.serve(AuthDefinition, userChangePassword, async (request, { options }) => {
+    const password = passwordFrom(request) ?? NO_PASSWORD_MATCHES;
+    return headed(await auth.changePassword({ kind: 'setPassword', name: request.name, password }, options));
+  });
   calls.serve(AuthDefinition, userDelete, ({ name }, { options }) => change({ kind: 'deleteUser', name }, options));
   calls.serve(AuthDefinition, userGrantRole, ({ user, role }, { options }) =>
     change({ kind: 'grantRole', user, role }, options),
@@ -61,10 +68,19 @@ function serveUsers(calls: UnaryCalls, auth: AuthMember): void {
   });
 }
 
-interface AddRequest {
-  readonly name: string;
-  readonly password: string;
-  readonly options: { readonly noPassword: boolean } | undefined;
+/** Blocks password logins until the next change. An empty hash would make the user certificate-only for good. */
+const NO_PASSWORD_MATCHES = { hash: '!' } as const;
+
+/** As in etcd 3.5, `password` takes precedence over `hashedPassword`. Returns undefined if both are empty. */
+function passwordFrom({ password, hashedPassword }: Pick<AuthUserAddRequest, 'password' | 'hashedPassword'>) {
+  if (password !== '') return password;
+  if (hashedPassword === '') return undefined;
+  const hash = Buffer.from(hashedPassword, 'base64').toString();
+  if (isBcrypt(hash)) return { hash };
+  throw new QuorateError(
+    'INVALID_AUTH_MANAGEMENT',
+    `hashedPassword must be a base64-encoded bcrypt hash with a cost from ${BCRYPT_COST_MIN} to ${BCRYPT_COST_MAX}`,
+  );
 }
 
 interface Context {

@@ -5,9 +5,6 @@
 import { createRequire } from 'node:module';
 import { Worker } from 'node:worker_threads';
 
-/** etcd takes 10 unless told otherwise. One more doubles the time: with these it is some seconds. */
-const LOG2_MAX = 16;
-
 const CHECK = `
   const { parentPort, workerData } = require('node:worker_threads');
   const { library, password, hash } = workerData;
@@ -15,11 +12,6 @@ const CHECK = `
   if (process.platform === 'linux') try { require('node:os').setPriority(0); } catch {}
   parentPort.postMessage(require(library).compareSync(password, hash));
 `;
-
-export function isBcrypt(hash: string): boolean {
-  const cost = /^\$2[aby]\$(\d\d)\$[./A-Za-z0-9]{53}$/.exec(hash)?.[1];
-  return cost !== undefined && Number(cost) <= LOG2_MAX;
-}
 
 export function matchesBcrypt(password: string, hash: string): Promise<boolean> {
   const library = createRequire(import.meta.url).resolve('bcryptjs');

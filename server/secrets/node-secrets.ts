@@ -1,8 +1,9 @@
 /** Passwords by scrypt, signatures by HMAC-SHA-256: from the crypto module of Node.js. */
 import { createHmac, randomBytes, scrypt, type ScryptOptions, timingSafeEqual } from 'node:crypto';
+import { isBcrypt } from '../lib/bcrypt-hash.js';
 import { type ByteString, byteStringFrom, bytesFrom } from '../lib/bytes.js';
 import type { Secrets } from '../member/secrets.js';
-import { isBcrypt, matchesBcrypt } from './bcrypt.js';
+import { matchesBcrypt } from './bcrypt.js';
 
 /** 60 ms and 32 MiB for each password. The hash says what it was made with, so that these may rise. */
 const COST = { log2: 15, blockSize: 8, parallelization: 1 } as const;

@@ -54,7 +54,7 @@ export interface AuthUserAddRequest {
   options:
     | UserAddOptions
     | undefined;
-  /** Filled in by the server before the request enters the log, so that the log never holds a password. */
+  /** A base64-encoded bcrypt hash, used if `password` is empty. */
   hashedPassword: string;
 }
 
@@ -76,7 +76,7 @@ export interface AuthUserChangePasswordRequest {
   name: string;
   /** The new one, in clear: use TLS. */
   password: string;
-  /** Filled in by the server before the request enters the log, so that the log never holds a password. */
+  /** A base64-encoded bcrypt hash, used if `password` is empty. If both are empty, no password logs in. */
   hashedPassword: string;
 }
 

@@ -1,0 +1,11 @@
+/** The bcrypt hashes that a member can verify. They come from etcd backups and from `hashedPassword`. */
+
+/** The lowest cost that bcrypt defines. */
+export const BCRYPT_COST_MIN = 4;
+/** etcd's default is 10. Each step doubles the CPU time of a login, which is several seconds at this cost. */
+export const BCRYPT_COST_MAX = 16;
+
+export function isBcrypt(hash: string): boolean {
+  const cost = Number(/^\$2[aby]\$(\d\d)\$[./A-Za-z0-9]{53}$/.exec(hash)?.[1]);
+  return cost >= BCRYPT_COST_MIN && cost <= BCRYPT_COST_MAX;
+}
