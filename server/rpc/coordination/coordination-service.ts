@@ -82,9 +82,18 @@ export function serveCoordination(calls: UnaryCalls, ports: CoordinationPorts, l
 
   calls.serve(CoordinationDefinition, describe, async (request, { options }) => {
     const { name, rangeEnd } = request;
-    const range = name.length === 0 ? undefined : { key: byteStringFrom(name), rangeEnd: byteStringFrom(rangeEnd) };
+    const isAll = name.length === 0 && rangeEnd.length === 0;
+    const range = isAll
+      ? undefined
+      : { key: byteStringFrom(name) || EVERY_NAME.key, rangeEnd: byteStringFrom(rangeEnd) };
     const limit = request.limit === 0 ? DESCRIBE_NAMES_MAX : request.limit;
     const order = orderFrom(request.order);
+    if (order === undefined && request.after.length > 0) {
+      throw new QuorateError(
+        'INVALID_GRANT',
+        '`after` does not apply to the order by name: set `name` to get the next page',
+      );
+    }
     const consistency = request.serializable ? SERIALIZABLE : LINEARIZABLE;
     if (order === undefined) return describeToWire(await grants.describe(range, limit, options, consistency));
     const ranking = { order, range: range ?? EVERY_NAME, after: pageFrom(request.after) };
