@@ -9,6 +9,7 @@ import { QuorateError } from '../lib/quorate-error.js';
 import type { Action } from '../state/auth/authorize.js';
 import { NOBODY } from '../state/auth/caller.js';
 import { denialOf } from '../state/auth/denial.js';
+import { authorizeAtEntry, usesUnknownLease } from '../state/auth/entry-rules.js';
 import type { Command, Stamp, TxnCommand } from '../state/command.js';
 import type { Refusal } from '../state/refusal.js';
 import type { Applied, CommandResult, Outcome } from '../state/result.js';
@@ -68,7 +69,7 @@ export class Requests {
   /** For whoever takes it back by hand: that is much cheaper than a signal, of which nothing is looked at here. */
   ask<T>(asking: Asking, answer: (applied: Applied) => Maybe<T>): Asked<T> {
     const { command, options } = asking;
-    if (this.#refusalOf(command, options) === undefined) return this.#propose(asking, answer);
+    if (!this.#needsFreshState(command, options)) return this.#propose(asking, answer);
     let isAbandoned = false;
     let abandon = (): void => {
       isAbandoned = true;
@@ -109,7 +110,7 @@ export class Requests {
    * told that it is done: so nobody is refused without a second look.
    */
   async allow(action: Action, options: RequestOptions | undefined): Promise<void> {
-    if (this.#refusalOf(action, options) !== undefined) await this.read(action, LINEARIZABLE, options, () => undefined);
+    if (this.#needsFreshState(action, options)) await this.read(action, LINEARIZABLE, options, () => undefined);
   }
 
   /** For whoever was allowed to do it before. */
@@ -117,13 +118,21 @@ export class Requests {
     const refusal = this.#refusalOf(action, options);
     if (refusal?.code === 'PERMISSION_DENIED') {
       const detail = denialOf(this.#node.machine.auth, options?.caller ?? NOBODY, action);
-      throw new QuorateError('PERMISSION_DENIED', detail);
+      throw new QuorateError('PERMISSION_DENIED', detail || refusal.detail);
     }
     if (refusal !== undefined) throw errorOf(refusal);
   }
 
   #refusalOf(action: Action, options: RequestOptions | undefined): Refusal | undefined {
-    return this.#node.machine.authorize(options?.caller ?? NOBODY, action);
+    const { machine } = this.#node;
+    const caller = options?.caller ?? NOBODY;
+    return machine.authorize(caller, action) ?? authorizeAtEntry(machine, caller, action);
+  }
+
+  /** Whether this member must catch up with the leader before it decides on the action. */
+  #needsFreshState(action: Action, options: RequestOptions | undefined): boolean {
+    if (this.#refusalOf(action, options) !== undefined) return true;
+    return usesUnknownLease(this.#node.machine, options?.caller ?? NOBODY, action);
   }
 
   /** `look` runs as soon as this member's state is as fresh as it must be, if whoever asks may do `action` then. */

@@ -52,6 +52,8 @@ export interface LeaseInfo {
   readonly remainingMs: number;
   /** The log entry that granted it: an id may come again. */
   readonly grantedIndex: number;
+  /** The id of the user that granted it. Older releases do not record it, so apply must not depend on it. */
+  readonly owner?: number;
 }
 
 /** What all sessions share. */

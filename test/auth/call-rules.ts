@@ -84,7 +84,7 @@ function mayDo(caller: Caller, { request }: RequestOp, holdings: Holdings): bool
     case 'requestTxn':
       return mayTransact(caller, request.value, holdings);
     case 'requestFence':
-      return caller.rights.writes(text(request.value.key));
+      return caller.rights.writes(text(request.value.key)) && caller.rights.reads(text(request.value.key));
     case undefined:
       return true;
   }

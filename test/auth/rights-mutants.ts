@@ -67,6 +67,11 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     replacements: [{ file: AUTHORIZE, find: 'return rights.mayWrite(keyOf(action.key));', replace: 'return true;' }],
   },
   {
+    name: 'fence without read permission',
+    hazard: 'The error of a fence shows a write-only user the value of the key.',
+    replacements: [{ file: 'state/auth/entry-rules.ts', find: '!rights.mayRead(keyOf(op.key))', replace: 'false' }],
+  },
+  {
     name: 'key hung on any lease',
     hazard: 'The end of a lease deletes what others hang on it.',
     replacements: [

@@ -23,13 +23,14 @@ import { KeyRights } from './key-rights.js';
 /** What others than apply may do with it. */
 export type AuthView = Pick<
   AuthTable,
-  'settings' | 'isEnabled' | 'version' | 'user' | 'role' | 'users' | 'roles' | 'userOf' | 'rightsOf'
+  'settings' | 'isEnabled' | 'version' | 'user' | 'role' | 'users' | 'roles' | 'userOf' | 'userWithId' | 'rightsOf'
 >;
 
 export class AuthTable {
   readonly #users = new Map<string, UserRecord>();
   readonly #roles = new Map<string, RoleRecord>();
   readonly #byLogin = new Map<Caller, UserRecord>();
+  readonly #byId = new Map<number, UserRecord>();
   /** By user. */
   readonly #rights = new Map<string, KeyRights>();
   #settings: AuthSettings = { isEnabled: false, revision: 1, lastId: LAST_RESERVED, tokenKey: '' };
@@ -66,6 +67,10 @@ export class AuthTable {
   /** Undefined: its password has changed, or it is gone. */
   userOf(login: Caller): UserRecord | undefined {
     return this.#byLogin.get(login);
+  }
+
+  userWithId(id: number): UserRecord | undefined {
+    return this.#byId.get(id);
   }
 
   rightsOf({ name, roles }: UserRecord): KeyRights {
@@ -216,9 +221,11 @@ export class AuthTable {
         this.#forgetLogin(write.user.name);
         this.#users.set(write.user.name, write.user);
         this.#byLogin.set(write.user.login, write.user);
+        this.#byId.set(write.user.id, write.user);
         return;
       case 'deleteUser':
         this.#forgetLogin(write.name);
+        this.#byId.delete(this.#users.get(write.name)?.id ?? 0);
         this.#users.delete(write.name);
         return;
       case 'putRole':

@@ -37,7 +37,7 @@ function needsOf(action: Action | TxnOp): readonly Need[] {
     case 'deleteRange':
       return writing(action, action.prevKv);
     case 'fence':
-      return writing(keyOf(action.key), false);
+      return writing(keyOf(action.key), true);
     case 'txn': {
       const compared = action.compares.map((compare): Need => {
         return { right: 'read', range: compare.target === 'grant' ? placesOf(compare.key) : compare };

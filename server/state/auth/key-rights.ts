@@ -32,6 +32,14 @@ export class KeyRights {
   mayWrite(range: KeyRange): boolean {
     return this.isRoot || covers(this.#write, range);
   }
+
+  /** Whether these rights allow every write that `other` allows. */
+  includesWritesOf(other: KeyRights): boolean {
+    if (this === other || this.isRoot) return true;
+    return (
+      !other.isRoot && other.#write.every(({ from, to }) => this.mayWrite({ key: from, rangeEnd: to ?? FROM_KEY_ON }))
+    );
+  }
 }
 
 /** Ascending, with a gap between each and the next. */

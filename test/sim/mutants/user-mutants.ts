@@ -35,7 +35,7 @@ export const USER_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: REQUESTS,
-        find: 'if (this.#refusalOf(action, options) !== undefined) await this.read(action, LINEARIZABLE, options, () => undefined);',
+        find: 'if (this.#needsFreshState(action, options)) await this.read(action, LINEARIZABLE, options, () => undefined);',
         replace: 'this.assertAllowed(action, options);',
       },
     ],
