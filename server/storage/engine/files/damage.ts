@@ -16,3 +16,8 @@ export function readFailure(file: string, error: unknown): unknown {
 export function damagedFiles(what: string): EngineError {
   return new EngineError('CORRUPTION', what);
 }
+
+/** For a table block whose checksum is right, but whose content cannot be parsed. */
+export function malformedBlock(reason: string): EngineError {
+  return damagedFiles(`a table block is malformed: ${reason}`);
+}

@@ -2,6 +2,7 @@
  * Decompresses what both engines store. The packages for it allocate the output anew for each block, of which a start reads tens of
  * thousands.
  */
+import { malformedBlock } from './damage.js';
 
 /** The kinds of elements: bytes as they are, or a copy of earlier output with its distance in one, two or four bytes. */
 const LITERAL = 0;
@@ -25,10 +26,12 @@ export function uncompress(input: Buffer, output: Buffer): void {
     if (kind === LITERAL) {
       if (length >= LONG_LITERAL) {
         const bytes = length - LONG_LITERAL + 1;
+        if (at + bytes > input.length) throw malformedBlock('it ends inside a Snappy literal');
         length = input.readUIntLE(at, bytes);
         at += bytes;
       }
       length += 1;
+      if (at + length > input.length) throw malformedBlock('it ends inside a Snappy literal');
       if (length > LOOP_BYTES_MAX) input.copy(output, to, at, at + length);
       else for (let place = 0; place < length; place += 1) output[to + place] = input[at + place] ?? 0;
       at += length;
@@ -45,10 +48,12 @@ export function uncompress(input: Buffer, output: Buffer): void {
       }
       // One element copies 64 bytes at most, and what repeats for longer is many equal ones.
       for (const each = length; kind === COPY && isRepeated(input, at); at += COPY_BYTES) length += each;
+      if (distance < 1 || distance > to) throw malformedBlock(`a Snappy copy at byte ${to} has offset ${distance}`);
       copyWithin(output, to, distance, length);
     }
     to += length;
   }
+  if (to !== output.length) throw malformedBlock(`it decompresses to ${to} bytes, not ${output.length}`);
 }
 
 /** Whether the copy that ends at `at` comes once more. */

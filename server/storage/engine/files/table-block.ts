@@ -1,6 +1,7 @@
 /** The blocks of a table. Each ends with its type and its checksum. */
 import { WireReader } from '../../../lib/wire-reader.js';
 import { storedCrcOf } from './crc32c.js';
+import { malformedBlock } from './damage.js';
 import type { FileWindow } from './file-window.js';
 import { uncompress } from './snappy.js';
 import type { BlockPlace, TableFooter } from './table-footer.js';
@@ -8,6 +9,8 @@ import type { BlockPlace, TableFooter } from './table-footer.js';
 /** Type and checksum. */
 export const TRAILER_BYTES = 5;
 const COMPRESSED = 1;
+/** Snappy's densest element has 3 bytes and copies 64. */
+const EXPANSION_MAX = 22;
 /** The index ends with the places at which a key stands as a whole, here all of them, and with their count. */
 const PLACE_BYTES = 4;
 
@@ -25,7 +28,9 @@ export function contentOf(block: Buffer, allocate: (bytes: number) => Buffer): B
   const stored = block.subarray(0, size);
   const header = new WireReader(stored);
   const isCompressed = block[size] === COMPRESSED;
-  const content = allocate(isCompressed ? header.varint() : size);
+  const bytes = isCompressed ? header.varint() : size;
+  if (bytes > size * EXPANSION_MAX) throw malformedBlock(`${size} bytes cannot decompress to ${bytes}`);
+  const content = allocate(bytes);
   if (isCompressed) uncompress(stored.subarray(header.position), content);
   else stored.copy(content);
   return content;

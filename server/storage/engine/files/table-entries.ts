@@ -3,6 +3,7 @@
  * type of the operation that wrote it.
  */
 import { WireReader } from '../../../lib/wire-reader.js';
+import { malformedBlock } from './damage.js';
 
 export interface TableEntry {
   readonly key: Buffer;
@@ -32,6 +33,7 @@ export class EntryReader {
    * intact. Blocks are read in their order.
    */
   read(block: Buffer, entries: TableEntry[]): void {
+    if (block.length < PLACE_BYTES) throw malformedBlock(`it has only ${block.length} bytes`);
     const places = block.readUInt32LE(block.length - PLACE_BYTES);
     const end = block.length - PLACE_BYTES * (places + 1);
     const reader = new WireReader(block);
@@ -39,6 +41,9 @@ export class EntryReader {
       const common = reader.varint();
       const added = reader.varint();
       const valueBytes = reader.varint();
+      if (common > this.#keyEnd - this.#keyStart || added > end - reader.position || common + added < OPERATION_BYTES) {
+        throw malformedBlock(`a key has ${common} shared and ${added} new bytes`);
+      }
       const isNew = this.#takeKey(common, block, reader.position, added);
       reader.skip(added);
       const value = reader.next(valueBytes);
