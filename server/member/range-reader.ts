@@ -17,6 +17,9 @@ const HEAP_BYTES_PER_KEY = 128;
 /** Where it is not known yet how much Node.js may take: its usual limit on a large machine. */
 const HEAP_BYTES_USUAL = 4 * 1024 ** 3;
 
+/** Keys that one read may select. A read keeps them in one array, and V8 aborts the process at about 112 million elements. */
+export const RANGE_KEYS_MAX = 50_000_000;
+
 export class RangeReader {
   readonly #node: RaftNode;
   readonly #store: MemberStore;
@@ -50,7 +53,7 @@ export class RangeReader {
     const countKeys = (): void => {
       this.#keys += cursor.held - keys;
       keys = cursor.held;
-      this.#checkKeys();
+      this.#checkKeys(keys);
     };
     const count = (bytes: number): void => {
       fetched += bytes;
@@ -97,7 +100,11 @@ export class RangeReader {
   }
 
   /** One read alone always gets its answer, or hears that it is too large. */
-  #checkKeys(): void {
+  #checkKeys(selected: number): void {
+    if (selected > RANGE_KEYS_MAX) {
+      const detail = `the read selects at least ${selected} keys, at most ${RANGE_KEYS_MAX}: use a smaller range`;
+      throw new QuorateError('RESPONSE_TOO_LARGE', detail);
+    }
     const keysMax = Math.floor((this.#heap?.()?.limitBytes ?? HEAP_BYTES_USUAL) / HEAP_BYTES_PER_KEY);
     if (this.#keys <= keysMax || this.#underWay === 1) return;
     const detail = `reads that are under way have ${this.#keys} keys, at most ${keysMax}: use a limit`;

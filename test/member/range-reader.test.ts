@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { systemClock } from '../../server/lib/clock.js';
-import { RangeReader } from '../../server/member/range-reader.js';
+import { RANGE_KEYS_MAX, RangeReader } from '../../server/member/range-reader.js';
 import type { RangeCursor } from '../../server/state/mvcc/range-cursor.js';
 
 const KEYS = 1_000;
@@ -21,6 +21,12 @@ function cursorOf(keys: number): RangeCursor {
   };
   return cursor as unknown as RangeCursor;
 }
+
+it('refuses a read before its selection outgrows one array', async () => {
+  const reader = new RangeReader({ machine: {} } as never, {} as never, systemClock);
+  expect(await reader.read(cursorOf(RANGE_KEYS_MAX))).toBe(RANGE_KEYS_MAX);
+  await expect(reader.read(cursorOf(2 * RANGE_KEYS_MAX))).rejects.toMatchObject({ code: 'RESPONSE_TOO_LARGE' });
+});
 
 it('refuses reads that would have too many keys together, and never one alone', async () => {
   const heap = { usedBytes: 0, limitBytes: KEYS * 128 };
