@@ -2,6 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import {
   checkCommandLine,
+  checkOptionNames,
   type CommandLine,
   optionsFor,
   readCommandLine,
@@ -16,6 +17,7 @@ import { Failure, failureOf } from './core/failure.js';
 import { Given } from './core/given.js';
 import type { Host } from './core/host.js';
 import { type Format, formats, Output } from './output/output.js';
+import { jsonText } from './output/text.js';
 import { contextsFile, readContexts } from './settings/contexts.js';
 import { settingsFrom } from './settings/settings.js';
 import { commands, groups } from './table/commands.js';
@@ -42,6 +44,7 @@ async function perform(host: Host, line: CommandLine): Promise<Exit | number> {
   const isAsking = words[0] === 'help' || values.get('help') === true || words.length === 0;
   if (isAsking) return explain(host, words[0] === 'help' ? words.slice(1) : words);
   if (command === undefined) {
+    checkOptionNames(line, commands);
     const help = words.length === 1 ? groupHelp(words[0] ?? '', commands) : undefined;
     if (help === undefined) throw unknownCommand(words, commands);
     host.printError(`${help}\n`);
@@ -131,5 +134,5 @@ function textOf({ message, hint }: Failure): string {
 }
 
 function jsonOf({ message, hint, code, outcome, exit }: Failure): string {
-  return `${JSON.stringify({ error: { code, message, hint, outcome, exitCode: exitCodes[exit] } })}\n`;
+  return `${jsonText({ error: { code, message, hint, outcome, exitCode: exitCodes[exit] } })}\n`;
 }

@@ -2,7 +2,7 @@
 import { parseArgs } from 'node:util';
 import { closestMatch } from 'leven';
 import { misuse } from '../core/failure.js';
-import type { Values } from '../core/given.js';
+import { booleanFrom, type Values } from '../core/given.js';
 import { globalOptions, watchOption } from '../table/global-options.js';
 import type { CommandSpec, OptionSpec } from '../table/spec.js';
 
@@ -76,6 +76,17 @@ export function checkCommandLine({ command, args, rest, values }: CommandLine, c
   if (/(^|\s)-- [A-Z]/.test(command.args) && rest.length === 0) throw misuse(`a command is missing after --: ${usage}`);
 }
 
+/** Throws Failure for an option that no command has. Its value may be a password, and must not be reported as an unknown command. */
+export function checkOptionNames({ values }: CommandLine, commands: readonly CommandSpec[]): void {
+  const known = optionsOf(commands);
+  const unknown = [...values.keys()].find((name) => !known.some((option) => option.name === name));
+  if (unknown === undefined) return;
+  throw misuse(
+    `there is no option ${unknown.length === 1 ? '-' : '--'}${unknown}`,
+    '`quoratectl help` lists the options',
+  );
+}
+
 export function unknownCommand(words: readonly string[], commands: readonly CommandSpec[]): Error {
   const said = words.slice(0, 2).join(' ');
   const near = closest(
@@ -128,10 +139,15 @@ function valuesOf(tokens: readonly Token[], options: readonly OptionSpec[]): Val
     const option = options.find(({ name, aliases = [] }) => name === token.name || aliases.includes(token.name));
     const isSwitch = option !== undefined && option.value === undefined;
     const { value = true } = token;
+    const earlier = values.get(token.name);
+    if (token.name === 'endpoints' && typeof earlier === 'string' && typeof value === 'string') {
+      values.set(token.name, `${earlier},${value}`);
+      continue;
+    }
     // etcdctl's switches may say so in words.
     values.set(
       option?.name ?? token.name,
-      isSwitch && (value === 'true' || value === 'false') ? value === 'true' : value,
+      isSwitch && typeof value === 'string' ? (booleanFrom(value) ?? value) : value,
     );
   }
   return values;

@@ -1,4 +1,5 @@
 /** Users, roles, and whether they count. */
+import { decodeSavedSecret } from '@quorate/client/internal/saved-text';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { type Permission, Permission_Type } from '@quorate/proto/etcd/permission.js';
 import { endOfPrefix, rangeFrom, type WireRange } from '../connection/ranges.js';
@@ -40,8 +41,8 @@ export const authStatus: Command = async ({ output, cluster }) => {
 
 export const userAdd: Command = async (call) => {
   const { args, given, output, cluster } = call;
-  const [name, said] = splitName(args[0] ?? '');
   const noPassword = given.has('no-password');
+  const [name = '', said] = noPassword ? args : splitName(args[0] ?? '');
   const password = noPassword ? '' : (said ?? (await newPassword(call, name)));
   const { calls } = await cluster();
   const request = { name, password, options: { noPassword }, hashedPassword: '' };
@@ -66,7 +67,7 @@ function splitName(text: string): readonly [string, string | undefined] {
 }
 
 async function newPassword({ host }: Call, name: string): Promise<string> {
-  if (!host.isInputTerminal) return (await host.readInput()).toString('utf8').replace(/\r?\n$/, '');
+  if (!host.isInputTerminal) return decodeSavedSecret(await host.readInput());
   const password = await host.readSecret(`New password of ${name}: `);
   if (password === (await host.readSecret('Once more: '))) return password;
   throw misuse('these were two different passwords: nothing has changed');

@@ -1,4 +1,5 @@
 /** Clusters that have a name. */
+import { resolve } from 'node:path';
 import { Failure, misuse } from '../core/failure.js';
 import {
   type Context,
@@ -99,7 +100,7 @@ export const set: Command = async ({ args, given, output, host }) => {
       );
     }
     if (value === '') fields.delete(field);
-    else if (value !== undefined) fields.set(field, value);
+    else if (value !== undefined) fields.set(field, field.endsWith('File') ? resolve(value) : value);
   }
   const context: Context = Object.fromEntries(fields);
   const byName = new Map([...contexts.byName, [name, context]]);

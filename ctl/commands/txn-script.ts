@@ -23,7 +23,7 @@ import {
 import { hexId, idFrom } from '../connection/ids.js';
 import { endOfPrefix } from '../connection/ranges.js';
 import { misuse } from '../core/failure.js';
-import { wholeNumber } from '../core/given.js';
+import { booleanFrom, wholeNumber } from '../core/given.js';
 
 export interface TxnScript {
   readonly conditions: readonly Condition[];
@@ -32,6 +32,10 @@ export interface TxnScript {
 }
 
 export function parseTxn(text: string): TxnScript {
+  const unfinished = text.slice(text.lastIndexOf('\n') + 1);
+  if (unfinished.trim() !== '') {
+    throw misuse(`the input ends inside the line ${JSON.stringify(unfinished)}`, 'end the last line with a newline');
+  }
   const parts: string[][] = [[]];
   for (const line of text.split(/\r?\n/)) {
     if (line.trim() !== '') parts.at(-1)?.push(line.trim());
@@ -46,7 +50,8 @@ export function parseTxn(text: string): TxnScript {
   return { conditions: conditions.map(conditionFrom), success: success.map(opFrom), failure: failure.map(opFrom) };
 }
 
-const CONDITION = /^(\w+)\s*\(\s*("(?:[^"\\]|\\.)*"|[^\s")]+)\s*\)\s*(=|!=|<|>)\s*(.+)$/;
+const CONDITION =
+  /^(\w+)\s*\(\s*("(?:[^"\\]|\\.)*"|[^\s")`]+)\s*\)\s*(=|!=|<|>)\s*("(?:[^"\\]|\\.)*"|'[^']*'|[^\s=<>!"'`]\S*)$/;
 
 function conditionFrom(line: string): Condition {
   const [, target = '', key = '', relation = '', operand = ''] = CONDITION.exec(line) ?? [];
@@ -82,7 +87,7 @@ function opFrom(line: string): Op<unknown> {
   const words = wordsOf(line);
   const flags = new Map<string, string>();
   const plain = words.filter((word) => {
-    const [, name, value = ''] = /^--([a-z-]+)(?:=(.*))?$/s.exec(word) ?? [];
+    const [, name, value = 'true'] = /^--([a-z-]+)(?:=(.*))?$/s.exec(word) ?? [];
     if (name !== undefined) flags.set(name, value);
     return name === undefined;
   });
@@ -103,9 +108,14 @@ function operationOf(
   if (verb === 'put') {
     const lease = flags.get('lease');
     flags.delete('lease');
-    return value === undefined ? undefined : put(key, value, lease === undefined ? {} : { lease: leaseFrom(lease) });
+    return value === undefined
+      ? undefined
+      : put(key, value, lease === undefined ? {} : { lease: leaseFrom(unquoted(lease)) });
   }
-  const isPrefix = flags.delete('prefix');
+  // A value that is not a boolean stays in `flags`, so the line is refused.
+  const isPrefix = booleanFrom(flags.get('prefix') ?? 'false');
+  if (isPrefix === undefined || key.startsWith('-') || value?.startsWith('-') === true) return undefined;
+  flags.delete('prefix');
   if (value !== undefined && isPrefix) return undefined;
   const end = isPrefix ? endOfPrefix(Buffer.from(key)) : value;
   if (verb === 'get') return end === undefined ? get(key) : get({ start: key, end });
@@ -116,10 +126,14 @@ function leaseFrom(text: string): LeaseId {
   return leaseId(hexId(idFrom('a lease', text)));
 }
 
-/** Divided by spaces, but for those in quotes. A quote that stands alone is a character like others, as for etcdctl. */
+/** As in etcdctl, only a quote at the start of a word opens a string. Elsewhere it is part of the word. */
 function wordsOf(line: string): readonly string[] {
-  const words = line.match(/(?:"(?:[^"\\]|\\.)*"|'[^']*'|\S)+/g) ?? [];
-  return words.map((word) => word.replace(/"(?:[^"\\]|\\.)*"|'[^']*'/g, (quoted) => unquoted(quoted)));
+  const words = line.match(/(?:"(?:[^"\\]|\\.)*"|'[^']*')(?![^ \t\f\r])|[^ \t\f\r]+/g) ?? [];
+  return words.map((word) => {
+    if (!/^["']/.test(word)) return word;
+    if (/^(?:"(?:[^"\\]|\\.)*"|'[^']*')$/s.test(word)) return unquoted(word);
+    throw misuse(`${JSON.stringify(line)} has a quoted string that does not end before a space or the line end`);
+  });
 }
 
 function unquoted(text: string): string {

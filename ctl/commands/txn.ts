@@ -1,10 +1,11 @@
 /** A transaction that is written as text. */
-import { oneLine } from '../output/text.js';
+import { decodeSavedText } from '@quorate/client/internal/saved-text';
+import { jsonText, oneLine } from '../output/text.js';
 import type { Command } from './command.js';
 import { parseTxn } from './txn-script.js';
 
 export const txn: Command = async ({ output, host, cluster }) => {
-  const { conditions, success, failure } = parseTxn((await host.readInput()).toString('utf8'));
+  const { conditions, success, failure } = parseTxn(decodeSavedText(await host.readInput()));
   const client = await (await cluster()).client();
   const { ok, revision, results } = await client
     .txn()
@@ -12,7 +13,7 @@ export const txn: Command = async ({ output, host, cluster }) => {
     .then(...success)
     .else(...failure)
     .commit();
-  const lines = results.map((result) => JSON.stringify(result));
+  const lines = results.map((result) => jsonText(result));
   await output.show({
     json: { ok, revision, results },
     text: () => [ok ? 'the conditions hold' : 'a condition does not hold', ...lines].map(oneLine).join('\n'),

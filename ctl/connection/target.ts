@@ -1,6 +1,7 @@
 /** Where the settings lead, as the client takes it. */
 import { readFile } from 'node:fs/promises';
 import { type Credentials, type Endpoints, parseEndpoints, type TlsOptions } from '@quorate/client';
+import { decodeSavedSecret } from '@quorate/client/internal/saved-text';
 import { Failure } from '../core/failure.js';
 import type { Host } from '../core/host.js';
 import { loginOf, type Settings, timeoutOf } from '../settings/settings.js';
@@ -16,6 +17,12 @@ export interface Target extends Pick<Endpoints, 'addresses'> {
 const LOOK_MS = 2_000;
 
 export async function targetOf(settings: Settings, host: Host): Promise<Target> {
+  // Checked first, because the errors of parseEndpoints quote the endpoint with its password.
+  if (settings.get('endpoints')?.value.includes('@') === true) {
+    throw new Failure('usage', '--endpoints must not contain a user or password', {
+      hint: 'use --user and --password-file',
+    });
+  }
   const { addresses, isSecure } = parseEndpoints(settings.get('endpoints')?.value);
   const files = {
     caFile: settings.get('caFile')?.value,
@@ -50,7 +57,7 @@ async function credentialsFrom(settings: Settings, host: Host): Promise<Credenti
 
 async function passwordIn(file: string): Promise<string> {
   try {
-    return (await readFile(file, 'utf8')).replace(/\r?\n$/, '');
+    return decodeSavedSecret(await readFile(file));
   } catch (error) {
     throw new Failure('usage', `cannot read the password: ${String(error)}`, { cause: error });
   }

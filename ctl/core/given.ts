@@ -50,6 +50,12 @@ export class Given {
   }
 }
 
+/** Parses the value of a switch with the spellings that etcdctl accepts. Returns undefined for any other text. */
+export function booleanFrom(text: string): boolean | undefined {
+  if (/^(1|t|T|true|True|TRUE)$/.test(text)) return true;
+  return /^(0|f|F|false|False|FALSE)$/.test(text) ? false : undefined;
+}
+
 /** `what`: how the number is called, for people. */
 export function wholeNumber(what: string, text: string, min = 0, max = Number.MAX_SAFE_INTEGER): number {
   const value = Number(text);

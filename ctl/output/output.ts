@@ -1,6 +1,7 @@
 /** Writes answers in the form that was asked for. The same bytes go to a terminal and to a pipe, but for colours. */
 import type { Host } from '../core/host.js';
 import { Paint } from './paint.js';
+import { jsonText } from './text.js';
 import type { View } from './view.js';
 
 export const formats = ['table', 'json', 'jsonl', 'raw'] as const;
@@ -22,7 +23,7 @@ export class Output {
     if (view.note !== undefined && this.format !== 'json' && this.format !== 'jsonl') this.note(view.note);
     const items = this.format === 'jsonl' ? (view.items ?? [view.json]) : undefined;
     if (items !== undefined) return this.#host.print(items.map(line).join(''));
-    if (this.format === 'json') return this.#host.print(`${JSON.stringify(view.json, undefined, 2)}\n`);
+    if (this.format === 'json') return this.#host.print(`${jsonText(view.json, 2)}\n`);
     await this.#showPlain(view);
   }
 
@@ -45,5 +46,5 @@ export class Output {
 }
 
 function line(value: unknown): string {
-  return `${JSON.stringify(value)}\n`;
+  return `${jsonText(value)}\n`;
 }

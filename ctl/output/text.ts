@@ -25,6 +25,13 @@ export function manyLines(text: string): string {
   });
 }
 
+/** Returns JSON that also escapes C1 controls and bidirectional characters, which `JSON.stringify` leaves raw. */
+export function jsonText(value: unknown, indent?: number): string {
+  return JSON.stringify(value, undefined, indent).replace(UNSEEN, (found) =>
+    found === '\n' ? found : `\\u${found.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+}
+
 /** As it is typed into a shell. */
 export function shellWord(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
