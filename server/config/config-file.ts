@@ -15,45 +15,74 @@ export interface FileEntry {
   readonly place: string;
   /** Empty when the key has none. */
   readonly value: string | readonly string[];
+  /** The value as a boolean or a number of YAML 1.1, which etcd reads: "false" for `off`, "1000" for `1e+03`. */
+  readonly canonical: string | undefined;
 }
 
 /** A config file is a handful of lines; something larger was named by mistake. */
 const FILE_BYTES_MAX = 1024 * 1024;
+/** Counted with aliases expanded, so that an alias of its own parent, or nested aliases, cannot expand without end. */
+const KEYS_MAX = 1_000;
 
 /** Throws an Error whose message names the file and, where there is one, the line. */
 export function readConfigFile(path: string): readonly FileEntry[] {
   // Loaded here, because it takes a tenth of a start, and most starts read no file.
   const yaml: typeof Yaml = createRequire(import.meta.url)('yaml');
-  const { isAlias, isMap, isScalar, isSeq, LineCounter, parseDocument } = yaml;
+  const { isMap, isScalar, LineCounter, parseAllDocuments } = yaml;
   const lines = new LineCounter();
   const place = (offset = 0): string => `${path}:${lines.linePos(offset).line}`;
-  const document = parseDocument(withoutJsonComments(plain(readText(path))), { lineCounter: lines });
-  const [error] = document.errors;
+  const text = withoutJsonComments(plain(readText(path)));
+  const documents = parseAllDocuments(text, { lineCounter: lines, version: '1.1', merge: false });
+  const [error] = documents.flatMap(({ errors }) => errors);
   if (error !== undefined) throw new Error(`${place(error.pos[0])}: ${firstLine(error.message)}`);
 
+  const [document, second] = documents.filter(({ contents }) => !isScalar(contents) || contents.value !== null);
+  if (second !== undefined) throw new Error(`${place(second.range[0])}: a second YAML document starts here: use one`);
+  if (document === undefined) return [];
+  if (isMap(document.contents)) return entriesOf(yaml, document, place);
+  throw new Error(`${place()}: must hold options: lines of "name: value", or one JSON object`);
+}
+
+/** Flattens the mappings of a document, with aliases and merge keys (`<<`) resolved. */
+function entriesOf(yaml: typeof Yaml, document: Yaml.Document, place: (offset?: number) => string): FileEntry[] {
+  const { isAlias, isMap, isScalar, isSeq } = yaml;
   const resolve = (node: unknown): unknown => (isAlias(node) ? node.resolve(document) : node);
+  const placeOf = ({ key }: Yaml.Pair): string => place(isScalar(key) ? key.range?.[0] : 0);
   const textOf = (node: unknown): string | undefined => {
     const found = resolve(node);
     if (found === null) return '';
     if (!isScalar(found)) return undefined;
     return found.value === null ? '' : (found.source ?? '').trim();
   };
-  const entriesOf = (map: Yaml.YAMLMap, above: string): FileEntry[] =>
-    map.items.flatMap((pair) => {
-      const at = place(isScalar(pair.key) ? pair.key.range?.[0] : 0);
+  let keys = 0;
+  /** The mapping's own keys win over merged ones, and earlier merged mappings over later ones. */
+  const pairsOf = ({ items }: Yaml.YAMLMap): Yaml.Pair[] => {
+    keys += items.length;
+    if (keys > KEYS_MAX) throw new Error(`${place()}: has more than ${KEYS_MAX} keys, with its aliases expanded`);
+    const own = items.filter(({ key }) => textOf(key) !== '<<');
+    const merged = items.filter((pair) => !own.includes(pair)).flatMap(mergedPairs);
+    const all = [...own, ...merged];
+    return all.filter((pair) => all.find(({ key }) => textOf(key) === textOf(pair.key)) === pair);
+  };
+  const mergedPairs = (pair: Yaml.Pair): Yaml.Pair[] => {
+    const node = resolve(pair.value);
+    const maps = isSeq(node) ? node.items.map(resolve) : [node];
+    if (!maps.every(isMap)) throw new Error(`${placeOf(pair)}: <<: must be a mapping or a list of mappings`);
+    return maps.flatMap(pairsOf);
+  };
+  const flatten = (map: Yaml.YAMLMap, above: string): FileEntry[] =>
+    pairsOf(map).flatMap((pair) => {
       const key = `${above}${textOf(pair.key) ?? ''}`;
-      if (isMap(pair.value)) return entriesOf(pair.value, `${key}.`);
       const node = resolve(pair.value);
+      if (isMap(node)) return flatten(node, `${key}.`);
       const texts = isSeq(node) ? node.items.map(textOf) : [textOf(node)];
       if (!texts.every((text) => text !== undefined))
-        throw new Error(`${at}: ${key}: must be a text or a list of texts`);
-      return { key, place: at, value: isSeq(node) ? texts : (texts[0] ?? '') };
+        throw new Error(`${placeOf(pair)}: ${key}: must be a text or a list of texts`);
+      const typed = isScalar(node) ? node.value : undefined;
+      const canonical = typeof typed === 'boolean' || typeof typed === 'number' ? String(typed) : undefined;
+      return { key, place: placeOf(pair), value: isSeq(node) ? texts : (texts[0] ?? ''), canonical };
     });
-
-  const { contents } = document;
-  if (isMap(contents)) return entriesOf(contents, '');
-  if (textOf(contents) === '') return [];
-  throw new Error(`${place()}: must hold options: lines of "name: value", or one JSON object`);
+  return flatten(document.contents as Yaml.YAMLMap, '');
 }
 
 /** YAML knows no line end that is a carriage return alone, and no space that web pages keep from breaking. */

@@ -4,7 +4,7 @@
  */
 import { parseArgs } from 'node:util';
 import { readConfigFile } from './config-file.js';
-import { isOptionName, isSwitch, optionNames, type OptionName } from './config-options.js';
+import { isOptionName, isSwitch, optionNames, optionsSchema, type OptionName } from './config-options.js';
 import { etcdFlags, judgeEtcdOption, renamedOptions } from './etcd-options.js';
 import { suggestion } from './nearest-name.js';
 
@@ -29,16 +29,19 @@ class Collection {
   readonly problems: string[] = [];
   readonly warnings: string[] = [];
 
-  /** `source` names the option for messages, as it stands there. */
-  take(name: string, value: string | readonly string[], source: string): void {
-    if (isOptionName(name)) {
-      this.values.set(name, { value, source });
-      return;
-    }
-    const renamed = Object.hasOwn(renamedOptions, name) ? renamedOptions[name] : undefined;
-    if (renamed !== undefined) {
-      const isNanoseconds = renamed.isDuration === true && /^\d+$/.test(String(value));
-      this.values.set(renamed.name, { value: isNanoseconds ? `${String(value)}ns` : value, source });
+  /**
+   * `source` names the option for messages, as it stands there. `canonical` is used if the option accepts it and rejects
+   * `value`: `no` is false for a switch, and stays "no" for a name.
+   */
+  take(name: string, value: string | readonly string[], source: string, canonical?: string): void {
+    const option = isOptionName(name) ? { name } : Object.hasOwn(renamedOptions, name) && renamedOptions[name];
+    if (option !== false && option !== undefined) {
+      const [written, other] = [value, canonical].map((text) =>
+        option.isDuration === true && /^\d+$/.test(String(text)) ? `${String(text)}ns` : text,
+      );
+      const accepts = (text: unknown): boolean => optionsSchema.shape[option.name].safeParse(text).success;
+      const isOther = other !== undefined && !accepts(written) && accepts(other);
+      this.values.set(option.name, { value: isOther ? other : written, source });
       return;
     }
     const verdict = judgeEtcdOption(name, value);
@@ -158,8 +161,9 @@ function variablesOfEtcd(environment: Environment): string[] {
 function readFile(path: string, into: Collection): void {
   try {
     // A key without a value says nothing, as in the file that comes with etcd.
-    for (const { key, place, value } of readConfigFile(path)) {
-      if (value !== '') into.take(key, typeof value === 'string' ? tidy(value) : value.map(tidy), `${place}: ${key}`);
+    for (const { key, place, value, canonical } of readConfigFile(path)) {
+      if (value === '') continue;
+      into.take(key, typeof value === 'string' ? tidy(value) : value.map(tidy), `${place}: ${key}`, canonical);
     }
   } catch (error) {
     into.problems.push(error instanceof Error ? error.message : String(error));

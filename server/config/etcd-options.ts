@@ -70,7 +70,8 @@ const others = words(`backend-batch-interval
 /** Of the config file alone. */
 const sections: Readonly<Record<string, readonly string[]>> = {
   'client-transport-security': security(),
-  'peer-transport-security': security(),
+  // Older sample files of etcd have `peer-client-cert-auth` here, a key that etcd itself ignores.
+  'peer-transport-security': [...security(), 'peer-client-cert-auth'],
   'socket-options': words('reuse-address reuse-port'),
 };
 

@@ -97,6 +97,47 @@ it('JSON may have comments, tabs and a comma too many', () => {
   expect(load('{listen-client-urls: http://127.0.0.1:7}').config.listenClientUrls).toMatchObject([{ port: 7 }]);
 });
 
+describe('YAML 1.1, as etcd reads it', () => {
+  const tls = '  auto-tls: true\n  allowed-cn: a\n';
+  const clientSection = `listen-peer-urls: https://127.0.0.1:2\nclient-transport-security: &tls\n${tls}`;
+
+  it.each<[content: string, same: string]>([
+    ['force-new-cluster: no', 'force-new-cluster: false'],
+    ['force-new-cluster: On', 'force-new-cluster: true'],
+    ['force-new-cluster: y', 'force-new-cluster: true'],
+    ['quota-backend-bytes: 8.589934592e+09', 'quota-backend-bytes: 8589934592'],
+    ['snapshot-count: 0x4000', 'snapshot-count: 16384'],
+    ['snapshot-count: 20_000', 'snapshot-count: 20000'],
+    ['watch-progress-notify-interval: 5e+09', 'watch-progress-interval: 5s'],
+    ['name: no', 'name: "no"'],
+    ['name: 1e3', 'name: "1e3"'],
+    ['name: a\n---\n# nothing more\n', 'name: a'],
+    [`${clientSection}peer-transport-security: *tls`, `${clientSection}peer-transport-security:\n${tls}`],
+    [
+      `${clientSection}peer-transport-security:\n  allowed-hostname: own\n  <<: [{ allowed-hostname: b, allowed-cn: b }, *tls]`,
+      `${clientSection}peer-transport-security:\n  auto-tls: true\n  allowed-cn: b\n  allowed-hostname: own`,
+    ],
+  ])('reads %j', (content, same) => {
+    expect(load(content).config).toEqual(load(same).config);
+  });
+
+  it('warns of the key that etcd ignores in its former sample file', () => {
+    const { warnings } = load('peer-transport-security:\n  peer-client-cert-auth: false');
+    expect(warnings).toEqual([expect.stringContaining('peer-client-cert-auth is an option of etcd')]);
+  });
+
+  it.each<[content: string, problem: string]>([
+    ['name: a\n---\nname: b', 'FILE:2: a second YAML document starts here'],
+    ['a: &a\n  b: *a', 'has more than 1000 keys'],
+    ['a: &a\n  <<: *a', 'has more than 1000 keys'],
+    ['<<: text', 'FILE:1: <<: must be a mapping'],
+    ['snapshot-count: 1.5e+00', '1.5e+00'],
+    ['snapshot-count: yes', 'yes'],
+  ])('refuses %j', (content, problem) => {
+    expect(problemsOf(content)).toEqual([expect.stringContaining(problem)]);
+  });
+});
+
 it('an empty file says nothing', () => {
   for (const content of ['', '\n', '# later\n', '---\n']) expect(load(content).config.name).toBe('default');
 });
@@ -105,7 +146,7 @@ describe('what is wrong is told with file, line and key', () => {
   it.each<[content: string | Buffer, problem: string]>([
     ['name: a\nlog-levle: info\n', 'FILE:2: log-levle is unknown (did you mean "log-level"?): see --help'],
     ['dataDir: x\n', 'FILE:1: dataDir is unknown (did you mean "data-dir"?): see --help'],
-    ['\nmax-txn-ops: 1e3\n', 'FILE:2: max-txn-ops: "1e3": must be an integer from 1 to 65536'],
+    ['\nmax-txn-ops: 1e9\n', 'FILE:2: max-txn-ops: "1e9": must be an integer from 1 to 65536'],
     [
       'name: a\n\nelection-timeout: 100\n',
       'FILE:3: election-timeout: 100 ms must be at least 5 heartbeats of 100 ms: 500 ms',
