@@ -7,12 +7,11 @@ import { isIP, type Socket } from 'node:net';
 import { connect, createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
 import { CallCredentials, ChannelCredentials, type experimental } from '@grpc/grpc-js';
 import type { Logger } from '../lib/logger.js';
+import { readCertificates, readPrivateKey, trustAnchorWarning } from './pem.js';
 import { identityProblem } from './server-identity.js';
 
-type Pem = string | Uint8Array;
-
 export interface TlsOptions {
-  /** Who vouches for the members, in PEM. Default: whom Node.js trusts. */
+  /** CA certificates that verify the members, in PEM. Each is a trust anchor. Default: the CAs that Node.js trusts. */
   readonly ca?: string | Uint8Array;
   /** Who this client is, where members want to know, in PEM: certificate and key together. */
   readonly cert?: string | Uint8Array;
@@ -27,6 +26,11 @@ export interface TlsOptions {
 
 type Connector = experimental.SecureConnector;
 
+/** A certificate, key or CA bundle has content that cannot be used. */
+export class TlsMaterialError extends Error {
+  override readonly name = 'TlsMaterialError';
+}
+
 /** What all connections of a client show and trust: new files only once they can be used, as on members. */
 export class TlsMaterial {
   readonly tls: TlsOptions;
@@ -34,6 +38,7 @@ export class TlsMaterial {
   #last: SecureContext | undefined;
   /** Why the files could not be used, which is told once. */
   #problem = '';
+  #caWarning: string | undefined;
 
   constructor(tls: TlsOptions, logger: Logger) {
     this.tls = tls;
@@ -43,7 +48,7 @@ export class TlsMaterial {
   /** Throws what is wrong with the files as long as there are no former ones. */
   async read(): Promise<SecureContext> {
     try {
-      this.#last = createSecureContext(await materialOf(this.tls));
+      this.#last = createSecureContext(await this.#readOptions());
       this.#problem = '';
     } catch (error) {
       if (this.#last === undefined) throw error;
@@ -54,6 +59,18 @@ export class TlsMaterial {
       this.#problem = problem;
     }
     return this.#last;
+  }
+
+  async #readOptions(): Promise<SecureContextOptions> {
+    const [ca, cert, key] = await Promise.all([
+      readOption(this.tls, 'ca', readCertificates),
+      readOption(this.tls, 'cert', readCertificates),
+      readOption(this.tls, 'key', readPrivateKey),
+    ]);
+    const warning = ca && trustAnchorWarning(ca);
+    if (warning !== undefined && warning !== this.#caWarning) this.#logger.warn(warning);
+    this.#caWarning = warning;
+    return { ca: ca?.pem, allowPartialTrustChain: ca !== undefined, cert: cert?.pem, key: key?.pem };
   }
 }
 
@@ -89,23 +106,26 @@ export class TlsCredentials extends ChannelCredentials {
   }
 }
 
-async function materialOf({ ca, cert, key, caFile, certFile, keyFile }: TlsOptions): Promise<SecureContextOptions> {
-  const read = async (name: string, pem?: Pem, path?: string): Promise<Pem | undefined> => {
-    if (path === undefined) return pem;
-    return readFile(path).catch((error: unknown) => {
-      throw new Error(`cannot read tls.${name}: ${String(error)}`, { cause: error });
-    });
-  };
-  const [authorities, own, ownKey] = await Promise.all([
-    read('caFile', ca, caFile),
-    read('certFile', cert, certFile),
-    read('keyFile', key, keyFile),
-  ]);
-  return {
-    ...(authorities !== undefined && { ca: Buffer.from(authorities as Uint8Array) }),
-    ...(own !== undefined && { cert: Buffer.from(own as Uint8Array) }),
-    ...(ownKey !== undefined && { key: Buffer.from(ownKey as Uint8Array) }),
-  };
+/** Parses the file that the option `${name}File` names, or else the option `name`. */
+async function readOption<T>(
+  tls: TlsOptions,
+  name: 'ca' | 'cert' | 'key',
+  parse: (bytes: Uint8Array) => T,
+): Promise<T | undefined> {
+  const path = tls[`${name}File`];
+  const content =
+    path === undefined
+      ? tls[name]
+      : await readFile(path).catch((error: unknown) => {
+          throw new Error(`cannot read tls.${name}File: ${String(error)}`, { cause: error });
+        });
+  if (content === undefined) return undefined;
+  try {
+    return parse(Buffer.from(content as Uint8Array));
+  } catch (error) {
+    const source = path === undefined ? `tls.${name}` : `tls.${name}File ${path}`;
+    throw new TlsMaterialError(`${source} ${(error as Error).message}`, { cause: error });
+  }
 }
 
 function secured(socket: Socket, host: string, secureContext: SecureContext): ReturnType<Connector['connect']> {

@@ -10,6 +10,7 @@ import { type EndpointUrl, endpointUrl, isSecure, schemeOf } from '../lib/endpoi
 import type { Health } from '../member/health.js';
 import { ListenError } from '../rpc/transport/listeners.js';
 import type { Certificates } from '../tls/certificates.js';
+import { useCertificates } from '../tls/secure-server.js';
 import { addProbes } from './probes.js';
 import { reply } from './reply.js';
 import { Routes, text } from './routes.js';
@@ -89,13 +90,12 @@ export class HttpDoor {
     const certificates = this.#certificates;
     const server = createSecureServer({
       ...serverOptions,
-      ...certificates?.current.options,
       handshakeTimeout: REQUEST_MS,
       requestCert: certificates?.settings.requiresCallerCert === true,
       // Whoever shows a wrong one learns why.
       rejectUnauthorized: false,
     });
-    certificates?.onChange(() => server.setSecureContext(certificates.current.options));
+    if (certificates !== undefined) useCertificates(server, certificates);
     return server;
   }
 

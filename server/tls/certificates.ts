@@ -45,7 +45,7 @@ export class Certificates {
     this.settings = parts.settings;
     this.#readMarks = this.#marksNow();
     this.#seenMarks = this.#readMarks;
-    this.#credentials = readCredentials(parts.settings);
+    this.#credentials = this.#read();
     this.#remind();
     this.#lookLater();
   }
@@ -93,6 +93,13 @@ export class Certificates {
     this.#onChange.clear();
   }
 
+  #read(): Credentials {
+    const credentials = readCredentials(this.settings);
+    const { caWarning } = credentials;
+    if (caWarning !== undefined) this.#parts.logger.warn(caWarning, { trustedCaFile: this.settings.trustedCaFile });
+    return credentials;
+  }
+
   #lookLater(): void {
     this.#timer = this.#parts.clock.setTimer(() => void this.#look(), LOOK_MS);
   }
@@ -134,7 +141,7 @@ export class Certificates {
 
   /** Throws CertificateError, also for a certificate that nobody accepts now while the former one is good. */
   #nextCredentials(): Credentials {
-    const next = readCredentials(this.settings);
+    const next = this.#read();
     const now = this.#parts.clock.wallTime();
     const problem = dateProblem(next.certificate, now);
     if (problem === undefined || dateProblem(this.#credentials.certificate, now) !== undefined) return next;

@@ -1,8 +1,8 @@
 /** The files of a port, read together and checked against each other, as a handshake needs them. */
-import { constants, createPrivateKey, X509Certificate } from 'node:crypto';
+import { constants, type X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
-import { pemParts } from './pem.js';
+import { readCertificates, readPrivateKey, trustAnchorWarning } from './pem.js';
 import { revokedSerials } from './revocation-list.js';
 import type { TlsSettings } from './tls-settings.js';
 
@@ -14,6 +14,8 @@ export interface Credentials {
   /** Of it and the authorities above it, as far as the files name them: the one that ends first. Nobody accepts any of them after that. */
   readonly firstToEnd: X509Certificate | undefined;
   readonly revoked: ReadonlySet<string>;
+  /** Set if this Node.js cannot trust every certificate of the CA file. */
+  readonly caWarning: string | undefined;
 }
 
 /** The settings that name a file. */
@@ -49,28 +51,30 @@ export function readCredentials(settings: TlsSettings): Credentials {
       throw error instanceof CertificateError ? error : new CertificateError(file, path, plainReason(error), error);
     }
   };
-  const cert = read('certFile', (pem) => ({ pem, certificate: new X509Certificate(pem), all: certificatesIn(pem) }));
-  const key = read('keyFile', (pem) => {
-    if (cert?.certificate.checkPrivateKey(createPrivateKey(pem)) === false)
+  const cert = read('certFile', readCertificates);
+  const certificate = cert?.all[0];
+  const key = read('keyFile', (bytes) => {
+    const { pem, key: privateKey } = readPrivateKey(bytes);
+    if (certificate?.checkPrivateKey(privateKey) === false)
       throw new Error(`is not the key of the certificate in ${settings.certFile}`);
     return pem;
   });
-  const ca = read('trustedCaFile', checkedAuthorities);
+  const ca = read('trustedCaFile', readCertificates);
   const revoked = read('crlFile', revokedSerials) ?? new Set<string>();
   const options: SecureContextOptions = {
     ...(cert !== undefined && key !== undefined && { cert: cert.pem, key }),
-    ...(ca !== undefined && { ca: ca.pem }),
+    ...(ca !== undefined && { ca: ca.pem, allowPartialTrustChain: true }),
     ...(settings.ciphers !== '' && { ciphers: settings.ciphers }),
     minVersion: settings.minVersion,
     maxVersion: settings.maxVersion,
     // Whoever resumes a session shows no certificate again, which may have been revoked since.
     secureOptions: constants.SSL_OP_NO_TICKET,
   };
-  const certificate = cert?.certificate;
   const firstToEnd =
     certificate &&
     chainOf(certificate, [...(cert?.all ?? []), ...(ca?.all ?? [])]).toSorted((a, b) => endOf(a) - endOf(b))[0];
-  return { options, context: contextOf(options, settings), certificate, firstToEnd, revoked };
+  const caWarning = ca && trustAnchorWarning(ca);
+  return { options, context: contextOf(options, settings), certificate, firstToEnd, revoked, caWarning };
 }
 
 export function endOf({ validTo }: X509Certificate): number {
@@ -90,10 +94,6 @@ function isIssuedBy(certificate: X509Certificate, authority: X509Certificate): b
   return certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
 }
 
-function certificatesIn(pem: Buffer): readonly X509Certificate[] {
-  return pemParts(pem, 'CERTIFICATE').map((part) => new X509Certificate(Buffer.from(part, 'base64')));
-}
-
 /** OpenSSL refuses some certificates that can be read, such as those with a key that is too short. */
 function contextOf(options: SecureContextOptions, { certFile }: TlsSettings): SecureContext {
   try {
@@ -109,18 +109,9 @@ function readWhole(path: string): Buffer {
   return readFileSync(path);
 }
 
-/** Node.js takes a text without any certificate without a word, and then believes nobody. */
-function checkedAuthorities(pem: Buffer): { readonly pem: Buffer; readonly all: readonly X509Certificate[] } {
-  const all = certificatesIn(pem);
-  if (all.length === 0) throw new Error('holds no certificate in PEM');
-  return { pem, all };
-}
-
-/** OpenSSL and the system name what they did; their words for a text that is no PEM help nobody. */
 function plainReason(error: unknown): string {
   const { code = '', message = String(error) } = error instanceof Error ? (error as NodeJS.ErrnoException) : {};
   if (code === 'ENOENT') return 'there is no such file';
   if (code === 'EACCES') return 'this process may not read the file';
-  if (code === 'ERR_MISSING_PASSPHRASE') return 'the key is protected by a passphrase: store it without one';
-  return code.startsWith('ERR_OSSL') ? `holds nothing in PEM that can be used (${message})` : message;
+  return code.startsWith('ERR_OSSL') ? `is rejected by OpenSSL (${message})` : message;
 }

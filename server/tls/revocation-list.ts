@@ -2,7 +2,7 @@
  * The serial numbers on a revocation list (RFC 5280 §5.1). Not left to OpenSSL: once a list is out of date, or one authority has none, it
  * would refuse every caller. etcd goes by the numbers alone, too.
  */
-import { pemParts } from './pem.js';
+import { pemBlocks } from './pem.js';
 
 /** Of the encoding rules DER, as far as a list has them. */
 const SEQUENCE = 0x30;
@@ -17,7 +17,7 @@ interface Field {
 
 /** `list`: PEM, perhaps several one after the other, or DER. Throws when it is neither. */
 export function revokedSerials(list: Buffer): ReadonlySet<string> {
-  const pems = pemParts(list, 'X509 CRL').map((base64) => Buffer.from(base64, 'base64'));
+  const pems = pemBlocks(list, /^X509 CRL$/).map(({ der }) => der);
   return new Set((pems.length > 0 ? pems : [list]).flatMap(serialsIn));
 }
 

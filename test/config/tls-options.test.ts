@@ -35,8 +35,8 @@ describe('files that cannot be used stop the start, by flag and path', () => {
   it.each<[name: string, cert: () => string, key: () => string, flag: string, reason: string]>([
     ['no file', () => inFolder('none'), () => one.keyFile, 'cert-file', 'there is no such file'],
     ['a folder', () => authority.folder, () => one.keyFile, 'cert-file', 'EISDIR'],
-    ['a text', () => inFolder('text'), () => one.keyFile, 'cert-file', 'holds nothing in PEM that can be used'],
-    ['a text as key', () => one.certFile, () => inFolder('text'), 'key-file', 'holds nothing in PEM that can be used'],
+    ['a text', () => inFolder('text'), () => one.keyFile, 'cert-file', 'holds no certificate in PEM'],
+    ['a text as key', () => one.certFile, () => inFolder('text'), 'key-file', 'holds no private key in PEM'],
     ['the key of another one', () => one.certFile, () => two.keyFile, 'key-file', 'is not the key of the certificate'],
   ])('%s', (_, cert, key, flag, reason) => {
     const peer = { 'peer-cert-file': cert(), 'peer-key-file': key() };

@@ -37,7 +37,8 @@ export class Authority {
   /** Empty at first. */
   readonly crlFile: string;
 
-  constructor(name = 'authority', days = 3_650) {
+  /** With `parent`, this is an intermediate CA. */
+  constructor(name = 'authority', days = 3_650, parent?: Authority) {
     this.folder = mkdtempSync(join(tmpdir(), 'quorate-certificates-'));
     folders.push(this.folder);
     this.certFile = join(this.folder, 'ca.pem');
@@ -45,7 +46,8 @@ export class Authority {
     mkdirSync(join(this.folder, 'issued'));
     writeFileSync(join(this.folder, 'index'), '');
     writeFileSync(join(this.folder, 'openssl.cnf'), configOf(this.folder));
-    const files = ['-keyout', 'ca.key', '-out', 'ca.pem'];
+    const issuer = parent === undefined ? [] : ['-CA', parent.certFile, '-CAkey', join(parent.folder, 'ca.key')];
+    const files = ['-keyout', 'ca.key', '-out', 'ca.pem', ...issuer];
     this.#openssl('req', '-x509', ...NEW_KEY, ...files, '-subj', `/CN=${name}`, '-days', `${days}`);
     this.#publish();
   }

@@ -25,6 +25,9 @@ it('text in another encoding is refused, unless invalid bytes may be replaced', 
   expect(decodeSavedText(latin1, 'replace')).toBe('gr\ufffd\ufffde');
 });
 
-it.each([['server/lib/saved-text.ts', 'client/lib/saved-text.ts']])('%s equals %s', (server, client) => {
+it.each([
+  ['server/lib/saved-text.ts', 'client/lib/saved-text.ts'],
+  ['server/tls/pem.ts', 'client/transport/pem.ts'],
+])('%s equals %s', (server, client) => {
   expect(readFileSync(client, 'utf8')).toBe(readFileSync(server, 'utf8'));
 });

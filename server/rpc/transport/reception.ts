@@ -9,6 +9,7 @@ import type { Logger } from '../../lib/logger.js';
 import { RareLog } from '../../lib/rare-log.js';
 import type { Certificates } from '../../tls/certificates.js';
 import { handshakeProblem } from '../../tls/handshake-problems.js';
+import { useCertificates } from '../../tls/secure-server.js';
 import { turnAway } from './turn-away.js';
 
 /** From the connection to the first word, the handshake included. */
@@ -112,14 +113,13 @@ export class Reception {
 
   #createTls(certificates: Certificates): TlsServer {
     const tls = createServer({
-      ...certificates.current.options,
       ALPNProtocols: this.#parts.onHttp1 === undefined ? ['h2'] : ['h2', 'http/1.1'],
       requestCert: certificates.settings.requiresCallerCert,
       // Whoever is refused here is told why, which Node.js would not do.
       rejectUnauthorized: false,
       handshakeTimeout: 2 * arrivalMs,
     });
-    certificates.onChange(() => tls.setSecureContext(certificates.current.options));
+    useCertificates(tls, certificates);
     tls.on('tlsClientError', (error, socket) => {
       const arrival = this.#arriving.get(keyOf(socket));
       if (arrival !== undefined) arrival.refusal ??= handshakeProblem(error);
