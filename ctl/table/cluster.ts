@@ -161,6 +161,8 @@ export const backupCommands: readonly CommandSpec[] = [
     aliases: ['snapshot save'],
     args: 'FILE',
     summary: 'save the whole cluster to a file, which etcd restores too',
+    details: `FILE \`-\` writes the backup to stdout and the summary to stderr. Pipes work too. A FILE that ends in
+.gz is compressed with gzip.`,
     options: [],
     load: async () => (await import('../commands/backup.js')).save,
   },
@@ -169,6 +171,7 @@ export const backupCommands: readonly CommandSpec[] = [
     aliases: ['snapshot status'],
     args: 'FILE',
     summary: 'check that a backup is whole',
+    details: 'FILE `-` reads the backup from stdin. Pipes and backups compressed with gzip work too.',
     options: [],
     load: async () => (await import('../commands/backup.js')).check,
   },
@@ -178,7 +181,7 @@ export const backupCommands: readonly CommandSpec[] = [
     args: 'FILE [FLAGS...]',
     summary: 'make the data directory of a new cluster from a backup',
     details:
-      'This is `quorate restore`, with all its flags: --data-dir, --name and so on. `quoratectl backup restore --help` lists them.',
+      'This is `quorate restore`, with all its flags: --data-dir, --name and so on. `quoratectl backup restore --help` lists them.\nFILE `-` reads the backup from stdin.',
     options: [],
     passesOn: true,
     takesSignals: true,
@@ -211,6 +214,15 @@ export const scheduleCommands: readonly CommandSpec[] = [
     details: 'The rule stays as it is. Asked again before the run has begun, it runs once.',
     options: [],
     load: async () => (await import('../commands/schedules.js')).trigger,
+  },
+  {
+    name: 'cron rm',
+    aliases: ['cron remove'],
+    args: 'SCHEDULE',
+    summary: 'delete a schedule and its history',
+    details: 'Stop its instances first: an instance that still runs the schedule registers it again.',
+    options: [],
+    load: async () => (await import('../commands/schedules-remove.js')).remove,
   },
   {
     name: 'cron run',

@@ -270,6 +270,11 @@ it('schedules', async () => {
   const measured = transcript(true);
   await measured.all('cron ls');
   await measured.matches('schedules-next');
+  const removal = transcript();
+  await removal.one('cron rm report');
+  await removal.one('cron ls');
+  await removal.all('cron rm report');
+  await removal.matches('schedules-remove');
 });
 
 it('contexts', async () => {

@@ -1,0 +1,17 @@
+/** The option and the help text about signals that `locks run` and `cron run` share. */
+import type { OptionSpec } from './spec.js';
+
+export const hangupOption: OptionSpec = {
+  name: 'on-hup',
+  value: 'forward|ignore',
+  summary: 'what to do with HUP; default: ignore under nohup, else forward',
+};
+
+export const SIGNAL_DETAILS = `HUP is ignored under nohup. Node.js hides whether nohup was used, so quoratectl assumes it when none
+of stdin, stdout and stderr is a terminal, and stdout is a file, /dev/null or a pipe in a terminal
+session. --on-hup overrides this.
+
+A signal that is sent to every process, as when systemd stops a unit, reaches the command once. To
+detect this case, quoratectl delays each signal that it forwards by 250 ms.
+
+This command does not run on Windows. On macOS it stops only the process group of the command.`;
