@@ -2,7 +2,7 @@
 import type { Revision } from '../core/ids.js';
 import type { KeyValue } from '../wire/key-value.js';
 import { type Last, lastFrom, type RunRecord, runFrom, type StoredSpec, storedSpecFrom } from './records.js';
-import { type ScheduleKeys, slotIn } from './schedule-keys.js';
+import { type ScheduleKeys, slotIn, slotOfKey } from './schedule-keys.js';
 
 /** A slot that is to run, for the `attempt`th time. */
 export interface Attempt {
@@ -76,8 +76,7 @@ export function newestRuns(
   names: ScheduleKeys,
 ): readonly { readonly slot: number; readonly run: RunRecord; readonly noted: Revision }[] {
   const runs = [...keys].flatMap(([key, kv]) => {
-    if (!key.startsWith(names.runs)) return [];
-    const slot = slotIn(key.slice(names.runs.length));
+    const slot = slotOfKey(names.runs, key);
     const run = runFrom(kv.text());
     return slot === undefined || run === undefined ? [] : [{ slot, run, noted: kv.modRevision }];
   });

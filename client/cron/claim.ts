@@ -6,11 +6,13 @@ import { cmp, type Condition, del, get, type Op, put } from '../api/txn.js';
 import type { LeaseLike } from '../api/lease-like.js';
 import { randomId } from '../grant/random-id.js';
 import { untilAnswered } from '../grant/until-answered.js';
+import type { KeyRange } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
 import type { Attempt } from './board.js';
 import type { CronPorts } from './cron-ports.js';
+import { DELETES_MAX, spansOf } from './ownership.js';
 import { lastFrom, lastText, type RunRecord, runText } from './records.js';
-import { type ScheduleKeys, slotText } from './schedule-keys.js';
+import { type ScheduleKeys, slotOfKey, slotText } from './schedule-keys.js';
 
 export interface ClaimParts {
   readonly ports: CronPorts;
@@ -87,9 +89,7 @@ export class Claim {
   async settle(attempt: Attempt, end: RunEnd, keep: number, signal: AbortSignal): Promise<void> {
     const { ports, keys } = this.#parts;
     const run = keys.runAt(attempt.slot);
-    const keptFrom = await this.#keptFrom(keep, signal);
-    // One that runs late may itself be older than all that are kept.
-    const old = keptFrom !== undefined && keptFrom <= run ? [del({ start: keys.runs, end: keptFrom })] : [];
+    const old = (await this.#expiredRuns(run, keep, signal)).map((range) => del(range));
     const txn = ports
       .txn()
       .if(cmp(run).value.equals(this.#record(attempt)))
@@ -97,19 +97,24 @@ export class Claim {
     await untilAnswered(ports, { signal, isDuty: true }, (options) => txn.commit(options));
   }
 
-  /** The first run that is not too old; undefined: there are not too many. */
-  async #keptFrom(keep: number, signal: AbortSignal): Promise<string | undefined> {
+  /** The run records to delete when the run with the key `settled` ends. */
+  async #expiredRuns(settled: string, keep: number, signal: AbortSignal): Promise<readonly KeyRange[]> {
     const { ports, keys } = this.#parts;
     const look = ports
       .txn()
-      .then(get({ prefix: keys.runs }, { keysOnly: true }), get({ prefix: keys.live }, { keysOnly: true, limit: 1 }));
+      .then(get({ prefix: keys.runs }, { keysOnly: true }), get({ prefix: keys.live }, { keysOnly: true }));
     const { results } = await untilAnswered(ports, { signal }, (options) => look.commit(options));
     const [runs, lives] = results;
-    if (runs === undefined || runs.entries.length <= keep) return undefined;
-    const kept = runs.entries.at(-keep)?.key;
+    const isRun = ({ key }: KeyValue): boolean => slotOfKey(keys.runs, key) !== undefined;
+    const kept = runs?.entries.filter(isRun).at(-keep)?.key;
+    if (runs === undefined || kept === undefined) return [];
     // None since the first that has not ended: it looks for newer runs before it begins, and notes its end here.
-    const living = lives?.entries[0]?.key.replace(keys.live, keys.runs);
-    return kept !== undefined && living !== undefined && living < kept ? living : kept;
+    const live = lives?.entries.find(({ key }) => slotOfKey(keys.live, key) !== undefined);
+    const living = live?.key.replace(keys.live, keys.runs);
+    const keptFrom = living !== undefined && living < kept ? living : kept;
+    // A late run may itself be older than all that are kept.
+    if (keptFrom > settled) return [];
+    return spansOf(runs.entries, (kv) => isRun(kv) && kv.key < keptFrom).slice(0, DELETES_MAX);
   }
 
   #record({ attempt }: Attempt, end: RunEnd = { state: 'running' }): string {

@@ -4,6 +4,7 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { pause } from '../api/pause.js';
+import { get } from '../api/txn.js';
 import { linked } from '../calls/linked.js';
 import { orAborted } from '../calls/or-aborted.js';
 import { within } from '../calls/within.js';
@@ -13,6 +14,7 @@ import { createDeferred } from '../lib/deferred.js';
 import type { Logger } from '../lib/logger.js';
 import { LATE_MS } from './calendar.js';
 import type { CronPorts } from './cron-ports.js';
+import { checkUnoccupied } from './ownership.js';
 import { perform } from './perform.js';
 import { lastFrom } from './records.js';
 import type { CronRun } from './run.js';
@@ -158,12 +160,15 @@ export class ClusterCron implements AsyncDisposable {
 
   /** Whoever ran last goes first. The others let it, and look before they ask for the slot. */
   async #isOurTurn(slot: number, signal: AbortSignal): Promise<boolean> {
-    const { kv, clock, random } = this.#ports;
+    const { txn, clock, random } = this.#ports;
     // A claim that is given up may have been granted all the same, and nobody would run its slot.
     await orAborted(this.#decided, signal);
     if (this.#isFirst) return true;
     await pause(clock, othersTurnMs(random), signal);
-    const entry = await untilAnswered(this.#ports, { signal }, (options) => kv.get(this.#keys.last, options));
+    const read = txn().then(get(this.#keys.spec), get(this.#keys.last));
+    const { results } = await untilAnswered(this.#ports, { signal }, (options) => read.commit(options));
+    const [spec, entry] = results;
+    checkUnoccupied(spec, entry, undefined);
     const last = lastFrom(entry?.text() ?? '');
     return last === undefined || last.slot < slot;
   }

@@ -23,6 +23,7 @@ export class Days {
   readonly #months: ReadonlySet<number>;
   readonly #dayOfMonth: readonly Test[];
   readonly #dayOfWeek: readonly Test[];
+  readonly #isEitherDay: boolean;
   /** Months differ in 28 ways. */
   readonly #dates = new Map<number, readonly number[]>();
 
@@ -30,6 +31,7 @@ export class Days {
     this.#months = new Set(fields.month);
     this.#dayOfMonth = fields.dayOfMonth.map(dayOfMonthTest);
     this.#dayOfWeek = fields.dayOfWeek.map(dayOfWeekTest);
+    this.#isEitherDay = fields.isEitherDay ?? false;
   }
 
   /** `day` itself or the nearest day in the direction. Undefined: there is none at all. */
@@ -56,10 +58,11 @@ export class Days {
     if (dates === undefined) {
       const month = { length, begins };
       const all = Array.from({ length }, (_, index) => index + 1);
-      // As in node-cron, and unlike in a crontab, both fields must match.
-      dates = all.filter((date) =>
-        [this.#dayOfMonth, this.#dayOfWeek].every((tests) => tests.some((test) => test(date, month))),
-      );
+      dates = all.filter((date) => {
+        const matches = (tests: readonly Test[]): boolean => tests.some((test) => test(date, month));
+        const fields = [this.#dayOfMonth, this.#dayOfWeek];
+        return this.#isEitherDay ? fields.some(matches) : fields.every(matches);
+      });
       this.#dates.set(kind, dates);
     }
     return dates;

@@ -8,7 +8,7 @@ import { untilAnswered } from '../grant/until-answered.js';
 import { untilRange } from '../grant/until-range.js';
 import type { CronPorts } from './cron-ports.js';
 import { lastFrom, runFrom } from './records.js';
-import { type ScheduleKeys, slotIn, slotText } from './schedule-keys.js';
+import { type ScheduleKeys, slotOfKey, slotText } from './schedule-keys.js';
 import type { Spec } from './spec.js';
 
 export interface PlaceParts {
@@ -65,10 +65,12 @@ async function hasNewerRun({ ports, keys, newestSlot, signal }: PlaceParts): Pro
   const look = ports.txn().then(get(keys.runsAfter(newestSlot)), get(keys.livesAfter(newestSlot)));
   const { results } = await untilAnswered(ports, { signal }, (options) => look.commit(options));
   const [runs, lives] = results;
-  const living = new Set(lives?.entries.map(({ key }) => slotIn(key.slice(keys.live.length))));
+  const living = new Set(lives?.entries.map(({ key }) => slotOfKey(keys.live, key)));
   return (runs?.entries ?? []).some((entry) => {
+    const slot = slotOfKey(keys.runs, entry.key);
+    if (slot === undefined) return false;
     const state = runFrom(entry.text())?.state;
-    if (state === 'running') return !living.has(slotIn(entry.key.slice(keys.runs.length)));
+    if (state === 'running') return !living.has(slot);
     return state === 'succeeded' || state === 'failed';
   });
 }
@@ -102,7 +104,7 @@ async function isUnderWay({ ports, keys, slot }: PlaceParts, signal: AbortSignal
     ports.kv.list({ prefix: keys.live }, options),
   );
   for (const { key, lease } of entries) {
-    if (key === keys.liveAt(slot) || lease === undefined) continue;
+    if ((slotOfKey(keys.live, key) ?? slot) === slot || lease === undefined) continue;
     const info = await untilAnswered(ports, { signal }, (options) => ports.leases.timeToLive(lease, options));
     // Renewals come three times in a ttl.
     if ((info.remainingMs ?? 0) > info.grantedMs / 2) return true;

@@ -2,7 +2,7 @@
  * What the keys of a schedule hold, as text and back. Whatever cannot be read counts as absent: somebody may have written there by
  * hand, and the next instance writes it anew.
  */
-import { type Spec, specFrom } from './spec.js';
+import { MISSED_MAX, type Spec, specFrom } from './spec.js';
 import { slotIn, slotText } from './schedule-keys.js';
 
 /** The newest slot that was decided. */
@@ -35,8 +35,10 @@ export interface RunRecord {
 }
 
 export interface StoredSpec extends Spec {
-  /** When it was given: no slot before that is made up for. */
+  /** When the rule was registered. Of the slots up to this time, only `carried` can still run. */
   readonly since: number;
+  /** Slots that were pending at a rule change and that both rules name, in ascending order. Older clients ignore them. */
+  readonly carried: readonly number[];
 }
 
 const STATES: ReadonlySet<unknown> = new Set(['running', 'succeeded', 'failed', 'overlapped', 'missed']);
@@ -67,8 +69,8 @@ export function runFrom(text: string): RunRecord | undefined {
   return record as unknown as RunRecord;
 }
 
-export function specText({ since, ...spec }: StoredSpec): string {
-  return JSON.stringify({ ...spec, since: slotText(since) });
+export function specText({ since, carried, ...spec }: StoredSpec): string {
+  return JSON.stringify({ ...spec, since: slotText(since), carried: carried.map(slotText) });
 }
 
 export function storedSpecFrom(text: string): StoredSpec | undefined {
@@ -76,10 +78,14 @@ export function storedSpecFrom(text: string): StoredSpec | undefined {
   const since = typeof stored?.['since'] === 'string' ? slotIn(stored['since']) : undefined;
   if (stored === undefined || since === undefined) return undefined;
   try {
-    return { ...specFrom(stored), since };
+    return { ...specFrom(stored), since, carried: slotsFrom(stored['carried']) };
   } catch {
     return undefined;
   }
+}
+
+function slotsFrom(texts: unknown): readonly number[] {
+  return Array.isArray(texts) ? texts.slice(-MISSED_MAX).flatMap((text) => slotIn(String(text)) ?? []) : [];
 }
 
 function objectFrom(text: string): Readonly<Record<string, unknown>> | undefined {

@@ -8,4 +8,6 @@ export interface RuleFields {
   readonly month: readonly number[];
   /** 0 is Sunday; `'1#2'` and `'5L'` too. */
   readonly dayOfWeek: readonly (number | string)[];
+  /** Not set by node-cron. True: a day needs to match only one of the two day fields. */
+  readonly isEitherDay?: boolean;
 }

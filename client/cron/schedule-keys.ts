@@ -25,8 +25,6 @@ interface KeySpan {
 
 export class ScheduleKeys {
   readonly prefix: string;
-  /** The first key after its own. */
-  readonly end: string;
   readonly spec: string;
   readonly last: string;
   readonly asked: string;
@@ -36,7 +34,6 @@ export class ScheduleKeys {
   constructor(name: string) {
     // One name never begins with another one and a slash.
     this.prefix = `${ROOT}${escaped(name)}/`;
-    this.end = afterAll(this.prefix);
     this.spec = `${this.prefix}spec`;
     this.last = `${this.prefix}last`;
     this.asked = `${this.prefix}asked`;
@@ -83,6 +80,22 @@ export function slotText(slot: number): string {
 export function slotIn(text: string): number | undefined {
   const slot = Date.parse(text.slice(0, SLOT_LENGTH));
   return Number.isNaN(slot) || slotText(slot) !== text.slice(0, SLOT_LENGTH) ? undefined : slot;
+}
+
+/** The slot that is the whole text. */
+export function exactSlot(text: string): number | undefined {
+  return text.length === SLOT_LENGTH ? slotIn(text) : undefined;
+}
+
+/** The slot of a key `FOLDER/SLOT`. Undefined for any other key, such as an application key in that folder. */
+export function slotOfKey(folder: string, key: string): number | undefined {
+  return key.startsWith(folder) ? exactSlot(key.slice(folder.length)) : undefined;
+}
+
+/** The first possible key after the folder `cron/NAME/` that contains `key`. Works on bytes: application keys may be binary. */
+export function afterFolderOf(key: Uint8Array): Uint8Array {
+  const slash = Buffer.from(key).indexOf('/', ROOT.length);
+  return Buffer.concat(slash === -1 ? [key, Buffer.from([0])] : [key.subarray(0, slash), Buffer.from('0')]);
 }
 
 /** The first key after all that begin with the prefix, which ends with a slash. */

@@ -12,14 +12,15 @@ import { type Attempt, boardOf, type CurrentSpec } from './board.js';
 import { Calendar } from './calendar.js';
 import { Claim, type ClaimParts } from './claim.js';
 import type { CronPorts } from './cron-ports.js';
+import { ruleSlots } from './crontab.js';
 import { News } from './news.js';
 import { perform } from './perform.js';
 import { nextStep, type Step } from './plan.js';
 import { isSame, register } from './registration.js';
+import { slotsInForce } from './rule-change.js';
 import type { ParseRule } from './rule-parser.js';
 import type { CronJob } from './run.js';
 import { ScheduleKeys } from './schedule-keys.js';
-import { slotsOf } from './slots.js';
 import type { Spec } from './spec.js';
 import { TrustedTime } from './trusted-time.js';
 import { othersTurnMs } from './turn.js';
@@ -83,8 +84,8 @@ export class Schedule implements AsyncDisposable {
   get next(): Date | undefined {
     const { last } = boardOf(this.#mirror.keys, this.#keys);
     if (last === undefined || this.#rule === undefined) return undefined;
-    const { spec, calendar } = this.#rule;
-    const next = calendar.next(Math.max(last.slot, spec.since));
+    const { calendar } = this.#rule;
+    const next = calendar.next(last.slot);
     return next === undefined ? undefined : new Date(calendar.dueAt(next));
   }
 
@@ -162,7 +163,7 @@ export class Schedule implements AsyncDisposable {
         spec: own,
         claim: this.#claim,
         now: () => ports.memberTime() ?? ports.clock.wallTime(),
-        next: (after: number) => this.#calendarOf(own).next(after),
+        parse: this.#parts.parse,
       };
       await register(ports, this.#keys, registration, signal);
       this.#isRegistered = true;
@@ -171,7 +172,7 @@ export class Schedule implements AsyncDisposable {
     }
     const calendar = this.#calendar(spec).withAsked(asked);
     const now = this.#time.now();
-    const step = nextStep({ calendar, decided: Math.max(last.slot, spec.since), retries, now });
+    const step = nextStep({ calendar, decided: last.slot, retries, now });
     if (step.kind === 'wait') return step.until - now;
     const turnMs = last.claim === this.#claim ? 0 : this.#turnMs(step.attempts);
     if (turnMs > 0) return turnMs;
@@ -187,13 +188,9 @@ export class Schedule implements AsyncDisposable {
       const rule = `${JSON.stringify(spec.rule)} in ${spec.timezone}`;
       ports.logger.warn(`schedule ${JSON.stringify(name)} follows the registration of another instance: ${rule}`, spec);
     }
-    const calendar = this.#calendarOf(spec);
+    const calendar = new Calendar(name, spec, slotsInForce(ruleSlots(spec, this.#parts.parse), spec));
     this.#rule = { spec, calendar };
     return calendar;
-  }
-
-  #calendarOf(spec: Spec): Calendar {
-    return new Calendar(this.name, spec, slotsOf(this.#parts.parse(spec.rule), spec.timezone));
   }
 
   /** How long to let others go first. */

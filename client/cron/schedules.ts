@@ -1,19 +1,23 @@
 /** The schedules of a cluster, and those that this client runs. */
-import { cmp, get, put } from '../api/txn.js';
+import { cmp, del, get, put } from '../api/txn.js';
 import type { CallOptions } from '../calls/caller.js';
 import { within } from '../calls/within.js';
 import { deadlineAfter } from '../core/numbers.js';
 import { unreadOptions } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
+import type { RangeResult } from '../wire/kv-answers.js';
 import { boardOf, newestRuns } from './board.js';
 import { ClusterCron } from './cluster-cron.js';
 import type { CronPorts } from './cron-ports.js';
+import { dayFieldsWarning, portableRule } from './crontab.js';
+import { DELETES_MAX, recordRanges, scheduleExists } from './ownership.js';
 import { lastFrom, type RunState } from './records.js';
 import { loadParser } from './rule-parser.js';
 import type { CronJob } from './run.js';
 import { Schedule } from './schedule.js';
-import { checkName, END, ROOT, ScheduleKeys, scheduleOf, slotText } from './schedule-keys.js';
+import { afterFolderOf, checkName, END, ROOT, ScheduleKeys, scheduleOf, slotText } from './schedule-keys.js';
 import { CRON_OPTIONS, type CronOptions, type Spec, specFrom } from './spec.js';
+import { timezoneWarning } from './zone.js';
 
 export interface PastRun {
   readonly scheduledAt: Date;
@@ -66,13 +70,14 @@ export class Schedules {
     const { kv } = this.#ports;
     const infos: ScheduleInfo[] = [];
     // From the first key of one schedule to that of the next one: histories are long.
-    for (let start = ROOT; ; ) {
-      const { entries } = await kv.list({ start, end: END }, { ...options, limit: 1, keysOnly: true });
+    for (let start: string | Uint8Array = ROOT; ; ) {
+      const { entries }: RangeResult = await kv.list({ start, end: END }, { ...options, limit: 1, keysOnly: true });
       const [first] = entries;
       if (first === undefined) return infos;
       const name = scheduleOf(first.key);
-      start = name === undefined ? `${first.key}\0` : new ScheduleKeys(name).end;
-      const info = name === undefined ? undefined : await this.#info(name, options);
+      start = afterFolderOf(first.keyBytes);
+      const isFolder = name !== undefined && first.key.startsWith(new ScheduleKeys(name).prefix);
+      const info = isFolder ? await this.#info(name, options) : undefined;
       if (info !== undefined) infos.push(info);
     }
   }
@@ -101,7 +106,7 @@ export class Schedules {
       const { results } = await txn().then(get(keys.spec), get(keys.last)).commit(left());
       const [spec, last] = results;
       const decided = lastFrom(last?.text() ?? '')?.slot;
-      if (!spec || !last || decided === undefined) {
+      if (!spec || !last || decided === undefined || !scheduleExists(spec, last)) {
         if (own !== undefined) {
           // It may just have been made: `cron` does not wait for the cluster.
           await within(clock, left(), own, 'the cluster has not heard of the schedule yet');
@@ -119,19 +124,29 @@ export class Schedules {
     }
   }
 
-  /** Forgets a schedule and its history. Instances that still run it register it anew. */
+  /** Deletes a schedule and its history, and no other key under its prefix. Instances that still run it register it again. */
   async remove(name: string, options: CallOptions = {}): Promise<void> {
     checkName(name);
-    await this.#ports.kv.delete({ prefix: new ScheduleKeys(name).prefix }, options);
+    const { kv, txn } = this.#ports;
+    const keys = new ScheduleKeys(name);
+    const { entries } = await kv.list({ prefix: keys.prefix }, options);
+    const deletes = recordRanges(entries, keys).map((range) => del(range));
+    for (let from = 0; from < deletes.length; from += DELETES_MAX) {
+      await txn()
+        .then(...deletes.slice(from, from + DELETES_MAX))
+        .commit(options);
+    }
   }
 
   /** @internal */
   async start(name: string, options: CronOptions, job: CronJob): Promise<Schedule> {
     checkName(name);
-    const spec = specFrom(options);
+    const given = specFrom(options);
     if (typeof job !== 'function') throw new QuorateError('INVALID_ARGUMENT', { detail: 'a schedule needs a job' });
     const parse = await loadParser();
-    parse(spec.rule);
+    const spec = specFrom({ ...given, rule: portableRule(given.rule, parse) });
+    this.#warn(name, timezoneWarning(spec.timezone));
+    if (options.dayFields === undefined) this.#warn(name, dayFieldsWarning(spec.rule));
     const unread = unreadOptions('client.cron', options, CRON_OPTIONS);
     if (unread !== undefined) this.#ports.logger.warn(unread);
     return this.#admit(name, (onClosed) => new Schedule({ ports: this.#ports, name, spec, parse, job, onClosed }));
@@ -140,6 +155,7 @@ export class Schedules {
   /** @internal */
   coordinate(name: string, policy: Spec): ClusterCron {
     checkName(name);
+    this.#warn(name, timezoneWarning(policy.timezone));
     return this.#admit(name, (onClosed) => new ClusterCron(this.#ports, name, policy, onClosed));
   }
 
@@ -147,6 +163,10 @@ export class Schedules {
   async close(timeout: number): Promise<void> {
     this.#isClosed = true;
     await Promise.all([...this.#open.values()].map((schedule) => schedule.close({ timeout })));
+  }
+
+  #warn(name: string, warning: string | undefined): void {
+    if (warning !== undefined) this.#ports.logger.warn(`schedule ${JSON.stringify(name)}: ${warning}`);
   }
 
   /** Two of one name would each take the other one's runs for its own. */
@@ -174,7 +194,7 @@ export class Schedules {
     const { entries } = await this.#ports.kv.list({ prefix: keys.prefix }, options);
     const byKey = new Map(entries.map((kv) => [kv.key, kv]));
     const { spec, last } = boardOf(byKey, keys);
-    if (spec === undefined && last === undefined) return undefined;
+    if (!scheduleExists(byKey.get(keys.spec), byKey.get(keys.last))) return undefined;
     const runs = pastRuns(byKey, keys);
     return {
       name,

@@ -10,6 +10,11 @@ export interface CronOptions {
   /** The zone whose clock the rule means, such as `Europe/Berlin` or `UTC`. */
   readonly timezone: string;
   /**
+   * How a rule that restricts both the day of the month and the weekday is read. `both`: a day must match both fields. `crontab`: a day
+   * must match either, unless one of the fields begins with `*`. Default: `both`, with a warning for such a rule.
+   */
+  readonly dayFields?: 'both' | 'crontab';
+  /**
    * What becomes of slots at which no instance was there. `once`: the newest one runs late. `skip`: none does. `{ all: n }`: the last n
    * run, one after the other. Default: `once`.
    */
@@ -34,6 +39,7 @@ export interface CronOptions {
 export const CRON_OPTIONS: NamesOf<CronOptions> = {
   rule: true,
   timezone: true,
+  dayFields: true,
   missed: true,
   startWithin: true,
   overlap: true,
@@ -47,7 +53,7 @@ export type Spec = Required<CronOptions>;
 
 /** Shorter than a leader change or a slow start of a process takes, a limit would only lose runs. */
 const START_WITHIN_MS_MIN = 10_000;
-const MISSED_MAX = 50;
+export const MISSED_MAX = 50;
 const KEEP_MAX = 1_000;
 const RETRIES_MAX = 100;
 const DAY_MS = 86_400_000;
@@ -55,7 +61,7 @@ const RULE_LENGTH_MAX = 1_000;
 
 /** Throws INVALID_ARGUMENT, which names the option, its limit and the value. Whether the rule makes sense, its parser knows. */
 export function specFrom(options: Readonly<Record<string, unknown>> | CronOptions): Spec {
-  const { rule, timezone, missed = 'once', overlap = 'forbid' } = options;
+  const { rule, timezone, dayFields = 'both', missed = 'once', overlap = 'forbid' } = options;
   const { retries = 0, spread = 0, keep = 50, version = 0 } = options;
   // JSON has no Infinity.
   const startWithin = options.startWithin ?? Infinity;
@@ -63,6 +69,8 @@ export function specFrom(options: Readonly<Record<string, unknown>> | CronOption
     throw invalid(`rule must be text of at most ${RULE_LENGTH_MAX} characters such as '0 3 * * *'`, rule);
   }
   checkTimezone(timezone);
+  if (dayFields !== 'both' && dayFields !== 'crontab')
+    throw invalid("dayFields must be 'both' or 'crontab'", dayFields);
   if (startWithin !== Infinity) checkWhole('startWithin', startWithin, START_WITHIN_MS_MIN);
   checkWhole('retries', retries, 0, RETRIES_MAX);
   checkWhole('spread', spread, 0, DAY_MS);
@@ -71,6 +79,7 @@ export function specFrom(options: Readonly<Record<string, unknown>> | CronOption
   return {
     rule,
     timezone,
+    dayFields,
     missed: missedFrom(missed, keep as number),
     startWithin: startWithin as number,
     overlap: overlapFrom(overlap),

@@ -83,6 +83,18 @@ export function checkTimezone(timezone: unknown): asserts timezone is string {
   zoneOf(timezone);
 }
 
+/** The three-letter names of the IANA database. `Intl` also accepts legacy aliases, such as BST for Bangladesh. */
+const IANA_THREE_LETTERS = /^(CET|EET|EST|GMT|HST|MET|MST|PRC|ROC|ROK|UCT|UTC|WET)$/i;
+const OTHER_NON_IANA = /^([+-]|SystemV\/|US\/Pacific-New$|Canada\/East-Saskatchewan$)/i;
+
+/** Returns a warning for a zone that `Intl` accepts but the IANA database does not name. */
+export function timezoneWarning(timezone: string): string | undefined {
+  const isIana = timezone.length === 3 ? IANA_THREE_LETTERS.test(timezone) : !OTHER_NON_IANA.test(timezone);
+  if (isIana) return undefined;
+  const { timeZone } = new Intl.DateTimeFormat('en-US', { timeZone: timezone }).resolvedOptions();
+  return `timezone ${JSON.stringify(timezone)} is not an IANA name and is read as ${timeZone}: use a name such as 'Europe/London'`;
+}
+
 function noTimezone(value: unknown, cause?: RangeError): QuorateError {
   const shown = typeof value === 'string' ? JSON.stringify(value) : String(value);
   const detail = `timezone must be a name such as 'UTC' or 'Europe/Berlin', not ${shown}`;

@@ -32,6 +32,8 @@ export interface EnterOptions {
 }
 
 const TTL_MS = 10_000;
+/** The last segment of a participant's key. */
+const PARTICIPANT_ID = /^[0-9a-f]{16}$/;
 
 /** One that has entered. */
 export class Presence implements AsyncDisposable {
@@ -112,8 +114,10 @@ export class Barrier {
 
   async #register({ own, use, deadlineAt }: Visit, signal: AbortSignal): Promise<void> {
     const present = put(own, '', use);
-    const begun = this.#ports.txn().if(cmp(this.#ready).absent()).then(present);
-    if ((await this.#commit(begun, deadlineAt, signal)).ok) return;
+    const begun = this.#ports.txn().if(cmp(this.#ready).absent()).then(present).else(get(this.#ready));
+    const first = await this.#commit(begun, deadlineAt, signal);
+    if (first.ok) return;
+    checkMarker(first.results[0]);
     // It may be one of those who have met: the answer to its registration was lost, or its lease.
     const again = this.#ports.txn().if(cmp(own).exists()).then(present);
     if (!(await this.#commit(again, deadlineAt, signal)).ok) throw full();
@@ -134,14 +138,16 @@ export class Barrier {
     if (ok) return revision;
     const [ready] = results;
     if (ready === null) throw gone();
+    checkMarker(ready);
     return ready.createRevision;
   }
 
   #look(keys: ReadonlyMap<string, KeyValue>, own: string, count: number): Revision | 'enough' | undefined {
     const mine = keys.get(own);
     if (mine === undefined) throw gone();
-    const members = [...keys].filter(([key]) => key.startsWith(this.#members));
-    const before = members.filter(([, kv]) => kv.createRevision < mine.createRevision).length;
+    const members = this.#participants(keys);
+    checkMarker(keys.get(this.#ready));
+    const before = members.filter((kv) => kv.createRevision < mine.createRevision).length;
     if (before >= count) throw full();
     return keys.get(this.#ready)?.createRevision ?? (members.length >= count ? 'enough' : undefined);
   }
@@ -159,10 +165,21 @@ export class Barrier {
     }
     // Those of the next meeting may be there already.
     const isOver = (keys: ReadonlyMap<string, KeyValue>): true | undefined =>
-      [...keys.values()].every(({ createRevision }) => createRevision > meeting) || undefined;
+      this.#participants(keys).every(({ createRevision }) => createRevision > meeting) || undefined;
     await this.#until({ prefix: this.#members }, deadlineAt, signal, isOver);
-    const over = this.#ports.txn().if(cmp(this.#ready).createRevision.equals(meeting)).then(del(this.#ready));
+    const over = this.#ports
+      .txn()
+      .if(cmp(this.#ready).createRevision.equals(meeting), cmp(this.#ready).value.equals(''))
+      .then(del(this.#ready));
     await this.#commit(over, deadlineAt, signal);
+  }
+
+  /** Leaves out application keys, and the keys of barriers whose names extend this one. */
+  #participants(keys: ReadonlyMap<string, KeyValue>): readonly KeyValue[] {
+    return [...keys.values()].filter(
+      ({ key, lease }) =>
+        lease !== undefined && key.startsWith(this.#members) && PARTICIPANT_ID.test(key.slice(this.#members.length)),
+    );
   }
 
   #until<Result>(
@@ -184,6 +201,13 @@ export class Barrier {
     const timeout = deadlineAt - this.#ports.clock.now();
     return untilAnswered(this.#ports, { timeout, signal }, (options) => txn.commit(options));
   }
+}
+
+/** Throws if the `ready` key belongs to the application. The barrier's own marker is empty. */
+function checkMarker(ready: KeyValue | null | undefined): void {
+  if (!ready || ready.value.length === 0) return;
+  const detail = `the key ${JSON.stringify(ready.key)} is not a barrier record: move it, or rename the barrier`;
+  throw new QuorateError('INVALID_ARGUMENT', { detail });
 }
 
 function full(): QuorateError {

@@ -61,7 +61,7 @@ export function checkCalm(
 }
 
 function slotDueAt(spec: CronSpec, { newest }: CronClaim): number {
-  return delayed(spec, nextSlot(spec, Math.max(newest, spec.since)));
+  return delayed(spec, nextSlot(spec, newest));
 }
 
 function delayed(spec: CronSpec, slot: number): number {

@@ -72,7 +72,7 @@ function isUntouched(each: CronAttempt, claim: CronClaim, story: CronStory): boo
 }
 
 function wrongSlot(slot: number, { spec, decided }: CronClaim): readonly string[] {
-  const isOld = slot <= Math.max(decided, spec.since);
+  const isOld = slot <= decided || (slot <= spec.since && !spec.carried.includes(slot) && !spec.asked.includes(slot));
   return [
     ...(isOld ? [`it follows ${text(decided)}, and the rule is of ${text(spec.since)}`] : []),
     ...(isNamed(spec, slot) || spec.asked.includes(slot) ? [] : [`no slot of "${spec.rule}"`]),
@@ -104,7 +104,7 @@ function wrongTime({ kind, attempts, spec, decided, newest, at, by }: CronClaim,
   if (kind === 'miss') return isTooLate(spec, newest, now) ? [] : [`${what} is not too late`];
   if (typeof spec.missed !== 'object' || attempts[0]?.attempt !== 1) return [];
   const wanted: number[] = [];
-  for (let slot = nextNamed(spec, Math.max(decided, spec.since)); slot <= newest; slot = nextNamed(spec, slot)) {
+  for (let slot = nextNamed(spec, decided); slot <= newest; slot = nextNamed(spec, slot)) {
     wanted.push(slot);
   }
   // Those that were asked for are among them.

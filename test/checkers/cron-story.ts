@@ -13,8 +13,10 @@ export interface CronSpec {
   readonly overlap: 'forbid' | 'queue' | 'allow';
   readonly retries: number;
   readonly spread: number;
-  /** Nothing before it is made up for. */
+  /** Of the slots up to this time, only `carried` may run. */
   readonly since: number;
+  /** Slots that were pending at a rule change and that both rules name. Computed here, not read from the record. */
+  readonly carried: readonly number[];
   /** Slots that somebody asked for by hand, in order; of the whole story. */
   readonly asked: readonly number[];
 }
@@ -70,7 +72,11 @@ export function storyFrom(schedule: string, writes: readonly CronWrite[]): CronS
     const { at, revision } = group[0];
     const valueOf = (key: string): string | undefined => group.find((write) => write.key === key)?.value;
     const specText = valueOf('spec');
-    if (specText !== undefined) specs.push({ at, spec: { ...specFrom(specText), asked } });
+    if (specText !== undefined)
+      specs.push({
+        at,
+        spec: succeeding(specs.at(-1)?.spec, { ...specFrom(specText), asked, carried: [] }, last.slot),
+      });
     const spec = specs.at(-1)?.spec;
     const text = valueOf('last');
     const runs = group.flatMap(({ key, value }) =>
@@ -112,8 +118,19 @@ export function nextSlot(spec: CronSpec, after: number): number {
   return Math.min(nextNamed(spec, after), ...spec.asked.filter((slot) => slot > after));
 }
 
+function succeeding(old: CronSpec | undefined, spec: CronSpec, decided: number): CronSpec {
+  if (old === undefined) return spec;
+  const carried: number[] = [];
+  for (let slot = nextNamed(old, decided); slot <= spec.since; slot = nextNamed(old, slot)) {
+    if (isNamed(spec, slot)) carried.push(slot);
+  }
+  return { ...spec, carried };
+}
+
 export function nextNamed(spec: CronSpec, after: number): number {
-  let slot = (Math.floor(after / 1_000) + 1) * 1_000;
+  const carried = spec.carried.find((slot) => slot > after);
+  if (carried !== undefined) return carried;
+  let slot = (Math.floor(Math.max(after, spec.since) / 1_000) + 1) * 1_000;
   while (!isNamed(spec, slot)) slot += 1_000;
   return slot;
 }
@@ -139,7 +156,7 @@ function run(key: string, value: string): Omit<CronEnd, 'at'> & { readonly by: s
   return { ...record, slot: Date.parse(key.slice('runs/'.length)) };
 }
 
-function specFrom(text: string): Omit<CronSpec, 'asked'> {
+function specFrom(text: string): Omit<CronSpec, 'asked' | 'carried'> {
   const stored = JSON.parse(text) as Omit<CronSpec, 'asked' | 'seconds' | 'since' | 'startWithin'> & {
     readonly since: string;
     readonly startWithin: number | null;

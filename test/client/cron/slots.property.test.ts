@@ -10,7 +10,7 @@ const HOUR = 60 * MINUTE;
 /** A local time, and the instant at which a rule that names it is due. */
 interface Due {
   readonly instant: number;
-  readonly time: Readonly<Record<keyof RuleFields, number>>;
+  readonly time: Readonly<Record<Exclude<keyof RuleFields, 'isEitherDay'>, number>>;
 }
 
 interface Span {

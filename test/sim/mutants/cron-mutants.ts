@@ -23,10 +23,15 @@ export const CRON_MUTANTS: readonly Mutant[] = [
       },
       {
         file: SCHEDULE,
-        find: 'decided: Math.max(last.slot, spec.since),',
-        replace: 'decided: Math.max(last.slot, spec.since, (this.#beganAt ??= now)),',
+        find: 'decided: last.slot, retries,',
+        replace: 'decided: Math.max(last.slot, (this.#beganAt ??= now)), retries,',
       },
     ],
+  },
+  {
+    name: 'rule change drops pending slots',
+    hazard: 'A run that both the old and the new rule name is lost during a deploy.',
+    replacements: [{ file: 'client/cron/rule-change.ts', find: 'return common;', replace: 'return [];' }],
   },
   {
     name: 'claim that outlives its runner',
