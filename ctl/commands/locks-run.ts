@@ -7,6 +7,8 @@ import { patientClient } from '../connection/patient-client.js';
 import { failureOf } from '../core/failure.js';
 import { exitCodeOf, guardCodes, signalCode } from '../guard/exit-code.js';
 import { GuardedRun } from '../guard/guarded-run.js';
+import { onForwardedSignal } from '../guard/hangup.js';
+import { checkPlatform } from '../guard/platform.js';
 import type { Call, Command } from './command.js';
 
 const TTL_MS = 15_000;
@@ -17,8 +19,6 @@ const RELEASE_MS = 2_000;
 const ANSWER_MS = 5_000;
 /** Whoever looks on is told after so long what is waited for. */
 const SILENT_MS = 1_000;
-/** What is passed on to the command. */
-const passedOn = ['SIGHUP', 'SIGINT', 'SIGTERM', 'SIGQUIT'] as const;
 
 interface Held {
   readonly grant: Grant;
@@ -33,13 +33,14 @@ export const run: Command = async (call) => {
   const isSkipped = given.oneOf('if-held', ['fail', 'skip']) === 'skip';
   const giveUp = new AbortController();
   let running: GuardedRun | undefined;
-  const forget = host.onSignal(passedOn, (signal) => {
+  const forget = onForwardedSignal(call, (signal) => {
     if (running === undefined) giveUp.abort(signal);
     else running.signal(signal);
   });
   // Stopped, this process could not renew the lock, and the command would be killed.
   const stay = host.onSignal(['SIGTSTP'], () => output.note('quoratectl: a holder of a lock cannot be suspended'));
   try {
+    checkPlatform('locks run');
     const telling = setTimeout(() => output.note(`quoratectl: waits for the lock ${JSON.stringify(name)}`), SILENT_MS);
     const held = await acquired(call, name, ttlMs, giveUp.signal).finally(() => clearTimeout(telling));
     if (held === undefined) {

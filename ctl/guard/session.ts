@@ -25,6 +25,11 @@ export async function endSession(id: number, killAt: () => Instant): Promise<voi
   signalSession(id, 'SIGTERM');
   // One that is stopped would never hear of it.
   signalSession(id, 'SIGCONT');
+  await awaitSession(id, killAt);
+}
+
+/** Resolves when no process of the session is left. Kills the remaining ones at `killAt`. */
+export async function awaitSession(id: number, killAt: () => Instant): Promise<void> {
   while (isAlive(id)) {
     if (isPast(killAt())) signalSession(id, 'SIGKILL');
     await delay(LOOK_MS);
@@ -53,6 +58,8 @@ function processesOf(session: number): readonly Found[] | undefined {
 
 /** Their folders in /proc. */
 function allProcesses(): readonly string[] | undefined {
+  // Other systems have no /proc, or one with different files.
+  if (process.platform !== 'linux') return undefined;
   try {
     const names = readdirSync('/proc').filter((name) => /^\d+$/.test(name));
     return names.length === 0 ? undefined : names;

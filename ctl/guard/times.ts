@@ -3,6 +3,7 @@
  * of a machine share. There are two of them: the first one stands still while the machine sleeps, the second one is coarser.
  */
 import { uptime } from 'node:os';
+import { uptimeStepMs } from './platform.js';
 
 export interface Instant {
   readonly awakeMs: number;
@@ -26,7 +27,7 @@ export function later({ awakeMs, bootMs }: Instant, ms: number): Instant {
 
 /** By either clock. */
 export function isPast(then: Instant, now = instant()): boolean {
-  return now.awakeMs >= then.awakeMs || now.bootMs >= then.bootMs;
+  return now.awakeMs >= then.awakeMs || now.bootMs >= then.bootMs + uptimeStepMs();
 }
 
 /** So much of the ttl is left when the command is killed: a machine that is busy with others may be late by hundreds of milliseconds. */

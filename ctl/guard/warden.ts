@@ -5,7 +5,8 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import type { FromWarden, ToWarden } from './messages.js';
-import { endSession, isAlive, signalSession } from './session.js';
+import { awaitSession, endSession, isAlive, signalSession } from './session.js';
+import { DUPLICATE_WAIT_MS, SignalRelay } from './signal-relay.js';
 import { type Instant, instant, isPast, later, type Until } from './times.js';
 
 /** The machine may have slept: so often the clocks are looked at. */
@@ -20,6 +21,11 @@ class Warden {
   #killAt: Instant | undefined;
   #child: ChildProcess | undefined;
   #isCutShort = false;
+  /** Until then, the last TERM also counts for the processes that the command leaves behind. */
+  #termCountsUntil = instant();
+  readonly #relay = new SignalRelay((name) => {
+    if (this.#child?.pid !== undefined) signalSession(this.#child.pid, name);
+  });
 
   constructor(until: Until) {
     this.#until = until;
@@ -62,8 +68,9 @@ class Warden {
     if (until.kill.awakeMs > this.#until.kill.awakeMs) this.#until = until;
   }
 
-  signal(name: NodeJS.Signals): void {
-    if (this.#child?.pid !== undefined) signalSession(this.#child.pid, name);
+  signal(name: NodeJS.Signals, receiver: 'holder' | 'warden'): void {
+    if (name === 'SIGTERM') this.#termCountsUntil = later(instant(), LEFT_BEHIND_MS);
+    this.#relay.receive(name, receiver);
   }
 
   /** The lock is lost, or will be. */
@@ -91,10 +98,16 @@ class Warden {
   async #ended(pid: number, code: number | null, signal: NodeJS.Signals | null): Promise<void> {
     const leftBehindUntil = later(instant(), LEFT_BEHIND_MS);
     if (isAlive(pid)) {
-      await endSession(pid, () => {
+      // Waits first: if a TERM to every process ended the command, the remaining processes have received it too.
+      const term = setTimeout(() => {
+        if (!this.#isCutShort && isPast(this.#termCountsUntil)) signalSession(pid, 'SIGTERM');
+        signalSession(pid, 'SIGCONT');
+      }, DUPLICATE_WAIT_MS.holder);
+      await awaitSession(pid, () => {
         const killAt = this.#killAt ?? this.#until.kill;
         return killAt.awakeMs < leftBehindUntil.awakeMs ? killAt : leftBehindUntil;
       });
+      clearTimeout(term);
     }
     this.#say({ kind: 'ended', code, signal, at: instant(), isCutShort: this.#isCutShort });
   }
@@ -106,6 +119,9 @@ class Warden {
   }
 }
 
+// A signal by name to `node` or `quoratectl` must miss the warden, or it would look like a signal to every process.
+process.title = 'lock-warden';
+
 let warden: Warden | undefined;
 
 process.on('message', (message: ToWarden) => {
@@ -116,7 +132,7 @@ process.on('message', (message: ToWarden) => {
     case 'hold':
       return warden?.hold(message.until);
     case 'signal':
-      return warden?.signal(message.name);
+      return warden?.signal(message.name, 'holder');
     case 'end':
       return warden?.lost();
   }
@@ -125,5 +141,6 @@ process.on('disconnect', () => (warden === undefined ? process.exit() : warden.o
 // A fault in here must not leave the command to itself.
 process.on('uncaughtException', () => warden?.orphaned());
 // Whoever ends the warden means the command.
-for (const name of ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT'] as const) process.on(name, () => warden?.signal(name));
+for (const name of ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT'] as const)
+  process.on(name, () => warden?.signal(name, 'warden'));
 process.send?.({ kind: 'ready' } satisfies FromWarden, () => undefined);

@@ -1,4 +1,5 @@
 /** Commands about members, and about the cluster as a whole. */
+import { hangupOption, SIGNAL_DETAILS } from './run-signals.js';
 import type { CommandSpec, OptionSpec } from './spec.js';
 
 const peerUrls: OptionSpec = { name: 'peer-urls', value: 'URLS', summary: 'as in etcdctl, instead of URLS' };
@@ -230,10 +231,17 @@ export const scheduleCommands: readonly CommandSpec[] = [
     summary: 'run a command at the times of a rule, each time on one machine',
     details: `Start it on several machines: each time of the rule, one of them runs the command, under a lock as
 \`locks run\` does. The command gets QUORATE_LOCK, QUORATE_TOKEN and QUORATE_SCHEDULED_AT in its
-environment. This needs the package node-cron.`,
+environment. This needs the package node-cron.
+
+If the rule restricts both the day of the month and the weekday, a day must match both fields. With
+--day-fields crontab it must match either, as in a crontab.
+
+${SIGNAL_DETAILS}`,
     options: [
-      { name: 'rule', value: 'RULE', summary: "when, as in a crontab: '0 3 * * *'" },
+      { name: 'rule', value: 'RULE', summary: "when to run, as a cron expression: '0 3 * * *'" },
       { name: 'timezone', value: 'ZONE', summary: 'whose clock the rule means: Europe/Berlin' },
+      { name: 'day-fields', value: 'both|crontab', summary: 'how the two day fields combine; default: both' },
+      hangupOption,
     ],
     takesSignals: true,
     load: async () => (await import('../commands/schedules-run.js')).run,

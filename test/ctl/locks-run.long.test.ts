@@ -118,6 +118,42 @@ describe.skipIf(!requirePeer('quorate'))('locks run', () => {
     expect(told()).toBe('ready\nHUP\nTERM\n');
   });
 
+  it.each([
+    ['locks', []],
+    ['cron', ['--rule', '* * * * * *', '--timezone', 'UTC']],
+  ])('%s run ignores HUP with the stdio that nohup leaves', async (group, options) => {
+    const file = join(folder, `nohup-${group}`);
+    const args = [
+      group,
+      'run',
+      'nohup',
+      '--endpoints',
+      endpoint,
+      ...options,
+      '--',
+      'sh',
+      '-c',
+      `touch ${file}; exec sleep 60`,
+    ];
+    const holder = new RunningCommand(args, {}, 'ignore');
+    await expect.poll(() => existsSync(file)).toBe(true);
+    holder.signal('SIGHUP');
+    await expect.poll(() => holder.errors).toContain('ignored SIGHUP');
+    holder.signal('SIGTERM');
+    expect(await holder.ended).toEqual({ code: group === 'locks' ? 143 : 0, signal: null });
+  });
+
+  it('delivers TERM once when every process is signalled, as by systemd', async () => {
+    const program = `let count = 0; setTimeout(() => {}, 60000);
+      process.on('SIGTERM', () => count++ === 0 && setTimeout(() => process.exit(count), 1300));
+      console.log('ready');`;
+    const holder = run(endpoint, 'unit', '--', process.execPath, '-e', program);
+    await expect.poll(() => holder.output).toBe('ready\n');
+    const [warden = NaN] = holder.children();
+    for (const pid of [...childrenOf(warden), warden, holder.pid]) process.kill(pid, 'SIGTERM');
+    expect(await holder.ended).toEqual({ code: 1, signal: null });
+  });
+
   it('releases the lock only when nothing is left of what the command has started', async () => {
     const file = join(folder, 'left-behind');
     const script = `(trap 'sleep 0.3; echo ended >> ${file}; exit' TERM; echo begun >> ${file}; while :; do sleep 0.05; done) & sleep 0.5`;

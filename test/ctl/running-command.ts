@@ -21,10 +21,14 @@ export class RunningCommand {
   output = '';
   errors = '';
 
-  constructor(args: readonly string[], environment: Readonly<Record<string, string>> = {}) {
+  constructor(
+    args: readonly string[],
+    environment: Readonly<Record<string, string>> = {},
+    output: 'pipe' | 'ignore' = 'pipe',
+  ) {
     // The machine may be busy.
     const env = { PATH: process.env['PATH'], HOME: '/nonexistent', QUORATE_TIMEOUT: '60s', ...environment };
-    this.#child = spawn(process.execPath, [ctlMain, ...args], { stdio: ['ignore', 'pipe', 'pipe'], env });
+    this.#child = spawn(process.execPath, [ctlMain, ...args], { stdio: ['ignore', output, 'pipe'], env });
     this.#child.stdout?.on('data', (text) => (this.output += text));
     this.#child.stderr?.on('data', (text) => (this.errors += text));
     // Not `close`: what the command has started may keep the pipes open.

@@ -1,0 +1,32 @@
+/** Decides whether SIGHUP is ignored. Node.js resets ignored signals at startup, so nohup is inferred from stdio. */
+import { closeSync, fstatSync, openSync } from 'node:fs';
+import { isatty } from 'node:tty';
+import type { Call } from '../commands/command.js';
+
+/** Calls `listener` for each signal that the command should receive, until the returned function is called. */
+export function onForwardedSignal(
+  { host, output }: Call,
+  listener: (name: NodeJS.Signals) => void,
+  onHup: 'forward' | 'ignore' = isUnderNohup() ? 'ignore' : 'forward',
+): () => void {
+  return host.onSignal(['SIGHUP', 'SIGINT', 'SIGTERM', 'SIGQUIT'], (name) => {
+    if (name === 'SIGHUP' && onHup === 'ignore') output.note('quoratectl: ignored SIGHUP');
+    else listener(name);
+  });
+}
+
+/** nohup leaves no terminal on stdio. Service managers, which send HUP to reload, use a socket or a pipe without a terminal. */
+function isUnderNohup(): boolean {
+  if ([0, 1, 2].some((fd) => isatty(fd))) return false;
+  const stdout = fstatSync(1);
+  return stdout.isFIFO() ? hasControllingTerminal() : !stdout.isSocket();
+}
+
+function hasControllingTerminal(): boolean {
+  try {
+    closeSync(openSync('/dev/tty', 'r'));
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,30 @@
+/**
+ * Forwards each signal to the command once. A signal that reaches both the lock holder and the warden was sent to every
+ * process, as systemd does, so the command has received it already.
+ */
+type Receiver = 'holder' | 'warden';
+
+/** How long a signal waits for its duplicate. The holder's copy arrives by IPC, so the warden's copy waits longer. */
+export const DUPLICATE_WAIT_MS = { holder: 250, warden: 1_000 } as const;
+
+export class SignalRelay {
+  readonly #forward: (name: NodeJS.Signals) => void;
+  readonly #pending = new Map<NodeJS.Signals, { readonly receiver: Receiver; readonly timer: NodeJS.Timeout }>();
+
+  constructor(forward: (name: NodeJS.Signals) => void) {
+    this.#forward = forward;
+  }
+
+  receive(name: NodeJS.Signals, receiver: Receiver): void {
+    const pending = this.#pending.get(name);
+    clearTimeout(pending?.timer);
+    this.#pending.delete(name);
+    if (pending !== undefined && pending.receiver !== receiver) return;
+    if (pending !== undefined) this.#forward(name);
+    const timer = setTimeout(() => {
+      this.#pending.delete(name);
+      this.#forward(name);
+    }, DUPLICATE_WAIT_MS[receiver]);
+    this.#pending.set(name, { receiver, timer });
+  }
+}

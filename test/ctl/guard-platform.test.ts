@@ -1,0 +1,25 @@
+import { afterEach, expect, it } from 'vitest';
+import { isPast } from '../../ctl/guard/times.js';
+import { runCtl } from './fake-host.js';
+
+const { platform } = process;
+const setPlatform = (value: NodeJS.Platform): void => void Object.defineProperty(process, 'platform', { value });
+afterEach(() => setPlatform(platform));
+
+it.each([
+  ['locks', 125],
+  ['cron', 1],
+])('%s run refuses to start on Windows', async (group, code) => {
+  setPlatform('win32');
+  expect(await runCtl([group, 'run', 'job', '--', 'true'])).toMatchObject({
+    code,
+    errors: expect.stringContaining(`${group} run is not supported on Windows`),
+  });
+});
+
+it('a deadline does not pass early where uptime counts whole seconds', () => {
+  setPlatform('darwin');
+  const deadline = { awakeMs: 600, bootMs: 600 };
+  expect(isPast(deadline, { awakeMs: 10, bootMs: 1_000 })).toBe(false);
+  expect(isPast(deadline, { awakeMs: 10, bootMs: 2_000 })).toBe(true);
+});
