@@ -13,6 +13,8 @@ const HEAP_FULL_DELETING = 0.9;
 /** What such a request takes for each of them until it is done, and what a key takes beside its name and value. */
 const DELETED_KEY_BYTES = 440;
 const KEY_BYTES = 150;
+/** Heap for each uncompacted old version: four numbers and their share of a chunk. The value is on disk only. */
+const OLD_VERSION_BYTES = 33;
 /** With less than this share of the heap the data are not what fills it, but a program that embeds the member: to refuse more would not help. */
 const DATA_SHARE_MIN = 0.1;
 /** What has come to its end, this or a quota, has enough again below this share: so it does not come and go. */
@@ -84,6 +86,6 @@ export class HeapSpace {
 }
 
 /** In memory, about. A deleted key is there until it is compacted. */
-function stateBytes({ liveBytes, keyCount }: RaftNode['machine']): number {
-  return liveBytes + keyCount * KEY_BYTES;
+function stateBytes({ liveBytes, keyCount, oldVersions }: RaftNode['machine']): number {
+  return liveBytes + keyCount * KEY_BYTES + oldVersions * OLD_VERSION_BYTES;
 }

@@ -149,6 +149,11 @@ export class StateMachine {
     return this.#store.keys.size;
   }
 
+  /** The number of replaced versions that compaction has not removed yet. */
+  get oldVersions(): number {
+    return this.#store.oldVersions;
+  }
+
   /** About how many keys the compares of a transaction look at. */
   comparedKeys(txn: TxnCommand): number {
     return comparedKeys(this.#store, txn);

@@ -21,13 +21,6 @@ export interface StorePoint {
   readonly compactedRevision: number;
 }
 
-export interface StoreCounts {
-  /** Keys that exist at the current revision. */
-  readonly liveKeys: number;
-  /** Versions that a later put or delete has replaced, and that compaction has not removed yet. */
-  readonly oldVersions: number;
-}
-
 export class Store {
   /** Deleted keys included, until compaction takes their tombstones. */
   readonly keys = new SortedKeys<KeyHistory>();
@@ -39,7 +32,6 @@ export class Store {
   #bytes = 0;
   #liveBytes = 0;
   #versions = 0;
-  #liveKeys = 0;
   #unreadBytes = 0;
   #unreadHeapBytes = 0;
 
@@ -69,9 +61,9 @@ export class Store {
     return this.#liveBytes;
   }
 
-  /** The counts from which a member estimates how much heap its keys and their history need. */
-  get counts(): StoreCounts {
-    return { liveKeys: this.#liveKeys, oldVersions: this.#versions - this.keys.size };
+  /** The number of versions that a later put or delete has replaced, and that compaction has not removed yet. */
+  get oldVersions(): number {
+    return this.#versions - this.keys.size;
   }
 
   /** Values of keys of the moment that are on the disk only. */
@@ -98,7 +90,6 @@ export class Store {
     const bytes = storedBytes(kv);
     this.#bytes += bytes;
     this.#versions += 1;
-    this.#liveKeys += (kv.version > 0 ? 1 : 0) - (before === undefined ? 0 : 1);
     if (kv.version > 0) this.#liveBytes += bytes;
     if (before !== undefined) this.#liveBytes -= storedBytes(before);
     this.#countUnread(kv, 1);

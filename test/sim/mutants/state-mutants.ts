@@ -42,6 +42,17 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'history chunk loses its last version',
+    hazard: 'A key with more than one chunk of old versions returns the wrong version for a past revision.',
+    replacements: [
+      {
+        file: 'state/mvcc/chunked-numbers.ts',
+        find: 'this.#chunks.push(chunk.slice());',
+        replace: 'this.#chunks.push(chunk.slice(0, -4));',
+      },
+    ],
+  },
+  {
     name: 'iteration order decides something visible',
     hazard: 'A delete numbers its keys in the order in which this member last read their history, which no log tells.',
     replacements: [

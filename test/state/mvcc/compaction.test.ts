@@ -74,10 +74,10 @@ describe('compaction', () => {
     const store = storeAfter(...Array.from({ length: 299 }, () => put('hot')), del('hot'), put('z'), put('z'));
     const compaction = new Compaction(store);
     store.compact(store.revision);
-    const states = [[store.counts.oldVersions, store.keys.size]];
+    const states = [[store.oldVersions, store.keys.size]];
     for (let done = false; !done; ) {
       done = compaction.step(100).done;
-      states.push([store.counts.oldVersions, store.keys.size]);
+      states.push([store.oldVersions, store.keys.size]);
     }
     expect(states).toEqual([
       [300, 2],
@@ -86,7 +86,7 @@ describe('compaction', () => {
       [1, 1],
       [0, 1],
     ]);
-    expect([store.counts.liveKeys, store.bytes]).toEqual([1, store.liveBytes]);
+    expect(store.bytes).toBe(store.liveBytes);
   });
 
   it('has no work before the first compaction, and again none after', () => {
