@@ -36,7 +36,15 @@ it('a member that is never idle reads on in the end', async () => {
   expect(await waited(many, many)).toBe(250);
 });
 
-it('the event loop tells whether the member is idle', async () => {
-  await new Pace({ ...systemClock, now: () => 0 }, many).caughtUp(many);
-  expect(performance.eventLoopUtilization().idle).toBeGreaterThanOrEqual(10);
+it('by default the wait ends on the idle time of the event loop, before the timeout', async () => {
+  let polls = 0;
+  // Each poll leaves the event loop idle for up to 5 ms and advances the clock by 1 ms, so the timeout takes 250 polls.
+  const setTimer: Clock['setTimer'] = (callback) => {
+    polls += 1;
+    return systemClock.setTimer(callback, 5);
+  };
+  const idleBefore = performance.eventLoopUtilization().idle;
+  await new Pace({ now: () => polls, setTimer }, many).caughtUp(many);
+  expect(performance.eventLoopUtilization().idle - idleBefore).toBeGreaterThanOrEqual(10);
+  expect(polls).toBeLessThan(250);
 });
