@@ -1,5 +1,6 @@
 /** The body of a request, for whoever needs all of it. */
 import type { IncomingMessage } from 'node:http';
+import { Http2ServerRequest } from 'node:http2';
 import type { Clock } from '../lib/clock.js';
 
 /** For all of it to arrive. */
@@ -17,7 +18,7 @@ export class BadBody extends Error {
   }
 }
 
-/** Rejects with BadBody. */
+/** Resolves only if the request ends cleanly. Rejects with BadBody if it is aborted, too large or too slow. */
 export function bodyOf(request: IncomingMessage, bytesMax: number, clock: Pick<Clock, 'setTimer'>): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
@@ -37,6 +38,9 @@ export function bodyOf(request: IncomingMessage, bytesMax: number, clock: Pick<C
       timer.cancel();
       resolve(Buffer.concat(chunks));
     });
-    request.on('close', () => refuse(408, 'the client has gone'));
+    const onClose = (): void => refuse(408, 'the client has gone');
+    request.on('close', onClose);
+    // The request may have closed while its handler was loading. In HTTP/2 it would still emit 'end', with an empty body.
+    if (request instanceof Http2ServerRequest ? request.aborted : request.destroyed) onClose();
   });
 }

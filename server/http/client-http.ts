@@ -68,7 +68,10 @@ export class ClientHttp {
       keepAliveTimeout: IDLE_MS,
       connectionsCheckingInterval: CHECK_MS,
     });
-    const turns = new Turns((exchange) => this.#take(exchange));
+    const turns = new Turns(
+      (exchange) => this.#take(exchange),
+      (exchange, refusal) => this.#refuse(exchange, refusal),
+    );
     this.#server.on('request', (request, response) => turns.take(exchangeOf(request, response)));
     this.#server.on('upgrade', (request, socket: Socket, head) => this.#upgrade(request, socket, head));
     // It never listens by itself, and looks after its connections only from then on.

@@ -3,19 +3,21 @@
  * are served one after the other.
  */
 import type { Socket } from 'node:net';
-import { type Exchange, replyAndHangUp } from './reply.js';
-import { text } from './routes.js';
+import type { Exchange } from './reply.js';
+import { type Answer, text } from './routes.js';
 
 /** Of one connection. Only what is answered keeps Node.js from reading on, so those beyond it are refused at once. */
 const WAITING_MAX = 1_024;
 
 export class Turns {
   readonly #serve: (exchange: Exchange) => void;
+  readonly #refuse: (exchange: Exchange, refusal: Answer) => void;
   /** Requests that wait, by the connection on which another one is being served. */
   readonly #waiting = new WeakMap<Socket, Exchange[]>();
 
-  constructor(serve: (exchange: Exchange) => void) {
+  constructor(serve: (exchange: Exchange) => void, refuse: (exchange: Exchange, refusal: Answer) => void) {
     this.#serve = serve;
+    this.#refuse = refuse;
   }
 
   take(exchange: Exchange): void {
@@ -25,7 +27,7 @@ export class Turns {
       this.#waiting.set(socket, []);
       this.#start(exchange);
     } else if (waiting.length < WAITING_MAX) waiting.push(exchange);
-    else replyAndHangUp(exchange, text(503, `${WAITING_MAX} requests wait on this connection, which is the most\n`));
+    else this.#refuse(exchange, text(503, `${WAITING_MAX} requests wait on this connection, which is the most\n`));
   }
 
   #start(exchange: Exchange): void {

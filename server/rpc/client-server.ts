@@ -78,7 +78,7 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
   const { server, injector, relay } = libraryServer(receiveBytesMax, plainHttp?.takeStream);
   // On real time, as what it waits for: a test that has stopped the member's lets none pass.
   const pace = new Pace(systemClock, options.backlog ?? (() => 0));
-  const parts = { clock, receiveBytesMax, room: gate, windowBytes: WINDOW_BYTES, pace, door, relay };
+  const parts = { clock, logger, receiveBytesMax, room: gate, windowBytes: WINDOW_BYTES, pace, door, relay };
   const connections = new GrpcConnections(parts);
   const services = serveClients(
     {

@@ -34,13 +34,20 @@ export class PlainApi {
     const { clock, leases, messageBytesMax } = parts;
     const read: Serve = (exchange, target, calls) =>
       target.has('list') ? listKeys(exchange, target, calls) : readKey(exchange, target, calls);
+    // These requests ignore their body, but must not take effect before they have ended cleanly.
+    const whenComplete =
+      (serve: Serve): Serve =>
+      async (exchange, target, calls) => {
+        await bodyOf(exchange.request, messageBytesMax, clock);
+        await serve(exchange, target, calls);
+      };
     this.#serves = {
       kv: {
         GET: read,
         HEAD: read,
         PUT: async (exchange, target, calls) =>
           writeKey(exchange, target, calls, await bodyOf(exchange.request, messageBytesMax, clock)),
-        DELETE: deleteKey,
+        DELETE: whenComplete(deleteKey),
       },
       watch: {
         GET: (exchange, target, calls) =>
@@ -49,9 +56,9 @@ export class PlainApi {
       locks: {
         GET: showLock,
         HEAD: showLock,
-        POST: (exchange, target, calls) => takeLock(exchange, target, { calls, clock, leases }),
-        PUT: renewLock,
-        DELETE: releaseLock,
+        POST: whenComplete((exchange, target, calls) => takeLock(exchange, target, { calls, clock, leases })),
+        PUT: whenComplete(renewLock),
+        DELETE: whenComplete(releaseLock),
       },
     };
   }

@@ -5,8 +5,11 @@
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Clock } from '../../lib/clock.js';
+import type { Logger } from '../../lib/logger.js';
+import { RareLog } from '../../lib/rare-log.js';
 import type { CallMeasure } from '../../measures/call-measures.js';
 import type { Credentials } from '../../member/auth-member.js';
+import type { ConnectionError } from '../http2/connection-error.js';
 import { Http2Connection } from '../http2/connection.js';
 import type { RequestHeaders } from '../http2/header-decoder.js';
 import type { DataReader, Http2Stream } from '../http2/stream.js';
@@ -27,6 +30,8 @@ type OpenStream = (stream: MessageStream) => StreamReader;
 
 export interface ConnectionsParts {
   readonly clock: Clock;
+  /** Receives a warning when a connection is closed for a limit or a protocol error. Default: nothing is logged. */
+  readonly logger?: Logger;
   /** Of a message; a larger one is refused with RESOURCE_EXHAUSTED. */
   readonly receiveBytesMax: number;
   /** For what is there of requests that are not whole yet. */
@@ -52,16 +57,20 @@ export const unusedMs = 300_000;
 export const noticeMs = 5_000;
 /** A connection that answers no ping for so long is dead: its streams and memory are freed. */
 const KEEPALIVE_MS = { interval: 30_000, timeout: 20_000 } as const;
+/** Minimum time between two warnings about the same host and error code. */
+const LOG_INTERVAL_MS = 60_000;
 
 export class GrpcConnections {
   readonly #parts: ConnectionsParts;
   readonly #unary = new Map<string, ServeUnary>();
   readonly #streams = new Map<string, { readonly open: OpenStream; readonly measure: CallMeasure }>();
   readonly #open = new Set<Http2Connection>();
+  readonly #log: RareLog;
   #isDraining = false;
 
   constructor(parts: ConnectionsParts) {
     this.#parts = parts;
+    this.#log = new RareLog(parts.clock, LOG_INTERVAL_MS);
   }
 
   /** `path`: /package.Service/Method. */
@@ -87,6 +96,7 @@ export class GrpcConnections {
       unusedMs: { patience: unusedMs, notice: noticeMs },
       accept: (stream, headers) =>
         this.#served(stream, headers, credentialsIn(headers, socket, address)) ?? relayed.take(stream, headers),
+      onError: (error) => this.#logClosed(socket, error),
     });
     this.#open.add(connection);
     socket.once('close', () => {
@@ -101,6 +111,11 @@ export class GrpcConnections {
   drain(): void {
     this.#isDraining = true;
     for (const connection of this.#open) connection.drain();
+  }
+
+  #logClosed({ remoteAddress, remotePort }: Socket, { code, message }: ConnectionError): void {
+    if (!this.#log.isDue(`${remoteAddress} ${code}`)) return;
+    this.#parts.logger?.warn('connection closed', { caller: `${remoteAddress}:${remotePort}`, reason: message });
   }
 
   #served(stream: Http2Stream, headers: RequestHeaders, credentials: Credentials): DataReader | undefined {

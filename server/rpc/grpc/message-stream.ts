@@ -72,12 +72,17 @@ export class Http2MessageStream implements MessageStream, DataReader {
       }
       this.#arriving.are(this.#splitter.bytes);
     } catch (error) {
-      this.end(refusalOf(error));
-      this.#reader.closed();
+      this.#fail(error);
     }
   }
 
   ended(): void {
+    try {
+      this.#splitter.end();
+    } catch (error) {
+      this.#fail(error);
+      return;
+    }
     this.#reader.halfClosed();
   }
 
@@ -89,6 +94,11 @@ export class Http2MessageStream implements MessageStream, DataReader {
     this.#arriving.over();
     // Whoever hangs up has cancelled: that is no failure of this member.
     this.#measure.endStream(this.#code ?? status.CANCELLED);
+    this.#reader.closed();
+  }
+
+  #fail(error: unknown): void {
+    this.end(refusalOf(error));
     this.#reader.closed();
   }
 }

@@ -8,6 +8,7 @@ import {
   connect,
   constants,
   type IncomingHttpHeaders,
+  type ServerHttp2Stream,
 } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -18,9 +19,17 @@ import { joinedEnds } from '../http2/joined-ends.js';
 import type { DataReader, Http2Stream } from '../http2/stream.js';
 import { http2ServersOf } from '../transport/http2-servers.js';
 
+/**
+ * The nghttp2 library in Node.js closes a server session after a burst of 1,000 stream resets, and Node.js 20 cannot raise that limit.
+ * Each inner session therefore carries fewer streams than that, not counting those that completed without a reset.
+ */
+const SESSION_RESETS_MAX = 500;
+
 export class Relay {
   readonly #serve: (connection: Duplex) => void;
-  #session: ClientHttp2Session | undefined;
+  readonly #sessions = new Set<InnerSession>();
+  /** Takes new requests. The other sessions only finish the requests that they have. */
+  #current: InnerSession | undefined;
 
   /** `serve`: has the server take a connection. */
   constructor(serve: (connection: Duplex) => void) {
@@ -29,41 +38,85 @@ export class Relay {
 
   take(stream: Http2Stream, headers: RequestHeaders): DataReader | undefined {
     try {
-      return new RelayedStream(stream, this.#open().request({ ...headers }, { endStream: false }));
+      return this.#session().forward(stream, headers);
     } catch {
-      // Such as `connection`, which says something only in HTTP/1.1.
+      // Node.js validates headers more strictly than RFC 9113 requires.
       stream.reset(constants.NGHTTP2_PROTOCOL_ERROR);
       return undefined;
     }
   }
 
   close(): void {
-    this.#session?.destroy();
+    for (const session of this.#sessions) session.destroy();
   }
 
-  #open(): ClientHttp2Session {
-    // One that broke is destroyed, and not closed.
-    if (this.#session?.closed === false && !this.#session.destroyed) return this.#session;
+  #session(): InnerSession {
+    if (this.#current?.hasCapacity === true) return this.#current;
+    this.#current?.retire();
     const [near, far] = joinedEnds();
     this.#serve(far);
+    const session = new InnerSession(near, () => this.#sessions.delete(session));
+    this.#sessions.add(session);
+    this.#current = session;
+    return session;
+  }
+}
+
+/** The client side of one in-process connection to the HTTP/2 server of Node.js. */
+class InnerSession {
+  readonly #session: ClientHttp2Session;
+  #openStreams = 0;
+  #resets = 0;
+  #isRetired = false;
+
+  constructor(connection: Duplex, onClose: () => void) {
     // As for grpc-js: what many callers send at once is bounded elsewhere.
     const maxSessionMemory = Number.MAX_SAFE_INTEGER;
-    const session = connect('http://localhost', { createConnection: () => near, maxSessionMemory });
+    this.#session = connect('http://localhost', { createConnection: () => connection, maxSessionMemory });
     // Each request learns of it by itself.
-    session.on('error', () => undefined);
-    this.#session = session;
-    return session;
+    this.#session.on('error', () => undefined);
+    this.#session.once('close', onClose);
+  }
+
+  get hasCapacity(): boolean {
+    const { closed, destroyed } = this.#session;
+    return !closed && !destroyed && this.#openStreams + this.#resets < SESSION_RESETS_MAX;
+  }
+
+  /** Throws if Node.js rejects the headers. */
+  forward(stream: Http2Stream, headers: RequestHeaders): DataReader {
+    const cancellation = new AbortController();
+    const request = this.#session.request({ ...headers }, { endStream: false, signal: cancellation.signal });
+    this.#openStreams += 1;
+    request.once('close', () => {
+      this.#openStreams -= 1;
+      if (request.rstCode !== constants.NGHTTP2_NO_ERROR) this.#resets += 1;
+      if (this.#isRetired) this.retire();
+    });
+    return new RelayedStream(stream, request, cancellation);
+  }
+
+  /** Destroys the session as soon as it has no open stream. */
+  retire(): void {
+    this.#isRetired = true;
+    if (this.#openStreams === 0) this.destroy();
+  }
+
+  destroy(): void {
+    this.#session.destroy();
   }
 }
 
 class RelayedStream implements DataReader {
   readonly #stream: Http2Stream;
   readonly #request: ClientHttp2Stream;
+  readonly #cancellation: AbortController;
   #trailers: IncomingHttpHeaders = {};
 
-  constructor(stream: Http2Stream, request: ClientHttp2Stream) {
+  constructor(stream: Http2Stream, request: ClientHttp2Stream, cancellation: AbortController) {
     this.#stream = stream;
     this.#request = request;
+    this.#cancellation = cancellation;
     request.on('trailers', (trailers) => {
       this.#trailers = trailers;
     });
@@ -75,7 +128,11 @@ class RelayedStream implements DataReader {
       request.on('data', (bytes: Buffer) => {
         if (!stream.write(bytes)) request.pause();
       });
-      request.on('end', () => stream.end(encodeHeaders(this.#trailers)));
+      request.on('end', () => {
+        // Node.js also emits 'end' for a response that was cut off.
+        if (request.rstCode > constants.NGHTTP2_NO_ERROR) stream.reset(request.rstCode);
+        else stream.end(encodeHeaders(this.#trailers));
+      });
     });
     request.on('drain', () => stream.resume());
     request.on('error', () => undefined);
@@ -98,14 +155,24 @@ class RelayedStream implements DataReader {
   }
 
   closed(): void {
-    this.#request.close(constants.NGHTTP2_CANCEL);
+    // Not request.close(): it sends END_STREAM before RST_STREAM, so the server would take a truncated body for a complete one.
+    if (this.#request.closed) this.#request.destroy();
+    else this.#cancellation.abort();
   }
 }
 
 /** Has `server` take a connection within this process, and know it for that of `caller`. */
 export function relayTo(server: Server, injector: ConnectionInjector, connection: Duplex, caller: Socket): void {
   for (const http2Server of http2ServersOf(server)) {
-    http2Server.once('session', (session) => Object.defineProperty(session, 'socket', { value: caller }));
+    http2Server.once('session', (session) => {
+      Object.defineProperty(session, 'socket', { value: caller });
+      session.on('stream', suppressEndAfterAbort);
+    });
   }
   injector.injectConnection(connection);
+}
+
+/** Node.js emits 'end' on a stream that was reset or lost its connection, and grpc-js would then execute the unfinished call. */
+function suppressEndAfterAbort(stream: ServerHttp2Stream): void {
+  stream.once('aborted', () => stream.removeAllListeners('end'));
 }

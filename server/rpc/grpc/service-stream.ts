@@ -66,7 +66,12 @@ export class ServiceStream implements DataReader {
   }
 
   ended(): void {
-    this.#call.end();
+    try {
+      this.#splitter.end();
+      this.#call.end();
+    } catch (error) {
+      this.#giveUp({ ...refusalOf(error), metadata: noMetadata });
+    }
   }
 
   drained(): void {

@@ -7,16 +7,25 @@ import type { Socket } from 'node:net';
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { Pace } from '../transport/pace.js';
 import { isTurnOver } from '../transport/turns.js';
-import { ConnectionError } from './connection-error.js';
-import { contentOf, flag, type Frame, FRAME_BYTES_MAX, FrameSplitter, frameType, PREFACE } from './frames.js';
+import { ConnectionError, frameSizeError, protocolError, windowOverflowError } from './connection-error.js';
 import {
-  HEADER_PARTS_MAX,
-  HeaderDecoder,
-  headerBytesMax,
-  type RequestHeaders,
-  tooManyHeaders,
-} from './header-decoder.js';
-import { Outbox } from './outbox.js';
+  checkDependency,
+  contentOf,
+  flag,
+  type Frame,
+  FRAME_BYTES_MAX,
+  FrameSplitter,
+  frameType,
+  PREFACE,
+  PRIORITY_BYTES,
+  WINDOW_MAX,
+} from './frames.js';
+import { HEADER_PARTS_MAX, HeaderDecoder, tooManyHeaders } from './header-decoder.js';
+import { hasPseudoHeader, hasRequestPseudoHeaders, type RequestHeaders } from './header-rules.js';
+import { Keepalive, type KeepaliveMs } from './keepalive.js';
+import { Outbox, UNREAD_BYTES_MAX } from './outbox.js';
+import { ResetLimit } from './reset-limit.js';
+import { readSettings, serverSettings } from './settings.js';
 import { type DataReader, FIRST_WINDOW_BYTES, Http2Stream, type StreamCarrier, windowFrame } from './stream.js';
 
 export interface ConnectionOptions {
@@ -28,27 +37,25 @@ export interface ConnectionOptions {
   /** Undefined: what this caller says must not wait for others. */
   readonly pace?: Pace | undefined;
   /** How often a silent caller is asked for a sign of life, and how long it has for that. */
-  readonly keepaliveMs: { readonly interval: number; readonly timeout: number };
+  readonly keepaliveMs: KeepaliveMs;
   /** For how long nobody may ask anything at first, and then for a call that was on its way when the caller was told to ask elsewhere. */
   readonly unusedMs: { readonly patience: number; readonly notice: number };
   /** Undefined: it was refused. */
   readonly accept: (stream: Http2Stream, headers: RequestHeaders) => DataReader | undefined;
+  /** Called when the server closes the connection because the client exceeded a limit or violated the protocol. */
+  readonly onError?: (error: ConnectionError) => void;
 }
 
-const WINDOW_MAX = 2 ** 31 - 1;
 const ANY_STREAM = 2 ** 31 - 1;
 /** Tells the caller that no header refers to an earlier one, which it may have asked for. */
 const NO_TABLE = Buffer.of(0x20);
 const NOTHING = Buffer.alloc(0);
-/** What costs this end far more than its caller. Clients that run out of time take back all their calls at once, and now and then some. */
-const DEMANDS_MAX = 4_096;
-const DEMANDS_PER_SECOND = 256;
-/** Of streams: to look at so many windows costs as much as a call that is taken back. */
-const WINDOWS_PER_DEMAND = 64;
 /** Whoever sends less at a time is not made to wait for those who send more. */
 const MUCH_BYTES = 4_096;
 /** Read in one go, whatever else there is to do. */
 const FRAMES_AT_ONCE = 32;
+/** The last stream identifier and the error code. */
+const GOAWAY_BYTES_MIN = 8;
 /** For a caller to hang up once everything is said. */
 const GOODBYE_MS = 2_000;
 
@@ -66,6 +73,8 @@ export class Http2Connection implements StreamCarrier {
   readonly #splitter = new FrameSplitter();
   readonly #decoder = new HeaderDecoder();
   readonly #outbox: Outbox;
+  readonly #resets: ResetLimit;
+  readonly #keepalive: Keepalive;
   readonly #streams = new Map<number, Http2Stream>();
   /** Those that have more to say than could leave. */
   readonly #waiting = new Set<Http2Stream>();
@@ -81,12 +90,8 @@ export class Http2Connection implements StreamCarrier {
   #receiveWindow: number;
   #taken = 0;
   #hasAnswered = false;
-  #heardAt: number;
-  /** Of late. */
-  #demands = 0;
-  #demandedAt = 0;
+  #hasSettings = false;
   #isOver = false;
-  #lifeTimer: Timer;
   #unusedTimer: Timer | undefined;
 
   constructor(socket: Socket, options: ConnectionOptions) {
@@ -95,11 +100,14 @@ export class Http2Connection implements StreamCarrier {
     this.#options = options;
     this.windowBytes = windowBytes;
     this.#receiveWindow = windowBytes;
-    this.#heardAt = clock.now();
+    this.#resets = new ResetLimit(clock);
     this.#outbox = new Outbox(socket, () => this.#pumpWaiting());
-    this.#lifeTimer = this.#lookLater(options.keepaliveMs.interval);
+    this.#keepalive = new Keepalive(clock, options.keepaliveMs, {
+      ping: () => this.send({ type: frameType.ping, flags: 0, stream: 0, payload: Buffer.alloc(8) }),
+      expire: () => socket.destroy(),
+    });
     this.#unusedTimer = clock.setTimer(() => this.#endUnused(), unusedMs.patience);
-    this.send({ type: frameType.settings, flags: 0, stream: 0, payload: settingsOf({ streamsMax, windowBytes }) });
+    this.send(serverSettings(streamsMax, windowBytes));
     this.send(windowFrame(0, windowBytes - FIRST_WINDOW_BYTES));
     socket.on('error', () => undefined);
     socket.on('close', () => this.#over());
@@ -128,7 +136,10 @@ export class Http2Connection implements StreamCarrier {
     if (this.#isOver) return;
     if (frame.type === frameType.data) this.#sendWindow -= frame.payload.length;
     this.#outbox.add(frame);
-    if (this.#outbox.isFull) this.#socket.destroy();
+    if (!this.#outbox.isFull || this.#socket.destroyed) return;
+    const message = `the client has left more than ${UNREAD_BYTES_MAX} bytes unread`;
+    this.#options.onError?.(new ConnectionError(constants.NGHTTP2_ENHANCE_YOUR_CALM, message));
+    this.#socket.destroy();
   }
 
   sendHeaders(stream: number, headers: Buffer, isAll: boolean): void {
@@ -169,7 +180,7 @@ export class Http2Connection implements StreamCarrier {
   /** With a `pace` it stops when others should have their turn. */
   #read(chunk: Buffer, pace?: Pace): void {
     if (this.#isOver) return;
-    this.#heardAt = this.#options.clock.now();
+    this.#keepalive.noteActivity();
     try {
       const frames = this.#preface === undefined ? chunk : this.#afterPreface(chunk);
       this.#splitter.add(frames, pace === undefined ? this.#take : this.#takeInTurns());
@@ -222,6 +233,10 @@ export class Http2Connection implements StreamCarrier {
     if (this.#arriving !== undefined && frame.type !== frameType.continuation) {
       throw protocolError('headers that do not end');
     }
+    if (!this.#hasSettings && (frame.type !== frameType.settings || (frame.flags & flag.ack) !== 0)) {
+      throw protocolError('the connection preface must end with a SETTINGS frame');
+    }
+    this.#hasSettings = true;
     switch (frame.type) {
       case frameType.data:
         this.#data(frame);
@@ -233,9 +248,10 @@ export class Http2Connection implements StreamCarrier {
         this.#continuation(frame);
         break;
       case frameType.reset:
-        expectBytes(frame, 4);
-        this.#demand();
-        this.#streamOf(frame)?.close();
+        this.#reset(frame);
+        break;
+      case frameType.priority:
+        this.#priority(frame);
         break;
       case frameType.settings:
         this.#settings(frame);
@@ -250,7 +266,12 @@ export class Http2Connection implements StreamCarrier {
       case frameType.window:
         this.#window(frame);
         break;
-      // Priorities are no obligation, a client that goes away ends the connection, and other frames are to be ignored.
+      case frameType.goAway:
+        // No action is needed: the server opens no streams, and the client closes the connection.
+        if (frame.stream !== 0) throw protocolError(`GOAWAY on stream ${frame.stream}`);
+        if (frame.payload.length < GOAWAY_BYTES_MIN) throw frameSizeError(frame);
+        break;
+      // Frames of unknown types are ignored.
       default:
     }
     return !this.#isOver;
@@ -258,7 +279,7 @@ export class Http2Connection implements StreamCarrier {
 
   /** Undefined: it is over, and what comes for it is on its way since before. */
   #streamOf({ stream }: Frame): Http2Stream | undefined {
-    if (stream === 0 || stream > this.#lastStream) throw protocolError('a frame for a stream that has not begun');
+    if (stream % 2 === 0 || stream > this.#lastStream) throw protocolError('a frame for a stream that has not begun');
     return this.#streams.get(stream);
   }
 
@@ -270,13 +291,17 @@ export class Http2Connection implements StreamCarrier {
       throw new ConnectionError(constants.NGHTTP2_FLOW_CONTROL_ERROR, 'more data than the window of the connection');
     }
     const bytes = contentOf(frame);
-    if (stream === undefined || stream.isHeard) {
+    const isLast = (frame.flags & flag.endStream) !== 0;
+    if (stream === undefined || stream.isHeard || !stream.admit(bytes.length, isLast)) {
       this.taken(length);
-      this.#blame(stream, constants.NGHTTP2_STREAM_CLOSED);
+      this.#blame(
+        stream,
+        stream?.isHeard === true ? constants.NGHTTP2_STREAM_CLOSED : constants.NGHTTP2_PROTOCOL_ERROR,
+      );
       return;
     }
     stream.receive(bytes, length);
-    if ((frame.flags & flag.endStream) !== 0) this.#hearEnd(stream);
+    if (isLast) this.#hearEnd(stream);
   }
 
   #headers(frame: Frame): void {
@@ -301,9 +326,7 @@ export class Http2Connection implements StreamCarrier {
     const { parts, stream, isAll } = arriving;
     const headers = this.#decoder.decode(parts.length === 1 ? part : Buffer.concat(parts));
     if (stream > this.#lastStream) this.#open(stream, headers, isAll);
-    // What a client says after its data is of no interest, only that it has said all.
-    else if (isAll) this.#hearEnd(this.#streams.get(stream));
-    else this.#blame(this.#streams.get(stream), constants.NGHTTP2_PROTOCOL_ERROR);
+    else this.#trailers(stream, headers, isAll);
   }
 
   #open(id: number, headers: RequestHeaders | number, isAll: boolean): void {
@@ -315,9 +338,29 @@ export class Http2Connection implements StreamCarrier {
     this.#streams.set(id, stream);
     if (isRefused) stream.reset(constants.NGHTTP2_REFUSED_STREAM);
     else if (typeof headers === 'number') stream.reset(headers);
-    else if (headers[':method'] === undefined) stream.reset(constants.NGHTTP2_PROTOCOL_ERROR);
-    else stream.attend(this.#options.accept(stream, headers));
+    else this.#accept(stream, headers, isAll);
     if (isAll) this.#hearEnd(stream);
+  }
+
+  #accept(stream: Http2Stream, headers: RequestHeaders, isAll: boolean): void {
+    const { 'content-length': contentLength } = headers;
+    if (contentLength !== undefined) stream.expectBody(Number(contentLength));
+    if (hasRequestPseudoHeaders(headers) && stream.admit(0, isAll))
+      stream.attend(this.#options.accept(stream, headers));
+    else stream.reset(constants.NGHTTP2_PROTOCOL_ERROR);
+  }
+
+  /** Handles a header block that opens no stream. Valid trailers end the request, and their fields are discarded. */
+  #trailers(id: number, fields: RequestHeaders | number, isAll: boolean): void {
+    const stream = this.#streams.get(id);
+    const isRequest = typeof fields !== 'number' && hasPseudoHeader(fields);
+    if (stream === undefined) {
+      // Trailers may have been in flight when the stream was reset, but a new request needs a new identifier.
+      if (isRequest) throw protocolError(`a request on stream ${id} after stream ${this.#lastStream}`);
+    } else if (stream.isHeard) this.#blame(stream, constants.NGHTTP2_STREAM_CLOSED);
+    else if (typeof fields === 'number') this.#blame(stream, fields);
+    else if (isAll && !isRequest && stream.admit(0, true)) this.#hearEnd(stream);
+    else this.#blame(stream, constants.NGHTTP2_PROTOCOL_ERROR);
   }
 
   #hearEnd(stream: Http2Stream | undefined): void {
@@ -328,39 +371,37 @@ export class Http2Connection implements StreamCarrier {
   /** Ends a stream for what the caller did: as good a way to take back a call as any other. */
   #blame(stream: Http2Stream | undefined, code: number): void {
     if (stream === undefined) return;
-    this.#demand();
+    this.#resets.chargeReset();
     stream.reset(code);
   }
 
-  #demand(cost = 1): void {
-    const now = this.#options.clock.now();
-    this.#demands = cost + Math.max(0, this.#demands - ((now - this.#demandedAt) * DEMANDS_PER_SECOND) / 1_000);
-    this.#demandedAt = now;
-    if (this.#demands > DEMANDS_MAX) throw tooMuch('too many calls taken back, or settings changed, at once');
-  }
-
-  #settings({ flags, stream, payload }: Frame): void {
-    if (stream !== 0) throw protocolError('settings of a stream');
-    const isAnswer = (flags & flag.ack) !== 0;
-    if (isAnswer ? payload.length > 0 : payload.length % 6 !== 0) throw sizeError();
-    if (isAnswer) return;
-    let window = this.#streamWindow;
-    for (let at = 0; at < payload.length; at += 6) {
-      const value = payload.readUInt32BE(at + 2);
-      if (payload.readUInt16BE(at) === constants.NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE) window = value;
-    }
+  #settings(frame: Frame): void {
+    const window = readSettings(frame) ?? this.#streamWindow;
+    if ((frame.flags & flag.ack) !== 0) return;
     // First: until the client hears that, it takes no more than before.
     this.send({ type: frameType.settings, flags: flag.ack, stream: 0, payload: NOTHING });
-    this.#setWindow(window);
+    const change = window - this.#streamWindow;
+    if (change === 0) return;
+    this.#resets.chargeWindowChange(this.#streams.size);
+    this.#streamWindow = window;
+    for (const stream of this.#streams.values()) if (!stream.widen(change)) throw windowOverflowError();
   }
 
-  #setWindow(bytes: number): void {
-    if (bytes > WINDOW_MAX) throw windowError();
-    const change = bytes - this.#streamWindow;
-    if (change === 0) return;
-    this.#demand(1 + this.#streams.size / WINDOWS_PER_DEMAND);
-    this.#streamWindow = bytes;
-    for (const stream of this.#streams.values()) if (!stream.widen(change)) throw windowError();
+  /** Priorities are validated and then ignored. */
+  #priority(frame: Frame): void {
+    if (frame.stream === 0) throw protocolError('PRIORITY on stream 0');
+    const stream = this.#streams.get(frame.stream);
+    if (frame.payload.length === PRIORITY_BYTES) checkDependency(frame, 0);
+    else if (stream !== undefined) this.#blame(stream, constants.NGHTTP2_FRAME_SIZE_ERROR);
+    // An idle or closed stream must not be reset.
+    else throw frameSizeError(frame);
+  }
+
+  #reset(frame: Frame): void {
+    expectBytes(frame, 4);
+    const stream = this.#streamOf(frame);
+    if (stream?.isAnswered === false) this.#resets.chargeReset();
+    stream?.close();
   }
 
   #window(frame: Frame): void {
@@ -374,7 +415,7 @@ export class Http2Connection implements StreamCarrier {
     }
     if (bytes === 0) throw protocolError('a window that grows by nothing');
     this.#sendWindow += bytes;
-    if (this.#sendWindow > WINDOW_MAX) throw windowError();
+    if (this.#sendWindow > WINDOW_MAX) throw windowOverflowError();
     this.#pumpWaiting();
   }
 
@@ -389,8 +430,10 @@ export class Http2Connection implements StreamCarrier {
 
   // How it ends
 
-  #fail({ code, message }: ConnectionError): void {
-    this.#sayGoodbye(this.#lastStream, code, message);
+  #fail(error: ConnectionError): void {
+    this.#options.onError?.(error);
+    // The last stream identifier must not exceed that of an earlier GOAWAY.
+    this.#sayGoodbye(Math.min(this.#lastStream, this.#acceptedMax), error.code, error.message);
     this.#end();
   }
 
@@ -419,7 +462,7 @@ export class Http2Connection implements StreamCarrier {
   #over(): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    this.#lifeTimer.cancel();
+    this.#keepalive.stop();
     this.#unusedTimer?.cancel();
     for (const stream of this.#streams.values()) stream.close();
   }
@@ -428,64 +471,8 @@ export class Http2Connection implements StreamCarrier {
     this.#sayGoodbye(ANY_STREAM, constants.NGHTTP2_NO_ERROR);
     this.#unusedTimer = this.#options.clock.setTimer(() => this.drain(), this.#options.unusedMs.notice);
   }
-
-  #lookLater(ms: number): Timer {
-    return this.#options.clock.setTimer(() => this.#look(), ms);
-  }
-
-  #look(): void {
-    const { clock, keepaliveMs } = this.#options;
-    const silentMs = clock.now() - this.#heardAt;
-    if (silentMs < keepaliveMs.interval) {
-      this.#lifeTimer = this.#lookLater(keepaliveMs.interval - silentMs);
-      return;
-    }
-    const heardAt = this.#heardAt;
-    this.send({ type: frameType.ping, flags: 0, stream: 0, payload: Buffer.alloc(8) });
-    this.#lifeTimer = clock.setTimer(() => {
-      // Where this process stood still meanwhile, the answer is there and was not read yet.
-      clock.defer(() => this.#judge(heardAt));
-    }, keepaliveMs.timeout);
-  }
-
-  /** `heardAt`: when it was asked for a sign of life. */
-  #judge(heardAt: number): void {
-    if (this.#isOver) return;
-    if (this.#heardAt === heardAt) this.#socket.destroy();
-    else this.#look();
-  }
 }
 
-function settingsOf({ streamsMax, windowBytes }: Pick<ConnectionOptions, 'streamsMax' | 'windowBytes'>): Buffer {
-  const settings = [
-    [constants.NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, streamsMax],
-    [constants.NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, windowBytes],
-    [constants.NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, headerBytesMax],
-  ] as const;
-  const payload = Buffer.alloc(6 * settings.length);
-  for (const [index, [name, value]] of settings.entries()) {
-    payload.writeUInt16BE(name, 6 * index);
-    payload.writeUInt32BE(value, 6 * index + 2);
-  }
-  return payload;
-}
-
-function expectBytes({ payload }: Frame, bytes: number): void {
-  if (payload.length !== bytes) throw sizeError();
-}
-
-function protocolError(message: string): ConnectionError {
-  return new ConnectionError(constants.NGHTTP2_PROTOCOL_ERROR, message);
-}
-
-function tooMuch(message: string): ConnectionError {
-  return new ConnectionError(constants.NGHTTP2_ENHANCE_YOUR_CALM, message);
-}
-
-function sizeError(): ConnectionError {
-  return new ConnectionError(constants.NGHTTP2_FRAME_SIZE_ERROR, 'a frame of the wrong size');
-}
-
-function windowError(): ConnectionError {
-  return new ConnectionError(constants.NGHTTP2_FLOW_CONTROL_ERROR, 'a window that is too large');
+function expectBytes(frame: Frame, bytes: number): void {
+  if (frame.payload.length !== bytes) throw frameSizeError(frame);
 }

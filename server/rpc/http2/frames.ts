@@ -1,7 +1,7 @@
 /** How HTTP/2 cuts a connection into frames: RFC 9113, section 4. */
 import { constants } from 'node:http2';
 import { writeUint32 } from '../../lib/wire-writer.js';
-import { ConnectionError } from './connection-error.js';
+import { ConnectionError, frameSizeError, protocolError } from './connection-error.js';
 
 /** Whoever calls says it first. */
 export const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
@@ -9,6 +9,11 @@ export const FRAME_HEAD_BYTES = 9;
 const NOTHING = Buffer.alloc(0);
 /** Of what a frame carries. Neither end is asked to take more. */
 export const FRAME_BYTES_MAX = 16_384;
+
+/** Largest flow-control window. */
+export const WINDOW_MAX = 2 ** 31 - 1;
+/** Length of the priority fields in a PRIORITY or HEADERS frame. */
+export const PRIORITY_BYTES = 5;
 
 export const frameType = {
   data: 0,
@@ -101,11 +106,21 @@ function bytesOfFrame(bytes: Buffer, at = 0): number {
   throw new ConnectionError(constants.NGHTTP2_FRAME_SIZE_ERROR, text);
 }
 
-/** What is in a frame that may have been filled up, and may say what depends on it. Throws ConnectionError where that is more than there is. */
-export function contentOf({ type, flags, payload }: Frame): Buffer {
-  const padding = (flags & flag.padded) === 0 ? undefined : (payload[0] ?? payload.length);
-  const begin = (padding === undefined ? 0 : 1) + (type === frameType.headers && (flags & flag.priority) !== 0 ? 5 : 0);
-  const end = payload.length - (padding ?? 0);
-  if (begin > end) throw new ConnectionError(constants.NGHTTP2_PROTOCOL_ERROR, 'a frame with more padding than bytes');
-  return begin === 0 && padding === undefined ? payload : payload.subarray(begin, end);
+/** Returns the payload of a DATA or HEADERS frame without padding and priority fields. Throws ConnectionError if those are invalid. */
+export function contentOf(frame: Frame): Buffer {
+  const { type, flags, payload } = frame;
+  const padLengthBytes = (flags & flag.padded) === 0 ? 0 : 1;
+  const hasPriority = type === frameType.headers && (flags & flag.priority) !== 0;
+  const begin = padLengthBytes + (hasPriority ? PRIORITY_BYTES : 0);
+  if (begin === 0) return payload;
+  if (begin > payload.length) throw frameSizeError(frame);
+  if (hasPriority) checkDependency(frame, padLengthBytes);
+  const end = payload.length - (padLengthBytes === 0 ? 0 : payload.readUInt8(0));
+  if (begin > end) throw protocolError('a frame with more padding than bytes');
+  return payload.subarray(begin, end);
+}
+
+/** Throws ConnectionError if the priority fields at `offset` make a stream depend on itself (RFC 7540, section 5.3.1). */
+export function checkDependency({ stream, payload }: Frame, offset: number): void {
+  if ((payload.readUInt32BE(offset) & 0x7fffffff) === stream) throw protocolError(`stream ${stream} depends on itself`);
 }

@@ -1,11 +1,11 @@
 /** The headers of requests, out of the form in which HTTP/2 compresses them: RFC 7541. */
 import { constants } from 'node:http2';
 import { ConnectionError } from './connection-error.js';
+import { isValidField, type RequestHeaders } from './header-rules.js';
 import { fieldBytes, type HeaderField, HeaderTable } from './header-table.js';
 import { huffmanText } from './huffman.js';
 
-/** Those with a name more than once are joined. */
-export type RequestHeaders = Readonly<Record<string, string | undefined>>;
+export type { RequestHeaders };
 
 /** Of all headers of a request, as the standard counts. */
 export const headerBytesMax = 64 * 1024;
@@ -15,9 +15,6 @@ export const HEADER_PARTS_MAX = 16;
 const HEADERS_MAX = 128;
 /** What clients may use without being asked to use less. */
 const TABLE_BYTES_MAX = 4_096;
-const NAME = /^:?[!#$%&'*+\-.^_`|~0-9a-z]+$/;
-/** They would end a line of a log, or of HTTP/1.1. */
-const FORBIDDEN = /[\0\r\n]/;
 
 export class HeaderDecoder {
   readonly #table = new HeaderTable(TABLE_BYTES_MAX);
@@ -31,6 +28,7 @@ export class HeaderDecoder {
     const headers: Record<string, string | undefined> = Object.create(null);
     let bytes = 0;
     let count = 0;
+    let hasRegularField = false;
     let refusal: number | undefined;
     while (this.#at < block.length) {
       const field = this.#next(count === 0);
@@ -40,7 +38,8 @@ export class HeaderDecoder {
       // Also of headers that are refused each one is read: the next block may refer to it.
       if (refusal !== undefined) continue;
       if (count > HEADERS_MAX || bytes > headerBytesMax) refusal = constants.NGHTTP2_ENHANCE_YOUR_CALM;
-      else if (!add(headers, field)) refusal = constants.NGHTTP2_PROTOCOL_ERROR;
+      else if (!add(headers, field, hasRegularField)) refusal = constants.NGHTTP2_PROTOCOL_ERROR;
+      hasRegularField ||= !field.name.startsWith(':');
     }
     return refusal ?? headers;
   }
@@ -71,7 +70,7 @@ export class HeaderDecoder {
     const number = this.#integer(mask);
     const name = number === 0 ? this.#text() : this.#known(number).name;
     const value = this.#text();
-    return { name, value, isMalformed: !NAME.test(name) || FORBIDDEN.test(value) };
+    return { name, value, isMalformed: !isValidField(name, value) };
   }
 
   #text(): string {
@@ -105,11 +104,13 @@ export class HeaderDecoder {
   }
 }
 
-/** False: the field is malformed. */
-function add(headers: Record<string, string | undefined>, { name, value, isMalformed }: HeaderField): boolean {
+/** Returns false if the field is invalid, misplaced, or repeated although it must be unique. */
+function add(headers: Record<string, string | undefined>, field: HeaderField, followsRegularField: boolean): boolean {
+  const { name, value, isMalformed } = field;
   if (isMalformed) return false;
   const before = headers[name];
-  if (before !== undefined && name.startsWith(':')) return false;
+  if (name.startsWith(':') && (before !== undefined || followsRegularField)) return false;
+  if (before !== undefined && name === 'content-length') return false;
   headers[name] = before === undefined ? value : `${before}${name === 'cookie' ? '; ' : ', '}${value}`;
   return true;
 }

@@ -1,4 +1,5 @@
 /** The header fields that both ends know by number: RFC 7541, appendix A, and those that a connection has added. */
+import { isValidField } from './header-rules.js';
 
 export interface HeaderField {
   readonly name: string;
@@ -28,7 +29,7 @@ const KNOWN: readonly HeaderField[] = [
 ];
 
 function fields(name: string, ...values: readonly string[]): readonly HeaderField[] {
-  return values.map((value) => ({ name, value, isMalformed: false }));
+  return values.map((value) => ({ name, value, isMalformed: !isValidField(name, value) }));
 }
 
 /** What a field takes besides its text, as the standard counts. */

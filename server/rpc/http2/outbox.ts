@@ -10,7 +10,7 @@ const COPIED_BYTES_MAX = 4 * 1024;
 /** More data wait until some have left: what must not wait for them, like the answer to a ping, comes behind them. */
 const DATA_BYTES_MAX = 256 * 1024;
 /** A caller that reads nothing, and still asks for answers that no window bounds. */
-const BYTES_MAX = 16 * 1024 * 1024;
+export const UNREAD_BYTES_MAX = 16 * 1024 * 1024;
 
 const NOTHING = Buffer.alloc(0);
 
@@ -44,7 +44,7 @@ export class Outbox {
   }
 
   get isFull(): boolean {
-    return this.#held > BYTES_MAX;
+    return this.#held > UNREAD_BYTES_MAX;
   }
 
   get #held(): number {

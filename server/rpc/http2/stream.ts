@@ -2,7 +2,7 @@
 import { constants } from 'node:http2';
 import { keepPiece } from '../../lib/pieces.js';
 import { ConnectionError } from './connection-error.js';
-import { flag, FRAME_BYTES_MAX, type Frame, frameType } from './frames.js';
+import { flag, FRAME_BYTES_MAX, type Frame, frameType, WINDOW_MAX } from './frames.js';
 
 /** Who takes what the caller says. */
 export interface DataReader {
@@ -37,7 +37,6 @@ const FULL_BYTES = 64 * 1024;
 const TURN_BYTES = 64 * 1024;
 /** Of each connection and each stream, until somebody says something else. */
 export const FIRST_WINDOW_BYTES = 65_535;
-const WINDOW_MAX = 2 ** 31 - 1;
 const NOTHING = Buffer.alloc(0);
 
 export class Http2Stream {
@@ -63,6 +62,11 @@ export class Http2Stream {
   #isHeard = false;
   #isHeardOut = false;
   #isClosed = false;
+  #isAnswered = false;
+  /** Bytes that the request's content-length still announces. Undefined without that header. */
+  #bodyBytesLeft: number | undefined;
+  /** END_STREAM has arrived. Unlike `#isHeard`, this is set before the reader sees the frame that carries the flag. */
+  #isRemoteClosed = false;
 
   constructor(id: number, carrier: StreamCarrier, sendWindow: number) {
     this.id = id;
@@ -73,6 +77,11 @@ export class Http2Stream {
 
   get isClosed(): boolean {
     return this.#isClosed;
+  }
+
+  /** Whether response data has been written. Headers do not count: streaming calls send them before they do any work. */
+  get isAnswered(): boolean {
+    return this.#isAnswered;
   }
 
   // What whoever answers sees of it
@@ -87,6 +96,7 @@ export class Http2Stream {
   /** False: it wants no more before `drained`. */
   write(bytes: Buffer): boolean {
     if (this.#isClosed || this.#ending !== undefined || bytes.length === 0) return true;
+    this.#isAnswered = true;
     this.#toSend.push(bytes);
     this.#bytesToSend += bytes.length;
     // Not told from here that there is room again: what it would write then would overtake the rest of what it is writing.
@@ -136,6 +146,18 @@ export class Http2Stream {
   attend(reader: DataReader | undefined): void {
     this.#reader = reader;
     if (this.#isClosed) reader?.closed();
+  }
+
+  expectBody(contentLength: number): void {
+    this.#bodyBytesLeft = contentLength;
+  }
+
+  /** Accounts for a frame of the request before it is delivered. Returns false if the body contradicts the content-length. */
+  admit(bodyBytes: number, endsStream: boolean): boolean {
+    this.#isRemoteClosed = endsStream;
+    if (this.#bodyBytesLeft === undefined) return true;
+    this.#bodyBytesLeft -= bodyBytes;
+    return endsStream ? this.#bodyBytesLeft === 0 : this.#bodyBytesLeft >= 0;
   }
 
   /** `frameBytes`: with what filled the frame up. Throws ConnectionError for more than was allowed. */
@@ -250,7 +272,7 @@ export class Http2Stream {
 
   /** A caller that goes on sending is asked to stop: nobody listens any more. */
   #said(): void {
-    if (this.#isHeard) this.close();
+    if (this.#isHeard || this.#isRemoteClosed) this.close();
     else this.reset(constants.NGHTTP2_NO_ERROR);
   }
 }

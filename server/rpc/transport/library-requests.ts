@@ -29,6 +29,11 @@ function lookAtRequestsOf(http2Server: Http2Server, onOther?: StreamListener): v
       onOther(stream, headers, ...rest);
       return;
     }
+    // grpc-js ignores the method, and Node.js does not report that a HEAD request was aborted.
+    if (headers[':method'] === 'HEAD') {
+      stream.on('error', () => undefined).respond({ ':status': 405, allow: 'POST' });
+      return;
+    }
     // grpc-js counts in 32 bits, and would end such a call at once. Its client ends it in time.
     if ((timeoutMsFrom(headers['grpc-timeout']) ?? 0) > LIBRARY_TIMEOUT_MS_MAX) delete headers['grpc-timeout'];
     library.call(http2Server, stream, headers, ...rest);

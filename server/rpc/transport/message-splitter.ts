@@ -53,6 +53,11 @@ export class MessageSplitter {
     return messages;
   }
 
+  /** Call at the end of the stream. Throws FramingError if the last message is incomplete. */
+  end(): void {
+    if (this.#bytes > 0) throw new FramingError(`the stream ended after ${this.#bytes} bytes of a message`, false);
+  }
+
   /** Answers what is left: nothing as long as the message is not whole. */
   #collect(bytes: Buffer): Buffer {
     const expected = this.#expected ?? FRAME_HEADER_BYTES;

@@ -3,7 +3,7 @@
  * in, which version of HTTP it speaks, and how long all that may take. Whoever is turned away is told why, and so is the log.
  */
 import type { Socket } from 'node:net';
-import { createServer, type Server as TlsServer, type TLSSocket } from 'node:tls';
+import { createServer, type Server as TlsServer, TLSSocket } from 'node:tls';
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { RareLog } from '../../lib/rare-log.js';
@@ -146,7 +146,10 @@ export class Reception {
   #ready(arrival: Arrival, socket: Socket, firstBytes: Buffer): void {
     arrival.over();
     const { onReady, onHttp1 } = this.#parts;
-    if (onHttp1 === undefined || firstBytes.subarray(0, HTTP2_BEGIN.length).equals(HTTP2_BEGIN)) {
+    const negotiatedHttp2 = socket instanceof TLSSocket && socket.alpnProtocol === 'h2';
+    if (onHttp1 === undefined || negotiatedHttp2 || firstBytes.subarray(0, HTTP2_BEGIN.length).equals(HTTP2_BEGIN)) {
+      // RFC 9113, section 9.2.1. Node.js reports a renegotiation as an error, but leaves the socket open.
+      if (socket instanceof TLSSocket) socket.on('error', () => socket.destroy()).disableRenegotiation();
       onReady(socket);
       return;
     }

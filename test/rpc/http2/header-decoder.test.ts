@@ -81,22 +81,39 @@ describe('the examples of the standard', () => {
   });
 });
 
-describe('cannot be read', () => {
+describe('RFC 7541: decoding errors', () => {
   it.each([
-    ['number 0', '80'],
-    ['a number that nothing has', 'be'],
-    ['a number without an end', 'ffffffffff7f'],
-    ['a number that is cut off', 'ff'],
-    ['a text that is cut off', '400a6375'],
-    ['a name without a value', '4001'],
-    ['a table that is larger than agreed', '3fe21f'],
-    ['a table that changes amid the headers', '8220'],
-    ['a text that is filled up with zeros', '00810081f8'],
-    ['a text that is filled up with a whole byte', '000161821fff'],
-    ['a text with the code of its end', '00016184ffffffff'],
+    ['2.3.3: an index beyond both tables', 'be'],
+    ['2.3.3: a name index beyond both tables', '7e0161'],
+    ['4.2: a table size update after a field', '8220'],
+    ['4.3: an entry that a table size update evicted', '4001610162 20be'],
+    ['4.4: an entry that a newer entry evicted', '3f0940016101624001630164bf'],
+    ['4.4: an entry that is larger than the table', '3f014001610162be'],
+    ['5.1: an integer beyond the limit', 'ffffffffff7f'],
+    ['5.1: a truncated integer', 'ff'],
+    ['5.2: a truncated string', '400a6375'],
+    ['5.2: Huffman padding that is not a prefix of EOS', '00810081f8'],
+    ['5.2: Huffman padding of more than 7 bits', '000161821fff'],
+    ['5.2: a Huffman string that contains EOS', '00016184ffffffff'],
+    ['6.1: index 0', '80'],
+    ['6.2: a name without a value', '4001'],
+    ['6.2.2: a reference to a field that was sent without indexing', '0001610162be'],
+    ['6.2.3: a reference to a never-indexed field', '1001610162be'],
+    ['6.3: a table size above the limit', '3fe21f'],
   ])('%s', (_, block) => {
-    expect(() => new HeaderDecoder().decode(Buffer.from(block, 'hex'))).toThrow('cannot be decompressed');
+    const decoder = new HeaderDecoder();
+    const decodeAll = (): unknown => block.split(' ').map((hex) => decoder.decode(Buffer.from(hex, 'hex')));
+    expect(decodeAll).toThrow('cannot be decompressed');
   });
+});
+
+it.each([
+  ['2.3.2: duplicate table entries', '40016101624001610162bebf', { a: 'b, b, b, b' }],
+  ['3.2: fields keep their order', '00016101310001610132', { a: '1, 2' }],
+  ['4.2: two table size updates at the start of a block', '203fe11f82', { ':method': 'GET' }],
+  ['4.4: a new entry names the entry that it evicts', '3f0940016101627e0163be', { a: 'b, c, c' }],
+])('RFC 7541, %s', (_, block, headers) => {
+  expect(new HeaderDecoder().decode(Buffer.from(block, 'hex'))).toEqual(headers);
 });
 
 it('headers that are refused still count for those that refer to them', () => {

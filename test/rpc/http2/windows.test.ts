@@ -68,7 +68,7 @@ it('a slow reader holds nobody up on its connection', async () => {
   session.destroy();
 });
 
-it('a stream sends to the byte what its window allows, also when that shrinks below nothing', async () => {
+it('RFC 9113, 6.9.1 and 6.9.2: a stream sends exactly what its window allows, even a negative one', async () => {
   served = await serve((stream) => {
     stream.respond(okHeaders);
     stream.write(Buffer.alloc(40_000));
