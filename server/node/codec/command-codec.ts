@@ -9,7 +9,6 @@ import { byteStringFrom, bytesFrom } from '../../lib/bytes.js';
 import { safeInteger } from '../../lib/integers.js';
 import { NewerReleaseError } from '../../lib/newer-release-error.js';
 import { ReusedWriter } from '../../lib/reused-writer.js';
-import { WireReader } from '../../lib/wire-reader.js';
 import { NOBODY } from '../../state/auth/caller.js';
 import { authChangeFromWire, authChangeToWire } from './auth-change-codec.js';
 import type { LoggedCommand, Origin, ProposalId } from './logged-command.js';
@@ -19,7 +18,6 @@ import type {
   Command,
   Compare,
   CompareResult,
-  DeleteRangeCommand,
   LeaseGranted,
   Stamp,
   TxnOp,
@@ -62,20 +60,6 @@ export function decodeCommand(bytes: Uint8Array): LoggedCommand {
     if (error instanceof InvariantError || error instanceof NewerReleaseError) throw error;
     throw new InvariantError('a log entry that is no command', { bytes: bytes.length, error: String(error) });
   }
-}
-
-/** Of a LogCommand, whose fields stand in this order. */
-const tag = { version: 0x08, id: 0x12, deleteRange: 0x22 } as const;
-
-/** Undefined when the data of an entry is anything else. That costs a look at its first bytes. */
-export function deleteRangeIn(bytes: Uint8Array): DeleteRangeCommand | undefined {
-  const reader = new WireReader(bytes);
-  reader.expect(tag.version);
-  reader.varint();
-  reader.expect(tag.id);
-  reader.skip(reader.varint());
-  const command = reader.has(tag.deleteRange) ? decodeCommand(bytes).command : undefined;
-  return command?.kind === 'deleteRange' ? command : undefined;
 }
 
 function loggedFromWire({ version, id, command, stamp, caller }: wire.LogCommand): LoggedCommand {
