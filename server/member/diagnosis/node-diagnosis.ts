@@ -149,7 +149,7 @@ export class NodeDiagnosis implements Diagnosis {
       quotaBytes,
       usedBytes: machine.bytes,
       certificateEndsMs: this.#parts.certificateEndsMs(),
-      sessions: machine.sessions.size,
+      sessions: machine.sessions.openCount,
       watchersBehind: this.#parts.watchersBehind(),
       warnings: this.warnings(),
       compactRevision: machine.compactedRevision,
