@@ -77,7 +77,7 @@ export class SnapshotError extends Error {
   }
 }
 
-export type BackupErrorCode = 'UNREADABLE' | 'NO_CHECKSUM' | 'BAD_CHECKSUM' | 'DAMAGED' | 'NEWER_RELEASE';
+export type BackupErrorCode = 'UNREADABLE' | 'NO_CHECKSUM' | 'BAD_CHECKSUM' | 'DAMAGED' | 'NEWER_RELEASE' | 'TOO_LARGE';
 
 /** A backup cannot be restored. */
 export class BackupError extends Error {

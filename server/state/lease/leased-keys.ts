@@ -1,14 +1,13 @@
 /** Which keys hang on which lease in a history that somebody else has made. etcd lets a lease have more than its end may delete here. */
 import type { ByteString } from '../../lib/bytes.js';
-import { SortedKeys } from '../mvcc/sorted-keys.js';
+import { LargeMap } from '../../lib/large-map.js';
 import { LeaseTable } from './lease-table.js';
 
 const NONE = 0n;
 
 export class LeasedKeys {
   readonly #table = new LeaseTable();
-  /** Not a Map, which holds at most 2^24 entries. */
-  readonly #leaseOf = new SortedKeys<bigint>();
+  readonly #leaseOf = new LargeMap<ByteString, bigint>();
 
   /** The key names `lease` from now on, 0n for none. False: the lease is full, and the key has none. */
   hang(key: ByteString, lease: bigint): boolean {

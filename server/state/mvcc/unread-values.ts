@@ -27,18 +27,24 @@ export function unreadFrom(store: Store, from: ByteString, maxKeys: number): Unr
 /** Whether somebody is told what this key was before a change. */
 export type IsTold = (key: ByteString) => boolean;
 
+/** Values that one call of `unreadValuesOf` returns. It keeps their Set far below V8's limit of 2^24 entries. */
+const UNREAD_VALUES_MAX = 1_000_000;
+
 /**
  * Those that a command looks at, and those that it ends and somebody is told. Applying never waits, so they are read before. It names too
- * many rather than too few: of a transaction, those of both branches.
+ * many rather than too few: of a transaction, those of both branches. Returns at most `max` values, so the caller repeats the call
+ * after reading them, until the result is empty.
  */
 export function unreadValuesOf(
   store: Store,
   command: Command,
   isTold: IsTold,
   prepared?: PreparedKeys,
+  max = UNREAD_VALUES_MAX,
 ): readonly UnreadKeyValue[] {
   const unread = new Set<UnreadKeyValue>();
-  const add = (kv: HeldKeyValue | undefined, isNeeded: boolean): true => {
+  const add = (kv: HeldKeyValue | undefined, isNeeded: boolean): boolean => {
+    if (unread.size >= max) return false;
     if (kv !== undefined && !isInMemory(kv) && (isNeeded || isTold(kv.key))) unread.add(kv);
     return true;
   };

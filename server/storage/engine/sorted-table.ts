@@ -3,15 +3,16 @@
  * changed, so clones share them.
  */
 import { byteStringFrom, type ByteString } from '../../lib/bytes.js';
+import { LargeMap } from '../../lib/large-map.js';
 import type { EngineOp } from './engine.js';
 
 export class SortedTable {
   /** In byte order. */
   readonly #keys: ByteString[];
-  readonly #values: Map<ByteString, Buffer>;
+  readonly #values: LargeMap<ByteString, Buffer>;
   #bytes: number;
 
-  constructor(keys: ByteString[] = [], values: Map<ByteString, Buffer> = new Map(), bytes = 0) {
+  constructor(keys: ByteString[] = [], values = new LargeMap<ByteString, Buffer>(), bytes = 0) {
     this.#keys = keys;
     this.#values = values;
     this.#bytes = bytes;
@@ -22,7 +23,7 @@ export class SortedTable {
   }
 
   clone(): SortedTable {
-    return new SortedTable([...this.#keys], new Map(this.#values), this.#bytes);
+    return new SortedTable([...this.#keys], this.#values.clone(), this.#bytes);
   }
 
   get(key: ByteString): Buffer | undefined {

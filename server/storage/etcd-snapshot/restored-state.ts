@@ -6,6 +6,7 @@
 import type { ByteString } from '../../lib/bytes.js';
 import { FEATURE_LEVEL } from '../../lib/feature-level.js';
 import { safeInteger } from '../../lib/integers.js';
+import { LargeMap } from '../../lib/large-map.js';
 import type { GrantEntry } from '../../state/grant/grant-entry.js';
 import type { GrantClock, LeaseInfo, Revision, SessionClock, StateWrite } from '../../state/result.js';
 import { numberAt } from '../founders.js';
@@ -51,6 +52,8 @@ const COUNTERS_BUMP_MIN = 1_000_000_000_000;
 /** Well above where a cluster begins whose clock is far ahead: it can be restored as well. The rest is left to count. */
 const NUMBER_MAX = Number.MAX_SAFE_INTEGER - 2 ** 49;
 const FIRST_REVISION = 1;
+/** Leases, users or roles in a backup. etcd does not limit them, but a member keeps each kind in one Map. */
+export const RESTORED_RECORDS_MAX = 4_000_000;
 
 type Write = (writes: readonly StateWrite[]) => Promise<void>;
 
@@ -59,6 +62,7 @@ type Write = (writes: readonly StateWrite[]) => Promise<void>;
  * engine has keys of its own, and the member starts without merging them. Rejects with BackupError.
  */
 export async function restoreState(backup: BoltReader, options: RestoreOptions, write: Write): Promise<RestoredState> {
+  for (const bucket of ['lease', 'authUsers', 'authRoles']) checkRecordCount(backup, bucket);
   const leases = new Set(Array.from(leasesIn(backup, options.startIndex), (some) => some.map(({ id }) => id)).flat());
   const history = new RestoredHistory(metaOf(backup), leases, options.hang);
   for (const elements of backup.entries('key')) {
@@ -81,6 +85,13 @@ export async function restoreState(backup: BoltReader, options: RestoreOptions, 
   const users = await restoreUsers(backup, options, write);
   const counts = { revision: found.revision, revisions: history.count, leases: leases.size, users, locks };
   return { revision, compactedRevision, found: counts, warnings: history.warnings };
+}
+
+function checkRecordCount(backup: BoltReader, bucket: string): void {
+  let count = 0;
+  for (const elements of backup.entries(bucket)) count += elements.length;
+  if (count <= RESTORED_RECORDS_MAX) return;
+  throw new BackupError('TOO_LARGE', `its bucket "${bucket}" has ${count} records, at most ${RESTORED_RECORDS_MAX}`);
 }
 
 /** Where the cluster counts on from `last`. */
@@ -129,7 +140,7 @@ class RestoredHistory {
   #last: Revision = { main: 0, sub: 0 };
   #count = 0;
   /** The newest versions of keys that cannot have the lease that they name. */
-  readonly #orphans = new Map<ByteString, { readonly write: StateWrite; readonly problem: 'missing' | 'full' }>();
+  readonly #orphans = new LargeMap<ByteString, { readonly write: StateWrite; readonly problem: 'missing' | 'full' }>();
 
   constructor(meta: Meta, leases: ReadonlySet<bigint>, hang: RestoreOptions['hang']) {
     this.#meta = meta;
@@ -143,12 +154,13 @@ class RestoredHistory {
   }
 
   get warnings(): readonly string[] {
-    const problems = [...this.#orphans.values()].map(({ problem }) => problem);
+    const counts = { missing: 0, full: 0 };
+    for (const { problem } of this.#orphans.values()) counts[problem] += 1;
     const told = (text: string, count: number): readonly string[] =>
       count === 0 ? [] : [`${count} keys ${text}: they stay, without a lease`];
     return [
-      ...told('name leases that the backup does not have', problems.filter((problem) => problem === 'missing').length),
-      ...told('are too many for their leases', problems.filter((problem) => problem === 'full').length),
+      ...told('name leases that the backup does not have', counts.missing),
+      ...told('are too many for their leases', counts.full),
     ];
   }
 
@@ -175,8 +187,8 @@ class RestoredHistory {
   }
 
   /** In the place of those that were written before. */
-  orphans(): readonly StateWrite[] {
-    return [...this.#orphans.values()].map(({ write }) => write);
+  *orphans(): Generator<StateWrite> {
+    for (const { write } of this.#orphans.values()) yield write;
   }
 
   finish(): { readonly revision: number; readonly compacted: number } {

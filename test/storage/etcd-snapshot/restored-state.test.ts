@@ -13,6 +13,7 @@ import {
   settingElement,
 } from '../../../server/storage/etcd-snapshot/etcd-records.js';
 import { appliedElement, ownElement } from '../../../server/storage/etcd-snapshot/own-state.js';
+import { RESTORED_RECORDS_MAX } from '../../../server/storage/etcd-snapshot/restored-state.js';
 import { range } from '../../state/commands.js';
 import { applied, kv } from '../member-kit.js';
 import { backupOf, restoredFrom } from './backup-kit.js';
@@ -30,6 +31,21 @@ function keysOf(machine: StateMachine): readonly string[] {
   const opened = machine.openRange(range('\0', '\0'));
   return opened.ok ? opened.cursor.result().kvs.map(({ key }) => key) : [];
 }
+
+it.each(['lease', 'authUsers', 'authRoles'])(
+  'refuses a backup with too many records in the bucket %s',
+  async (name) => {
+    const backup = await backupOf({ key: [put(2, 'a')] });
+    const page = Array.from({ length: 1_000 }, () => ({ key: Buffer.alloc(8), value: Buffer.alloc(0) }));
+    const entries = backup.entries.bind(backup);
+    vi.spyOn(backup, 'entries').mockImplementation(function* (bucket) {
+      if (bucket !== name) yield* entries(bucket);
+      else for (let count = 0; count <= RESTORED_RECORDS_MAX; count += page.length) yield page;
+    });
+    const message = expect.stringContaining(`"${name}" has 4001000 records, at most 4000000`);
+    await expect(restoredFrom(backup)).rejects.toMatchObject({ code: 'TOO_LARGE', message });
+  },
+);
 
 describe('a key that was deleted', () => {
   it('stays so when the compaction had not removed its older versions yet', async () => {
