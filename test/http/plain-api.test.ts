@@ -272,6 +272,20 @@ describe('a watch', () => {
     await expect.poll(() => events.told.slice(-2)).toEqual(['event: compacted id: 3 4', 'event: put id: 4 a 3']);
     events.end();
   });
+
+  it('reports a start beyond the next revision as compacted, unless ?future is set', async () => {
+    const watches = ['rev=3', 'rev=3&future', 'rev=2'].map((query) => new Events(`/watch/a?${query}`));
+    for (const { answer } of watches) await answer;
+    for (const value of ['1', '2']) await put('/kv/a', value);
+    const [first, second] = ['event: put id: 2 a 1', 'event: put id: 3 a 2'];
+    const expected = [
+      ['event: compacted id: 1 2', first, second],
+      ['id: 2', second],
+      ['id: 1', first, second],
+    ];
+    await expect.poll(() => watches.map(({ told }) => told)).toEqual(expected);
+    for (const watch of watches) watch.end();
+  });
 });
 
 describe('a lock', () => {

@@ -70,7 +70,8 @@ export class Calls {
     };
     const onMessage = (bytes: Uint8Array): void => handler.onMessage(bytes);
     const stream = door.stream(pathOf(service, method), metadata, { onMessage, onEnd }, from);
-    this.#overs.add(over);
+    if (this.#isOver) over();
+    else this.#overs.add(over);
     return stream;
   }
 }

@@ -2,6 +2,7 @@
  * /watch/KEY: every change of a key, or of all keys that begin with it, as a server-sent event. Its id is the revision, so a client that
  * comes back with the last one misses nothing.
  */
+import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { type Event, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
 import { WatchDefinition, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
 import type { Clock, Timer } from '../../lib/clock.js';
@@ -16,6 +17,8 @@ const BEAT_MS = 15_000;
 
 type Ending = Pick<LocalStatus, 'name' | 'text' | 'quorateCode'>;
 
+type KeyRange = Pick<RangeRequest, 'key' | 'rangeEnd'>;
+
 export interface WatchPorts {
   readonly calls: Calls;
   readonly clock: Clock;
@@ -23,37 +26,60 @@ export interface WatchPorts {
   readonly refuse: (status: Ending) => void;
 }
 
-/** Throws BadRequest. */
-export function watchKeys(exchange: Exchange, target: Target, ports: WatchPorts): void {
-  target.takesOnly('prefix', 'rev');
+interface Start {
+  /** The first revision to send; 0 means the next change. */
+  readonly from: bigint;
+  /** The client's revision belongs to a history that this cluster does not have, so the client must read the keys again. */
+  readonly needsResync: boolean;
+}
+
+/** Rejects with BadRequest or CallFailed. */
+export async function watchKeys(exchange: Exchange, target: Target, ports: WatchPorts): Promise<void> {
+  target.takesOnly('prefix', 'rev', 'future');
   const isPrefix = target.has('prefix');
   if (target.name.length === 0 && !isPrefix) throw new BadRequest('name a key: /watch/KEY, or /watch/?prefix for all');
   const last = exchange.request.headers['last-event-id']?.toString();
   if (last !== undefined && !/^\d{1,16}$/.test(last)) throw new BadRequest(`Last-Event-ID: "${last}" is no revision`);
   const from = last === undefined ? BigInt(target.integer('rev', 1, Number.MAX_SAFE_INTEGER) ?? 0) : BigInt(last) + 1n;
-  void new KeyWatch(exchange, target.name, isPrefix, from, ports);
+  const key = target.name.length === 0 ? Buffer.of(0) : target.name;
+  const range = { key, rangeEnd: isPrefix ? endOfPrefix(target.name) : Buffer.alloc(0) };
+  const start =
+    from === 0n || target.has('future') ? { from, needsResync: false } : await startOf(ports.calls, key, from);
+  void new KeyWatch(exchange, range, start, ports);
+}
+
+/** Moves a start beyond the cluster's next revision, as after a rebuild, back to that revision. */
+async function startOf(calls: Calls, key: Buffer, from: bigint): Promise<Start> {
+  const nextRevision = async (serializable: boolean): Promise<bigint> => {
+    const request = RangeRequest.create({ key, countOnly: true, serializable });
+    const { header } = await calls.ask(KVDefinition, KVDefinition.methods.range, request);
+    return (header?.revision ?? 0n) + 1n;
+  };
+  // The local read needs no leader. The linearizable read rules out that this member only lags behind.
+  if (from <= (await nextRevision(true))) return { from, needsResync: false };
+  const next = await nextRevision(false);
+  return from <= next ? { from, needsResync: false } : { from: next, needsResync: true };
 }
 
 class KeyWatch {
   readonly #events: EventStream;
-  readonly #range: { readonly key: Buffer; readonly rangeEnd: Buffer };
+  readonly #range: KeyRange;
   readonly #ports: WatchPorts;
   readonly #stream: LocalStream;
   #timer: Timer | undefined;
 
-  constructor(exchange: Exchange, name: Buffer, isPrefix: boolean, from: bigint, ports: WatchPorts) {
+  constructor(exchange: Exchange, range: KeyRange, start: Start, ports: WatchPorts) {
     const { response } = exchange;
     this.#events = new EventStream(exchange);
     this.#ports = ports;
-    const key = name.length === 0 ? Buffer.of(0) : name;
-    this.#range = { key, rangeEnd: isPrefix ? endOfPrefix(name) : Buffer.alloc(0) };
+    this.#range = range;
     this.#stream = ports.calls.stream(WatchDefinition, WatchDefinition.methods.watch, {
-      onMessage: (bytes) => this.#hear(WatchResponse.decode(bytes), from),
+      onMessage: (bytes) => this.#hear(WatchResponse.decode(bytes), start),
       onEnd: (status) => this.#end(status),
     });
     response.on('drain', () => this.#stream.resume());
     void exchange.over.then(() => this.#timer?.cancel());
-    this.#watch(from);
+    this.#watch(start.from);
   }
 
   #watch(startRevision: bigint): void {
@@ -64,22 +90,27 @@ class KeyWatch {
     this.#stream.send(WatchRequest.encode({ requestUnion }).finish());
   }
 
-  #hear({ header, created, canceled, compactRevision, cancelReason, events }: WatchResponse, from: bigint): void {
+  #hear({ header, created, canceled, compactRevision, cancelReason, events }: WatchResponse, start: Start): void {
+    const { from, needsResync } = start;
     const revision = header?.revision ?? 0n;
     let goesOn = true;
     if (canceled && compactRevision > 0n) {
       // It has missed something, and should read anew. What is left is told from here on.
       this.#begin();
-      goesOn = this.#events.tell('compacted', { compact_revision: Number(compactRevision) }, compactRevision - 1n);
+      goesOn = this.#sendCompacted(compactRevision);
       this.#watch(compactRevision);
     } else if (canceled) this.#end(statusInWords(cancelReason));
     else if (created) {
       if (this.#events.hasBegun) return;
       this.#begin();
-      goesOn = this.#events.mark(from === 0n ? revision : from - 1n);
+      goesOn = needsResync ? this.#sendCompacted(from) : this.#events.mark(from === 0n ? revision : from - 1n);
     } else if (events.length === 0) goesOn = this.#events.mark(revision);
     else goesOn = this.#tell(events);
     if (!goesOn) this.#stream.pause();
+  }
+
+  #sendCompacted(firstRevision: bigint): boolean {
+    return this.#events.tell('compacted', { compact_revision: Number(firstRevision) }, firstRevision - 1n);
   }
 
   #tell(events: readonly Event[]): boolean {
