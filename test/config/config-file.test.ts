@@ -114,8 +114,8 @@ describe('YAML 1.1, as etcd reads it', () => {
     ['name: a\n---\n# nothing more\n', 'name: a'],
     [`${clientSection}peer-transport-security: *tls`, `${clientSection}peer-transport-security:\n${tls}`],
     [
-      `${clientSection}peer-transport-security:\n  allowed-hostname: own\n  <<: [{ allowed-hostname: b, allowed-cn: b }, *tls]`,
-      `${clientSection}peer-transport-security:\n  auto-tls: true\n  allowed-cn: b\n  allowed-hostname: own`,
+      `${clientSection}peer-transport-security:\n  client-cert-auth: false\n  <<: [{ client-cert-auth: true, allowed-cn: b }, *tls]`,
+      `${clientSection}peer-transport-security:\n  auto-tls: true\n  allowed-cn: b`,
     ],
   ])('reads %j', (content, same) => {
     expect(load(content).config).toEqual(load(same).config);
