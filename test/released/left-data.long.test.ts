@@ -1,19 +1,20 @@
-/**
- * Data and a program of the first release (commit ab26b6b): today's members open the data, answer as that release did,
- * and serve its program unchanged.
- */
-import { mkdtemp, rm } from 'node:fs/promises';
+/** Data and a program of each release: today's members open the data, respond as that release did, and serve its program. */
+import { execFile } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { promisify } from 'node:util';
 import { connect } from '@quorate/client';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { rocksdbRefusal, thisHost } from '../../server/storage/engine/choose-engine.js';
 import { until } from '../harness/cluster.js';
-import { type MemberSpec, requirePeer, startMember, untilServing } from '../harness/etcd.js';
+import { type MemberSpec, planMembers, quorateMain, requirePeer, startMember, untilServing } from '../harness/etcd.js';
 import type { RunningProcess } from '../harness/process.js';
-import { recordedStore, runReleasedProgram, unpackMembers } from './left-data.js';
+import { recordedStore, releasedFile, runReleasedProgram, unpackMembers } from './left-data.js';
 import { StoreView } from './store-view.js';
 
+const run = promisify(execFile);
 const timeoutMs = 180_000;
 /** The program first reads what its release wrote, then begins anew in each of `modes`. */
 const stores = [
@@ -36,11 +37,11 @@ afterEach(async () => {
 });
 
 /** The peer ports are those of the data: another run on this machine may still have them. */
-async function start(spec: MemberSpec): Promise<RunningProcess> {
+async function start(spec: MemberSpec, isServing = untilServing): Promise<RunningProcess> {
   return until(`the peer port of ${spec.name}`, timeoutMs, async () => {
     const member = await startMember('quorate', spec);
     started.push(member);
-    await Promise.race([untilServing(member, spec.endpoint).catch(() => undefined), member.exited]);
+    await Promise.race([isServing(member, spec.endpoint).catch(() => undefined), member.exited]);
     const exitCodeOfTakenPort = 6;
     const exit = member.exit();
     if (exit !== undefined && exit.code !== exitCodeOfTakenPort) throw new Error(member.logTail());
@@ -52,7 +53,7 @@ describe.runIf(requirePeer('quorate'))('the data of ab26b6b', () => {
   it.for(stores)('$archive', { timeout: timeoutMs }, async ({ archive, members, modes }, { skip }) => {
     skip(archive.endsWith('rocksdb') && rocksdbRefusal(thisHost()) !== undefined, 'RocksDB does not load here');
     const specs = await unpackMembers(archive, members, root);
-    await Promise.all(specs.map(start));
+    await Promise.all(specs.map((spec) => start(spec)));
     const expected = await recordedStore(archive);
     const keysOnLease = expected.keys.filter(({ lease }) => lease !== '0');
     expect(keysOnLease).toHaveLength(20);
@@ -78,6 +79,64 @@ describe.runIf(requirePeer('quorate'))('the data of ab26b6b', () => {
     await client.kv.delete({ prefix: 'released/' });
     await client.close();
     for (const mode of modes) expect(await runReleasedProgram(endpoints, mode)).toContain('as promised');
+  });
+});
+
+describe.runIf(requirePeer('quorate', 'etcdctl'))('the data of febb792a', { timeout: timeoutMs }, () => {
+  /** `untilServing` needs a read without a login, and these stores have authentication enabled. */
+  const untilLeaderKnown = async (member: RunningProcess): Promise<void> => {
+    const isKnown = async () => member.exit() !== undefined || member.logTail().includes('leader known') || undefined;
+    await until('a leader', timeoutMs, isKnown);
+  };
+
+  async function contentOf({ endpoint }: MemberSpec) {
+    const login = [`--endpoints=${endpoint}`, '--user=root:sample-root', '--dial-timeout=60s', '--command-timeout=60s'];
+    const { header, kvs } = JSON.parse((await run('etcdctl', [...login, 'get', '', '--from-key', '-w=json'])).stdout);
+    const kvsSha256 = createHash('sha256').update(JSON.stringify(kvs)).digest('hex');
+    return { keys: kvs.length, revision: header.revision, kvsSha256 };
+  }
+
+  const recorded = async (archive: string) =>
+    JSON.parse(await readFile(releasedFile('febb792a', `${archive}.json`), 'utf8'));
+
+  async function runProgram(specs: readonly MemberSpec[], mode: 'write' | 'read'): Promise<void> {
+    const endpoints = specs.map(({ endpoint }) => endpoint);
+    expect(await runReleasedProgram(endpoints, mode, 'febb792a')).toBe(`program of febb792a: ${mode} holds`);
+  }
+
+  it.for([
+    { archive: 'one-rocksdb', members: 1 },
+    { archive: 'one-classic', members: 1 },
+    { archive: 'three-classic', members: 3 },
+  ])('$archive opens whole, and the released program reads it', async ({ archive, members }, { skip }) => {
+    skip(archive.endsWith('rocksdb') && rocksdbRefusal(thisHost()) !== undefined, 'RocksDB does not load here');
+    const specs = await unpackMembers(archive, members, root, 'febb792a');
+    await Promise.all(specs.map((spec) => start(spec, untilLeaderKnown)));
+    for (const spec of specs) expect(await contentOf(spec)).toEqual(await recorded(archive));
+    await runProgram(specs, 'read');
+  });
+
+  it('the backup is restored with all keys, users and schedules', async () => {
+    const specs = await planMembers(1, root);
+    for (const spec of specs) {
+      const flags = ['--name', spec.name, '--data-dir', spec.dataDir, '--initial-advertise-peer-urls', spec.peerUrl];
+      await run(process.execPath, [quorateMain, 'restore', releasedFile('febb792a', 'backup.db.gz'), ...flags]);
+      await start(spec, untilLeaderKnown);
+      const [{ revision, ...content }, { revision: saved, ...expected }] = [
+        await contentOf(spec),
+        await recorded('one-classic'),
+      ];
+      expect(content).toEqual(expected);
+      expect(revision).toBeGreaterThanOrEqual(saved);
+    }
+    await runProgram(specs, 'read');
+  });
+
+  it('the released program fills a new cluster and reads it', async () => {
+    const specs = await planMembers(1, root);
+    await Promise.all(specs.map((spec) => start(spec)));
+    await runProgram(specs, 'write');
+    await runProgram(specs, 'read');
   });
 });
 

@@ -10,15 +10,26 @@ import type { MemberSpec } from '../harness/etcd.js';
 import { freePort } from '../harness/ports.js';
 
 const run = promisify(execFile);
-const folder = resolve(import.meta.dirname, '../testdata/released/ab26b6b');
+const repository = resolve(import.meta.dirname, '../..');
 
-/** The ids of the members follow from these URLs. */
-const peerUrl = (number: number): string => `http://127.0.0.1:${26_310 + number}`;
+export type Release = 'ab26b6b' | 'febb792a';
+
+export const releasedFile = (release: Release, name: string): string =>
+  join(repository, 'test/testdata/released', release, name);
+
+/** The ids of the members follow from their peer URLs. */
+const PEER_PORTS: Readonly<Record<Release, number>> = { ab26b6b: 26_310, febb792a: 31_310 };
 
 /** Unpacks an archive under `root`. Nobody dials a member that is alone, so it listens on any free port. */
-export async function unpackMembers(archive: string, count: number, root: string): Promise<readonly MemberSpec[]> {
+export async function unpackMembers(
+  archive: string,
+  count: number,
+  root: string,
+  release: Release = 'ab26b6b',
+): Promise<readonly MemberSpec[]> {
+  const peerUrl = (number: number): string => `http://127.0.0.1:${PEER_PORTS[release] + number}`;
   await mkdir(root, { recursive: true });
-  await run('tar', ['-xzf', join(folder, `${archive}.tgz`), '-C', root]);
+  await run('tar', ['-xzf', releasedFile(release, `${archive}.tgz`), '-C', root]);
   const numbers = Array.from({ length: count }, (_, place) => place + 1);
   const initialCluster = numbers.map((number) => `m${number}=${peerUrl(number)}`).join(',');
   return Promise.all(
@@ -57,7 +68,7 @@ export interface RecordedStore {
 
 /** Ids have more digits than a number keeps. */
 async function readJson(name: string) {
-  const text = await readFile(join(folder, name), 'utf8');
+  const text = await readFile(releasedFile('ab26b6b', name), 'utf8');
   return JSON.parse(text.replaceAll(/:(\d+)(?=[,}])/g, ':"$1"'));
 }
 
@@ -83,7 +94,10 @@ export async function recordedStore(archive: string): Promise<RecordedStore> {
 export async function runReleasedProgram(
   endpoints: readonly string[],
   mode: 'write' | 'read' | 'both',
+  release: Release = 'ab26b6b',
 ): Promise<string> {
-  const { stdout } = await run(process.execPath, [join(folder, 'program.mjs'), endpoints.join(','), mode]);
+  const { stdout } = await run(process.execPath, [releasedFile(release, 'program.mjs'), endpoints.join(','), mode], {
+    cwd: repository,
+  });
   return stdout.trim();
 }

@@ -25,7 +25,7 @@ export async function buildRelease(commit: string): Promise<string> {
   try {
     await checkOut(commit, building);
     const workspaces = ['--workspace', 'server', '--workspace', 'proto', '--include-workspace-root'];
-    await run('npm', ['ci', '--no-audit', '--no-fund', ...workspaces], { cwd: building });
+    await run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund', ...workspaces], { cwd: building });
     await run(join(building, 'node_modules/.bin/tsc'), ['-b', 'server'], { cwd: building });
     // Another run may have been faster: then its result stays.
     await rename(building, place).catch((error: unknown) => {

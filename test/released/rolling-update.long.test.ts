@@ -1,5 +1,5 @@
 /**
- * A running cluster goes from the first release (commit ab26b6b) to today's and back, member by member, while clients
+ * A running cluster goes from each release to today's and back, member by member, while clients
  * write, watch and hold locks: they notice nothing. QUORATE_EXPLORE=1 does it ten times.
  */
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -14,10 +14,10 @@ const buildTimeoutMs = 600_000;
 const times = runs({ always: 1, exploring: 10 });
 const timeoutMs = 300_000 * times;
 
-describe.runIf(requirePeer('quorate'))('a rolling update from ab26b6b', () => {
+describe.runIf(requirePeer('quorate')).each(['ab26b6b', 'febb792a'])('a rolling update from %s', (release) => {
   let oldMain = '';
   beforeAll(async () => {
-    oldMain = await buildRelease('ab26b6b');
+    oldMain = await buildRelease(release);
   }, buildTimeoutMs);
 
   it('and back loses nothing and refuses nothing', { timeout: timeoutMs }, async () => {
