@@ -1,0 +1,100 @@
+/**
+ * Executes the Dockerfile without a container engine. Each stage is a folder, the build context holds exactly the files that the
+ * ignore file lets through, and the entry point runs on the image's Node.js release. The base images are not tested.
+ */
+import { execFile } from 'node:child_process';
+import { cp, mkdir, mkdtemp, readFile, rm } from 'node:fs/promises';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { basename, delimiter, join, posix, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { afterAll, expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../client/index.js';
+import { memberArguments, planMembers, untilServing } from '../harness/etcd.js';
+import { installNode } from '../harness/node-release.js';
+import { startProcess } from '../harness/process.js';
+
+const run = promisify(execFile);
+const root = resolve(import.meta.dirname, '../..');
+const scratch = await mkdtemp(join(tmpdir(), 'quorate-image-'));
+const dockerfile = await readFile(join(root, 'deploy/docker/Dockerfile'), 'utf8');
+const node = await installNode(/NODE_IMAGE=node:(\d+)/.exec(dockerfile)?.[1] ?? '', scratch);
+
+afterAll(() => rm(scratch, { recursive: true, force: true }));
+
+async function copyContext(target: string): Promise<void> {
+  const rules = await readFile(join(root, 'deploy/docker/Dockerfile.dockerignore'), 'utf8');
+  const ignore = createRequire(import.meta.url)('@balena/dockerignore')({ ignorecase: false }).add(rules);
+  const { stdout } = await run('git', ['ls-files', '-z'], { cwd: root });
+  for (const file of ignore.filter(stdout.split('\0').filter(Boolean))) await cp(join(root, file), join(target, file));
+}
+
+interface Stage {
+  readonly folder: string;
+  workdir: string;
+  readonly env: Record<string, string>;
+  entryPoint: string[];
+}
+
+/** Returns the last stage. Absolute paths of the Dockerfile lead into the folder of their stage. */
+async function build(nodeFolder: string): Promise<Stage> {
+  const stageNamed = (name: string): Stage => ({ folder: join(scratch, name), workdir: '/', env: {}, entryPoint: [] });
+  let stage = stageNamed('context');
+  await copyContext(stage.folder);
+  const inStage = (path: string): string => join(stage.folder, posix.resolve(stage.workdir, path));
+  const relocated = (word: string): string => (word.startsWith('/') ? inStage(word) : word);
+  for (const line of dockerfile.replaceAll('\\\n', '').match(/^[A-Z]+ .*/gm) ?? []) {
+    const [instruction = '', ...words] = line.split(/\s+/);
+    const args = words.filter((word) => !word.startsWith('--'));
+    if (instruction === 'FROM') {
+      stage = stageNamed(args[2] ?? 'image');
+      if (args[0] === '$NODE_IMAGE') await cp(join(nodeFolder, 'node'), inStage('/usr/local/bin/node'));
+    } else if (instruction === 'WORKDIR') {
+      stage.workdir = args[0] ?? '';
+      await mkdir(inStage('.'), { recursive: true });
+    } else if (instruction === 'COPY') {
+      const from = stageNamed(/--from=(\S+)/.exec(line)?.[1] ?? 'context').folder;
+      const target = args.pop() ?? '';
+      for (const source of args) {
+        const destination = inStage(target.endsWith('/') ? target + basename(source) : target);
+        await cp(join(from, source), destination, { recursive: true, verbatimSymlinks: true });
+      }
+    } else if (instruction === 'RUN') {
+      const env = { ...process.env, PATH: `${inStage('/usr/local/bin')}${delimiter}${withoutCheckout()}` };
+      await run('sh', ['-c', words.map(relocated).join(' ')], { cwd: inStage('.'), env });
+    } else if (instruction === 'ENV') {
+      for (const [name = '', value = ''] of args.map((pair) => pair.split('='))) stage.env[name] = relocated(value);
+    } else if (instruction === 'ENTRYPOINT') {
+      stage.entryPoint = JSON.parse(words.join(' ')).map(relocated);
+    } else {
+      expect(['ARG', 'EXPOSE', 'USER', 'LABEL']).toContain(instruction);
+    }
+  }
+  return stage;
+}
+
+/** npm puts the checkout's own tools on the PATH of a test. */
+function withoutCheckout(): string {
+  return (process.env['PATH'] ?? '')
+    .split(delimiter)
+    .filter((folder) => !folder.startsWith(root))
+    .join(delimiter);
+}
+
+it.skipIf(node === undefined)('the image builds from its context, and its entry point serves clients', async () => {
+  const { folder, env, entryPoint } = await build(node ?? '');
+  const [program = '', ...args] = entryPoint;
+  const [spec] = await planMembers(1, scratch);
+  if (spec === undefined) throw new Error('one member was planned');
+  const command = join(folder, 'usr/local/bin', program);
+  const member = await startProcess({ command, args: [...args, ...memberArguments(spec)], logFile: spec.logFile, env });
+  onTestFinished(async () => void (await member.stop()));
+  await untilServing(member, spec.endpoint);
+  const client = await connect(spec.endpoint);
+  await client.kv.put('greeting', 'hello');
+  expect((await client.kv.get('greeting'))?.text()).toBe('hello');
+  await client.close();
+  // The backup runs in a worker thread, which loads its own files.
+  const backup = [join(root, 'dist/ctl/quoratectl.cjs'), 'backup', 'save', join(scratch, 'backup.db')];
+  await run(process.execPath, [...backup, '--endpoints', spec.endpoint, '--timeout', '60s']);
+});
