@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { connect, isQuorateError, type Term } from '@quorate/client';
+import { connect, isQuorateError, type Term } from 'quorate';
 
 const me = process.argv[2] ?? `instance ${process.pid}`;
 const ending = new AbortController();

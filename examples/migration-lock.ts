@@ -2,7 +2,7 @@
  * Every instance of an app runs this before it serves: one of them brings the schema up to date, the others wait and find
  * it done. An instance that dies in the middle loses the lock within its ttl, and the next one goes on where it stopped.
  */
-import { connect, put } from '@quorate/client';
+import { connect, put } from 'quorate';
 
 const migrations = ['create table users', 'add column email to users', 'create index on users (email)'];
 const me = process.argv[2] ?? `instance ${process.pid}`;

@@ -2,7 +2,7 @@
  * Start it as often as you like: each run of the schedule happens on one of them. The rule is for every two seconds, so that there is
  * something to see; at three every night it would be `0 3 * * *`.
  */
-import { connect, put } from '@quorate/client';
+import { connect, put } from 'quorate';
 
 const me = process.argv[2] ?? `reporter ${process.pid}`;
 const client = await connect(process.env['QUORATE_ENDPOINTS'] ?? '127.0.0.1:2379', { name: me });

@@ -3,7 +3,7 @@
  * within the ttl and a little; when it is told to end (SIGTERM, Ctrl-C), at once.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { connect, isQuorateError, put } from '@quorate/client';
+import { connect, isQuorateError, put } from 'quorate';
 
 const me = process.argv[2] ?? `worker ${process.pid}`;
 const ending = new AbortController();

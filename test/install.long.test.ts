@@ -10,6 +10,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { memberArguments, planMembers, untilServing } from './harness/etcd.js';
 import { installNode } from './harness/node-release.js';
+import { installPackage, pack } from './harness/package.js';
 import { startProcess } from './harness/process.js';
 
 const run = promisify(execFile);
@@ -19,20 +20,12 @@ const installTimeoutMs = 600_000;
 const scratch = await mkdtemp(join(tmpdir(), 'quorate-install-'));
 const [node20, node24] = await Promise.all([installNode('20', scratch), installNode('24', scratch)]);
 const ways = [
-  { from: 'a packed tarball', node: node20 ?? '', source: packed, folder: join(scratch, 'tarball') },
+  { from: 'a packed tarball', node: node20 ?? '', source: () => pack(scratch), folder: join(scratch, 'tarball') },
   // A release for which RocksDB has no prebuilt binding: npm must not compile it.
   { from: 'git', node: node24 ?? '', source: async () => `git+file://${root}`, folder: join(scratch, 'git') },
 ];
 
 afterAll(() => rm(scratch, { recursive: true, force: true }));
-
-/** As it was built before the tests: members of other tests run these files. */
-async function packed(): Promise<string> {
-  const { stdout } = await run('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', scratch], {
-    cwd: root,
-  });
-  return join(scratch, stdout.trim().split('\n').at(-1) ?? '');
-}
 
 function environment(node: string): Readonly<Record<string, string>> {
   return { PATH: `${node}${delimiter}${process.env['PATH']}` };
@@ -48,10 +41,7 @@ async function readmeProgram(word: string, endpoint: string): Promise<string> {
 }
 
 async function install({ node, source, folder }: (typeof ways)[number]): Promise<void> {
-  await mkdir(folder);
-  await writeFile(join(folder, 'package.json'), '{ "type": "module" }');
-  const env = { ...process.env, ...environment(node) };
-  await run('npm', ['install', '--no-audit', '--no-fund', await source(), 'node-cron@4'], { cwd: folder, env });
+  await installPackage(await source(), folder, environment(node));
 }
 
 describe.skipIf(node20 === undefined || node24 === undefined)('the package quorate', () => {

@@ -1,13 +1,19 @@
-/** The programs of examples/, several of each at once against a member, as they stand there. */
+/** The programs of examples/, copied into a project that has installed the packed package. Several of each run at once. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { cp, mkdtemp, rm } from 'node:fs/promises';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../client/index.js';
 import { until } from '../harness/cluster.js';
 import { requirePeer, useMembers } from '../harness/etcd.js';
+import { installPackage, pack } from '../harness/package.js';
 
 const root = resolve(import.meta.dirname, '../..');
+const project = await mkdtemp(join(tmpdir(), 'quorate-example-project-'));
+const tsx = createRequire(import.meta.url).resolve('tsx');
 const PATIENCE_MS = 30_000;
 /** What the examples ask for. */
 const TTL_MS = 3_000;
@@ -19,8 +25,8 @@ class Program {
   readonly child: ChildProcess;
 
   constructor(file: string, name: string, endpoint: string) {
-    const args = ['--conditions=quorate-source', '--import', 'tsx', join(root, 'examples', file), name];
-    this.child = spawn(process.execPath, args, { cwd: root, env: { ...process.env, QUORATE_ENDPOINTS: endpoint } });
+    const args = ['--import', tsx, file, name];
+    this.child = spawn(process.execPath, args, { cwd: project, env: { ...process.env, QUORATE_ENDPOINTS: endpoint } });
     this.child.stdout?.on('data', (chunk: Buffer) => {
       this.stdout += chunk.toString();
     });
@@ -47,6 +53,8 @@ class Program {
   }
 }
 
+afterAll(() => rm(project, { recursive: true }));
+
 describe.runIf(requirePeer('quorate'))('the examples', { timeout: 4 * PATIENCE_MS }, () => {
   const cluster = useMembers('quorate', 1);
   let running: Program[] = [];
@@ -56,6 +64,11 @@ describe.runIf(requirePeer('quorate'))('the examples', { timeout: 4 * PATIENCE_M
     running = names.map((name) => new Program(file, name, endpoint));
     return running;
   };
+
+  beforeAll(async () => {
+    await installPackage(await pack(project), project);
+    await cp(join(root, 'examples'), project, { recursive: true });
+  }, 600_000);
 
   afterEach(() => {
     for (const { child } of running) child.kill('SIGKILL');
