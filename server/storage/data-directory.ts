@@ -7,7 +7,7 @@ import { access, chmod, mkdir, open, readFile, rename, stat } from 'node:fs/prom
 import { dirname, join, resolve } from 'node:path';
 import { EngineError, type EngineName } from './engine/engine.js';
 import { holdsWrites } from './engine/files/engine-files.js';
-import { codeOf, ifThere, isMissing, syncPath } from './files.js';
+import { codeOf, ifThere, isMissing, syncDirectoryEntries } from './files.js';
 import { type IdentityFile, identityMissing, parseIdentity } from './identity.js';
 import { DAMAGE_ADVICE, DataDirectoryError } from './storage-errors.js';
 
@@ -53,7 +53,8 @@ async function makeDurableDirectory(path: string): Promise<void> {
   const firstMade = await makeDirectory(path);
   if (firstMade === undefined) return;
   // A new folder is an entry in its parent, and lost in a power cut until that one is synced.
-  for (let made = path; made.length >= firstMade.length; made = dirname(made)) await syncPath(dirname(made));
+  for (let made = path; made.length >= firstMade.length; made = dirname(made))
+    await syncDirectoryEntries(dirname(made));
 }
 
 /** Answers the first folder that was missing. */
@@ -142,5 +143,5 @@ async function replaceFile(path: string, text: string): Promise<void> {
     await file.close();
   }
   await rename(aside, path);
-  await syncPath(dirname(path));
+  await syncDirectoryEntries(dirname(path));
 }

@@ -13,15 +13,21 @@ async function fileBytes(path: string): Promise<number> {
   return (await ifThere(stat(path)))?.size ?? 0;
 }
 
-/** Whatever was written to its files survives a power cut afterwards. */
+/** Syncs every file of a folder, and the folder itself. */
 export async function syncFolder(folder: string): Promise<void> {
-  for (const name of await readdir(folder)) await syncPath(join(folder, name));
-  await syncPath(folder);
+  // Windows syncs a file only through a handle with write access.
+  const flags = process.platform === 'win32' ? 'r+' : 'r';
+  for (const name of await readdir(folder)) await syncPath(join(folder, name), flags);
+  await syncDirectoryEntries(folder);
 }
 
-/** Of a folder: which files it has, and their names. */
-export async function syncPath(path: string): Promise<void> {
-  const file = await open(path, 'r');
+/** Makes the creation, renaming and removal of files in a folder durable. Node.js cannot sync a directory on Windows. */
+export async function syncDirectoryEntries(folder: string): Promise<void> {
+  if (process.platform !== 'win32') await syncPath(folder, 'r');
+}
+
+async function syncPath(path: string, flags: 'r' | 'r+'): Promise<void> {
+  const file = await open(path, flags);
   try {
     await file.sync();
   } finally {
