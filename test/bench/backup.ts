@@ -13,7 +13,7 @@ import { PutRequest } from '@quorate/proto/etcd/kv.js';
 import { percentile, spreadOf } from '../e2e/figures.js';
 import { Cluster, ClusterMember, until } from '../harness/cluster.js';
 import { planMembers, type Program, quorateMain } from '../harness/etcd.js';
-import { mayRaisePriority } from '../harness/priority.js';
+import { mayRaisePriority, MEASURING_PRIORITY } from '../harness/priority.js';
 import { RawClient } from '../harness/raw-client.js';
 import { fill } from './fill.js';
 import { aligned } from './report.js';
@@ -26,8 +26,6 @@ const PUTS_AT_A_TIME = 16;
 const PUTS_ALONE_MS = 7_000;
 const START_MS_MAX = 300_000;
 const ELSEWHERE = '/dev/shm';
-/** For whoever measures, where that is allowed: else it would measure its own wait for a processor. Its children begin with it. */
-const MEASURING = -15;
 const MB = 1_000_000;
 
 export interface BackupOptions {
@@ -108,7 +106,7 @@ async function measure({ program, members }: Cluster, { puts, keys, file, folder
   const memory = memoryOf(pid);
   const beganAt = performance.now();
   const save = ['etcdctl', '--endpoints', endpoint, 'snapshot', 'save', file];
-  puts.meanwhile.push(...(await putsWhile(endpoint, () => run('nice', '-n', String(-MEASURING), ...save))));
+  puts.meanwhile.push(...(await putsWhile(endpoint, () => run('nice', '-n', String(-MEASURING_PRIORITY), ...save))));
   const savedMs = performance.now() - beganAt;
   const memoryMb = (memory.peak() - memory.now) / MB;
   const restoredMs = await restoreMs(program, file, folder);
@@ -139,7 +137,7 @@ async function putsWhile(endpoint: string, work: () => Promise<unknown>): Promis
     }
   });
   const mayGoFirst = mayRaisePriority();
-  if (mayGoFirst) setPriority(MEASURING);
+  if (mayGoFirst) setPriority(MEASURING_PRIORITY);
   await work().finally(() => {
     isOver = true;
   });

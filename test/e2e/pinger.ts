@@ -4,12 +4,10 @@ import { setPriority } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import { RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { serve } from '../bench/remote-process.js';
-import { mayRaisePriority } from '../harness/priority.js';
+import { mayRaisePriority, MEASURING_PRIORITY } from '../harness/priority.js';
 import { RawClient } from '../harness/raw-client.js';
 
 const PAUSE_MS = 10;
-/** Before the members. Behind them it sent two of three requests only, and measured how long it waited for a processor itself. */
-const MEASURING = -15;
 
 export type PingerQuestion =
   | { readonly kind: 'start'; readonly endpoint: string }
@@ -43,7 +41,7 @@ async function ping(endpoint: string): Promise<readonly number[]> {
 }
 
 if (process.platform === 'linux' && mayRaisePriority()) {
-  for (const thread of readdirSync('/proc/self/task')) setPriority(Number(thread), MEASURING);
+  for (const thread of readdirSync('/proc/self/task')) setPriority(Number(thread), MEASURING_PRIORITY);
 }
 serve(async (question: PingerQuestion) => {
   if (question.kind === 'stop') {

@@ -83,9 +83,10 @@ describe.runIf(hasSubject() && requirePeer('etcdctl'))(`${subject}: one member`,
       const named = await Promise.all(
         threads.map(async (thread) => [await readFile(`/proc/${pid}/task/${thread}/comm`, 'utf8'), thread] as const),
       );
-      // The first ones after the main thread are those of V8.
-      const helper = Number(threads[2]);
-      expect(getPriority(helper)).toBe(mayRaisePriority() ? -4 : 0);
+      // V8's four worker threads cannot be told from the others by name. No other code sets this priority.
+      const raised = threads.filter((thread) => getPriority(Number(thread)) === -4);
+      if (mayRaisePriority()) expect(raised.length).toBeGreaterThanOrEqual(4);
+      else expect(raised).toEqual([]);
       const merging = named.filter(([name]) => name.startsWith('rocksdb:'));
       expect(merging.length).toBeGreaterThan(0);
       const expected = mayRaisePriority() ? 0 : 3;

@@ -17,11 +17,11 @@ const LOADS = [
   '40,000 puts at once',
   'answers of 20 MB that nobody reads',
   'values of 1 MiB',
+  '100,000 keys that are deleted and compacted',
 ] as const satisfies readonly LoadQuestion['kind'][];
-/** The last step of a deletion is not sliced. Beside this load nobody is elected, and its figure is only printed. */
-const DELETIONS = '100,000 keys that are deleted and compacted';
 const LOAD_MS = 10_000;
-const P999_MS_MAX = 50;
+/** A p99.9 rests on a few samples, and that of either program varies by this factor between two runs. */
+const RATIO_MAX = 2;
 
 /** What 999 of 1,000 small reads take at most beside each load, in ms: the longer of two runs. */
 async function delaysOf(program: 'etcd' | 'quorate'): Promise<readonly number[]> {
@@ -43,7 +43,6 @@ async function delaysOf(program: 'etcd' | 'quorate'): Promise<readonly number[]>
       console.log(`${program} beside ${load}: p99.9 ${delay.toFixed(1)} ms, at first ${first.toFixed(1)} ms`);
       delays.push(Math.max(first, delay));
     }
-    console.log(`${program} beside ${DELETIONS}: p99.9 ${(await delayBeside(DELETIONS)).toFixed(1)} ms`);
     pinger.end();
     loader.end();
     expect((await cluster.untilSettled()).term).toBe(term);
@@ -52,12 +51,12 @@ async function delaysOf(program: 'etcd' | 'quorate'): Promise<readonly number[]>
 }
 
 it.runIf(isExploring)(
-  `beside any load, 999 of 1,000 answers take ${P999_MS_MAX} ms at most, and nobody is elected`,
+  `under any load, the p99.9 of small reads is at most ${RATIO_MAX} times that of etcd, and no election starts`,
   async () => {
-    // Printed beside the others, to tell a slow machine from a slow member.
-    await delaysOf('etcd');
+    const etcd = await delaysOf('etcd');
     const quorate = await delaysOf('quorate');
-    const slow = LOADS.filter((_, place) => (quorate[place] ?? Infinity) > P999_MS_MAX);
-    expect(slow).toEqual([]);
+    const ratios = LOADS.map((load, index) => ({ load, ratio: (quorate[index] ?? Infinity) / (etcd[index] ?? 0) }));
+    console.table(ratios);
+    expect(ratios.filter(({ ratio }) => ratio > RATIO_MAX)).toEqual([]);
   },
 );

@@ -10,3 +10,6 @@ export function mayRaisePriority(): boolean {
     return false;
   }
 }
+
+/** Nice value of a measuring process. It is ahead of the members, so that it does not measure its own wait for a CPU. */
+export const MEASURING_PRIORITY = -15;
