@@ -247,7 +247,7 @@ export class StateMachine {
       case 'changeAlarm':
         return this.#applyAlarmChange(command);
       case 'leaseGrant':
-        return this.#told(grantLease(this.#store, command, entryIndex));
+        return this.#told(grantLease(this.#store, command, entryIndex, this.#userIdOf(caller)));
       case 'leaseRevoke':
         return this.#told(revokeLease(this.#store, command, this.#sessions.timeMs, this.#prepared(command)));
       case 'leaseExpire':

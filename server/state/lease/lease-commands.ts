@@ -37,11 +37,12 @@ export function grantLease(
   store: Store,
   { id, ttlMs }: LeaseGrantCommand,
   grantedIndex: number,
+  owner = 0,
 ): LeaseOutcome | Refusal {
   if (ttlMs > LEASE_TTL_MS_MAX) return refuse('LEASE_TTL_TOO_LARGE', `${ttlMs} ms, at most ${LEASE_TTL_MS_MAX}`);
   if (id === 0n || !Number.isSafeInteger(ttlMs) || ttlMs < 1) return refuse('INVALID_LEASE', `${id} for ${ttlMs} ms`);
   if (store.leases.get(id) !== undefined) return refuse('LEASE_EXISTS', `lease ${id}`);
-  const lease: LeaseInfo = { id, ttlMs, remainingMs: 0, grantedIndex };
+  const lease: LeaseInfo = { id, ttlMs, remainingMs: 0, grantedIndex, ...(owner !== 0 && { owner }) };
   store.leases.set(lease);
   return {
     result: { kind: 'leaseGrant', id, ttlMs },

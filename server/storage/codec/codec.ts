@@ -117,19 +117,21 @@ export function memberFrom(record: storageProto.MemberRecord): MemberRecord {
   return { id, name, peerUrls, clientUrls, ...(removed && { isRemoved: true }), ...(willVote && { willVote }) };
 }
 
-export function encodeLease({ id, ttlMs, remainingMs, grantedIndex }: LeaseInfo): Uint8Array {
+export function encodeLease({ id, ttlMs, remainingMs, grantedIndex, owner = 0 }: LeaseInfo): Uint8Array {
   const message: storageProto.StoredLease = {
     id,
     ttlMs: BigInt(ttlMs),
     remainingMs: BigInt(remainingMs),
     grantedIndex: BigInt(grantedIndex),
+    owner: BigInt(owner),
   };
   return writer.encode((to) => storageProto.StoredLease.encode(message, to));
 }
 
 export function decodeLease(payload: Buffer): LeaseInfo {
-  const { id, ttlMs, remainingMs, grantedIndex } = storageProto.StoredLease.decode(payload);
-  return { id, ttlMs: safe(ttlMs), remainingMs: safe(remainingMs), grantedIndex: safe(grantedIndex) };
+  const { id, ttlMs, remainingMs, grantedIndex, owner } = storageProto.StoredLease.decode(payload);
+  const lease = { id, ttlMs: safe(ttlMs), remainingMs: safe(remainingMs), grantedIndex: safe(grantedIndex) };
+  return owner === 0n ? lease : { ...lease, owner: safe(owner) };
 }
 
 export function encodeActive({ generation, logStart }: ActiveGeneration): Uint8Array {

@@ -8,6 +8,7 @@ import type { MemberRecord, SessionReply, StateWrite } from '../../state/result.
 import type { EngineOp } from '../engine/engine.js';
 import { stateSubkey } from './keys.js';
 import { isPlain } from './plain-reply.js';
+import { stateOp } from './record-ops.js';
 
 /** What is counted differently begins differently. */
 const RECORD = 1;
@@ -23,6 +24,10 @@ export function termOfWrite(write: StateWrite): number | undefined {
   if (write.kind === 'grantClock') {
     const { lastPlace, lastToken, changes } = write.clock;
     return mixed(mixed(mixed(GRANT_CLOCK, lastPlace), lastToken), changes) >>> 0;
+  }
+  // Older releases do not record the owner of a lease. The generation is no part of a record's checksum.
+  if (write.kind === 'putLease' && write.lease.owner !== undefined) {
+    return termOfRecord(stateOp(0, { ...write, lease: { ...write.lease, owner: 0 } }));
   }
   if (write.kind === 'member') return termOfMember(write.member);
   return write.kind === 'putReply' ? termOfReply(write.reply) : undefined;

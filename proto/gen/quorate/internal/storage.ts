@@ -126,6 +126,8 @@ export interface StoredLease {
   remainingMs: bigint;
   /** The log entry that granted it. */
   grantedIndex: bigint;
+  /** The id of the user that granted it; 0: unknown. Older releases drop this field, so state sums exclude it. */
+  owner: bigint;
 }
 
 /** What all sessions share. */
@@ -875,7 +877,7 @@ export const MemberRecord: MessageFns<MemberRecord> = {
 };
 
 function createBaseStoredLease(): StoredLease {
-  return { id: 0n, ttlMs: 0n, remainingMs: 0n, grantedIndex: 0n };
+  return { id: 0n, ttlMs: 0n, remainingMs: 0n, grantedIndex: 0n, owner: 0n };
 }
 
 export const StoredLease: MessageFns<StoredLease> = {
@@ -903,6 +905,12 @@ export const StoredLease: MessageFns<StoredLease> = {
         throw new globalThis.Error("value provided for field message.grantedIndex of type uint64 too large");
       }
       writer.uint32(32).uint64(message.grantedIndex);
+    }
+    if (message.owner !== 0n) {
+      if (BigInt.asUintN(64, message.owner) !== message.owner) {
+        throw new globalThis.Error("value provided for field message.owner of type uint64 too large");
+      }
+      writer.uint32(40).uint64(message.owner);
     }
     return writer;
   },
@@ -952,6 +960,14 @@ export const StoredLease: MessageFns<StoredLease> = {
             message.grantedIndex = reader.uint64() as bigint;
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.owner = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -977,6 +993,7 @@ export const StoredLease: MessageFns<StoredLease> = {
     message.grantedIndex = (object.grantedIndex !== undefined && object.grantedIndex !== null)
       ? BigInt(object.grantedIndex)
       : 0n;
+    message.owner = (object.owner !== undefined && object.owner !== null) ? BigInt(object.owner) : 0n;
     return message;
   },
 };
