@@ -21,6 +21,11 @@ export class WireReader {
     return this.#position;
   }
 
+  /** True once a read has met malformed or truncated bytes. */
+  get isLost(): boolean {
+    return this.#isLost;
+  }
+
   /** Whether it stands at `end`, and was never lost. */
   isAt(end: number): boolean {
     return this.#position === end && !this.#isLost;

@@ -4,6 +4,7 @@ import { storedCrcOf } from './crc32c.js';
 import { malformedBlock } from './damage.js';
 import type { FileWindow } from './file-window.js';
 import { uncompress } from './snappy.js';
+import { entriesEnd } from './table-entries.js';
 import type { BlockPlace, TableFooter } from './table-footer.js';
 
 /** Type and checksum. */
@@ -11,11 +12,11 @@ export const TRAILER_BYTES = 5;
 const COMPRESSED = 1;
 /** Snappy's densest element has 3 bytes and copies 64. */
 const EXPANSION_MAX = 22;
-/** The index ends with the places at which a key stands as a whole, here all of them, and with their count. */
-const PLACE_BYTES = 4;
 
 /** With its trailer, until the next read of the file. Undefined when it is damaged. */
 export async function readBlock(file: FileWindow, { at, size }: BlockPlace): Promise<Buffer | undefined> {
+  // The footer has no checksum, so a corrupt size must not reach the allocation.
+  if (at + size + TRAILER_BYTES > file.size) return undefined;
   const bytes = await file.from(at, size + TRAILER_BYTES);
   const isWhole = bytes.length >= size + TRAILER_BYTES;
   const isIntact = isWhole && storedCrcOf(bytes, 0, size + 1) === bytes.readInt32LE(size + 1);
@@ -58,13 +59,15 @@ export async function readIndex(
 }
 
 function* indexEntries(index: Buffer, hasLengths: boolean): Generator<IndexEntry> {
-  const end = index.length - PLACE_BYTES * (1 + index.readUInt32LE(index.length - PLACE_BYTES));
-  const reader = new WireReader(index);
+  const end = entriesEnd(index);
+  const reader = new WireReader(index.subarray(0, end));
   while (reader.position < end) {
     reader.varint(); // What the key has in common with the one before: nothing.
     const keyBytes = reader.varint();
     if (hasLengths) reader.varint();
     const lastKey = reader.next(keyBytes);
-    yield { lastKey, place: { at: reader.varint(), size: reader.varint() } };
+    const place = { at: reader.varint(), size: reader.varint() };
+    if (reader.isLost) throw malformedBlock('an index entry is truncated');
+    yield { lastKey, place };
   }
 }

@@ -22,6 +22,15 @@ const PLACE_BYTES = 4;
 /** Of keys together: one piece of memory for each key would cost more than the reading. */
 const MEMORY_BYTES = 64 * 1024;
 
+/** Returns the offset at which the entries of a data or index block end and its restart points begin. */
+export function entriesEnd(block: Buffer): number {
+  if (block.length < PLACE_BYTES) throw malformedBlock(`it has only ${block.length} bytes`);
+  const places = block.readUInt32LE(block.length - PLACE_BYTES);
+  const end = block.length - PLACE_BYTES * (places + 1);
+  if (end < 0) throw malformedBlock(`${block.length} bytes cannot hold ${places} restart points`);
+  return end;
+}
+
 export class EntryReader {
   #memory = Buffer.alloc(0);
   /** Where the last key stands in there, its operation included, and where it ends. */
@@ -33,9 +42,7 @@ export class EntryReader {
    * intact. Blocks are read in their order.
    */
   read(block: Buffer, entries: TableEntry[]): void {
-    if (block.length < PLACE_BYTES) throw malformedBlock(`it has only ${block.length} bytes`);
-    const places = block.readUInt32LE(block.length - PLACE_BYTES);
-    const end = block.length - PLACE_BYTES * (places + 1);
+    const end = entriesEnd(block);
     const reader = new WireReader(block);
     while (reader.position < end) {
       const common = reader.varint();
