@@ -15,6 +15,7 @@ import type { Refusal } from '../state/refusal.js';
 import type { Applied, CommandResult, Outcome } from '../state/result.js';
 import type { Opened } from '../state/state-machine.js';
 import { type Consistency, LINEARIZABLE } from './consistency.js';
+import { assertGrantRoom } from './grant-room.js';
 import type { Header, RequestOptions } from './member.js';
 import { LIMITS } from '../node/limits.js';
 import type { ProposalWaiter } from '../node/proposals.js';
@@ -88,6 +89,7 @@ export class Requests {
     const { caller = NOBODY } = options ?? {};
     try {
       if (command.kind === 'txn') this.assertQuick(command);
+      if (command.kind === 'grantAcquire') assertGrantRoom(this.#node.machine.grants, command);
       const { abandon } = this.#node.propose(command, waiting.deadline, waiting, { stamp, caller });
       return { answer: waiting.promise, abandon };
     } catch (error) {
