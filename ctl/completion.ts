@@ -54,8 +54,9 @@ async function liveNames(
     import('./connection/cluster.js'),
     import('./connection/names.js'),
   ]);
+  const namespace = command?.isNamespaced === true ? given.text('namespace') : undefined;
   // Nobody is asked for a password in the middle of a line.
-  const cluster = await Cluster.open(settings, { ...host, isInputTerminal: false }, ending.signal);
+  const cluster = await Cluster.open(settings, { ...host, isInputTerminal: false }, ending.signal, namespace);
   const timer = setTimeout(() => ending.abort(new Error('late')), NAMES_MS);
   try {
     return await namesOf(cluster, what, typed);

@@ -79,9 +79,12 @@ async function execute(host: Host, { args, rest, values }: CommandLine, spec: Co
   const ending = new AbortController();
   const interrupted = (name: string): void => ending.abort(new Failure('interrupted', `ended by ${name}`));
   const forget = spec.takesSignals === true ? undefined : host.onSignal(['SIGINT', 'SIGTERM'], interrupted);
+  const namespace = spec.isNamespaced === true ? given.text('namespace') : undefined;
   let opened: Promise<Cluster> | undefined;
   const cluster = (): Promise<Cluster> => {
-    opened ??= import('./connection/cluster.js').then((module) => module.Cluster.open(settings, host, ending.signal));
+    opened ??= import('./connection/cluster.js').then((module) =>
+      module.Cluster.open(settings, host, ending.signal, namespace),
+    );
     return opened;
   };
   const output = new Output(host, format, hasColours);

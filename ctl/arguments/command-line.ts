@@ -3,7 +3,7 @@ import { parseArgs } from 'node:util';
 import { closestMatch } from 'leven';
 import { misuse } from '../core/failure.js';
 import { booleanFrom, type Values } from '../core/given.js';
-import { globalOptions, watchOption } from '../table/global-options.js';
+import { globalOptions, namespaceOption, watchOption } from '../table/global-options.js';
 import type { CommandSpec, OptionSpec } from '../table/spec.js';
 
 export interface CommandLine {
@@ -100,7 +100,12 @@ export function unknownCommand(words: readonly string[], commands: readonly Comm
 }
 
 export function optionsFor(command: CommandSpec): readonly OptionSpec[] {
-  return [...command.options, ...(command.isRepeatable === true ? [watchOption] : []), ...globalOptions];
+  return [
+    ...command.options,
+    ...(command.isNamespaced === true ? [namespaceOption] : []),
+    ...(command.isRepeatable === true ? [watchOption] : []),
+    ...globalOptions,
+  ];
 }
 
 /** The longest name that the words begin with. */
@@ -117,7 +122,7 @@ export function commandFrom(
 }
 
 function optionsOf(commands: readonly CommandSpec[]): readonly OptionSpec[] {
-  return [...globalOptions, watchOption, ...commands.flatMap(({ options }) => options)];
+  return [...globalOptions, namespaceOption, watchOption, ...commands.flatMap(({ options }) => options)];
 }
 
 /** An option takes a value everywhere or nowhere: which command is meant is not known yet. */

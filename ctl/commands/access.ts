@@ -2,7 +2,7 @@
 import { decodeSavedSecret } from '@quorate/client/internal/saved-text';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { type Permission, Permission_Type } from '@quorate/proto/etcd/permission.js';
-import { endOfPrefix, rangeFrom, type WireRange } from '../connection/ranges.js';
+import { endOfPrefix, inNamespace, rangeFrom, type WireRange } from '../connection/ranges.js';
 import { misuse } from '../core/failure.js';
 import { jsonBytes, oneLine, shownBytes } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
@@ -183,7 +183,7 @@ export const roleGrantPermission: Command = async ({ args, given, output, cluste
   const [name = '', right = '', ...keys] = args;
   const permType = types[right as keyof typeof types];
   if (permType === undefined) throw misuse(`a right is read, write or readwrite, not ${JSON.stringify(right)}`);
-  const range = rangeFrom(keys, given);
+  const range = inNamespace(given.text('namespace') ?? '', rangeFrom(keys, given));
   const { calls } = await cluster();
   const request = { name, perm: { permType, ...range } };
   await calls.any(AuthDefinition, methods.roleGrantPermission, request, WRITE);
@@ -194,7 +194,7 @@ export const roleGrantPermission: Command = async ({ args, given, output, cluste
 
 export const roleRevokePermission: Command = async ({ args, given, output, cluster }) => {
   const [role = '', ...keys] = args;
-  const range = rangeFrom(keys, given);
+  const range = inNamespace(given.text('namespace') ?? '', rangeFrom(keys, given));
   const { calls } = await cluster();
   await calls.any(AuthDefinition, methods.roleRevokePermission, { role, ...range }, WRITE);
   const text = `role ${role} has no permission of its own for ${keysText({ permType: 0, ...range })} any more`;

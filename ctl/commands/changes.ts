@@ -1,7 +1,7 @@
 /** What happens to keys, and what has happened to them. */
 import type { Revision, WatchBatch, WatchEvent } from '@quorate/client';
 import { type Change, type KeyHistory, readHistory } from '../connection/key-history.js';
-import { isSingle, rangeFrom } from '../connection/ranges.js';
+import { clientRange, rangeFrom } from '../connection/ranges.js';
 import { Failure } from '../core/failure.js';
 import { jsonBytes, oneLine, shownBytes } from '../output/text.js';
 import { listView, type View } from '../output/view.js';
@@ -9,8 +9,7 @@ import type { Command } from './command.js';
 
 /** Goes on through every outage until somebody ends it. */
 export const watch: Command = async ({ args, given, output, cluster, signal }) => {
-  const wire = rangeFrom(args, given);
-  const range = isSingle(wire) ? wire.key : { start: wire.key, end: wire.rangeEnd };
+  const range = clientRange(rangeFrom(args, given));
   const from = given.number('rev', 1);
   const eventsMax = given.number('events', 1) ?? Infinity;
   const client = await (await cluster()).client();
@@ -60,8 +59,8 @@ function eventView(json: unknown, what: string, key: Uint8Array, value?: Uint8Ar
 
 export const history: Command = async ({ args, output, cluster }) => {
   const [key = ''] = args;
-  const { calls, target } = await cluster();
-  const found = await readHistory(calls, Buffer.from(key), target.timeoutMs);
+  const { calls, target, namespace } = await cluster();
+  const found = await readHistory(calls, Buffer.from(namespace + key), target.timeoutMs);
   const begins = found.compactedRevision;
   const note = begins === 0 ? undefined : `history begins at revision ${begins}: what was before it is compacted`;
   if (found.changes.length === 0) {

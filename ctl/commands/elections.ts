@@ -1,10 +1,11 @@
 /** Who leads what. */
 import type { Observation } from '@quorate/client';
-import { ageText, findQueues, queueJson, readGrants, whoIs } from '../connection/grants.js';
+import type { Cluster } from '../connection/cluster.js';
+import { ageText, findQueues, listQueues, queueJson, splitFullName, whoIs } from '../connection/grants.js';
 import { fromMember } from '../connection/local-answer.js';
 import { allAddresses } from '../connection/members.js';
 import { readRenewals } from '../connection/renewals.js';
-import { Failure } from '../core/failure.js';
+import { Failure, ifDenied } from '../core/failure.js';
 import { jsonBytes, oneLine, shownBytes } from '../output/text.js';
 import { listView, rawLines, type View } from '../output/view.js';
 import type { Command } from './command.js';
@@ -14,7 +15,7 @@ export const ls: Command = async ({ args, given, output, cluster }) => {
   const { calls } = await cluster();
   const [prefix = ''] = args;
   const isLocal = given.has('local');
-  const { queues, member } = await readGrants(calls, undefined, isLocal);
+  const { queues, member } = await listQueues(await cluster(), isLocal);
   await output.show(
     listView({
       rows: queues.filter(({ kind, name, granted, waitingCount }) => {
@@ -41,7 +42,7 @@ export const show: Command = async (call) => {
   const [name = ''] = call.args;
   const isLocal = call.given.has('local');
   const { calls } = await call.cluster();
-  const found = await findQueues(calls, name, ['election'], isLocal).catch(ofEtcd);
+  const found = await findQueues(await call.cluster(), name, ['election'], isLocal).catch(ofEtcd);
   const [queue] = found?.queues ?? [];
   if (queue === undefined) return showEtcdQueue(call, name, 'election');
   const leases = queue.granted.map(({ lease }) => lease);
@@ -56,9 +57,9 @@ export const show: Command = async (call) => {
 };
 
 export const observe: Command = async ({ args, given, output, cluster, signal }) => {
-  const [name = ''] = args;
   const eventsMax = given.number('events', 1) ?? Infinity;
-  const client = await (await cluster()).client();
+  const { namespace, name } = await locateElection(await cluster(), args[0] ?? '');
+  const client = await (await cluster()).client({ namespace });
   let told = 0;
   for await (const observation of client.election(name).observe({ signal })) {
     await output.event(observationView(observation));
@@ -68,6 +69,16 @@ export const observe: Command = async ({ args, given, output, cluster, signal })
   signal.throwIfAborted();
   return 'done';
 };
+
+/** Resolves a full name from `elections ls`. Any other text names an election of the selected namespace. */
+async function locateElection(cluster: Cluster, text: string): Promise<{ namespace: string; name: string }> {
+  const plain = { namespace: cluster.namespace, name: text };
+  const full = splitFullName(text, ['election']);
+  if (full === undefined || full.namespace === '') return plain;
+  const found = await findQueues(cluster, text, ['election']).catch(ifDenied);
+  const isFullName = found?.queues[0]?.fullName.toString() === cluster.namespace + text;
+  return isFullName ? { namespace: cluster.namespace + full.namespace, name: full.name } : plain;
+}
 
 function observationView(observation: Observation): View {
   if (observation === null) return { json: null, text: () => 'nobody leads', raw: () => '\n' };
@@ -81,7 +92,7 @@ function observationView(observation: Observation): View {
 
 export const resign: Command = async (call) => {
   const [name = ''] = call.args;
-  const { queues } = await findQueues((await call.cluster()).calls, name, ['election']);
+  const { queues } = await findQueues(await call.cluster(), name, ['election']);
   const token = call.given.number('token', 1) ?? queues[0]?.granted[0]?.token;
   if (token === undefined) throw new Failure('notFound', `nobody leads ${JSON.stringify(name)}`);
   return takeAway(call, name, queues, token);

@@ -10,7 +10,7 @@ import { isLocal } from './keys.js';
 
 export const ls: Command = async ({ args, given, output, cluster }) => {
   const { calls } = await cluster();
-  const { children, revision, member } = await listFolder(calls, folderFrom(args[0]), isLocal(given));
+  const { children, revision, member } = await listFolder(await cluster(), folderFrom(args[0]), isLocal(given));
   await output.show(
     listView({
       rows: children,
@@ -32,10 +32,10 @@ export const ls: Command = async ({ args, given, output, cluster }) => {
 const DEPTH_MAX = 100;
 
 export const tree: Command = async ({ args, given, output, cluster }) => {
-  const { calls } = await cluster();
+  const { calls, namespace } = await cluster();
   const folder = folderFrom(args[0]);
   const depth = Math.min(given.number('depth', 1) ?? Infinity, DEPTH_MAX);
-  const options = { keysOnly: true, serializable: isLocal(given) };
+  const options = { keysOnly: true, namespace, serializable: isLocal(given) };
   const { entries, revision, member } = await readRange(calls, prefixRange(folder), options);
   const keys = entries.map(({ key }) => key);
   const lines = branches(keys, folder.length, depth, '');

@@ -13,7 +13,7 @@ import { RangeRequest_SortOrder, RangeRequest_SortTarget } from '@quorate/proto/
 import { type Entry, type Found, type ReadOptions, readRange } from '../connection/keys.js';
 import { fromMember } from '../connection/local-answer.js';
 import { hexId, idFrom } from '../connection/ids.js';
-import { isSingle, rangeFrom, type WireRange } from '../connection/ranges.js';
+import { clientRange, isSingle, rangeFrom, type WireRange } from '../connection/ranges.js';
 import { Failure, misuse } from '../core/failure.js';
 import type { Given } from '../core/given.js';
 import { counted, manyLines, oneLine, shownBytes } from '../output/text.js';
@@ -33,8 +33,8 @@ export const get: Command = async (call) => {
   const { args, given, output } = call;
   const range = rangeFrom(args, given);
   const isOne = isSingle(range);
-  const { calls } = await call.cluster();
-  const found = await readRange(calls, range, { ...wishesFrom(given), serializable: isLocal(given) });
+  const { calls, namespace } = await call.cluster();
+  const found = await readRange(calls, range, { ...wishesFrom(given), namespace, serializable: isLocal(given) });
   const note = isLocal(given) ? await fromMember(calls, found.member) : undefined;
   if (given.has('count-only')) {
     await output.show({ ...countView(found), note });
@@ -114,7 +114,7 @@ export const put: Command = async (call) => {
 export const del: Command = async (call) => {
   const { args, given, output } = call;
   const wire = rangeFrom(args, given);
-  const range = isSingle(wire) ? wire.key : { start: wire.key, end: wire.rangeEnd };
+  const range = clientRange(wire);
   const expected = given.number('if-rev', 1);
   const prevKv = given.has('prev-kv');
   const client = await (await call.cluster()).client();

@@ -73,7 +73,6 @@ async function acquired(call: Call, name: string, ttl: number, signal: AbortSign
   const waitMs = given.has('no-wait') ? 0 : (given.duration('wait') ?? Infinity);
   const giveUpAt = performance.now() + waitMs;
   const client = await patientClient(await call.cluster(), {
-    namespace: given.text('namespace'),
     giveUpAt,
     signal,
     onWait: (reason) => output.note(`quoratectl: waits for the cluster: ${reason}`),

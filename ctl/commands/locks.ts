@@ -9,6 +9,7 @@ import {
   ageText,
   attemptJson,
   findQueues,
+  listQueues,
   lockKinds,
   type Queue,
   queueJson,
@@ -30,7 +31,7 @@ export const ls: Command = async ({ args, given, output, cluster }) => {
   const [prefix = ''] = args;
   const isLocal = given.has('local');
   const olderMs = given.duration('older') ?? 0;
-  const { queues, member } = await readGrants(calls, undefined, isLocal);
+  const { queues, member } = await listQueues(await cluster(), isLocal);
   const rows = queues.filter(
     ({ kind, name, granted, waitingCount }) =>
       kind !== 'election' &&
@@ -69,14 +70,14 @@ export const show: Command = async (call) => {
   const [name = ''] = call.args;
   const isLocal = call.given.has('local');
   const { calls } = await call.cluster();
-  const found = await findQueues(calls, name, lockKinds, isLocal).catch(ofEtcd);
+  const found = await findQueues(await call.cluster(), name, lockKinds, isLocal).catch(ofEtcd);
   if (found === undefined || found.queues.length === 0) return showEtcdQueue(call, name, 'lock');
   const { queues } = found;
   const leases = queues.flatMap(({ granted }) => granted.map(({ lease }) => lease));
   const renewals = await readRenewals(calls, leases, await allAddresses(calls));
   // Who waits in a circle holds and waits for other locks than this one.
   const isWaitedFor = queues.some(({ waitingCount }) => waitingCount > 0);
-  const all = isWaitedFor ? (await readGrants(calls, undefined, isLocal)).queues : queues;
+  const all = isWaitedFor ? (await listQueues(await call.cluster(), isLocal)).queues : queues;
   const circles = circlesIn(all).filter((circle) =>
     circle.some(({ waitsFor }) => queues.some((queue) => waitsFor === `${queue.kind} ${queue.name}`)),
   );
@@ -128,8 +129,8 @@ export function ofEtcd(error: unknown): undefined {
 }
 
 export async function showEtcdQueue(call: Call, name: string, what: 'lock' | 'election'): Promise<'done'> {
-  const { calls } = await call.cluster();
-  const queue = await readEtcdQueue(calls, name, call.given.has('local'));
+  const { calls, namespace } = await call.cluster();
+  const queue = await readEtcdQueue(calls, namespace + name, call.given.has('local'));
   if (queue.length === 0) {
     const hint = `\`quoratectl ${what}s ls\` lists those that there are`;
     throw new Failure('notFound', `nobody holds or waits for the ${what} ${JSON.stringify(name)}`, { hint });
@@ -164,7 +165,7 @@ export const force: Command = async (call) => {
       `\`quoratectl locks show ${shellWord(name)}\` says it`,
     );
   }
-  const { queues } = await findQueues((await call.cluster()).calls, name, lockKinds);
+  const { queues } = await findQueues(await call.cluster(), name, lockKinds);
   return takeAway(call, name, queues, token);
 };
 
@@ -197,10 +198,10 @@ export async function takeAway(call: Call, name: string, queues: readonly Queue[
 }
 
 /** Undefined: it was taken away, and what came after that is not known. */
-function queueNow({ calls }: Cluster, queue: Queue): Promise<Queue | undefined> {
+function queueNow({ calls, namespace }: Cluster, queue: Queue): Promise<Queue | undefined> {
   const range = { key: queue.fullName, rangeEnd: Buffer.alloc(0) };
   const empty = { ...queue, granted: [], waiting: [], waitingCount: 0 };
-  return readGrants(calls, range).then(
+  return readGrants(calls, range, false, namespace).then(
     ({ queues: [now = empty] }) => now,
     () => undefined,
   );

@@ -1,5 +1,6 @@
 /** Schedules: what runs when, and what became of it. */
 import type { PastRun, ScheduleInfo } from '@quorate/client';
+import { listSchedules, openSchedule } from '../connection/schedules.js';
 import { shownDuration } from '../core/duration.js';
 import { Failure } from '../core/failure.js';
 import type { Column } from '../output/grid.js';
@@ -29,10 +30,11 @@ function runText({ state, scheduledAt }: PastRun): string {
 }
 
 export const ls: Command = async ({ output, cluster }) => {
-  const client = await (await cluster()).client();
+  const { schedules, gap } = await listSchedules(await cluster());
+  if (gap !== undefined) output.note(`other namespaces may have more schedules (${gap}): select one with --namespace`);
   await output.show(
     listView({
-      rows: await client.schedules.list(),
+      rows: schedules,
       columns,
       raw: ({ name }) => name,
       json: (schedule) => schedule,
@@ -43,8 +45,7 @@ export const ls: Command = async ({ output, cluster }) => {
 };
 
 export const history: Command = async ({ args, output, cluster }) => {
-  const [name = ''] = args;
-  const client = await (await cluster()).client();
+  const { client, name } = await openSchedule(await cluster(), args[0] ?? '');
   const rows = await client.schedules.history(name);
   if (rows.length === 0) throw new Failure('notFound', `no runs are known of a schedule ${JSON.stringify(name)}`);
   await output.show(
@@ -69,8 +70,7 @@ export const history: Command = async ({ args, output, cluster }) => {
 
 /** Beside its rule, on one of the instances. */
 export const trigger: Command = async ({ args, output, cluster }) => {
-  const [name = ''] = args;
-  const client = await (await cluster()).client();
+  const { client, name } = await openSchedule(await cluster(), args[0] ?? '');
   const scheduledAt = await client.schedules.trigger(name);
   const when = scheduledAt.toISOString();
   await output.show(

@@ -9,7 +9,7 @@ import { type Target, targetOf } from './target.js';
 const CLOSE_MS = 2_000;
 
 export interface ClientOptions {
-  /** What all keys and locks begin with on the members. */
+  /** The prefix of the client's keys and locks. Default: the namespace of the command. */
   readonly namespace?: string | undefined;
   /** Ends the connecting. Default: with the command. */
   readonly signal?: AbortSignal;
@@ -18,23 +18,26 @@ export interface ClientOptions {
 export class Cluster {
   readonly calls: MemberCalls;
   readonly target: Target;
+  /** The value of `--namespace`, or an empty string. */
+  readonly namespace: string;
   readonly #signal: AbortSignal;
   readonly #host: Host;
-  readonly #clients: Promise<Client>[] = [];
+  readonly #clients = new Set<Promise<Client>>();
 
-  private constructor(target: Target, host: Host, signal: AbortSignal) {
+  private constructor(target: Target, host: Host, signal: AbortSignal, namespace: string) {
+    this.namespace = namespace;
     this.target = target;
     this.calls = new MemberCalls(target, signal);
     this.#signal = signal;
     this.#host = host;
   }
 
-  static async open(settings: Settings, host: Host, signal: AbortSignal): Promise<Cluster> {
-    return new Cluster(await targetOf(settings, host), host, signal);
+  static async open(settings: Settings, host: Host, signal: AbortSignal, namespace = ''): Promise<Cluster> {
+    return new Cluster(await targetOf(settings, host), host, signal, namespace);
   }
 
   /** A new one. It is closed with the command. */
-  client({ namespace, signal = this.#signal }: ClientOptions = {}): Promise<Client> {
+  client({ namespace = this.namespace, signal = this.#signal }: ClientOptions = {}): Promise<Client> {
     const { addresses, tls, auth, timeoutMs } = this.target;
     const say = (text: string): void => this.#host.printError(`quoratectl: ${text}\n`);
     const client = connect(addresses, {
@@ -45,10 +48,16 @@ export class Cluster {
       logger: { debug: () => undefined, info: () => undefined, warn: say, error: say },
       ...(tls !== undefined && { tls }),
       ...(auth !== undefined && { auth }),
-      ...(namespace !== undefined && { namespace }),
+      ...(namespace !== '' && { namespace }),
     });
-    this.#clients.push(client);
+    this.#clients.add(client);
     return client;
+  }
+
+  /** Closes a client before the command ends, so that `--watch` does not accumulate connections. */
+  async release(client: Promise<Client>): Promise<void> {
+    this.#clients.delete(client);
+    await (await client).close({ timeout: CLOSE_MS });
   }
 
   async close(): Promise<void> {

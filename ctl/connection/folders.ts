@@ -1,6 +1,6 @@
 /** The folders that `/` makes of keys. Their contents are counted and not read, however much there is. */
+import type { Cluster } from './cluster.js';
 import { readRange } from './keys.js';
-import type { MemberCalls } from './member-calls.js';
 import { endOfPrefix, prefixRange } from './ranges.js';
 
 export interface Child {
@@ -20,8 +20,12 @@ export interface Listing {
 const PAGE = 1_000;
 
 /** `folder` ends with a slash, or is empty. */
-export async function listFolder(calls: MemberCalls, folder: Buffer, serializable: boolean): Promise<Listing> {
-  const options = { serializable, keysOnly: true };
+export async function listFolder(
+  { calls, namespace }: Cluster,
+  folder: Buffer,
+  serializable: boolean,
+): Promise<Listing> {
+  const options = { serializable, namespace, keysOnly: true };
   const whole = prefixRange(folder);
   const children: Child[] = [];
   let { key } = whole;

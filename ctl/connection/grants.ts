@@ -7,9 +7,10 @@ import {
 } from '@quorate/proto/quorate/v1/coordination.js';
 import { shownDuration } from '../core/duration.js';
 import { jsonBytes, shownBytes, textOf } from '../output/text.js';
+import type { Cluster } from './cluster.js';
 import { hexId } from './ids.js';
 import type { MemberCalls } from './member-calls.js';
-import type { WireRange } from './ranges.js';
+import { prefixRange, type WireRange } from './ranges.js';
 
 /** What the client puts before a name, so that names of different kinds have nothing to do with each other. */
 export const lockKinds = ['mutex', 'rwLock', 'semaphore', 'cron'] as const;
@@ -36,7 +37,7 @@ export interface Attempt {
 
 export interface Queue {
   readonly kind: QueueKind;
-  /** As the client has it. */
+  /** The name that clients use. In a namespace other than the selected one, the full name `NAMESPACE` + `KIND/NAME`. */
   readonly name: string;
   /** As the members have it. */
   readonly fullName: Buffer;
@@ -52,8 +53,18 @@ export interface Grants {
   readonly member: string;
 }
 
-/** All queues of a range of names, or of all. */
-export async function readGrants(calls: MemberCalls, range?: WireRange, serializable = false): Promise<Grants> {
+/** Lists the queues of the selected namespace, or of every namespace if none is selected. */
+export function listQueues({ calls, namespace }: Cluster, serializable: boolean): Promise<Grants> {
+  return readGrants(calls, prefixRange(Buffer.from(namespace)), serializable, namespace);
+}
+
+/** Reads the queues of a range of full names, or all queues. The returned names are relative to `namespace`. */
+export async function readGrants(
+  calls: MemberCalls,
+  range?: WireRange,
+  serializable = false,
+  namespace = '',
+): Promise<Grants> {
   const { describe } = CoordinationDefinition.methods;
   const queues: Queue[] = [];
   const waits: GrantWait[] = [];
@@ -62,7 +73,7 @@ export async function readGrants(calls: MemberCalls, range?: WireRange, serializ
   for (;;) {
     const request = describe.requestType.fromPartial({ name, rangeEnd, serializable });
     const { response, member } = await calls.any(CoordinationDefinition, describe, request);
-    queues.push(...response.queues.map(queueFrom));
+    queues.push(...response.queues.map((queue) => queueFrom(queue, namespace)));
     waits.push(...response.waits);
     const last = response.queues.at(-1);
     if (!response.more || last === undefined) return { queues, waits, member };
@@ -72,7 +83,7 @@ export async function readGrants(calls: MemberCalls, range?: WireRange, serializ
 
 /** The queues that a name can mean: one of each kind, and that which members call so. */
 export async function findQueues(
-  calls: MemberCalls,
+  { calls, namespace }: Cluster,
   name: string,
   kinds: readonly QueueKind[],
   serializable = false,
@@ -80,7 +91,7 @@ export async function findQueues(
   const names = [...kinds.map((kind) => `${kind}/${name}`), ...(name.includes('/') ? [name] : [])];
   const rangeEnd = Buffer.alloc(0);
   const found = await Promise.all(
-    names.map((full) => readGrants(calls, { key: Buffer.from(full), rangeEnd }, serializable)),
+    names.map((full) => readGrants(calls, { key: Buffer.from(namespace + full), rangeEnd }, serializable, namespace)),
   );
   const queues = found
     .flatMap((grants) => grants.queues)
@@ -118,12 +129,27 @@ export function attemptJson(attempt: Attempt): object {
   return { ...facts, since, metadata: jsonBytes(metadata), value: jsonBytes(value) };
 }
 
-function queueFrom({ name, granted, waiting, waitingCount }: GrantQueue): Queue {
-  const text = textOf(name) ?? name.toString('latin1');
-  const kind = [...lockKinds, 'election' as const].find((known) => text.startsWith(`${known}/`));
+export interface FullName {
+  readonly namespace: string;
+  readonly kind: QueueKind;
+  readonly name: string;
+}
+
+/** Splits `orders/mutex/stock` at the first of `kinds` that it contains. Members do not record where a namespace ends. */
+export function splitFullName(text: string, kinds: readonly QueueKind[]): FullName | undefined {
+  const match = new RegExp(`^(.*?)(${kinds.join('|')})/(.*)$`, 's').exec(text);
+  if (match === null) return undefined;
+  const [, namespace = '', kind, name = ''] = match;
+  return { namespace, kind: kind as QueueKind, name };
+}
+
+function queueFrom({ name, granted, waiting, waitingCount }: GrantQueue, namespace: string): Queue {
+  const relative = name.subarray(Buffer.byteLength(namespace));
+  const text = textOf(relative) ?? relative.toString('latin1');
+  const parts = splitFullName(text, [...lockKinds, 'election']);
   return {
-    kind: kind ?? 'other',
-    name: kind === undefined ? text : text.slice(kind.length + 1),
+    kind: parts?.kind ?? 'other',
+    name: parts?.namespace === '' ? parts.name : text,
     fullName: name,
     granted: granted.map(attemptFrom),
     waiting: waiting.map(attemptFrom),

@@ -4,7 +4,7 @@ import type { KeyValue as WireKeyValue } from '@quorate/proto/etcd/mvcc.js';
 import { jsonBytes } from '../output/text.js';
 import { hexId } from './ids.js';
 import type { MemberCalls } from './member-calls.js';
-import type { WireRange } from './ranges.js';
+import { inNamespace, type WireRange } from './ranges.js';
 
 /** A key as the client shows it. */
 export class Entry {
@@ -36,6 +36,8 @@ export type ReadOptions = Partial<
 > & {
   /** 0: all. */
   readonly limit?: number;
+  /** Prefix that is added to the range and removed from the returned keys. */
+  readonly namespace?: string;
 };
 
 export interface Found {
@@ -51,8 +53,9 @@ export interface Found {
 const PAGE = 1_000;
 
 /** All of a range at one moment, however large it is. */
-export async function readRange(calls: MemberCalls, range: WireRange, options: ReadOptions = {}): Promise<Found> {
-  const { limit = 0, sortOrder, sortTarget, countOnly = false } = options;
+export async function readRange(calls: MemberCalls, keys: WireRange, options: ReadOptions = {}): Promise<Found> {
+  const { limit = 0, sortOrder, sortTarget, countOnly = false, namespace = '' } = options;
+  const range = inNamespace(namespace, keys);
   // Only in the order of the keys can a page follow another one.
   const isPaged = sortOrder === undefined && sortTarget === undefined && !countOnly && range.rangeEnd.length > 0;
   const entries: Entry[] = [];
@@ -65,7 +68,7 @@ export async function readRange(calls: MemberCalls, range: WireRange, options: R
     const answer = await readPage(calls, { ...options, ...range, key, revision, limit: BigInt(pageLimit) });
     first ??= answer;
     const { kvs, more } = answer.response;
-    for (const kv of kvs) entries.push(new Entry(kv));
+    for (const kv of kvs) entries.push(new Entry({ ...kv, key: kv.key.subarray(Buffer.byteLength(namespace)) }));
     const last = kvs.at(-1);
     if (!isPaged || !more || last === undefined || entries.length === limit) {
       const { response, member } = first;

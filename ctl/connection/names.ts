@@ -3,7 +3,7 @@ import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import type { Cluster } from './cluster.js';
 import { listFolder } from './folders.js';
-import { ageText, lockKinds, type Queue, readGrants, whoIs } from './grants.js';
+import { ageText, listQueues, lockKinds, type Queue, whoIs } from './grants.js';
 
 export interface Named {
   readonly word: string;
@@ -13,12 +13,13 @@ export interface Named {
 const ASK_MS = 300;
 
 /** `what`: as the command table calls the place. `typed`: what is there already. */
-export async function namesOf({ calls }: Cluster, what: string, typed: string): Promise<readonly Named[]> {
+export async function namesOf(cluster: Cluster, what: string, typed: string): Promise<readonly Named[]> {
+  const { calls } = cluster;
   switch (what) {
     case 'LOCK':
-      return queueNames((await readGrants(calls, undefined, true)).queues, lockKinds);
+      return queueNames((await listQueues(cluster, true)).queues, lockKinds);
     case 'ELECTION':
-      return queueNames((await readGrants(calls, undefined, true)).queues, ['election']);
+      return queueNames((await listQueues(cluster, true)).queues, ['election']);
     case 'MEMBER': {
       const { memberList } = ClusterDefinition.methods;
       const { response } = await calls.any(
@@ -41,7 +42,7 @@ export async function namesOf({ calls }: Cluster, what: string, typed: string): 
     case 'KEY':
     case 'FOLDER': {
       const folder = typed.slice(0, typed.lastIndexOf('/') + 1);
-      const { children } = await listFolder(calls, Buffer.from(folder), true);
+      const { children } = await listFolder(cluster, Buffer.from(folder), true);
       return children.map(({ path, keys }) => ({
         word: path.toString('utf8'),
         meaning: keys === undefined ? '' : `${keys} keys`,

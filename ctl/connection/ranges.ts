@@ -1,4 +1,5 @@
 /** Which keys, as people name them on a command line and as the wire has them. */
+import type { KeyRange } from '@quorate/client';
 import { misuse } from '../core/failure.js';
 import type { Given } from '../core/given.js';
 
@@ -44,4 +45,18 @@ export function rangeFrom([key = '', end]: readonly string[], given: Given): Wir
 
 export function isSingle({ rangeEnd }: WireRange): boolean {
   return rangeEnd.length === 0;
+}
+
+/** Moves a range into a namespace. An open-ended range stops at the end of the namespace. */
+export function inNamespace(namespace: string, { key, rangeEnd }: WireRange): WireRange {
+  const prefix = Buffer.from(namespace);
+  const start = Buffer.concat([prefix, key]);
+  if (rangeEnd.length === 0) return { key: start, rangeEnd };
+  return { key: start, rangeEnd: rangeEnd.equals(BOUNDLESS) ? endOfPrefix(prefix) : Buffer.concat([prefix, rangeEnd]) };
+}
+
+/** Converts a range for the SDK, which adds its namespace itself. */
+export function clientRange({ key, rangeEnd }: WireRange): KeyRange {
+  if (rangeEnd.length === 0) return key;
+  return rangeEnd.equals(BOUNDLESS) ? { start: key } : { start: key, end: rangeEnd };
 }

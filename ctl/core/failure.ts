@@ -109,3 +109,9 @@ export function failureOf(error: unknown): Failure {
     { code, outcome, cause: error, ...(hint !== undefined && { hint }) },
   );
 }
+
+/** A `catch` handler that turns a permission error into `undefined` and rethrows every other error. */
+export function ifDenied(error: unknown): undefined {
+  if (failureOf(error).code === 'PERMISSION_DENIED') return undefined;
+  throw error;
+}

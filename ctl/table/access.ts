@@ -113,6 +113,7 @@ export const accessCommands: readonly CommandSpec[] = [
     args: 'ROLE read|write|readwrite KEY [END]',
     summary: 'let a role read or write keys',
     options: [prefix, fromKey],
+    isNamespaced: true,
     load: async () => (await import('../commands/access.js')).roleGrantPermission,
   },
   {
@@ -120,6 +121,7 @@ export const accessCommands: readonly CommandSpec[] = [
     args: 'ROLE KEY [END]',
     summary: 'take back what was granted for exactly these keys',
     options: [prefix, fromKey],
+    isNamespaced: true,
     load: async () => (await import('../commands/access.js')).roleRevokePermission,
   },
 ];

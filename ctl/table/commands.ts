@@ -11,11 +11,16 @@ export interface Group {
   readonly commands: readonly CommandSpec[];
 }
 
+/** Adds `--namespace` to the commands. Leases belong to the whole cluster, so their commands refuse the option. */
+function namespaced(specs: readonly CommandSpec[]): readonly CommandSpec[] {
+  return specs.map((spec) => ({ ...spec, isNamespaced: !spec.name.startsWith('leases ') }));
+}
+
 export const groups: readonly Group[] = [
   { title: 'The cluster', commands: healthCommands },
-  { title: 'Locks, elections, leases', commands: lockCommands },
-  { title: 'Keys', commands: keyCommands },
-  { title: 'Schedules', commands: scheduleCommands },
+  { title: 'Locks, elections, leases', commands: namespaced(lockCommands) },
+  { title: 'Keys', commands: namespaced(keyCommands) },
+  { title: 'Schedules', commands: namespaced(scheduleCommands) },
   { title: 'Members', commands: memberCommands },
   { title: 'Backups', commands: backupCommands },
   { title: 'Users and roles', commands: accessCommands },

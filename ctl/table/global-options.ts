@@ -30,3 +30,9 @@ export const watchOption: OptionSpec = {
   value: 'TIME',
   summary: 'do it again and again, with so much time between',
 };
+
+export const namespaceOption: OptionSpec = {
+  name: 'namespace',
+  value: 'PREFIX',
+  summary: 'client namespace: the prefix of every key and name',
+};

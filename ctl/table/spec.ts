@@ -23,6 +23,8 @@ export interface CommandSpec {
   readonly options: readonly OptionSpec[];
   /** `--watch` repeats it. */
   readonly isRepeatable?: boolean;
+  /** The command accepts `--namespace`. */
+  readonly isNamespaced?: boolean;
   /** All words after its name belong to another program, options as well. */
   readonly passesOn?: boolean;
   /** It does with signals what it wants. */

@@ -1,0 +1,98 @@
+/** Finds schedules across client namespaces. Members keep no list of namespaces, so this takes a bounded scan of the keys. */
+import type { Client, ScheduleInfo } from '@quorate/client';
+import { ifDenied } from '../core/failure.js';
+import { textOf } from '../output/text.js';
+import type { Cluster } from './cluster.js';
+import { splitFullName } from './grants.js';
+import { readRange } from './keys.js';
+import type { MemberCalls } from './member-calls.js';
+import { endOfPrefix, prefixRange, type WireRange } from './ranges.js';
+
+const SCAN_PAGE_KEYS = 1_000;
+const SCAN_PAGES_MAX = 50;
+/** Each namespace takes a connection of its own, one after another. */
+const NAMESPACES_MAX = 100;
+const SCHEDULE_KEY = /^(.+)cron\/[^/]+\/(?:spec|last)$/s;
+
+export interface ScheduleList {
+  /** Schedules outside the selected namespace have their full name, such as `orders/cron/report`. */
+  readonly schedules: readonly ScheduleInfo[];
+  /** Why some namespaces may be missing. */
+  readonly gap: string | undefined;
+}
+
+/** Lists the schedules of the selected namespace, or of every namespace if none is selected. */
+export async function listSchedules(cluster: Cluster): Promise<ScheduleList> {
+  const schedules = [...(await schedulesIn(cluster, cluster.namespace))];
+  if (cluster.namespace !== '') return { schedules, gap: undefined };
+  const scan = await scanNamespaces(cluster.calls).catch(ifDenied);
+  if (scan === undefined) return { schedules, gap: 'this user may not read all keys' };
+  for (const namespace of scan.namespaces) {
+    for (const info of await schedulesIn(cluster, namespace)) {
+      schedules.push({ ...info, name: `${namespace}cron/${info.name}` });
+    }
+  }
+  return { schedules, gap: scan.gap };
+}
+
+/** Returns a client for the schedule that `text` names. A schedule of the selected namespace wins over a full name. */
+export async function openSchedule(cluster: Cluster, text: string): Promise<{ client: Client; name: string }> {
+  const exists = async (namespace: string, name: string): Promise<boolean> =>
+    (await schedulesIn(cluster, namespace).catch(ifDenied))?.some((info) => info.name === name) === true;
+  const full = cluster.namespace === '' ? splitFullName(text, ['cron']) : undefined;
+  if (full && full.namespace !== '' && !(await exists('', text)) && (await exists(full.namespace, full.name))) {
+    return { client: await cluster.client({ namespace: full.namespace }), name: full.name };
+  }
+  return { client: await cluster.client(), name: text };
+}
+
+async function schedulesIn(cluster: Cluster, namespace: string): Promise<readonly ScheduleInfo[]> {
+  const client = cluster.client({ namespace });
+  try {
+    return await (await client).schedules.list();
+  } finally {
+    await cluster.release(client);
+  }
+}
+
+/** Returns the namespaces that have schedules, and why some may be missing. */
+export async function scanNamespaces(
+  calls: MemberCalls,
+  pageKeys = SCAN_PAGE_KEYS,
+): Promise<{ namespaces: readonly string[]; gap: string | undefined }> {
+  const found = new Set<string>();
+  const pending = [prefixRange(Buffer.alloc(0))];
+  for (let pages = 0; pages < SCAN_PAGES_MAX; pages += 1) {
+    const range = pending.shift();
+    if (range === undefined) break;
+    const { entries, more } = await readRange(calls, range, { keysOnly: true, limit: pageKeys });
+    for (const { key } of entries) {
+      const namespace = SCHEDULE_KEY.exec(textOf(key) ?? '')?.[1];
+      if (namespace !== undefined) found.add(namespace);
+    }
+    const [first, last] = [entries[0], entries.at(-1)];
+    if (more && first && last) pending.push(...remainingRanges(first.key, last.key, range.rangeEnd));
+  }
+  const namespaces = [...found].toSorted().slice(0, NAMESPACES_MAX);
+  if (found.size > NAMESPACES_MAX) return { namespaces, gap: `the limit is ${NAMESPACES_MAX} namespaces` };
+  const gap = `the search stops after ${SCAN_PAGES_MAX} pages of ${pageKeys} keys`;
+  return { namespaces, gap: pending.length > 0 ? gap : undefined };
+}
+
+/**
+ * Splits the rest of a range after the page from `first` to `last`. If one folder fills the page, the folder's `cron/` and the
+ * keys after the folder get their own turns, so that a large folder does not use up the scan.
+ */
+function remainingRanges(first: Buffer, last: Buffer, rangeEnd: Buffer): readonly WireRange[] {
+  const common = last.subarray(
+    0,
+    last.findIndex((byte, index) => byte !== first[index]),
+  );
+  const folder = common.subarray(0, common.lastIndexOf('/') + 1);
+  const next = Buffer.concat([last, Buffer.from([0])]);
+  const isOpenEnded = rangeEnd.equals(Buffer.from([0]));
+  const cuts = [Buffer.concat([folder, Buffer.from('cron/')]), endOfPrefix(folder)].filter(
+    (cut) => cut.compare(next) > 0 && (isOpenEnded || cut.compare(rangeEnd) < 0),
+  );
+  return [next, ...cuts].map((key, index) => ({ key, rangeEnd: cuts[index] ?? rangeEnd }));
+}

@@ -1,0 +1,103 @@
+/** quoratectl against programs that connect with a client namespace. */
+import { type Client, connect, put } from '@quorate/client';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { MemberCalls } from '../../ctl/connection/member-calls.js';
+import { scanNamespaces } from '../../ctl/connection/schedules.js';
+import { createConfig } from '../../server/config/config.js';
+import type { RunningServer } from '../../server/run.js';
+import { startServer } from '../../server/server.js';
+import { freePort } from '../harness/ports.js';
+import { type Outcome, runCtl } from './fake-host.js';
+
+let server: RunningServer;
+let orders: Client;
+
+beforeAll(async () => {
+  const urls = {
+    'listen-client-urls': 'http://127.0.0.1:0',
+    'listen-peer-urls': `http://127.0.0.1:${await freePort()}`,
+  };
+  server = await startServer(createConfig({ 'data-dir': ':memory:', ...urls }));
+  orders = await connect(server.clientUrls[0] ?? '', { namespace: 'orders/', timeout: 60_000 });
+  await orders.cron('report', { rule: '0 3 1 1 *', timezone: 'UTC' }, () => undefined);
+  await orders.schedules.trigger('report');
+});
+afterAll(async () => {
+  await orders.close();
+  await server.stop();
+});
+
+function ctl(line: string): Promise<Outcome> {
+  return runCtl(line.split(' '), { environment: { QUORATE_ENDPOINTS: server.clientUrls[0] ?? '' } });
+}
+
+const raw = async (line: string): Promise<string> => (await ctl(`${line} -o raw`)).output;
+
+it('lists and addresses schedules by full name or with --namespace', async () => {
+  expect(await raw('cron ls')).toBe('orders/cron/report\n');
+  expect(await raw('cron ls --namespace orders/')).toBe('report\n');
+  expect((await ctl('cron trigger report')).code).toBe(3);
+  expect((await ctl('cron trigger report --namespace orders/')).code).toBe(0);
+  expect((await ctl('cron trigger orders/cron/report')).code).toBe(0);
+});
+
+it('lists and addresses locks and elections by full name or with --namespace', async () => {
+  const { token } = await orders.mutex('stock').acquire();
+  let resign: (() => void) | undefined;
+  const leading = orders
+    .election('boss')
+    .lead(() => new Promise<void>((resolve) => (resign = resolve)), { value: 'ann' });
+  await expect.poll(() => resign, { timeout: 30_000 }).toBeDefined();
+  expect(await raw('locks ls orders/m')).toBe('orders/mutex/stock\n');
+  expect(await raw('locks ls st --namespace orders/')).toBe('stock\n');
+  expect(await raw('elections ls')).toBe('orders/election/boss\n');
+  expect(await raw('elections ls --namespace other/')).toBe('');
+  for (const name of ['orders/election/boss', 'boss --namespace orders/']) {
+    expect(await raw(`elections show ${name}`)).toBe('ann\n');
+    expect(await raw(`elections observe ${name} --events 1`)).toBe('ann\n');
+  }
+  resign?.();
+  await leading;
+  expect((await ctl(`locks force stock --token ${token} --namespace orders/`)).code).toBe(0);
+});
+
+it('keeps key commands inside the namespace', async () => {
+  for (const line of ['put z outside', 'put a/b 1 --namespace n/']) await ctl(line);
+  expect(await raw('get n/a/b')).toBe('1');
+  expect(await raw('get a --from-key --namespace n/')).toBe('a/b\n');
+  expect(await raw('ls --namespace n/')).toBe('a/\n');
+  expect(await raw('tree --namespace n/')).toBe('a/b\n');
+  expect((await ctl('history a/b --namespace n/')).code).toBe(0);
+  expect(await raw('watch a --from-key --initial --events 1 --namespace n/')).toBe('1\n');
+  expect(await raw('del a --from-key --namespace n/')).toBe('1');
+  expect(await raw('get z')).toBe('outside');
+});
+
+it('grants permissions inside the namespace', async () => {
+  await ctl('role add r');
+  await ctl('role grant-permission r read a --prefix --namespace n/');
+  expect(await raw('role get r')).toBe('read n/a*\n');
+});
+
+it.each(['members ls', 'leases ls'])('%s refuses --namespace', async (command) => {
+  expect((await ctl(`${command} --namespace n/`)).errors).toContain(`${command} does not take --namespace`);
+});
+
+it('finds a namespace with a folder that is larger than the scan, and reports the limit', async () => {
+  const puts = Array.from({ length: 120 }, (_, index) => put(`archive/${index}`, ''));
+  await orders
+    .txn()
+    .then(...puts)
+    .commit();
+  const addresses = server.clientUrls.map((url) => new URL(url).host);
+  const target = { addresses, tls: undefined, auth: undefined, timeoutMs: 60_000, lookMs: 60_000 };
+  const calls = new MemberCalls(target, new AbortController().signal);
+  const scan = await scanNamespaces(calls, 2).finally(() => calls.close());
+  expect(scan).toEqual({ namespaces: ['orders/'], gap: 'the search stops after 50 pages of 2 keys' });
+});
+
+it('cron rm accepts a full name', async () => {
+  await orders.close();
+  expect((await ctl('cron rm orders/cron/report')).code).toBe(0);
+  expect(await raw('cron ls')).toBe('');
+});
