@@ -4,7 +4,7 @@ import { optionsFor, readCommandLine } from './arguments/command-line.js';
 import { Given } from './core/given.js';
 import type { Host } from './core/host.js';
 import { oneLine } from './output/text.js';
-import { contextsFile, readContexts } from './settings/contexts.js';
+import { contextsFile, maskSecrets, readContexts } from './settings/contexts.js';
 import { settingsFrom } from './settings/settings.js';
 import { globalOptions } from './table/global-options.js';
 import type { CommandSpec } from './table/spec.js';
@@ -40,7 +40,10 @@ async function liveNames(
   const { environment } = host;
   const contexts = await readContexts(contextsFile(environment));
   if (what === 'CONTEXT') {
-    return [...contexts.byName].map(([word, { endpoints = '' }]) => ({ word, meaning: endpoints }));
+    return [...contexts.byName].map(([word, { endpoints = '' }]) => ({
+      word,
+      meaning: maskSecrets('endpoints', endpoints),
+    }));
   }
   const { command, values } = readCommandLine(words, commands);
   const options = command === undefined ? globalOptions : optionsFor(command);

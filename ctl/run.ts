@@ -42,7 +42,7 @@ export async function run(host: Host): Promise<number> {
 async function perform(host: Host, line: CommandLine): Promise<Exit | number> {
   const { command, words, values } = line;
   const isAsking = words[0] === 'help' || values.get('help') === true || words.length === 0;
-  if (isAsking) return explain(host, words[0] === 'help' ? words.slice(1) : words);
+  if (isAsking) return explain(host, line, words[0] === 'help' ? words.slice(1) : words);
   if (command === undefined) {
     checkOptionNames(line, commands);
     const help = words.length === 1 ? groupHelp(words[0] ?? '', commands) : undefined;
@@ -54,14 +54,17 @@ async function perform(host: Host, line: CommandLine): Promise<Exit | number> {
   return execute(host, line, command);
 }
 
-async function explain(host: Host, words: readonly string[]): Promise<Exit> {
+async function explain(host: Host, line: CommandLine, words: readonly string[]): Promise<Exit> {
   if (words.length === 0) {
     await host.print(`${overview(groups)}\n`);
     return 'done';
   }
   const { command } = readCommandLine(words, commands);
   const help = command === undefined ? groupHelp(words[0] ?? '', commands) : commandHelp(command);
-  if (help === undefined) throw unknownCommand(words, commands);
+  if (help === undefined) {
+    checkOptionNames(line, commands);
+    throw unknownCommand(words, commands);
+  }
   await host.print(`${help}\n`);
   return 'done';
 }

@@ -14,6 +14,8 @@ export interface CommandLine {
   readonly args: readonly string[];
   readonly rest: readonly string[];
   readonly values: Values;
+  /** Whether `--` stands between two arguments. */
+  readonly hasSplitArgs: boolean;
 }
 
 const DISTANCE_MAX = 3;
@@ -34,32 +36,37 @@ export function readCommandLine(args: readonly string[], commands: readonly Comm
   const takesRest = command !== undefined && (/(^|\s)-- /.test(command.args) || command.passesOn === true);
   const passed = command?.passesOn === true && last !== undefined ? args.slice(last.index + 1) : args.slice(end + 1);
   const isOwn = ({ index }: { readonly index: number }): boolean => !takesRest || index < end;
+  const argPlaces = places.slice(found?.length ?? 0);
   return {
     command,
     words,
-    args:
-      command?.passesOn === true
-        ? []
-        : places
-            .slice(found?.length ?? 0)
-            .filter(isOwn)
-            .map(({ value }) => value),
+    args: command?.passesOn === true ? [] : argPlaces.filter(isOwn).map(({ value }) => value),
     rest: takesRest ? passed : [],
     values: valuesOf(own, optionsOf(commands)),
+    hasSplitArgs: argPlaces.some(({ index }) => index < end) && argPlaces.some(({ index }) => index > end),
   };
 }
 
 /** Throws Failure for options that the command does not take, and for too few or too many words. */
-export function checkCommandLine({ command, args, rest, values }: CommandLine, commands: readonly CommandSpec[]): void {
-  // What follows is checked by whom it is for.
-  if (command === undefined || command.passesOn === true) return;
+export function checkCommandLine(line: CommandLine, commands: readonly CommandSpec[]): void {
+  const { command, args, rest, values } = line;
+  if (command === undefined) return;
   const taken = optionsFor(command);
   for (const [name, value] of values) {
     const option = taken.find((known) => known.name === name);
+    if (option === undefined && command.passesOn === true) {
+      throw misuse(`${dashed(name)} must come after \`${command.name}\``);
+    }
     if (option === undefined) throw unknownOption(name, command, taken, commands);
-    if (option.value === undefined && typeof value === 'string') throw misuse(`--${name} takes no value`);
-    if (option.value !== undefined && typeof value === 'boolean')
-      throw misuse(`--${name} needs a value: ${option.value}`);
+    checkValue(option, value);
+  }
+  // The other program checks the words that are passed on.
+  if (command.passesOn === true) return;
+  if (command.refusesProgram === true && line.hasSplitArgs) {
+    throw misuse(
+      `${command.name} cannot run a program after --`,
+      'pipe its output into the program; for keys that begin with a dash, write -- before KEY',
+    );
   }
   const usage = `quoratectl ${command.name} ${command.args}`.trim();
   const wanted = command.args
@@ -69,6 +76,10 @@ export function checkCommandLine({ command, args, rest, values }: CommandLine, c
   const least = wanted.filter((word) => !word.startsWith('[')).length;
   const most = wanted.some((word) => word.includes('...')) ? Infinity : wanted.length;
   if (args.length < least) throw misuse(`${wanted[args.length]} is missing: ${usage}`);
+  if (args.length > most && command.args === 'USER') {
+    // The extra word is probably a password.
+    throw misuse(`too many arguments: ${usage}`, 'passwords are read from the terminal or from stdin');
+  }
   if (args.length > most) {
     const hint = /-- /.test(command.args) ? 'write -- before the command that is to run' : undefined;
     throw misuse(`${JSON.stringify(args[most])} is one word too many: ${usage}`, hint);
@@ -76,15 +87,19 @@ export function checkCommandLine({ command, args, rest, values }: CommandLine, c
   if (/(^|\s)-- [A-Z]/.test(command.args) && rest.length === 0) throw misuse(`a command is missing after --: ${usage}`);
 }
 
-/** Throws Failure for an option that no command has. Its value may be a password, and must not be reported as an unknown command. */
+/** Throws Failure for an unknown option or a missing value. The next word may be a password, and must not be reported as an unknown command. */
 export function checkOptionNames({ values }: CommandLine, commands: readonly CommandSpec[]): void {
   const known = optionsOf(commands);
-  const unknown = [...values.keys()].find((name) => !known.some((option) => option.name === name));
-  if (unknown === undefined) return;
-  throw misuse(
-    `there is no option ${unknown.length === 1 ? '-' : '--'}${unknown}`,
-    '`quoratectl help` lists the options',
-  );
+  for (const [name, value] of values) {
+    const option = known.find((one) => one.name === name);
+    if (option === undefined) throw misuse(`there is no option ${dashed(name)}`, '`quoratectl help` lists the options');
+    checkValue(option, value);
+  }
+}
+
+function checkValue({ name, value: wanted }: OptionSpec, value: string | boolean): void {
+  if (wanted === undefined && typeof value === 'string') throw misuse(`--${name} takes no value`);
+  if (wanted !== undefined && typeof value === 'boolean') throw misuse(`--${name} needs a value: ${wanted}`);
 }
 
 export function unknownCommand(words: readonly string[], commands: readonly CommandSpec[]): Error {
@@ -143,8 +158,11 @@ function valuesOf(tokens: readonly Token[], options: readonly OptionSpec[]): Val
     if (token.kind !== 'option') continue;
     const option = options.find(({ name, aliases = [] }) => name === token.name || aliases.includes(token.name));
     const isSwitch = option !== undefined && option.value === undefined;
-    const { value = true } = token;
-    const earlier = values.get(token.name);
+    const value =
+      token.value === undefined || (!token.inlineValue && isOption(token.value, options)) ? true : token.value;
+    const earlier = values.get(option?.name ?? token.name);
+    // A later occurrence must not hide that a value is missing.
+    if (!isSwitch && earlier === true) continue;
     if (token.name === 'endpoints' && typeof earlier === 'string' && typeof value === 'string') {
       values.set(token.name, `${earlier},${value}`);
       continue;
@@ -156,6 +174,12 @@ function valuesOf(tokens: readonly Token[], options: readonly OptionSpec[]): Val
     );
   }
   return values;
+}
+
+/** Detects the option in `--endpoints $UNSET --user=root:secret`, which must not become a value that an error quotes. */
+function isOption(word: string, options: readonly OptionSpec[]): boolean {
+  const name = /^--([^=]+)/.exec(word)?.[1];
+  return name !== undefined && (name.endsWith('password') || options.some((option) => option.name === name));
 }
 
 function unknownOption(
@@ -170,12 +194,15 @@ function unknownOption(
   const begun = name.length === 1 ? undefined : names.find((own) => own.startsWith(name));
   const near = begun ?? closest(name, names);
   const isElsewhere = optionsOf(commands).some((option) => option.name === name);
-  const dashed = name.length === 1 ? `-${name}` : `--${name}`;
-  const reason = isElsewhere ? `${command.name} does not take ${dashed}` : `there is no option ${dashed}`;
+  const reason = isElsewhere ? `${command.name} does not take ${dashed(name)}` : `there is no option ${dashed(name)}`;
   return misuse(
     reason,
     near === undefined ? `\`quoratectl help ${command.name}\` lists them` : `did you mean --${near}?`,
   );
+}
+
+function dashed(name: string): string {
+  return name.length === 1 ? `-${name}` : `--${name}`;
 }
 
 function closest(said: string, known: readonly string[]): string | undefined {

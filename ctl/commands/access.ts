@@ -3,7 +3,7 @@ import { decodeSavedSecret } from '@quorate/client/internal/saved-text';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { type Permission, Permission_Type } from '@quorate/proto/etcd/permission.js';
 import { endOfPrefix, inNamespace, rangeFrom, type WireRange } from '../connection/ranges.js';
-import { misuse } from '../core/failure.js';
+import { Failure, failureOf, misuse } from '../core/failure.js';
 import { jsonBytes, oneLine, shownBytes } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
 import type { Call, Command } from './command.js';
@@ -18,7 +18,17 @@ const types = {
 
 export const authEnable: Command = async ({ output, cluster }) => {
   const { calls } = await cluster();
-  await calls.any(AuthDefinition, methods.authEnable, {}, WRITE);
+  const enable = (): Promise<unknown> => calls.any(AuthDefinition, methods.authEnable, {}, WRITE);
+  await enable().catch(async (error: unknown) => {
+    if (failureOf(error).code !== 'ROOT_ROLE_NOT_GRANTED') throw error;
+    // Like etcdctl, create the root role and grant it to the root user.
+    await calls.any(AuthDefinition, methods.roleAdd, { name: 'root' }, WRITE).catch((refusal: unknown) => {
+      if (failureOf(refusal).code !== 'ROLE_EXISTS') throw refusal;
+    });
+    await calls.any(AuthDefinition, methods.userGrantRole, { user: 'root', role: 'root' }, WRITE);
+    output.note('granted the role root to the user root');
+    await enable();
+  });
   await output.show(doneView('users count now: every call needs a login', { enabled: true }));
   return 'done';
 };
@@ -52,9 +62,18 @@ export const userAdd: Command = async (call) => {
 };
 
 export const userPasswd: Command = async (call) => {
-  const [name, said] = splitName(call.args[0] ?? '');
-  const password = said ?? (await newPassword(call, name));
+  const [name = ''] = call.args;
   const { calls } = await call.cluster();
+  if (name.includes(':')) {
+    // The colon is part of the name, as in etcdctl. An unknown name may be NAME:PASSWORD, so it is never printed.
+    await calls.any(AuthDefinition, methods.userGet, { name }).catch((error: unknown) => {
+      const { code } = failureOf(error);
+      if (code !== 'USER_NOT_FOUND') throw error;
+      const hint = 'user passwd does not take NAME:PASSWORD: it reads the password from the terminal or from stdin';
+      throw new Failure('notFound', 'there is no user with this name', { code, hint });
+    });
+  }
+  const password = await newPassword(call, name);
   await calls.any(AuthDefinition, methods.userChangePassword, { name, password, hashedPassword: '' }, WRITE);
   await call.output.show(doneView(oneLine(`user ${name} has a new password`), { user: name }));
   return 'done';

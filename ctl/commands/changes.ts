@@ -2,7 +2,7 @@
 import type { Revision, WatchBatch, WatchEvent } from '@quorate/client';
 import { type Change, type KeyHistory, readHistory } from '../connection/key-history.js';
 import { clientRange, rangeFrom } from '../connection/ranges.js';
-import { Failure } from '../core/failure.js';
+import { Failure, misuse } from '../core/failure.js';
 import { jsonBytes, oneLine, shownBytes } from '../output/text.js';
 import { listView, type View } from '../output/view.js';
 import type { Command } from './command.js';
@@ -11,18 +11,25 @@ import type { Command } from './command.js';
 export const watch: Command = async ({ args, given, output, cluster, signal }) => {
   const range = clientRange(rangeFrom(args, given));
   const from = given.number('rev', 1);
+  if (given.has('allow-future') && from === undefined) throw misuse('--allow-future needs --rev');
   const eventsMax = given.number('events', 1) ?? Infinity;
   const client = await (await cluster()).client();
   const options = {
     signal,
     prevKv: given.has('prev-kv'),
+    allowFuture: given.has('allow-future'),
     initial: given.has('initial'),
     ...(from !== undefined && { from: from as Revision }),
   };
   let told = 0;
   for await (const batch of client.watch(range, options)) {
-    if (batch.kind === 'resync')
-      output.note(`history before revision ${batch.revision} is lost: something may be missing`);
+    if (batch.kind === 'resync') {
+      output.note(
+        from !== undefined && from > batch.revision
+          ? `the cluster has not reached revision ${from}, so the watch starts now: --allow-future waits instead`
+          : `history before revision ${batch.revision} is lost: something may be missing`,
+      );
+    }
     for (const view of viewsOf(batch)) {
       await output.event(view);
       told += 1;

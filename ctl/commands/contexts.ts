@@ -6,6 +6,9 @@ import {
   checkContextName,
   contextFields,
   contextsFile,
+  HIDDEN,
+  maskedContext,
+  maskSecrets,
   readContexts,
   writeContexts,
 } from '../settings/contexts.js';
@@ -16,7 +19,11 @@ import type { Command } from './command.js';
 
 export const ls: Command = async ({ output, host }) => {
   const { current, byName } = await readContexts(contextsFile(host.environment));
-  const rows = [...byName].map(([name, context]) => ({ name, context, isCurrent: name === current }));
+  const rows = [...byName].map(([name, context]) => ({
+    name,
+    context: maskedContext(context),
+    isCurrent: name === current,
+  }));
   await output.show(
     listView({
       rows,
@@ -60,13 +67,10 @@ interface Shown {
   readonly from: string;
 }
 
-const HIDDEN = '(hidden)';
-
 function shownSettings(settings: Settings): readonly Shown[] {
   return [...settings].map(([name, { value, from }]) => {
     if (name === 'password') return { name, value: HIDDEN, from };
-    // etcdctl's form, with the password.
-    return { name, value: name === 'user' ? value.replace(/:.*/s, `:${HIDDEN}`) : value, from };
+    return { name, value: maskSecrets(name, value), from };
   });
 }
 
@@ -93,7 +97,7 @@ export const set: Command = async ({ args, given, output, host }) => {
   const fields = new Map(Object.entries(contexts.byName.get(name) ?? {}));
   for (const field of contextFields) {
     const value = given.text(flagOf[field]);
-    if (field === 'user' && value?.includes(':') === true) {
+    if (value !== undefined && maskSecrets(field, value) !== value) {
       throw misuse(
         'a context holds no password',
         'put it into a file that only you can read, and name that: --password-file',
@@ -108,7 +112,9 @@ export const set: Command = async ({ args, given, output, host }) => {
   await writeContexts(file, { current, byName });
   const isCurrent =
     current === name ? 'is the current context' : `is set; \`quoratectl context use ${name}\` makes it the current one`;
-  await output.show(doneView(oneLine(`${name} ${isCurrent}`), { name, isCurrent: current === name, ...context }));
+  await output.show(
+    doneView(oneLine(`${name} ${isCurrent}`), { name, isCurrent: current === name, ...maskedContext(context) }),
+  );
   return 'done';
 };
 

@@ -33,10 +33,14 @@ export const run: Command = async (call) => {
   const isSkipped = given.oneOf('if-held', ['fail', 'skip']) === 'skip';
   const giveUp = new AbortController();
   let running: GuardedRun | undefined;
-  const forget = onForwardedSignal(call, (signal) => {
-    if (running === undefined) giveUp.abort(signal);
-    else running.signal(signal);
-  });
+  const forget = onForwardedSignal(
+    call,
+    (signal) => {
+      if (running === undefined) giveUp.abort(signal);
+      else running.signal(signal);
+    },
+    given.oneOf('on-hup', ['forward', 'ignore']),
+  );
   // Stopped, this process could not renew the lock, and the command would be killed.
   const stay = host.onSignal(['SIGTSTP'], () => output.note('quoratectl: a holder of a lock cannot be suspended'));
   try {

@@ -32,14 +32,14 @@ export async function listFolder(
   let revision = 0n;
   for (;;) {
     const page = await readRange(calls, { ...whole, key }, { ...options, limit: PAGE, revision });
-    revision = BigInt(page.revision);
+    if (revision === 0n) revision = BigInt(page.revision);
     const found = childrenOf(
       page.entries.map((entry) => entry.key),
       folder.length,
     );
     const last = found.at(-1);
     if (!page.more || last === undefined) {
-      return { children: [...children, ...found], revision: page.revision, member: page.member };
+      return { children: [...children, ...found], revision: Number(revision), member: page.member };
     }
     if (last.keys === undefined) {
       children.push(...found);

@@ -54,7 +54,7 @@ const PAGE = 1_000;
 
 /** All of a range at one moment, however large it is. */
 export async function readRange(calls: MemberCalls, keys: WireRange, options: ReadOptions = {}): Promise<Found> {
-  const { limit = 0, sortOrder, sortTarget, countOnly = false, namespace = '' } = options;
+  const { limit = 0, sortOrder, sortTarget, countOnly = false, namespace = '', revision: wanted = 0n } = options;
   const range = inNamespace(namespace, keys);
   // Only in the order of the keys can a page follow another one.
   const isPaged = sortOrder === undefined && sortTarget === undefined && !countOnly && range.rangeEnd.length > 0;
@@ -64,7 +64,8 @@ export async function readRange(calls: MemberCalls, keys: WireRange, options: Re
   for (;;) {
     const left = limit === 0 ? Infinity : limit - entries.length;
     const pageLimit = isPaged ? Math.min(PAGE, left) : limit;
-    const revision = first?.response.header?.revision ?? options.revision ?? 0n;
+    // The header has the current revision, even in the response to a read of an older one.
+    const revision = wanted > 0n ? wanted : (first?.response.header?.revision ?? 0n);
     const answer = await readPage(calls, { ...options, ...range, key, revision, limit: BigInt(pageLimit) });
     first ??= answer;
     const { kvs, more } = answer.response;

@@ -96,3 +96,16 @@ function recordFrom(value: unknown, what: string): Readonly<Record<string, unkno
 function isCode(error: unknown, code: string): boolean {
   return error instanceof Error && 'code' in error && error.code === code;
 }
+
+export const HIDDEN = '(hidden)';
+
+/** Masks the password in `user:password` and the credentials in endpoint URLs. */
+export function maskSecrets(name: string, value: string): string {
+  if (name === 'user') return value.replace(/:.*/s, `:${HIDDEN}`);
+  // Up to the last @, because a password may contain commas and @.
+  return name === 'endpoints' ? value.replace(/^(\w+:\/\/)?.*@/s, `$1${HIDDEN}@`) : value;
+}
+
+export function maskedContext(context: Context): Context {
+  return Object.fromEntries(Object.entries(context).map(([field, value]) => [field, maskSecrets(field, value)]));
+}

@@ -61,6 +61,9 @@ export interface SettingSources {
 
 /** Throws Failure for a context that is not there. */
 export function settingsFrom({ given, environment, contexts, makesContexts = false }: SettingSources): Settings {
+  if (given.text('endpoints') === '' && !makesContexts) {
+    throw misuse('--endpoints is empty', 'omit the option to use the environment or the current context');
+  }
   const named = given.text('context');
   const name = named ?? isSet(environment['QUORATE_CONTEXT']) ?? contexts.current;
   const context = name === undefined ? undefined : contexts.byName.get(name);

@@ -1,4 +1,5 @@
 /** Commands about locks, elections and the leases that both live by. */
+import { hangupOption, SIGNAL_DETAILS } from './run-signals.js';
 import { type CommandSpec, localOption, type OptionSpec } from './spec.js';
 
 const events: OptionSpec = { name: 'events', value: 'COUNT', summary: 'end after so many' };
@@ -7,6 +8,8 @@ const reason: OptionSpec = { name: 'reason', value: 'TEXT', summary: 'why, for t
 const RUN_DETAILS = `The command starts once the lock is held, and gets QUORATE_LOCK, QUORATE_TOKEN and QUORATE_LEASE in
 its environment. Its words go to it as they are, without a shell. HUP, INT, TERM and QUIT are passed
 on.
+
+${SIGNAL_DETAILS}
 
 When the lock is lost, or cannot be renewed, the command is asked to end (TERM) and killed before
 anybody else can have the lock; so is everything that it has started and that is in its session.
@@ -58,6 +61,7 @@ API are found as well.`,
       { name: 'if-held', value: 'fail|skip', summary: 'what to do when it is not got: exit with 124, or with 0' },
       { name: 'ttl', value: 'TIME', summary: 'how long the lock outlives its holder; default 15s' },
       { name: 'lock-delay', value: 'TIME', summary: 'after a loss, nobody else gets the lock for so long' },
+      hangupOption,
     ],
     takesSignals: true,
     load: async () => (await import('../commands/locks-run.js')).run,

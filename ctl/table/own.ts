@@ -45,7 +45,7 @@ The file holds no passwords. An empty value takes a setting out.`,
     name: 'completion',
     args: 'SHELL',
     summary: 'print what makes bash, zsh or fish complete commands, options and names',
-    details: `bash: add to ~/.bashrc   source <(quoratectl completion bash)
+    details: `bash: add to ~/.bashrc   eval "$(quoratectl completion bash)"
 zsh:  add to ~/.zshrc    source <(quoratectl completion zsh)
 fish: quoratectl completion fish > ~/.config/fish/completions/quoratectl.fish`,
     options: [],

@@ -25,6 +25,8 @@ export interface CommandSpec {
   readonly isRepeatable?: boolean;
   /** The command accepts `--namespace`. */
   readonly isNamespaced?: boolean;
+  /** etcdctl runs the words after `KEY --` as a program. This command cannot, and refuses them. */
+  readonly refusesProgram?: boolean;
   /** All words after its name belong to another program, options as well. */
   readonly passesOn?: boolean;
   /** It does with signals what it wants. */

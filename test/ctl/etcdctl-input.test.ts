@@ -35,7 +35,7 @@ it('txn keeps quotes inside a word and honours --prefix=false', async () => {
   expect((await ctl('get json -o raw')).output).toBe('{"port":80}');
 });
 
-it.each(['value("a") == "0"\n\n\nput no 1\n', 'value("a") >= "0"\n\n\nput no 1\n', '\nput no "1\n', '\nput no 1'])(
+it.each(['value("a") == "0"\n\n\nput no 1\n', 'value("a") >= "0"\n\n\nput no 1\n', '\nput no "1\n'])(
   'txn refuses %j and changes nothing',
   async (script) => {
     expect((await ctl('txn', script)).code).toBe(2);

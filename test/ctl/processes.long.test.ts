@@ -71,7 +71,7 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl in a shell', () => {
     await shell("quoratectl put 'a $(touch hacked) key' x; quoratectl put 'plain' y");
     const complete = async (...words: readonly string[]): Promise<readonly string[]> => {
       const typed = ['quoratectl', ...words].map((word) => `'${word}'`).join(' ');
-      const script = `source <(quoratectl completion bash); COMP_WORDS=(${typed}); COMP_CWORD=${words.length}
+      const script = `eval "$(quoratectl completion bash)"; COMP_WORDS=(${typed}); COMP_CWORD=${words.length}
         _quoratectl; printf '%s\\n' "\${COMPREPLY[@]}"`;
       return (await shell(script)).split('\n').filter(Boolean);
     };

@@ -1,0 +1,88 @@
+/** An etcdctl command line keeps its meaning or is refused, and no error prints a password. */
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { connect, put } from '@quorate/client';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { createConfig } from '../../server/config/config.js';
+import type { RunningServer } from '../../server/run.js';
+import { startServer } from '../../server/server.js';
+import { freePort } from '../harness/ports.js';
+import { type Outcome, runCtl } from './fake-host.js';
+
+const folder = mkdtempSync(join(tmpdir(), 'quorate-ctl-options-'));
+let server: RunningServer;
+
+beforeAll(async () => {
+  const urls = {
+    'listen-client-urls': 'http://127.0.0.1:0',
+    'listen-peer-urls': `http://127.0.0.1:${await freePort()}`,
+  };
+  server = await startServer(createConfig({ 'data-dir': ':memory:', ...urls }));
+});
+afterAll(async () => {
+  await server.stop();
+  rmSync(folder, { recursive: true });
+});
+
+function ctl(line: string, input = ''): Promise<Outcome> {
+  const environment = { QUORATE_ENDPOINTS: server.clientUrls[0] ?? '', XDG_CONFIG_HOME: folder };
+  return runCtl(line.split(' '), { environment, input });
+}
+
+it.each([
+  ['user add alice hunter2', 'too many arguments'],
+  ['user passwd alice:hunter2', 'does not take NAME:PASSWORD'],
+  ['get a --endpoints --user=root:hunter2', '--endpoints needs a value'],
+  ['--endpoints --user root:hunter2 get a', '--endpoints needs a value'],
+  ['--password hunter2 get --help', 'no option --password'],
+  ['context set a --endpoints http://root:hunter2@127.0.0.1:1', 'holds no password'],
+  ['get a --endpoints=', '--endpoints is empty'],
+  ['watch a -- true', 'cannot run a program after --'],
+  ['watch a --allow-future', 'needs --rev'],
+  ['--data-dir=d snapshot restore missing', '--data-dir must come after'],
+])('refuses %s', async (line, reason) => {
+  const { code, errors } = await ctl(line);
+  expect(code).not.toBe(0);
+  expect(errors).toContain(reason);
+  expect(errors).not.toContain('hunter2');
+});
+
+it.each(['context ls', 'context ls -o json', 'context show --context a', '__complete context use '])(
+  '%s masks credentials in a stored URL',
+  async (line) => {
+    const contexts = { a: { endpoints: 'http://root:hunter2@127.0.0.1:1' } };
+    mkdirSync(join(folder, 'quorate'), { recursive: true });
+    writeFileSync(join(folder, 'quorate/contexts.json'), JSON.stringify({ version: 1, contexts }));
+    expect((await ctl(line)).output).toContain('http://(hidden)@127.0.0.1:1');
+  },
+);
+
+it('get --rev reads every page at that revision', async () => {
+  const client = await connect(server.clientUrls[0] ?? '', { timeout: 60_000 });
+  for (let batch = 0; batch < 10; batch += 1) {
+    const puts = Array.from({ length: 100 }, (_, index) => put(`p/${batch}-${index}`, ''));
+    await client
+      .txn()
+      .then(...puts)
+      .commit();
+  }
+  const { revision } = await client.kv.put('p/z', 'old');
+  await client.kv.put('p/z', 'new');
+  await client.close();
+  expect((await ctl(`get p/ --prefix --rev ${revision} --print-value-only -o raw`)).output.trim()).toBe('old');
+});
+
+it('watch --allow-future waits for the revision', async () => {
+  const revision = Number((await ctl('put w 0 -o raw')).output) + 3;
+  const watching = ctl(`watch w --rev ${revision} --allow-future --events 1 -o raw`);
+  for (const value of [1, 2, 3]) await ctl(`put w ${value}`);
+  expect(await watching).toMatchObject({ output: '3\n', errors: '' });
+});
+
+it('user passwd keeps a colon in the name, and auth enable grants the root role', async () => {
+  for (const line of ['user add root:secret', 'user add root:node --no-password']) await ctl(line);
+  expect((await ctl('user passwd root:node', 'other')).output).toBe('user root:node has a new password\n');
+  expect((await ctl('auth enable')).code).toBe(0);
+  expect((await ctl('auth disable --user root:secret')).code).toBe(0);
+});
