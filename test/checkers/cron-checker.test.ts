@@ -26,6 +26,11 @@ class Log {
     return this.#write(at, { last: `${slotAt(slot)} {"claim":"${claim}"}`, [`runs/${slotAt(slot)}`]: record });
   }
 
+  changeRule(at: number, rule: string, next: number): this {
+    const spec = JSON.stringify({ rule, missed: 'once', since: slotAt(at) });
+    return this.#write(at, { spec, last: `${slotAt(1)} {"claim":"first","next":"${slotAt(next)}"}` });
+  }
+
   end(at: number, slot: number, state: string, attempt = 1): this {
     const record = JSON.stringify({ claim: `c${this.#claims}`, attempt, by: 'a', state });
     return this.#write(at, { [`runs/${slotAt(slot)}`]: record });
@@ -69,6 +74,12 @@ describe('a schedule that keeps its promises', () => {
 describe('it is found', () => {
   it.each([
     ['that a slot starts twice', new Log().claim(10, 10).start(10, 10, 5).start(11, 10, 6), ['cron-once']],
+    ['that a rule change drops a slot of both rules', new Log().changeRule(17, '*/5 * * * * *', 20), ['cron-given-up']],
+    [
+      'that a slot of the new rule alone runs late',
+      new Log().changeRule(17, '*/5 * * * * *', 10).claim(17, 15),
+      ['cron-claim'],
+    ],
     ['that a slot starts unclaimed', new Log().start(10, 10, 5), ['cron-once']],
     ['that somebody else runs it', new Log().claim(10, 10).start(10, 10, 5, { by: 'b' }), ['cron-once']],
     ['that a slot is claimed again', new Log().claim(10, 10).claim(11, 10), ['cron-claim']],

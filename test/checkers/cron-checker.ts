@@ -40,6 +40,7 @@ export function checkSchedule(
       'cron-claim',
       story.claims.flatMap((claim) => claimComplaints(claim, story, context)),
     ),
+    ...said('cron-given-up', droppedByRuleChange(story)),
     ...said('cron-once', startsWithoutClaim(story, starts)),
     ...said('cron-order', startsOutOfOrder(story, starts)),
     ...said('cron-overlap', startsBesideOthers(story, starts)),
@@ -48,6 +49,14 @@ export function checkSchedule(
       story.ends.flatMap((end) => givenUpForNothing(end, story, context)),
     ),
   ];
+}
+
+/** A registration must not plan its next run beyond the pending slots that both rules name. */
+function droppedByRuleChange({ specs }: CronStory): readonly string[] {
+  return specs.flatMap(({ at, spec, next }) => {
+    const pending = spec.carried.at(-1);
+    return pending !== undefined && next > pending ? [`the rule change at ${text(at)} drops ${text(pending)}`] : [];
+  });
 }
 
 /** The claim says what may start: that each start has its own is looked at elsewhere. */

@@ -51,9 +51,16 @@ export interface CronEnd extends CronAttempt {
   readonly at: number;
 }
 
+export interface CronRegistration {
+  readonly at: number;
+  readonly spec: CronSpec;
+  /** The next slot that the registration announced in `last`. NaN: none. */
+  readonly next: number;
+}
+
 export interface CronStory {
   readonly schedule: string;
-  readonly specs: readonly { readonly at: number; readonly spec: CronSpec }[];
+  readonly specs: readonly CronRegistration[];
   readonly claims: readonly CronClaim[];
   readonly ends: readonly CronEnd[];
 }
@@ -63,7 +70,7 @@ const MINUTE_MS = 60_000;
 
 /** `writes` of one schedule, in the order of the log. */
 export function storyFrom(schedule: string, writes: readonly CronWrite[]): CronStory {
-  const specs: { at: number; spec: CronSpec }[] = [];
+  const specs: CronRegistration[] = [];
   const claims: CronClaim[] = [];
   const ends: CronEnd[] = [];
   let last = { id: '', slot: 0 };
@@ -72,11 +79,11 @@ export function storyFrom(schedule: string, writes: readonly CronWrite[]): CronS
     const { at, revision } = group[0];
     const valueOf = (key: string): string | undefined => group.find((write) => write.key === key)?.value;
     const specText = valueOf('spec');
-    if (specText !== undefined)
-      specs.push({
-        at,
-        spec: succeeding(specs.at(-1)?.spec, { ...specFrom(specText), asked, carried: [] }, last.slot),
-      });
+    if (specText !== undefined) {
+      const registered = succeeding(specs.at(-1)?.spec, { ...specFrom(specText), asked, carried: [] }, last.slot);
+      const { next = '' } = JSON.parse(valueOf('last')?.slice(SLOT_LENGTH) ?? '{}') as { next?: string };
+      specs.push({ at, spec: registered, next: Date.parse(next) });
+    }
     const spec = specs.at(-1)?.spec;
     const text = valueOf('last');
     const runs = group.flatMap(({ key, value }) =>
