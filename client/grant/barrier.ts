@@ -113,7 +113,7 @@ export class Barrier {
   }
 
   async #register({ own, use, deadlineAt }: Visit, signal: AbortSignal): Promise<void> {
-    const present = put(own, '', use);
+    const present = put(own, '', { lease: use.lease });
     const begun = this.#ports.txn().if(cmp(this.#ready).absent()).then(present).else(get(this.#ready));
     const first = await this.#commit(begun, deadlineAt, signal);
     if (first.ok) return;
