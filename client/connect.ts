@@ -30,13 +30,13 @@ import { type NamesOf, unreadOptions } from './core/option-names.js';
 import { isQuorateError, QuorateError } from './core/quorate-error.js';
 import { randomId } from './grant/random-id.js';
 import { type Clock, systemClock } from './lib/clock.js';
-import { createWarningLogger, type Logger } from './lib/logger.js';
+import { createWarningLogger, type Logger, silentLogger } from './lib/logger.js';
 import { type Random, systemRandom } from './lib/random.js';
 import { decodeSavedSecret } from './lib/saved-text.js';
 import { GrpcTransport } from './transport/grpc-transport.js';
 import { Connections } from './transport/connections.js';
 import { type MemberDoor, MemoryTransport } from './transport/memory-transport.js';
-import type { TlsOptions } from './transport/tls-credentials.js';
+import { TlsMaterial, TlsMaterialError, type TlsOptions } from './transport/tls-credentials.js';
 import type { Connection, Transport } from './transport/transport.js';
 import type { Bytes } from './wire/bytes.js';
 import { namespaceFrom } from './wire/key-range.js';
@@ -122,6 +122,7 @@ export async function connect(
   const { signal } = options;
   try {
     if (signal?.aborted === true) throw canceled(signal);
+    if (typeof options.tls === 'object' && options.transport === undefined) await checkTlsMaterial(options.tls);
     if (basis.renewer !== undefined) await orAborted(basis.renewer.started(), signal);
     const { connectTimeout = TIMEOUT_MS } = options;
     const leftMs = options.auth === undefined ? connectTimeout : await firstToken(basis, connectTimeout, signal);
@@ -131,6 +132,14 @@ export async function connect(
     basis.end();
     throw error;
   }
+}
+
+/** Refuses certificates and keys that cannot be used. A file that is missing may still appear, so connecting retries it. */
+async function checkTlsMaterial(tls: TlsOptions): Promise<void> {
+  await new TlsMaterial(tls, silentLogger).read().catch((error: unknown) => {
+    if (error instanceof TlsMaterialError)
+      throw new QuorateError('INVALID_ARGUMENT', { detail: error.message, cause: error });
+  });
 }
 
 function textOf(path: string): string {

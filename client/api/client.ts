@@ -15,7 +15,7 @@ import type { Mutex, MutexOptions } from '../grant/mutex.js';
 import type { RwLock } from '../grant/rw-lock.js';
 import type { Semaphore } from '../grant/semaphore.js';
 import { backoffMs } from '../core/backoff.js';
-import { unreadOptions } from '../core/option-names.js';
+import { checkOptions, unreadOptions } from '../core/option-names.js';
 import type { Clock } from '../lib/clock.js';
 import { type Logger, warnOnce } from '../lib/logger.js';
 import type { Random } from '../lib/random.js';
@@ -137,8 +137,9 @@ export class Client implements AsyncDisposable {
   }
 
   /** So many permits. All that use the name must say the same number. */
-  semaphore(name: string, { permits }: { readonly permits: number }): Semaphore {
-    return this.#grants.semaphore(name, permits);
+  semaphore(name: string, options: { readonly permits: number }): Semaphore {
+    checkOptions('client.semaphore', options, { permits: true });
+    return this.#grants.semaphore(name, options.permits);
   }
 
   /** So many meet before any goes on. */
@@ -171,6 +172,7 @@ export class Client implements AsyncDisposable {
   /** Everything that happens to a key, or to a range of them. Begins when it is iterated; leaving the loop ends it. */
   watch(range: KeyRange, options: WatchOptions = {}): Watch {
     this.#parts.requests.checkWatched(range);
+    checkOptions('client.watch', options, WATCH_OPTIONS, ['revision']);
     const unread = unreadOptions('client.watch', options, WATCH_OPTIONS);
     if (unread !== undefined) warnOnce(this.#parts.logger, unread);
     return new Watch(range, options, this.#watchPorts);
@@ -181,11 +183,13 @@ export class Client implements AsyncDisposable {
     prefix: string,
     options: KeyspaceOptions<Input, Output, Key>,
   ): Keyspace<Input, Output, Key> {
+    checkOptions('client.keyspace', options, { value: true, key: true, codec: true }, ['ttl', 'lease']);
     return new Keyspace(this.kv, (range, watchOptions) => this.watch(range, watchOptions), prefix, options);
   }
 
   /** What happens to this client from now on, until it is closed or the loop is left. */
   status(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<Status> {
+    checkOptions('client.status', options, { signal: true });
     return this.#parts.board.listen(options.signal);
   }
 

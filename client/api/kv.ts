@@ -2,7 +2,7 @@
 import { backoffMs } from '../core/backoff.js';
 import type { Revision } from '../core/ids.js';
 import { checkWhole, deadlineAfter } from '../core/numbers.js';
-import { type NamesOf, unreadOptions } from '../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES, type NamesOf, unreadOptions } from '../core/option-names.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { Turns } from '../calls/turns.js';
@@ -65,13 +65,14 @@ interface Update {
   readonly lease: LeaseOptions;
 }
 
-const CALL_OPTIONS: NamesOf<CallOptions> = { signal: true, timeout: true };
 /** Who writes `ttl` here, as other stores have it, would else find the key there for ever. */
 const PUT_OPTIONS: NamesOf<PutOptions & CallOptions> = { lease: true, prevKv: true, keepLease: true, ...CALL_OPTIONS };
 const READ_OPTIONS: NamesOf<ReadOptions> = { consistency: true, revision: true, ...CALL_OPTIONS };
 const LIST_OPTIONS: NamesOf<ListOptions> = { limit: true, keysOnly: true, sort: true, ...READ_OPTIONS };
 const SCAN_OPTIONS: NamesOf<ScanOptions> = { pageSize: true, keysOnly: true, ...READ_OPTIONS };
 const DELETE_OPTIONS: NamesOf<{ readonly prevKv?: boolean } & CallOptions> = { prevKv: true, ...CALL_OPTIONS };
+const SWAP_OPTIONS: NamesOf<LeaseOptions & CallOptions> = { lease: true, keepLease: true, ...CALL_OPTIONS };
+const COMPACT_OPTIONS = { physical: true, ...CALL_OPTIONS } as const;
 const NONE = {};
 const PAGE_SIZE = 1_000;
 /** As many as calls of a client can wait. */
@@ -107,14 +108,18 @@ export class Kv {
 
   /** Null: the key does not exist. */
   get(key: Bytes, options: ReadOptions = NONE): Promise<KeyValue | null> {
-    this.#lookAt('get', options, READ_OPTIONS);
-    return this.#call(() => this.#requests.get(key, consistencyOf(options)), options);
+    return this.#call(() => {
+      this.#lookAt('get', options, READ_OPTIONS);
+      return this.#requests.get(key, consistencyOf(options));
+    }, options);
   }
 
   /** All keys of a range at one moment. */
   list(range: KeyRange, options: ListOptions = NONE): Promise<RangeResult> {
-    this.#lookAt('list', options, LIST_OPTIONS);
-    return this.#call(() => this.#requests.range(range, consistencyOf(options), options), options);
+    return this.#call(() => {
+      this.#lookAt('list', options, LIST_OPTIONS);
+      return this.#requests.range(range, consistencyOf(options), options);
+    }, options);
   }
 
   /** How many keys a range has. */
@@ -131,7 +136,7 @@ export class Kv {
    * not send as many.
    */
   async *scan(range: KeyRange, options: ScanOptions = NONE): AsyncGenerator<KeyValue, void, undefined> {
-    this.#lookAt('scan', options, SCAN_OPTIONS);
+    this.#lookAt('scan', options, SCAN_OPTIONS, ['limit', 'sort']);
     const { pageSize = PAGE_SIZE, keysOnly = false } = options;
     const consistency = consistencyOf(options);
     checkWhole('pageSize', pageSize, 0);
@@ -158,14 +163,18 @@ export class Kv {
   }
 
   put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = NONE): Promise<PutResult> {
-    this.#lookAt('put', options, PUT_OPTIONS);
-    return this.#call(() => this.#requests.put(key, value, putFields(options)), options);
+    return this.#call(() => {
+      this.#lookAt('put', options, PUT_OPTIONS, MISLEADING_IN_WRITES);
+      return this.#requests.put(key, value, putFields(options));
+    }, options);
   }
 
   /** Deletes a key, or a range of them, in one step. */
   delete(range: KeyRange, options: { readonly prevKv?: boolean } & CallOptions = NONE): Promise<DeleteResult> {
-    this.#lookAt('delete', options, DELETE_OPTIONS);
-    return this.#call(() => this.#requests.delete(range, options.prevKv ?? false), options);
+    return this.#call(() => {
+      this.#lookAt('delete', options, DELETE_OPTIONS, ['revision', 'limit']);
+      return this.#requests.delete(range, options.prevKv ?? false);
+    }, options);
   }
 
   /** Writes the key if it is as expected. */
@@ -175,6 +184,7 @@ export class Kv {
     next: Bytes,
     options: LeaseOptions & CallOptions = {},
   ): Promise<SwapResult> {
+    this.#lookAt('compareAndSwap', options, SWAP_OPTIONS, MISLEADING_IN_WRITES);
     const { ok, revision, results } = await new Txn(this.#caller, this.#requests)
       .if(conditionOf(key, expected))
       .then(put(key, next, options))
@@ -196,6 +206,7 @@ export class Kv {
     change: (current: KeyValue | null) => Bytes | undefined | Promise<Bytes | undefined>,
     options: LeaseOptions & CallOptions = {},
   ): Promise<UpdateResult> {
+    this.#lookAt('update', options, SWAP_OPTIONS, MISLEADING_IN_WRITES);
     const { signal, timeout = this.#timeoutMs, lease, keepLease = lease === undefined } = options;
     checkKey(key);
     if (keepLease && lease !== undefined) throw new QuorateError('LEASE_PROVIDED');
@@ -241,11 +252,20 @@ export class Kv {
 
   /** Gives up the history before a revision. */
   compact(revision: Revision, options: { readonly physical?: boolean } & CallOptions = {}): Promise<CompactResult> {
-    return this.#call(() => this.#requests.compact(revision, options.physical ?? false), options);
+    return this.#call(() => {
+      this.#lookAt('compact', options, COMPACT_OPTIONS);
+      return this.#requests.compact(revision, options.physical ?? false);
+    }, options);
   }
 
-  #lookAt(method: string, options: object, known: Readonly<Record<string, true>>): void {
+  #lookAt(
+    method: string,
+    options: object,
+    known: Readonly<Record<string, true>>,
+    misleading?: readonly string[],
+  ): void {
     if (options === NONE) return;
+    checkOptions(`client.kv.${method}`, options, known, misleading);
     const unread = unreadOptions(`client.kv.${method}`, options, known);
     if (unread !== undefined) warnOnce(this.#logger, unread);
   }

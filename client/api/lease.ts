@@ -2,6 +2,7 @@
 import { setMaxListeners } from 'node:events';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { checkMs } from '../core/numbers.js';
+import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 import type { LeaseState } from '../core/lease-deadline.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
@@ -82,7 +83,8 @@ export class Lease implements AsyncDisposable {
   }
 
   /** Ends the lease now, and with it its keys. Resolves also when it was over before. */
-  revoke(options: CallOptions = {}): Promise<void> {
+  async revoke(options: CallOptions = {}): Promise<void> {
+    checkOptions('lease.revoke', options, CALL_OPTIONS);
     return this.#revoke(options);
   }
 
@@ -127,6 +129,7 @@ export class Leases {
 
   /** Grants a lease and keeps it alive. */
   async grant({ ttl, ...options }: GrantOptions): Promise<Lease> {
+    checkOptions('client.lease.grant', options, { ttl: true, ...CALL_OPTIONS });
     checkMs('ttl', ttl);
     // Before the first sending, whichever sending it is that the cluster heard.
     const sent = momentOf(this.#clock);
@@ -170,6 +173,7 @@ export class Leases {
 
   /** Ends any lease, by its id. Resolves also when there is none. */
   async revoke(id: LeaseId, options: CallOptions = {}): Promise<void> {
+    checkOptions('client.lease.revoke', options, CALL_OPTIONS);
     try {
       await this.#caller.call(leaseRevoke(id), options);
     } catch (error) {
@@ -179,6 +183,7 @@ export class Leases {
 
   /** What is left of any lease, by its id. */
   async timeToLive(id: LeaseId, options: { readonly keys?: boolean } & CallOptions = {}): Promise<LeaseInfo> {
+    checkOptions('client.lease.timeToLive', options, { keys: true, ...CALL_OPTIONS });
     const info = await this.#caller.call(leaseTimeToLive(this.#namespace, id, options.keys ?? false), options);
     return withJson(info, () => ({ ...info, keys: info.keys.map(printedBytes) }));
   }

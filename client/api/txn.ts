@@ -1,5 +1,6 @@
 /** Transactions: conditions, and one of two lists of operations, in one step. What comes back is typed by its place. */
 import type { LeaseId, Revision } from '../core/ids.js';
+import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
 import type { Bytes } from '../wire/bytes.js';
@@ -43,6 +44,7 @@ export interface PutOptions {
 
 /** Writes a key. */
 export function put(key: Bytes, value: Bytes, options: PutOptions = {}): Op<PutResult> {
+  checkOptions('put', options, { lease: true, prevKv: true, keepLease: true }, MISLEADING_IN_WRITES);
   return new Op({ kind: 'put', key, value, options: putFields(options) });
 }
 
@@ -64,13 +66,16 @@ export interface GetOptions {
 export function get(key: Bytes): Op<KeyValue | null>;
 export function get(range: Exclude<KeyRange, Bytes>, options?: GetOptions): Op<RangeResult>;
 export function get(range: KeyRange, options: GetOptions = {}): Op<KeyValue | null> | Op<RangeResult> {
+  checkOptions('get', options, { limit: true, keysOnly: true, sort: true }, ['revision']);
   return isSingleKey(range)
     ? new Op<KeyValue | null>({ kind: 'getOne', key: range })
     : new Op<RangeResult>({ kind: 'getRange', range, options });
 }
 
 /** Deletes a key, or a range of them. */
-export function del(range: KeyRange, { prevKv = false }: { readonly prevKv?: boolean } = {}): Op<DeleteResult> {
+export function del(range: KeyRange, options: { readonly prevKv?: boolean } = {}): Op<DeleteResult> {
+  checkOptions('del', options, { prevKv: true }, ['revision', 'limit']);
+  const { prevKv = false } = options;
   return new Op({ kind: 'delete', range, prevKv });
 }
 
@@ -205,6 +210,7 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
   }
 
   async commit(options: CallOptions = {}): Promise<TxnResult<Then, Else>> {
+    checkOptions('txn.commit', options, CALL_OPTIONS, ['revision']);
     const { required } = this.#parts;
     for (const grant of required) grant.assertHeld();
     const answer = await (required.length === 0 ? this.#plain(options) : this.#guarded(options));

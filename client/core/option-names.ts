@@ -2,6 +2,7 @@
  * Options that nothing reads: misspelt ones, and those of other libraries. The compiler finds them only in programs of TypeScript, and
  * only where they are written in the call itself. Pure.
  */
+import { QuorateError } from './quorate-error.js';
 
 /** The names of all options: the compiler asks for each. */
 export type NamesOf<Options> = { readonly [Name in keyof Options]-?: true };
@@ -13,4 +14,46 @@ export function unreadOptions(of: string, given: unknown, known: Readonly<Record
   if (unread.length === 0) return undefined;
   const names = unread.map(([name]) => JSON.stringify(name)).join(', ');
   return `${of} ignores ${names}: its options are ${Object.keys(known).join(', ')}`;
+}
+
+/** Options that programs commonly keep in one object for several calls. A method that has no use for one of them accepts it. */
+const SHARED_OPTIONS: ReadonlySet<string> = new Set([
+  ...['signal', 'timeout', 'consistency', 'revision', 'limit', 'keysOnly', 'sort', 'pageSize', 'invalid'],
+  ...['lease', 'keepLease', 'prevKv', 'physical', 'keys', 'from', 'allowFuture', 'initial'],
+  ...[
+    'ttl',
+    'priority',
+    'lockDelay',
+    'metadata',
+    'keepFor',
+    'queue',
+    'permits',
+    'weight',
+    'value',
+    'stopTimeout',
+    'count',
+  ],
+]);
+
+/** Shared options that a write refuses, because the caller would expect an expiry, a condition or a bound. */
+export const MISLEADING_IN_WRITES: readonly string[] = ['ttl', 'revision', 'limit'];
+export const CALL_OPTIONS = { signal: true, timeout: true } as const;
+
+/**
+ * Throws INVALID_ARGUMENT for an option of `method` that the SDK does not know, and for a shared option in `misleading`. Options
+ * that are undefined or null count as absent.
+ */
+export function checkOptions(
+  method: string,
+  given: unknown,
+  known: Readonly<Record<string, true>>,
+  misleading: readonly string[] = [],
+): void {
+  if (typeof given !== 'object' || given === null) return;
+  for (const name of Object.keys(given)) {
+    if (Object.hasOwn(known, name) || (SHARED_OPTIONS.has(name) && !misleading.includes(name))) continue;
+    if (((given as Record<string, unknown>)[name] ?? undefined) === undefined) continue;
+    const detail = `${method} has no option ${JSON.stringify(name)}: its options are ${Object.keys(known).join(', ')}`;
+    throw new QuorateError('INVALID_ARGUMENT', { detail });
+  }
 }

@@ -5,7 +5,7 @@
 import type { Lease } from '../api/lease.js';
 import type { Caller } from '../calls/caller.js';
 import { checkMs, checkWhole, INT32_MAX, INT32_MIN, UINT32_MAX } from '../core/numbers.js';
-import { type NamesOf, unreadOptions } from '../core/option-names.js';
+import { checkOptions, type NamesOf, unreadOptions } from '../core/option-names.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import { tracedAttempt } from '../core/trace-context.js';
 import type { Clock } from '../lib/clock.js';
@@ -99,6 +99,7 @@ function attempted(
   options: AcquireOptions,
 ): Promise<Grant | null> {
   const { ttl = TTL_MS, lease, timeout = Infinity, signal } = options;
+  checkOptions(`the ${wanted.target}`, options, ACQUIRE_OPTIONS);
   const unread = unreadOptions(`the ${wanted.target}`, options, ACQUIRE_OPTIONS);
   if (unread !== undefined) warnOnce(ports.logger, unread);
   checkMs('timeout', timeout);

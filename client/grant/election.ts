@@ -4,6 +4,7 @@ import { pause } from '../api/pause.js';
 import type { CallOptions } from '../calls/caller.js';
 import type { ObserveStream } from '../calls/observe-stream.js';
 import { checkMs } from '../core/numbers.js';
+import { checkOptions } from '../core/option-names.js';
 import { backoffMs } from '../core/backoff.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import { printAsJson, printedBytes, withJson } from '../lib/printing.js';
@@ -221,7 +222,9 @@ export class Election {
   }
 
   /** Who leads now, and whoever does after that: the newest state, which never goes back. Null: nobody. */
-  observe({ signal }: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<Observation> {
+  observe(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<Observation> {
+    checkOptions('election.observe', options, { signal: true }, ['from', 'revision']);
+    const { signal } = options;
     const stream = this.#openStream();
     const forget = onAbort(signal, () => stream.end());
     const end = (): void => {

@@ -2,6 +2,7 @@
 import type { Lease } from '../api/lease.js';
 import type { CallOptions } from '../calls/caller.js';
 import { isAway } from '../core/away.js';
+import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import { grantAwait, grantProclaim } from '../wire/grant-wire.js';
 import type { Timer } from '../lib/clock.js';
@@ -117,7 +118,8 @@ export class Grant implements AsyncDisposable {
    * cluster answered. Safe to call again. Without a timeout it waits for that answer. Where it rejects, the client goes on trying
    * by itself, for as long as the lease lives.
    */
-  release(options: CallOptions = {}): Promise<boolean> {
+  async release(options: CallOptions = {}): Promise<boolean> {
+    checkOptions('grant.release', options, CALL_OPTIONS);
     this.#releasing ??= this.#release('', options);
     return this.#releasing;
   }
@@ -148,6 +150,7 @@ export class Grant implements AsyncDisposable {
 
   /** @internal Gives it back to one that waits. GRANT_NOT_FOUND: it does not wait, and nothing has happened. */
   async handOver(to: string, options: CallOptions): Promise<boolean> {
+    checkOptions('term.resign', options, { to: true, ...CALL_OPTIONS });
     if (this.#releasing !== undefined) return this.#releasing;
     const releasing = this.#release(to, options);
     this.#releasing = releasing;
@@ -168,6 +171,7 @@ export class Grant implements AsyncDisposable {
 
   /** @internal */
   async proclaim(value: Buffer, options: CallOptions): Promise<void> {
+    checkOptions('term.proclaim', options, CALL_OPTIONS);
     this.assertHeld();
     const { ports, attempt } = this.#parts;
     this.#proclaimed += 1;

@@ -48,32 +48,20 @@ describe('connect warns of', () => {
   });
 });
 
-it('a client warns once of each option that its calls, watches, locks and schedules ignore', async () => {
+it('a client accepts one options object for several methods, and warns once of an option without effect', async () => {
   const warnings = await warningsOf('a:1', {}, async (client) => {
-    const misspelt = { ttlMs: 60_000 } as object;
-    const redis = { ttl: 60 } as object;
-    for (let call = 0; call < 3; call += 1) await client.kv.put('k', 'v', redis);
-    const old = { rev: 7 } as object;
-    for (let call = 0; call < 3; call += 1) await client.kv.get('k', old);
-    for await (const _ of client.kv.scan('k', { keysOnly: true, pageSize: 1, timeout: 5_000, ...old }));
-    await client.kv.delete('k', { prevKv: true, ...{ prefix: true } });
-    const etcd3 = { startRevision: 7 } as object;
-    for (let call = 0; call < 3; call += 1) client.watch('k', etcd3).close();
-    client.watch('k', { initial: true, prevKv: true, signal: AbortSignal.abort() }).close();
-    for (let call = 0; call < 3; call += 1) await client.mutex('m', misspelt).run(ignore, misspelt);
-    await client.semaphore('s', { permits: 2 }).tryAcquire({ weight: 2, ...misspelt });
+    const shared = { consistency: 'session', timeout: 5_000, ttl: undefined, requestId: undefined } as const;
+    for (let call = 0; call < 3; call += 1) await client.kv.put('k', 'v', shared);
+    await client.kv.get('k', shared);
+    const lock = { queue: true, ttl: 5_000 };
+    for (let call = 0; call < 3; call += 1) await client.mutex('m', lock).run(ignore, lock);
     await client.election('e').lead(ignore, { value: 'v', stopTimeout: 1_000, priority: 1, ttl: 5_000 });
     await client.cron('c', { rule: '0 3 * * *', timezone: 'UTC', ...{ timeZone: 'UTC' } }, ignore);
   });
   const ignored = [
-    'client.kv.put ignores "ttl": its options are lease',
-    'client.kv.get ignores "rev": its options are consistency',
-    'client.kv.scan ignores "rev"',
-    'client.kv.delete ignores "prefix"',
-    'client.watch ignores "startRevision": its options are from',
-    'client.mutex ignores "ttlMs"',
-    'the mutex ignores "ttlMs"',
-    'the semaphore ignores "ttlMs"',
+    'client.kv.put ignores "consistency": its options are lease',
+    'client.mutex ignores "ttl"',
+    'the mutex ignores "queue"',
     'client.cron ignores "timeZone"',
   ];
   expect(warnings).toEqual(ignored.map((text) => expect.stringContaining(text)));
