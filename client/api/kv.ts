@@ -184,7 +184,7 @@ export class Kv {
     next: Bytes,
     options: LeaseOptions & CallOptions = {},
   ): Promise<SwapResult> {
-    this.#lookAt('compareAndSwap', options, SWAP_OPTIONS, MISLEADING_IN_WRITES);
+    checkOptions('client.kv.compareAndSwap', options, SWAP_OPTIONS, MISLEADING_IN_WRITES);
     const { ok, revision, results } = await new Txn(this.#caller, this.#requests)
       .if(conditionOf(key, expected))
       .then(put(key, next, options))
@@ -206,7 +206,7 @@ export class Kv {
     change: (current: KeyValue | null) => Bytes | undefined | Promise<Bytes | undefined>,
     options: LeaseOptions & CallOptions = {},
   ): Promise<UpdateResult> {
-    this.#lookAt('update', options, SWAP_OPTIONS, MISLEADING_IN_WRITES);
+    checkOptions('client.kv.update', options, SWAP_OPTIONS, MISLEADING_IN_WRITES);
     const { signal, timeout = this.#timeoutMs, lease, keepLease = lease === undefined } = options;
     checkKey(key);
     if (keepLease && lease !== undefined) throw new QuorateError('LEASE_PROVIDED');

@@ -182,6 +182,7 @@ function checkOp(op: TxnOp): void {
       return checkCount('token', op.token);
     case 'getRange':
       checkCount('limit', op.options.limit);
+      checkCount('revision', op.options.revision);
       checkSort(op.options.sort);
       return checkRange(op.range);
     case 'delete':

@@ -1,6 +1,6 @@
 /** Transactions: conditions, and one of two lists of operations, in one step. What comes back is typed by its place. */
 import type { LeaseId, Revision } from '../core/ids.js';
-import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES } from '../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES, type NamesOf } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
 import type { Bytes } from '../wire/bytes.js';
@@ -42,10 +42,14 @@ export interface PutOptions {
   readonly keepLease?: boolean;
 }
 
-/** Writes a key. */
-export function put(key: Bytes, value: Bytes, options: PutOptions = {}): Op<PutResult> {
-  checkOptions('put', options, { lease: true, prevKv: true, keepLease: true }, MISLEADING_IN_WRITES);
-  return new Op({ kind: 'put', key, value, options: putFields(options) });
+/** Writes a key. With `keepValue` the key keeps its current value, and `value` must be empty. */
+export function put(
+  key: Bytes,
+  value: Bytes,
+  options: PutOptions & { readonly keepValue?: boolean } = {},
+): Op<PutResult> {
+  checkOptions('put', options, { lease: true, prevKv: true, keepLease: true, keepValue: true }, MISLEADING_IN_WRITES);
+  return new Op({ kind: 'put', key, value, options: { ...putFields(options), keepValue: options.keepValue } });
 }
 
 export function putFields({ lease, prevKv, keepLease }: PutOptions): {
@@ -60,13 +64,20 @@ export interface GetOptions {
   readonly limit?: number;
   readonly keysOnly?: boolean;
   readonly sort?: Sort;
+  /** Reads at this past revision. */
+  readonly revision?: Revision;
+  /** Returns only the count. */
+  readonly countOnly?: boolean;
 }
+
+const GET_OPTIONS: NamesOf<GetOptions> = { limit: true, keysOnly: true, sort: true, revision: true, countOnly: true };
 
 /** Reads a key, or a range of them, as it stands at this place of the transaction. */
 export function get(key: Bytes): Op<KeyValue | null>;
 export function get(range: Exclude<KeyRange, Bytes>, options?: GetOptions): Op<RangeResult>;
 export function get(range: KeyRange, options: GetOptions = {}): Op<KeyValue | null> | Op<RangeResult> {
-  checkOptions('get', options, { limit: true, keysOnly: true, sort: true }, ['revision']);
+  // The read of a single key has no options.
+  checkOptions('get', options, isSingleKey(range) ? {} : GET_OPTIONS, ['revision']);
   return isSingleKey(range)
     ? new Op<KeyValue | null>({ kind: 'getOne', key: range })
     : new Op<RangeResult>({ kind: 'getRange', range, options });

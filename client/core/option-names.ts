@@ -41,7 +41,7 @@ export const CALL_OPTIONS = { signal: true, timeout: true } as const;
 
 /**
  * Throws INVALID_ARGUMENT for an option of `method` that the SDK does not know, and for a shared option in `misleading`. Options
- * that are undefined or null count as absent.
+ * that are undefined or null count as absent, and the methods and getters of an object that also serves as options are skipped.
  */
 export function checkOptions(
   method: string,
@@ -52,8 +52,9 @@ export function checkOptions(
   if (typeof given !== 'object' || given === null) return;
   for (const name of Object.keys(given)) {
     if (Object.hasOwn(known, name) || (SHARED_OPTIONS.has(name) && !misleading.includes(name))) continue;
-    if (((given as Record<string, unknown>)[name] ?? undefined) === undefined) continue;
-    const detail = `${method} has no option ${JSON.stringify(name)}: its options are ${Object.keys(known).join(', ')}`;
+    const value: unknown = Object.getOwnPropertyDescriptor(given, name)?.value;
+    if (value === undefined || value === null || typeof value === 'function') continue;
+    const detail = `${method} has no option ${JSON.stringify(name)}: its options are ${Object.keys(known).join(', ') || 'none'}`;
     throw new QuorateError('INVALID_ARGUMENT', { detail });
   }
 }

@@ -51,6 +51,7 @@ export function writeRangeRequest(
 export interface PutFields {
   readonly lease?: LeaseId | undefined;
   readonly prevKv?: boolean | undefined;
+  readonly keepValue?: boolean | undefined;
   readonly keepLease?: boolean | undefined;
 }
 
@@ -59,12 +60,13 @@ export function writePutRequest(
   namespace: Namespace,
   key: Bytes,
   value: Bytes,
-  { lease, prevKv = false, keepLease = false }: PutFields,
+  { lease, prevKv = false, keepValue = false, keepLease = false }: PutFields,
 ): void {
   writer.bytes(1, namespace, key);
   writer.bytes(2, undefined, value);
   if (lease !== undefined) writer.bigint(3, leaseIdNumber(lease));
   writer.boolean(4, prevKv);
+  writer.boolean(5, keepValue);
   writer.boolean(6, keepLease);
 }
 

@@ -1,9 +1,8 @@
 /** Loopback addresses at which a connection attempt hangs, without root, and the sockets that this process opens. */
-import { channel } from 'node:diagnostics_channel';
 import { once } from 'node:events';
-import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import net, { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { Worker } from 'node:worker_threads';
-import { onTestFinished } from 'vitest';
+import { onTestFinished, vi } from 'vitest';
 
 const BLOCKED_LISTENER = `
   const server = require('node:net').createServer().listen({ host: '127.0.0.1', port: 0, backlog: 1 }, () => {
@@ -32,12 +31,11 @@ export async function portThatStaysSilent(): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-/** Collects the client sockets that are created from now until the end of the test. */
-export function recordSockets(): readonly Socket[] {
-  const sockets: Socket[] = [];
-  const record = (message: unknown): void => void sockets.push((message as { socket: Socket }).socket);
-  const created = channel('net.client.socket');
-  created.subscribe(record);
-  onTestFinished(() => created.unsubscribe(record));
-  return sockets;
+/** Returns a function that lists the sockets which grpc-js has opened to `ports` since this call. */
+export function recordSockets(...ports: readonly number[]): () => readonly Socket[] {
+  const spy = vi.spyOn(net, 'connect');
+  onTestFinished(() => spy.mockRestore());
+  const isWanted = (options: unknown): boolean => ports.includes((options as { port: number }).port);
+  return () =>
+    spy.mock.results.filter((_, call) => isWanted(spy.mock.calls[call]?.[0])).map(({ value }) => value as Socket);
 }

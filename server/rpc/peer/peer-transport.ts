@@ -97,6 +97,7 @@ export class GrpcPeerTransport implements PeerTransport {
     this.#measures = parts.measures ?? new PeerMeasures(parts.clock);
     this.#connections = new GrpcConnections({
       clock: parts.clock,
+      logger: parts.logger,
       receiveBytesMax: PEER_MESSAGE_BYTES_MAX,
       room: UNLIMITED,
       windowBytes: WINDOW_BYTES,

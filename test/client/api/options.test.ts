@@ -69,7 +69,6 @@ it.each<readonly [string, string]>([
   ['kv.put', 'ttl'],
   ['kv.delete', 'limit'],
   ['kv.scan', 'limit'],
-  ['get', 'revision'],
   ['watch', 'revision'],
 ])('%s refuses the option %s and writes no key', async (method, name) => {
   await expect((async () => calls[method]?.({ [name]: 1 }))()).rejects.toMatchObject({

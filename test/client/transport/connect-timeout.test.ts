@@ -31,24 +31,24 @@ function setUp(port: number, settings: Partial<ChannelSettings> = {}) {
   });
   const call = (): Promise<CallStatus> =>
     new Promise((resolve) => void connection.unary('/any/Call', Buffer.alloc(0), { timeoutMs: 60_000 }, resolve));
-  return { lookup, clock, connection, call, sockets: recordSockets() };
+  return { lookup, clock, connection, call, sockets: recordSockets(port) };
 }
 
 it('gives up an address that drops packets, closes the socket and resolves the name again', async () => {
   const { lookup, clock, connection, call, sockets } = setUp(await portThatDropsPackets());
   const stream = new Promise((onEnd) => void connection.stream('/any/Stream', {}, { onMessage: onEnd, onEnd }));
   const first = call();
-  await expect.poll(() => sockets.length).toBe(1);
+  await expect.poll(() => sockets().length).toBe(1);
   await clock.advance(DIAL_TIMEOUT_MS);
   const failure = { name: 'UNAVAILABLE', text: 'no answer within 3000 ms (TCP connection)' };
   expect(await first).toMatchObject({ ...failure, wasSent: false });
   expect(await stream).toMatchObject(failure);
-  expect(sockets[0]?.destroyed).toBe(true);
+  expect(sockets()[0]?.destroyed).toBe(true);
   void call();
-  await expect.poll(() => sockets.length).toBe(2);
+  await expect.poll(() => sockets().length).toBe(2);
   expect(lookup).toHaveBeenCalledTimes(2);
   connection.close();
-  expect([sockets[1]?.destroyed, clock.pendingTimers]).toEqual([true, 0]);
+  expect([sockets()[1]?.destroyed, clock.pendingTimers]).toEqual([true, 0]);
 });
 
 it.each([
@@ -58,19 +58,20 @@ it.each([
   const { clock, call, sockets } = setUp(await portThatStaysSilent(), { credentials: channelCredentials });
   for (const [attempt, timeoutMs] of [3_000, 4_000].entries()) {
     const status = call();
-    await expect.poll(() => sockets[attempt]?.connecting).toBe(false);
+    await expect.poll(() => sockets()[attempt]?.connecting).toBe(false);
     await clock.advance(timeoutMs);
     expect((await status).text).toBe(`no answer within ${timeoutMs} ms (handshake)`);
-    expect(sockets[attempt]?.destroyed).toBe(true);
+    expect(sockets()[attempt]?.destroyed).toBe(true);
   }
 });
 
 it('gives up a proxy that does not answer CONNECT', async () => {
-  const { clock, call, sockets } = setUp(1, { proxy: new URL(`http://127.0.0.1:${await portThatStaysSilent()}`) });
+  const port = await portThatStaysSilent();
+  const { clock, call, sockets } = setUp(port, { proxy: new URL(`http://127.0.0.1:${port}`) });
   const status = call();
-  await expect.poll(() => sockets[0]?.connecting).toBe(false);
+  await expect.poll(() => sockets()[0]?.connecting).toBe(false);
   await clock.advance(DIAL_TIMEOUT_MS);
-  expect([(await status).name, sockets[0]?.destroyed]).toEqual(['UNAVAILABLE', true]);
+  expect([(await status).name, sockets()[0]?.destroyed]).toEqual(['UNAVAILABLE', true]);
 });
 
 it('gives up a name lookup that hangs', async () => {

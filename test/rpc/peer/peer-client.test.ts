@@ -6,7 +6,7 @@ import { VirtualClock } from '../../node/virtual-clock.js';
 
 it('a call to a peer fails at the connect deadline and closes its socket', async () => {
   const ports = [await portThatDropsPackets(), await portThatStaysSilent()];
-  const sockets = recordSockets();
+  const sockets = recordSockets(...ports);
   const greeting = hello({ clusterId: 1n, memberId: 2n }, 1n, 'state');
   // The stall timer never fires on this clock.
   const fetch = (port: number): Promise<void> =>
@@ -17,5 +17,5 @@ it('a call to a peer fails at the connect deadline and closes its socket', async
       new VirtualClock(),
     );
   await Promise.all(ports.map((port) => expect(fetch(port)).rejects.toThrow('no connection within 5000 ms')));
-  expect(sockets.map(({ destroyed }) => destroyed)).toEqual([true, true]);
+  expect(sockets().map(({ destroyed }) => destroyed)).toEqual([true, true]);
 }, 20_000);
