@@ -1,6 +1,6 @@
 /** What a caller can make a member hold or do on its connections, on a door of our own. */
 import { once } from 'node:events';
-import { type ClientHttp2Session, connect as connectHttp2, constants } from 'node:http2';
+import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { afterEach, expect, it } from 'vitest';
@@ -45,7 +45,8 @@ it('a connection on which thousands of calls are taken back at once is closed, a
   for (; count < 50_000 && !session.closed && !session.destroyed; count += 1) {
     const stream = session.request(HEADERS);
     stream.on('error', () => undefined);
-    stream.close(constants.NGHTTP2_CANCEL);
+    // Not close(): it ends the request first, so the member would answer before the reset arrives.
+    stream.destroy();
     if (count % 100 === 0) await new Promise((resolve) => setImmediate(resolve));
   }
   await expect.poll(() => session.destroyed, { timeout: 5_000 }).toBe(true);
