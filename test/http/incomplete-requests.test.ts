@@ -1,6 +1,6 @@
 /** A request that does not end cleanly has no effect. Each path also sends the complete request, to show that the test sees effects. */
 import { once } from 'node:events';
-import { constants } from 'node:http2';
+import { connect as connectHttp2, constants } from 'node:http2';
 import { connect } from 'node:net';
 import { PutRequest } from '@quorate/proto/etcd/kv.js';
 import { LeaseKeepAliveRequest } from '@quorate/proto/etcd/lease.js';
@@ -115,7 +115,32 @@ describe('HTTP/2', () => {
       });
     for (const [name, end, fields] of endings)
       expect(await send(unfinishedBody(request), end, fields), name).toEqual([]);
-    expect(await send(request.body, finish)).not.toEqual([]);
+    expect(await send(request.body, finish, { 'content-length': String(request.body.length) })).not.toEqual([]);
+  });
+
+  it('an upload of unknown length is stored only if no RST_STREAM follows its END_STREAM', async () => {
+    const session = connectHttp2(member.url);
+    const upload = (end: 'close' | 'end'): Promise<readonly string[]> =>
+      effectsOf(async () => {
+        const request = session.request({ ':method': 'PUT', ':path': '/kv/k' }).resume();
+        request.write(body);
+        await roundTrip();
+        request[end]();
+        await once(request, 'close');
+      });
+    expect(await upload('close')).toEqual([]);
+    expect(await upload('end')).toEqual(['put']);
+    session.destroy();
+
+    const client = RawClient.greet(member.port);
+    const afterLateReset = await effectsOf(async () => {
+      client.say(requestFrame(1, 'PUT /kv/k'), frame('data', 1, body));
+      finish(client);
+      const ping = await client.heard(({ type, stream }) => type === frameType.ping || stream === 1);
+      client.say(frame('ping', 0, ping?.payload, flag.ack), frame('reset', 1, number32(constants.NGHTTP2_CANCEL)));
+    });
+    expect(afterLateReset).toEqual([]);
+    client.socket.destroy();
   });
 
   it('a direct gRPC stream that ends inside a message fails with INTERNAL', async () => {

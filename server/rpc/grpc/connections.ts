@@ -87,7 +87,7 @@ export class GrpcConnections {
     const { clock, windowBytes, pace, relay } = this.#parts;
     const address = addressOn(socket);
     const relayed = new Relay((connection) => relay(connection, socket));
-    const connection = new Http2Connection(socket, {
+    const connection: Http2Connection = new Http2Connection(socket, {
       clock,
       streamsMax: streamsPerConnectionMax,
       windowBytes,
@@ -95,7 +95,8 @@ export class GrpcConnections {
       keepaliveMs: KEEPALIVE_MS,
       unusedMs: { patience: unusedMs, notice: noticeMs },
       accept: (stream, headers) =>
-        this.#served(stream, headers, credentialsIn(headers, socket, address)) ?? relayed.take(stream, headers),
+        this.#served(stream, headers, credentialsIn(headers, socket, address)) ??
+        relayed.take(stream, headers, connection.roundTrips),
       onError: (error) => this.#logClosed(socket, error),
     });
     this.#open.add(connection);

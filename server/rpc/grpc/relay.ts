@@ -13,11 +13,14 @@ import {
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { ConnectionInjector, Server } from '@grpc/grpc-js';
+import type { Timer } from '../../lib/clock.js';
 import { encodeHeaders } from '../http2/header-encoder.js';
 import type { RequestHeaders } from '../http2/header-decoder.js';
 import { joinedEnds } from '../http2/joined-ends.js';
+import type { RoundTrips } from '../http2/round-trips.js';
 import type { DataReader, Http2Stream } from '../http2/stream.js';
 import { http2ServersOf } from '../transport/http2-servers.js';
+import { speaksGrpc } from '../transport/speaks-grpc.js';
 
 /**
  * The nghttp2 library in Node.js closes a server session after a burst of 1,000 stream resets, and Node.js 20 cannot raise that limit.
@@ -36,9 +39,9 @@ export class Relay {
     this.#serve = serve;
   }
 
-  take(stream: Http2Stream, headers: RequestHeaders): DataReader | undefined {
+  take(stream: Http2Stream, headers: RequestHeaders, roundTrips: RoundTrips): DataReader | undefined {
     try {
-      return this.#session().forward(stream, headers);
+      return this.#session().forward(stream, headers, roundTrips);
     } catch {
       // Node.js validates headers more strictly than RFC 9113 requires.
       stream.reset(constants.NGHTTP2_PROTOCOL_ERROR);
@@ -84,7 +87,7 @@ class InnerSession {
   }
 
   /** Throws if Node.js rejects the headers. */
-  forward(stream: Http2Stream, headers: RequestHeaders): DataReader {
+  forward(stream: Http2Stream, headers: RequestHeaders, roundTrips: RoundTrips): DataReader {
     const cancellation = new AbortController();
     const request = this.#session.request({ ...headers }, { endStream: false, signal: cancellation.signal });
     this.#openStreams += 1;
@@ -93,7 +96,8 @@ class InnerSession {
       if (request.rstCode !== constants.NGHTTP2_NO_ERROR) this.#resets += 1;
       if (this.#isRetired) this.retire();
     });
-    return new RelayedStream(stream, request, cancellation);
+    const hasKnownLength = speaksGrpc(headers) || headers['content-length'] !== undefined;
+    return new RelayedStream(stream, request, cancellation, hasKnownLength ? undefined : roundTrips);
   }
 
   /** Destroys the session as soon as it has no open stream. */
@@ -111,12 +115,22 @@ class RelayedStream implements DataReader {
   readonly #stream: Http2Stream;
   readonly #request: ClientHttp2Stream;
   readonly #cancellation: AbortController;
+  /** Undefined if a truncated body can be recognized by its length. */
+  readonly #roundTrips: RoundTrips | undefined;
+  #pendingEnd: Timer | undefined;
+  #hasBody = false;
   #trailers: IncomingHttpHeaders = {};
 
-  constructor(stream: Http2Stream, request: ClientHttp2Stream, cancellation: AbortController) {
+  constructor(
+    stream: Http2Stream,
+    request: ClientHttp2Stream,
+    cancellation: AbortController,
+    roundTrips: RoundTrips | undefined,
+  ) {
     this.#stream = stream;
     this.#request = request;
     this.#cancellation = cancellation;
+    this.#roundTrips = roundTrips;
     request.on('trailers', (trailers) => {
       this.#trailers = trailers;
     });
@@ -143,11 +157,15 @@ class RelayedStream implements DataReader {
   }
 
   data(bytes: Buffer): void {
+    this.#hasBody = true;
     if (!this.#request.write(bytes)) this.#stream.pause();
   }
 
   ended(): void {
-    this.#request.end();
+    // A Node.js client that cancels with close() sends an empty DATA frame with END_STREAM, and only then RST_STREAM.
+    if (this.#roundTrips !== undefined && this.#hasBody && this.#stream.wasLastDataEmpty) {
+      this.#pendingEnd = this.#roundTrips.start(() => this.#request.end());
+    } else this.#request.end();
   }
 
   drained(): void {
@@ -155,6 +173,7 @@ class RelayedStream implements DataReader {
   }
 
   closed(): void {
+    this.#pendingEnd?.cancel();
     // Not request.close(): it sends END_STREAM before RST_STREAM, so the server would take a truncated body for a complete one.
     if (this.#request.closed) this.#request.destroy();
     else this.#cancellation.abort();

@@ -25,6 +25,7 @@ import { hasPseudoHeader, hasRequestPseudoHeaders, type RequestHeaders } from '.
 import { Keepalive, type KeepaliveMs } from './keepalive.js';
 import { Outbox, UNREAD_BYTES_MAX } from './outbox.js';
 import { ResetLimit } from './reset-limit.js';
+import { RoundTrips } from './round-trips.js';
 import { readSettings, serverSettings } from './settings.js';
 import { type DataReader, FIRST_WINDOW_BYTES, Http2Stream, type StreamCarrier, windowFrame } from './stream.js';
 
@@ -68,6 +69,7 @@ interface ArrivingHeaders {
 
 export class Http2Connection implements StreamCarrier {
   readonly windowBytes: number;
+  readonly roundTrips: RoundTrips;
   readonly #socket: Socket;
   readonly #options: ConnectionOptions;
   readonly #splitter = new FrameSplitter();
@@ -102,8 +104,10 @@ export class Http2Connection implements StreamCarrier {
     this.#receiveWindow = windowBytes;
     this.#resets = new ResetLimit(clock);
     this.#outbox = new Outbox(socket, () => this.#pumpWaiting());
+    const ping = (payload: Buffer): void => this.send({ type: frameType.ping, flags: 0, stream: 0, payload });
+    this.roundTrips = new RoundTrips(clock, ping);
     this.#keepalive = new Keepalive(clock, options.keepaliveMs, {
-      ping: () => this.send({ type: frameType.ping, flags: 0, stream: 0, payload: Buffer.alloc(8) }),
+      ping: () => ping(Buffer.alloc(8)),
       expire: () => socket.destroy(),
     });
     this.#unusedTimer = clock.setTimer(() => this.#endUnused(), unusedMs.patience);
@@ -262,6 +266,7 @@ export class Http2Connection implements StreamCarrier {
         expectBytes(frame, 8);
         if (frame.stream !== 0) throw protocolError('a ping on a stream');
         if ((frame.flags & flag.ack) === 0) this.send({ ...frame, flags: flag.ack });
+        else this.roundTrips.acknowledge(frame.payload);
         break;
       case frameType.window:
         this.#window(frame);

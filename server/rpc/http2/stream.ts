@@ -67,6 +67,7 @@ export class Http2Stream {
   #bodyBytesLeft: number | undefined;
   /** END_STREAM has arrived. Unlike `#isHeard`, this is set before the reader sees the frame that carries the flag. */
   #isRemoteClosed = false;
+  #wasLastDataEmpty = false;
 
   constructor(id: number, carrier: StreamCarrier, sendWindow: number) {
     this.id = id;
@@ -82,6 +83,11 @@ export class Http2Stream {
   /** Whether response data has been written. Headers do not count: streaming calls send them before they do any work. */
   get isAnswered(): boolean {
     return this.#isAnswered;
+  }
+
+  /** Whether the last DATA frame so far was empty. */
+  get wasLastDataEmpty(): boolean {
+    return this.#wasLastDataEmpty;
   }
 
   // What whoever answers sees of it
@@ -167,6 +173,7 @@ export class Http2Stream {
       throw new ConnectionError(constants.NGHTTP2_FLOW_CONTROL_ERROR, 'more data than the window of a stream');
     }
     this.#took(frameBytes - bytes.length);
+    this.#wasLastDataEmpty = bytes.length === 0;
     // No window bounds how many of them come.
     if (bytes.length === 0) return;
     if (this.#isPaused || this.#held.length > 0) keepPiece(this.#held, bytes);

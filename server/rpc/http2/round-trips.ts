@@ -1,0 +1,44 @@
+/** Waits for the acknowledgment of a PING, and so for every frame that the client had already queued. */
+import type { Clock, Timer } from '../../lib/clock.js';
+
+/** A client that does not acknowledge the PING delays the callback by this long. */
+const ROUND_TRIP_MS_MAX = 1_000;
+
+export class RoundTrips {
+  readonly #clock: Pick<Clock, 'setTimer' | 'defer'>;
+  readonly #ping: (payload: Buffer) => void;
+  /** By PING payload. Keepalive pings use 0. */
+  readonly #pending = new Map<bigint, () => void>();
+  #lastId = 0n;
+
+  constructor(clock: Pick<Clock, 'setTimer' | 'defer'>, ping: (payload: Buffer) => void) {
+    this.#clock = clock;
+    this.#ping = ping;
+  }
+
+  /** Calls `done` after one round trip, unless the result is cancelled first. */
+  start(done: () => void): Timer {
+    this.#lastId += 1n;
+    const id = this.#lastId;
+    const cancel = (): void => {
+      timer.cancel();
+      this.#pending.delete(id);
+    };
+    const finish = (): void => {
+      cancel();
+      done();
+    };
+    const timer = this.#clock.setTimer(finish, ROUND_TRIP_MS_MAX);
+    this.#pending.set(id, finish);
+    const payload = Buffer.alloc(8);
+    payload.writeBigUInt64BE(id);
+    this.#ping(payload);
+    return { cancel };
+  }
+
+  acknowledge(payload: Buffer): void {
+    const id = payload.readBigUInt64BE();
+    // Deferred because a client sends the acknowledgment ahead of the other frames in the same write.
+    if (this.#pending.has(id)) this.#clock.defer(() => this.#pending.get(id)?.());
+  }
+}
