@@ -8,22 +8,12 @@
  *
  *   get stock
  */
-import {
-  cmp,
-  type Condition,
-  del,
-  get,
-  type LeaseId,
-  leaseId,
-  type Op,
-  type Property,
-  put,
-  type Revision,
-} from '@quorate/client';
-import { hexId, idFrom } from '../connection/ids.js';
-import { endOfPrefix } from '../connection/ranges.js';
-import { misuse } from '../core/failure.js';
-import { booleanFrom, wholeNumber } from '../core/given.js';
+import { cmp, type Condition, type Op, type Property, type Revision } from '@quorate/client';
+import { decodeSavedText } from '@quorate/client/internal/saved-text';
+import { Failure, misuse } from '../core/failure.js';
+import { wholeNumber } from '../core/given.js';
+import { parseLease, parseRequest, requireKey } from './txn-request.js';
+import { DOUBLE_QUOTED, unquote } from './txn-strings.js';
 
 export interface TxnScript {
   readonly conditions: readonly Condition[];
@@ -31,36 +21,84 @@ export interface TxnScript {
   readonly failure: readonly Op<unknown>[];
 }
 
-export function parseTxn(text: string): TxnScript {
-  const unfinished = text.slice(text.lastIndexOf('\n') + 1);
-  if (unfinished.trim() !== '') {
-    throw misuse(`the input ends inside the line ${JSON.stringify(unfinished)}`, 'end the last line with a newline');
-  }
-  const parts: string[][] = [[]];
-  for (const line of text.split(/\r?\n/)) {
-    if (line.trim() !== '') parts.at(-1)?.push(line.trim());
-    else parts.push([]);
+interface Line {
+  readonly number: number;
+  readonly text: string;
+}
+
+/** An error message quotes at most this many characters of a line. */
+const QUOTED_LINE_MAX = 200;
+
+/** The white space that Go trims. `String.trim` differs in U+0085 and U+FEFF. */
+const OUTER_SPACE = /^\p{White_Space}+|(?<!\p{White_Space})\p{White_Space}+$/gu;
+
+/** Parses a script in UTF-8 or UTF-16. Throws a usage Failure that names the invalid line. */
+export function parseTxn(input: Uint8Array): TxnScript {
+  const parts: Line[][] = [[]];
+  for (const line of splitLines(decode(input))) {
+    if (line.text === '') parts.push([]);
+    else parts.at(-1)?.push(line);
   }
   const [conditions = [], success = [], failure = [], ...others] = parts;
   const extra = others.flat()[0];
-  if (extra !== undefined) throw misuse(`a transaction has three parts, and ${JSON.stringify(extra)} comes after them`);
-  if (success.length + failure.length === 0) {
+  if (extra !== undefined) throw lineFailure(extra, 'a transaction has only three parts, and each empty line ends one');
+  const script = {
+    conditions: parseLines(conditions, conditionFrom),
+    success: parseLines(success, parseRequest),
+    failure: parseLines(failure, parseRequest),
+  };
+  // Without requests, the input may have been cut off, unless an empty line ends each of the three parts.
+  if (success.length + failure.length === 0 && others.length < 2) {
     throw misuse('the transaction does nothing', 'its parts are divided by empty lines: conditions, then, else');
   }
-  return { conditions: conditions.map(conditionFrom), success: success.map(opFrom), failure: failure.map(opFrom) };
+  return script;
 }
 
-const CONDITION =
-  /^(\w+)\s*\(\s*("(?:[^"\\]|\\.)*"|[^\s")`]+)\s*\)\s*(=|!=|<|>)\s*("(?:[^"\\]|\\.)*"|'[^']*'|[^\s=<>!"'`]\S*)$/;
+function decode(input: Uint8Array): string {
+  try {
+    return decodeSavedText(input);
+  } catch (error) {
+    const line = splitLines(decodeSavedText(input, 'replace')).find(({ text }) => text.includes('\ufffd'));
+    if (line === undefined) throw error;
+    throw lineFailure(line, 'the script is neither UTF-8 nor UTF-16', String.raw`write other bytes as "\xff"`);
+  }
+}
+
+function splitLines(script: string): readonly Line[] {
+  return script.split('\n').map((text, index) => ({ number: index + 1, text: text.replace(OUTER_SPACE, '') }));
+}
+
+function parseLines<Parsed>(lines: readonly Line[], parse: (text: string) => Parsed): readonly Parsed[] {
+  return lines.map((line) => {
+    try {
+      return parse(line.text);
+    } catch (error) {
+      throw error instanceof Failure ? lineFailure(line, error.message, error.hint) : error;
+    }
+  });
+}
+
+function lineFailure({ number, text }: Line, reason: string, hint?: string): Failure {
+  const shown = text.length > QUOTED_LINE_MAX ? `${text.slice(0, QUOTED_LINE_MAX)}...` : text;
+  return misuse(`line ${number}, ${JSON.stringify(shown)}: ${reason}`, hint);
+}
+
+const QUOTED = `${DOUBLE_QUOTED}|\`[^\`]*\``;
+const CONDITION = new RegExp(String.raw`^(\w+)\s*\(\s*(${QUOTED}|[^\s")]+)\s*\)\s*([=!<>]+)\s*(.*)$`, 's');
+/** One quoted string, or unquoted text that does not begin with the rest of an operator, as in `> = 1`. */
+const OPERAND = new RegExp(String.raw`^(?:${QUOTED}|'(?:[^']|'(?=\S))*'|(?!["'\x60]|[=!<>]+[\s"]).+)$`, 's');
 
 function conditionFrom(line: string): Condition {
-  const [, target = '', key = '', relation = '', operand = ''] = CONDITION.exec(line) ?? [];
-  const compared = cmp(unquoted(key));
-  const text = unquoted(operand);
+  const [, target, key = '', relation = '', operand = ''] = CONDITION.exec(line) ?? [];
+  if (!OPERAND.test(operand)) throw misuse('expected a condition, such as value("key") = "text" or mod("key") > "12"');
+  if (!['=', '!=', '<', '>'].includes(relation)) throw misuse(`the operator must be =, !=, < or >, not ${relation}`);
+  const compared = cmp(requireKey(unquote(key)));
+  const bytes = unquote(operand);
+  const text = bytes.toString();
   switch (target) {
     case 'val':
     case 'value':
-      return related(compared.value, relation, text);
+      return related(compared.value, relation, bytes);
     case 'ver':
     case 'version':
       return related(compared.version, relation, wholeNumber('a version', text));
@@ -71,9 +109,9 @@ function conditionFrom(line: string): Condition {
     case 'mod':
       return related(compared.modRevision, relation, wholeNumber('a revision', text) as Revision);
     case 'lease':
-      return related(compared.lease, relation, /^0+$/.test(text) ? undefined : leaseFrom(text));
+      return related(compared.lease, relation, parseLease(text));
     default:
-      throw misuse(`${JSON.stringify(line)} is no condition`, 'such as value("key") = "text" or mod("key") > "12"');
+      throw misuse('a condition compares value, version, create, mod or lease');
   }
 }
 
@@ -81,68 +119,4 @@ function related<Operand>(property: Property<Operand>, relation: string, operand
   if (relation === '=') return property.equals(operand);
   if (relation === '!=') return property.notEquals(operand);
   return relation === '<' ? property.lessThan(operand) : property.greaterThan(operand);
-}
-
-function opFrom(line: string): Op<unknown> {
-  const words = wordsOf(line);
-  const flags = new Map<string, string>();
-  const plain = words.filter((word) => {
-    const [, name, value = 'true'] = /^--([a-z-]+)(?:=(.*))?$/s.exec(word) ?? [];
-    if (name !== undefined) flags.set(name, value);
-    return name === undefined;
-  });
-  const op = operationOf(plain, flags);
-  const [unknown] = flags.keys();
-  if (op === undefined || unknown !== undefined) {
-    const what = unknown === undefined ? JSON.stringify(line) : `--${unknown} in ${JSON.stringify(line)}`;
-    throw misuse(`${what} is not understood`, 'put KEY VALUE [--lease=ID], get KEY [--prefix] or del KEY [--prefix]');
-  }
-  return op;
-}
-
-function operationOf(
-  [verb, key = '', value, ...more]: readonly string[],
-  flags: Map<string, string>,
-): Op<unknown> | undefined {
-  if (more.length > 0 || key === '') return undefined;
-  if (verb === 'put') {
-    const lease = flags.get('lease');
-    flags.delete('lease');
-    return value === undefined
-      ? undefined
-      : put(key, value, lease === undefined ? {} : { lease: leaseFrom(unquoted(lease)) });
-  }
-  // A value that is not a boolean stays in `flags`, so the line is refused.
-  const isPrefix = booleanFrom(flags.get('prefix') ?? 'false');
-  if (isPrefix === undefined || key.startsWith('-') || value?.startsWith('-') === true) return undefined;
-  flags.delete('prefix');
-  if (value !== undefined && isPrefix) return undefined;
-  const end = isPrefix ? endOfPrefix(Buffer.from(key)) : value;
-  if (verb === 'get') return end === undefined ? get(key) : get({ start: key, end });
-  return verb === 'del' ? del(end === undefined ? key : { start: key, end }) : undefined;
-}
-
-function leaseFrom(text: string): LeaseId {
-  return leaseId(hexId(idFrom('a lease', text)));
-}
-
-/** As in etcdctl, only a quote at the start of a word opens a string. Elsewhere it is part of the word. */
-function wordsOf(line: string): readonly string[] {
-  const words = line.match(/(?:"(?:[^"\\]|\\.)*"|'[^']*')(?![^ \t\f\r])|[^ \t\f\r]+/g) ?? [];
-  return words.map((word) => {
-    if (!/^["']/.test(word)) return word;
-    if (/^(?:"(?:[^"\\]|\\.)*"|'[^']*')$/s.test(word)) return unquoted(word);
-    throw misuse(`${JSON.stringify(line)} has a quoted string that does not end before a space or the line end`);
-  });
-}
-
-function unquoted(text: string): string {
-  const trimmed = text.trim();
-  if (/^'.*'$/s.test(trimmed)) return trimmed.slice(1, -1);
-  if (!trimmed.startsWith('"')) return trimmed;
-  try {
-    return String(JSON.parse(trimmed));
-  } catch {
-    throw misuse(`${trimmed} is no text in quotes`);
-  }
 }

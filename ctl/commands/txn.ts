@@ -1,11 +1,10 @@
 /** A transaction that is written as text. */
-import { decodeSavedText } from '@quorate/client/internal/saved-text';
 import { jsonText, oneLine } from '../output/text.js';
 import type { Command } from './command.js';
 import { parseTxn } from './txn-script.js';
 
 export const txn: Command = async ({ output, host, cluster }) => {
-  const { conditions, success, failure } = parseTxn(decodeSavedText(await host.readInput()));
+  const { conditions, success, failure } = parseTxn(await host.readInput());
   const client = await (await cluster()).client();
   const { ok, revision, results } = await client
     .txn()

@@ -1,0 +1,163 @@
+/** Parses one request of a transaction script: `put`, `get` or `del` with the flags of etcdctl. */
+import { del, get, type LeaseId, leaseId, type Op, put, type Revision } from '@quorate/client';
+import { hexId, idFrom } from '../connection/ids.js';
+import { fromKeyOn, prefixRange } from '../connection/ranges.js';
+import { misuse } from '../core/failure.js';
+import { booleanFrom, Given } from '../core/given.js';
+import { splitWords, unquote } from './txn-strings.js';
+
+interface Request {
+  readonly flags: readonly string[];
+  readonly build: (args: readonly Buffer[], given: Given) => Op<unknown>;
+}
+
+const requests = new Map<string, Request>([
+  ['put', { flags: ['lease', 'prev-kv', 'ignore-lease'], build: buildPut }],
+  [
+    'get',
+    {
+      // As in etcdctl, --print-value-only has no effect inside a transaction.
+      flags: [
+        'prefix',
+        'from-key',
+        'rev',
+        'limit',
+        'order',
+        'sort-by',
+        'keys-only',
+        'count-only',
+        'consistency',
+        'print-value-only',
+      ],
+      build: buildGet,
+    },
+  ],
+  ['del', { flags: ['prefix', 'from-key', 'prev-kv'], build: buildDelete }],
+]);
+
+const flagsWithValue = new Set(['lease', 'rev', 'limit', 'order', 'sort-by', 'consistency']);
+
+const exclusiveFlags = [
+  ['prefix', 'from-key'],
+  ['keys-only', 'count-only'],
+] as const;
+
+export function parseRequest(line: string): Op<unknown> {
+  const words = splitWords(line);
+  const terminator = words.findIndex((word) => word.toString() === '--');
+  const { plain, flags } = separateFlags(terminator === -1 ? words : words.slice(0, terminator));
+  const [verb = '', ...args] = [...plain, ...(terminator === -1 ? [] : words.slice(terminator + 1))];
+  const name = verb.toString();
+  const request = requests.get(name);
+  if (request === undefined) throw misuse('expected put, get or del', 'empty lines separate conditions, then and else');
+  const unknown = [...flags.keys()].find((flag) => !request.flags.includes(flag));
+  if (unknown !== undefined)
+    throw misuse(`${name} does not take --${unknown}`, `it takes --${request.flags.join(', --')}`);
+  if (args.length > 2) throw misuse('too many arguments', 'quote a key or value that contains spaces');
+  // `del -p a` would delete the range from "-p" to "a".
+  if (name !== 'put' && args.length === 2 && plain.some((word) => /^-+[a-z]/i.test(word.toString()))) {
+    throw misuse('a bound of the range looks like a flag', 'write -- before keys that begin with a dash');
+  }
+  const given = new Given(
+    flags,
+    [...requests.values()].flatMap((known) => known.flags),
+  );
+  const conflict = exclusiveFlags.find((pair) => pair.every((flag) => given.has(flag)));
+  if (conflict !== undefined) throw misuse(`--${conflict.join(' and --')} exclude each other`);
+  // Where an argument would be missing without it, `--` is that argument.
+  const isLiteral = terminator !== -1 && args.length < (name === 'put' ? 2 : 1);
+  return request.build(isLiteral ? separateFlags(words).plain.slice(1) : args, given);
+}
+
+/** Parses a hexadecimal lease ID. Returns undefined for 0, which means no lease. */
+export function parseLease(text: string): LeaseId | undefined {
+  return /^0+$/.test(text) ? undefined : leaseId(hexId(idFrom('a lease', text)));
+}
+
+function separateFlags(words: readonly Buffer[]): {
+  readonly plain: readonly Buffer[];
+  readonly flags: ReadonlyMap<string, string | boolean>;
+} {
+  const plain: Buffer[] = [];
+  const flags = new Map<string, string | boolean>();
+  const remaining = words.values();
+  for (const word of remaining) {
+    const [, name, attached] = /^--([a-z-]+)(?:=(.*))?$/s.exec(word.toString()) ?? [];
+    if (name === undefined) {
+      plain.push(word);
+      continue;
+    }
+    const text = attached === undefined ? undefined : unquote(attached).toString();
+    const takesValue = flagsWithValue.has(name);
+    const value = takesValue ? (text ?? remaining.next().value?.toString()) : booleanFrom(text ?? 'true');
+    if (value === undefined) throw misuse(`--${name} ${takesValue ? 'needs a value' : 'must be true or false'}`);
+    flags.set(name, value);
+  }
+  return { plain, flags };
+}
+
+function buildPut([key, value]: readonly Buffer[], given: Given): Op<unknown> {
+  if (value === undefined) throw misuse('put needs a key and a value');
+  const lease = parseLease(given.text('lease') ?? '0');
+  const keepLease = given.has('ignore-lease');
+  if (lease !== undefined && keepLease) throw misuse('--lease and --ignore-lease exclude each other');
+  return put(requireKey(key), value, {
+    ...(lease !== undefined && { lease }),
+    keepLease,
+    prevKv: given.has('prev-kv'),
+  });
+}
+
+const sortTargets = {
+  key: 'key',
+  version: 'version',
+  create: 'createRevision',
+  modify: 'modRevision',
+  value: 'value',
+} as const;
+
+function buildGet(args: readonly Buffer[], given: Given): Op<unknown> {
+  const range = parseRange(args, given);
+  const by = given.oneOf('sort-by', ['key', 'version', 'create', 'modify', 'value']);
+  const order = given.oneOf('order', ['ascend', 'descend']);
+  const sort = { by: sortTargets[by ?? 'key'], order: order === 'descend' ? 'descending' : 'ascending' } as const;
+  const options = {
+    limit: decimalFlag(given, 'limit'),
+    revision: decimalFlag(given, 'rev') as Revision,
+    keysOnly: given.has('keys-only'),
+    countOnly: given.has('count-only'),
+    isSerializable: given.oneOf('consistency', ['l', 's']) === 's',
+    ...((by ?? order) !== undefined && { sort }),
+  };
+  if (!Buffer.isBuffer(range)) return get(range, options);
+  if (options.revision === 0 && !options.keysOnly && !options.countOnly && !options.isSerializable) return get(range);
+  // The client takes options only with a range, so this range holds the single key.
+  return get({ start: range, end: Buffer.concat([range, Buffer.from([0])]) }, options);
+}
+
+function buildDelete(args: readonly Buffer[], given: Given): Op<unknown> {
+  return del(parseRange(args, given), { prevKv: given.has('prev-kv') });
+}
+
+function parseRange(
+  [key, end]: readonly Buffer[],
+  given: Given,
+): Buffer | { readonly start: Buffer; readonly end: Buffer } {
+  if (key === undefined || !(given.has('prefix') || given.has('from-key'))) {
+    return end === undefined || end.length === 0 ? requireKey(key) : { start: requireKey(key), end };
+  }
+  if (end !== undefined) throw misuse('--prefix and --from-key take no range end');
+  const range = given.has('prefix') ? prefixRange(key) : fromKeyOn(key);
+  return { start: range.key, end: range.rangeEnd };
+}
+
+export function requireKey(key: Buffer | undefined): Buffer {
+  if (key === undefined || key.length === 0) throw misuse('the key is missing or empty');
+  return key;
+}
+
+/** Returns 0 if the flag is absent. A leading zero is refused, because etcdctl reads such a number as octal. */
+function decimalFlag(given: Given, name: string): number {
+  if (/^0./.test(given.text(name) ?? '')) throw misuse(`--${name} must be a decimal number without a leading zero`);
+  return given.number(name) ?? 0;
+}

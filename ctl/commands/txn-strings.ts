@@ -1,0 +1,54 @@
+/** Quoting in transaction scripts. etcdctl uses the string literals of Go, whose escapes can produce any byte. */
+import { misuse } from '../core/failure.js';
+
+export const DOUBLE_QUOTED: string = String.raw`"(?:[^"\\]|\\.)*"`;
+
+const WORD = new RegExp(String.raw`(?:${DOUBLE_QUOTED}|'[^']*')(?![^ \t\f\r])|([^ \t\f\r]+)`, 'gs');
+
+/** Splits a request into words and decodes them. A quote opens a string only at the start of a word. */
+export function splitWords(line: string): readonly Buffer[] {
+  return [...line.matchAll(WORD)].map(([word, unquoted]) => {
+    if (unquoted === undefined) return unquote(word);
+    if (/^["']/.test(word)) throw misuse('a quoted string must end before a space or the end of the line');
+    return Buffer.from(word);
+  });
+}
+
+/** Decodes a string in double quotes, single quotes or backquotes. Only double quotes have escapes. Other text is returned as it is. */
+export function unquote(text: string): Buffer {
+  const [, quote, content = text] = /^(["'`])(.*)\1$/s.exec(text) ?? [];
+  if (quote !== '"') return Buffer.from(content);
+  // `split` returns the captured escapes at the odd indexes.
+  return Buffer.concat(
+    content.split(ESCAPE).map((part, index) => (index % 2 === 0 ? Buffer.from(part) : decodeEscape(part))),
+  );
+}
+
+/** The first alternative is a surrogate pair. Surrogate pairs and `\/` come from JSON, so that any JSON string is valid. */
+const ESCAPE =
+  /\\(u[dD][89abAB][\da-fA-F]{2}\\u[dD][c-fC-F][\da-fA-F]{2}|u[\da-fA-F]{4}|U[\da-fA-F]{8}|x[\da-fA-F]{2}|[0-3][0-7]{2}|.)/s;
+
+const characters: Readonly<Record<string, string>> = {
+  a: '\x07',
+  b: '\b',
+  f: '\f',
+  n: '\n',
+  r: '\r',
+  t: '\t',
+  v: '\v',
+  '\\': '\\',
+  '"': '"',
+  '/': '/',
+};
+
+/** `sequence` is an escape without its leading backslash. */
+function decodeEscape(sequence: string): Buffer {
+  const character = characters[sequence];
+  if (character !== undefined) return Buffer.from(character);
+  if (/^x../.test(sequence)) return Buffer.from(sequence.slice(1), 'hex');
+  if (/^\d../.test(sequence)) return Buffer.from([Number.parseInt(sequence, 8)]);
+  const codes = sequence.split('\\').map((part) => Number.parseInt(part.slice(1), 16));
+  const text = codes.every((code) => code <= 0x10ffff) ? String.fromCodePoint(...codes) : undefined;
+  if (text === undefined || /\p{Surrogate}/u.test(text)) throw misuse(`\\${sequence} is not a valid escape`);
+  return Buffer.from(text);
+}
