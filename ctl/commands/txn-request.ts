@@ -1,7 +1,6 @@
 /** Parses one request of a transaction script: `put`, `get` or `del` with the flags of etcdctl. */
-import { del, get, type LeaseId, leaseId, type Op, put, type Revision } from '@quorate/client';
+import { del, get, type KeyRange, type LeaseId, leaseId, type Op, put, type Revision } from '@quorate/client';
 import { hexId, idFrom } from '../connection/ids.js';
-import { fromKeyOn, prefixRange } from '../connection/ranges.js';
 import { misuse } from '../core/failure.js';
 import { booleanFrom, Given } from '../core/given.js';
 import { splitWords, unquote } from './txn-strings.js';
@@ -12,7 +11,7 @@ interface Request {
 }
 
 const requests = new Map<string, Request>([
-  ['put', { flags: ['lease', 'prev-kv', 'ignore-lease'], build: buildPut }],
+  ['put', { flags: ['lease', 'prev-kv', 'ignore-lease', 'ignore-value'], build: buildPut }],
   [
     'get',
     {
@@ -34,6 +33,8 @@ const requests = new Map<string, Request>([
   ],
   ['del', { flags: ['prefix', 'from-key', 'prev-kv'], build: buildDelete }],
 ]);
+
+const ZERO_BYTE = Buffer.from([0]);
 
 const flagsWithValue = new Set(['lease', 'rev', 'limit', 'order', 'sort-by', 'consistency']);
 
@@ -65,7 +66,7 @@ export function parseRequest(line: string): Op<unknown> {
   const conflict = exclusiveFlags.find((pair) => pair.every((flag) => given.has(flag)));
   if (conflict !== undefined) throw misuse(`--${conflict.join(' and --')} exclude each other`);
   // Where an argument would be missing without it, `--` is that argument.
-  const isLiteral = terminator !== -1 && args.length < (name === 'put' ? 2 : 1);
+  const isLiteral = terminator !== -1 && args.length < (name === 'put' && !given.has('ignore-value') ? 2 : 1);
   return request.build(isLiteral ? separateFlags(words).plain.slice(1) : args, given);
 }
 
@@ -97,11 +98,13 @@ function separateFlags(words: readonly Buffer[]): {
 }
 
 function buildPut([key, value]: readonly Buffer[], given: Given): Op<unknown> {
-  if (value === undefined) throw misuse('put needs a key and a value');
+  const keepValue = given.has('ignore-value');
+  if (keepValue !== (value === undefined)) throw misuse('put needs a key and a value, or a key and --ignore-value');
   const lease = parseLease(given.text('lease') ?? '0');
   const keepLease = given.has('ignore-lease');
   if (lease !== undefined && keepLease) throw misuse('--lease and --ignore-lease exclude each other');
-  return put(requireKey(key), value, {
+  return put(requireKey(key), value ?? '', {
+    keepValue,
     ...(lease !== undefined && { lease }),
     keepLease,
     prevKv: given.has('prev-kv'),
@@ -118,6 +121,8 @@ const sortTargets = {
 
 function buildGet(args: readonly Buffer[], given: Given): Op<unknown> {
   const range = parseRange(args, given);
+  // The transaction is linearizable, which satisfies both values.
+  given.oneOf('consistency', ['l', 's']);
   const by = given.oneOf('sort-by', ['key', 'version', 'create', 'modify', 'value']);
   const order = given.oneOf('order', ['ascend', 'descend']);
   const sort = { by: sortTargets[by ?? 'key'], order: order === 'descend' ? 'descending' : 'ascending' } as const;
@@ -126,29 +131,30 @@ function buildGet(args: readonly Buffer[], given: Given): Op<unknown> {
     revision: decimalFlag(given, 'rev') as Revision,
     keysOnly: given.has('keys-only'),
     countOnly: given.has('count-only'),
-    isSerializable: given.oneOf('consistency', ['l', 's']) === 's',
     ...((by ?? order) !== undefined && { sort }),
   };
-  if (!Buffer.isBuffer(range)) return get(range, options);
-  if (options.revision === 0 && !options.keysOnly && !options.countOnly && !options.isSerializable) return get(range);
+  // For this combination etcd applies the limit before it sorts. The client always sends an order, so its result would differ.
+  if (options.limit > 0 && order === undefined && sort.by !== 'key')
+    throw misuse('--sort-by with --limit needs --order');
+  if (!(range instanceof Uint8Array)) return get(range, options);
+  if (options.revision === 0 && !options.keysOnly && !options.countOnly) return get(range);
   // The client takes options only with a range, so this range holds the single key.
-  return get({ start: range, end: Buffer.concat([range, Buffer.from([0])]) }, options);
+  return get({ start: range, end: Buffer.concat([range, ZERO_BYTE]) }, options);
 }
 
 function buildDelete(args: readonly Buffer[], given: Given): Op<unknown> {
   return del(parseRange(args, given), { prevKv: given.has('prev-kv') });
 }
 
-function parseRange(
-  [key, end]: readonly Buffer[],
-  given: Given,
-): Buffer | { readonly start: Buffer; readonly end: Buffer } {
-  if (key === undefined || !(given.has('prefix') || given.has('from-key'))) {
-    return end === undefined || end.length === 0 ? requireKey(key) : { start: requireKey(key), end };
+function parseRange([key, end]: readonly Buffer[], given: Given): Exclude<KeyRange, string> {
+  if (key !== undefined && (given.has('prefix') || given.has('from-key'))) {
+    if (end !== undefined) throw misuse('--prefix and --from-key take no range end');
+    return given.has('prefix') ? { prefix: key } : { start: key };
   }
-  if (end !== undefined) throw misuse('--prefix and --from-key take no range end');
-  const range = given.has('prefix') ? prefixRange(key) : fromKeyOn(key);
-  return { start: range.key, end: range.rangeEnd };
+  const start = requireKey(key);
+  if (end === undefined || end.length === 0) return start;
+  // In etcd's API, a range end of one zero byte means no upper bound.
+  return end.equals(ZERO_BYTE) ? { start } : { start, end };
 }
 
 export function requireKey(key: Buffer | undefined): Buffer {

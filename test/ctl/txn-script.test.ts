@@ -1,5 +1,5 @@
 /** The syntax of transaction scripts where etcdctl cannot be the reference: extensions, encodings and error messages. */
-import { cmp, del, get, leaseId, put } from '@quorate/client';
+import { cmp, del, get, leaseId } from '@quorate/client';
 import { expect, it } from 'vitest';
 import { parseTxn, type TxnScript } from '../../ctl/commands/txn-script.js';
 
@@ -15,9 +15,7 @@ it.each([
   [String.raw`put 'a b' 'c\n "d"'`, 'a b', String.raw`c\n "d"`],
   [String.raw`put k "\/\ud83d\ude00"`, 'k', '/😀'],
 ])('parses %s as a last line without a newline', (line, key, value) => {
-  expect(parse(`\n${line}`).success).toMatchObject([
-    put(bytes(key), bytes(value), { keepLease: false, prevKv: false }),
-  ]);
+  expect(parse(`\n${line}`).success).toMatchObject([{ wire: { key: bytes(key), value: bytes(value) } }]);
 });
 
 it('accepts keys that begin with a dash, and a quoted flag value', () => {
@@ -36,6 +34,12 @@ it.each([
   ["value('k') = 'it's here'", "it's here"],
 ])('parses the condition %s', (line, value) => {
   expect(parse(`${line}\n\nget k\n`).conditions).toEqual([cmp(bytes('k')).value.equals(bytes(value))]);
+});
+
+it('parses --count-only, which etcdctl 3.4 lacks', () => {
+  expect(parse('\nget k --prefix --count-only\n').success).toMatchObject([
+    get({ prefix: bytes('k') }, { countOnly: true }),
+  ]);
 });
 
 it('parses lease conditions, where 0 means no lease', () => {
@@ -70,6 +74,7 @@ it.each([
   ['\nput "k"v', 'quoted string'],
   ['\nput k two words', 'too many'],
   ['\nput k', 'needs a key and a value'],
+  ['\nput k v --ignore-value', 'or a key and --ignore-value'],
   ['\nput k v --lease', 'needs a value'],
   ['\nput k v --lease 1 --ignore-lease', 'exclude'],
   ['\nput k v --prefix', 'does not take --prefix'],
@@ -79,6 +84,7 @@ it.each([
   ['\ndel k --prefix --from-key', 'exclude'],
   ['\ndel k false --prefix', 'no range end'],
   ['\ndel "" k', 'empty'],
+  ['\nget k --prefix --sort-by value --limit 1', 'needs --order'],
   ['\nget k --rev 010', 'leading zero'],
   ['\n\n\nput k v', 'three parts'],
 ])('refuses %j and names the line', (script, reason) => {

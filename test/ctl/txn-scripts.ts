@@ -47,18 +47,19 @@ const range = fc.oneof(
   oneOf('--prefix a', '"" --prefix', '--from-key ""', '--prefix -- a'),
 );
 const putFlags = someOf(booleanFlag('prev-kv'), fc.oneof(valueFlag('lease', '%', '0'), booleanFlag('ignore-lease')));
+const limit = valueFlag('limit', '0', '1', '2');
+const sortBy = valueFlag('sort-by', 'KEY', 'create', 'MODIFY', 'value', 'VERSION');
 const getFlags = someOf(
-  valueFlag('limit', '0', '1', '2'),
+  fc.oneof(limit, sortBy, joined(' ', valueFlag('order', 'ASCEND', 'descend'), someOf(limit, sortBy))),
   valueFlag('rev', '0', '@'),
-  valueFlag('order', 'ASCEND', 'descend'),
-  valueFlag('sort-by', 'KEY', 'create', 'MODIFY', 'value', 'VERSION'),
   valueFlag('consistency', 'l', 's'),
   booleanFlag('keys-only'),
   booleanFlag('print-value-only'),
 );
 const write = fc.oneof(
   { weight: 3, arbitrary: joined(' ', oneOf('put'), key, value, putFlags) },
-  { weight: 1, arbitrary: joined(' ', oneOf('del'), someOf(booleanFlag('prev-kv')), range) },
+  { weight: 1, arbitrary: joined(' ', oneOf('put'), key, oneOf('--ignore-value'), putFlags) },
+  { weight: 2, arbitrary: joined(' ', oneOf('del'), someOf(booleanFlag('prev-kv')), range) },
 );
 const read = joined(' ', oneOf('get'), getFlags, range);
 /** One write to existing keys, because a transaction may not write a key twice. */
