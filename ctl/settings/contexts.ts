@@ -5,7 +5,6 @@
 import { chmod, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { decodeSavedText } from '@quorate/client/internal/saved-text';
 import { Failure, misuse } from '../core/failure.js';
 
 /** What a context can say, by the names that it has in the file. */
@@ -37,7 +36,10 @@ export function checkContextName(name: string): void {
 export async function readContexts(file: string): Promise<Contexts> {
   let text: string;
   try {
-    text = decodeSavedText(await readFile(file));
+    const bytes = await readFile(file);
+    // Imported on demand: every command runs this function, and most have no file to decode.
+    const { decodeSavedText } = await import('@quorate/client/internal/saved-text');
+    text = decodeSavedText(bytes);
   } catch (error) {
     if (isCode(error, 'ENOENT')) return { current: undefined, byName: new Map() };
     throw new Failure('failed', `cannot read the contexts: ${String(error)}`, { cause: error });
