@@ -1,13 +1,12 @@
 /** Backups of a whole cluster. */
 import { spawn } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
 import { checkBackup, isStandardStream, saveBackup } from '../connection/backup-file.js';
 import { Failure } from '../core/failure.js';
 import { oneLine, shownSize } from '../output/text.js';
 import { doneView } from '../output/view.js';
 import type { Command } from './command.js';
+import { serverCommand } from './server-command.js';
 
 export const save: Command = async ({ args, output, cluster, host, signal }) => {
   const [path = ''] = args;
@@ -31,13 +30,9 @@ export const check: Command = async ({ args, output, signal }) => {
   return 'done';
 };
 
-/** Where the command `quorate` is beside this one: in the package of both, or in a checkout. */
-const places = ['../../server/quorate.cjs', '../../../server/dist/quorate.cjs'];
-
 /** The members' own command does it: it knows how their data looks. */
 export const restore: Command = async ({ rest }) => {
-  const script = places.map((place) => fileURLToPath(new URL(place, import.meta.url))).find((path) => existsSync(path));
-  const [program, ...first] = script === undefined ? ['quorate'] : [process.execPath, script];
+  const [program, ...first] = serverCommand();
   const child = spawn(program, [...first, 'restore', ...rest], { stdio: 'inherit' });
   return new Promise((resolve, reject) => {
     child.once('error', (error) => {

@@ -1,0 +1,26 @@
+/** Locates the `quorate` command. */
+import { existsSync } from 'node:fs';
+import { delimiter, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+/** Relative to this file: in the package that contains both commands, and in a checkout. */
+const SIBLING_SCRIPTS = ['../../server/quorate.cjs', '../../../server/dist/quorate.cjs'];
+/** Relative to the folder of npm's `quorate.cmd`: in a global installation, and in a project's `node_modules/.bin`. */
+const SHIM_SCRIPTS = ['node_modules/quorate/dist/server/quorate.cjs', '../quorate/dist/server/quorate.cjs'];
+
+/**
+ * Returns the program to spawn and its first arguments. On Windows npm installs a `.cmd` shim, which only a shell can start. A shell
+ * would interpret the arguments, so the shim's script runs directly.
+ */
+export function serverCommand(
+  searchPath = process.env['PATH'] ?? '',
+  from = import.meta.url,
+): readonly [string, ...string[]] {
+  const siblings = SIBLING_SCRIPTS.map((script) => fileURLToPath(new URL(script, from)));
+  const shimmed = searchPath
+    .split(delimiter)
+    .filter((folder) => folder !== '' && existsSync(join(folder, 'quorate.cmd')))
+    .flatMap((folder) => SHIM_SCRIPTS.map((script) => join(folder, script)));
+  const script = [...siblings, ...shimmed].find((path) => existsSync(path));
+  return script === undefined ? ['quorate'] : [process.execPath, script];
+}
