@@ -110,7 +110,10 @@ otherwise.
   get stock
 
 Conditions compare value, version, create, mod or lease by =, !=, < or >. Exit code 7: some
-condition did not hold.`,
+condition did not hold.
+
+Requests are put, get and del, with the flags of etcdctl. Double quotes take Go's escapes, such as
+\\n and \\xff. If a line is invalid, the error names it and nothing changes.`,
     options: [{ name: 'interactive', summary: 'as in etcdctl; changes nothing', aliases: ['i'] }],
     load: async () => (await import('../commands/txn.js')).txn,
   },
