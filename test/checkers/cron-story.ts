@@ -67,6 +67,8 @@ export interface CronStory {
 
 const SLOT_LENGTH = '2020-01-01T00:00:00.000Z'.length;
 const MINUTE_MS = 60_000;
+/** The highest `missed.all`: older slots can never run. */
+const CARRIED_MAX = 50;
 
 /** `writes` of one schedule, in the order of the log. */
 export function storyFrom(schedule: string, writes: readonly CronWrite[]): CronStory {
@@ -131,7 +133,7 @@ function succeeding(old: CronSpec | undefined, spec: CronSpec, decided: number):
   for (let slot = nextNamed(old, decided); slot <= spec.since; slot = nextNamed(old, slot)) {
     if (isNamed(spec, slot)) carried.push(slot);
   }
-  return { ...spec, carried };
+  return { ...spec, carried: carried.slice(-CARRIED_MAX) };
 }
 
 export function nextNamed(spec: CronSpec, after: number): number {
