@@ -29,7 +29,7 @@ export function pemBlocks(bytes: Uint8Array, labels: RegExp): readonly PemBlock[
   // Comments between the blocks may be in any encoding.
   const [, ...parts] = decodeSavedText(bytes, 'replace').split('-----BEGIN ');
   return parts.flatMap((part, index) => {
-    const label = /^([A-Z\d ]*)-----/.exec(part)?.[1];
+    const label = /^([A-Z\d .#]*)-----/.exec(part)?.[1];
     if (label !== undefined && !labels.test(label)) return [];
     const end = part.indexOf(`-----END ${label ?? ''}-----`);
     if (label === undefined || end === -1) throw new Error(`is cut short: PEM block ${index + 1} has no END line`);

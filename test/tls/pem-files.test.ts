@@ -85,6 +85,10 @@ it.each<[form: string, save: (pem: string) => string | Buffer]>([
   ['indented', (pem) => pem.replace(/^/gm, '    ')],
   ['on one line', (pem) => pem.replaceAll('\n', ' ')],
   ['in UTF-16 with CRLF', (pem) => Buffer.from(`\ufeff${pem.replaceAll('\n', '\r\n')}`, 'utf16le')],
+  [
+    'after an unrelated block',
+    (pem) => `-----BEGIN X9.42 DH PARAMETERS-----\nAAAA\n-----END X9.42 DH PARAMETERS-----\n${pem}`,
+  ],
   ['after a Latin-1 comment', (pem) => Buffer.from(`friendlyName: Zürich\n${pem}`, 'latin1')],
 ])('PEM files work %s', (_form, save) =>
   expectMutualTls({
