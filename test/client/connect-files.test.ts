@@ -1,0 +1,44 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { AuthenticateRequest } from '@quorate/proto/etcd/auth.js';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { connect, type Transport } from '../../client/index.js';
+
+function fileWith(content: Buffer | string): string {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  writeFileSync(join(folder, 'file'), content);
+  return join(folder, 'file');
+}
+
+it.each([
+  ['a byte order mark', Buffer.from('\ufeffsecret\n')],
+  ['UTF-16', Buffer.from('\ufeffsecret\r\n', 'utf16le')],
+  ['a last empty line', Buffer.from('secret\n\n')],
+])('connect reads a password file with %s', async (_, content) => {
+  onTestFinished(() => void vi.unstubAllEnvs());
+  vi.stubEnv('QUORATE_ENDPOINTS', 'a:1');
+  vi.stubEnv('QUORATE_USER', 'alice');
+  vi.stubEnv('QUORATE_PASSWORD_FILE', fileWith(content));
+  const passwords: string[] = [];
+  const transport: Transport = {
+    connect: () => ({
+      unary(_method, request, _options, done) {
+        passwords.push(AuthenticateRequest.decode(request).password);
+        queueMicrotask(() => done({ name: 'PERMISSION_DENIED', text: 'refused', wasSent: true }, undefined));
+        return () => undefined;
+      },
+      stream: () => expect.unreachable('the login was refused'),
+      close: () => undefined,
+    }),
+  };
+  await expect(connect(undefined, { transport, connectTimeout: 500 })).rejects.toThrow('refused');
+  expect(passwords[0]).toBe('secret');
+});
+
+it('connect refuses a CA file without a certificate before it dials', async () => {
+  const caFile = fileWith('no certificate');
+  const connecting = connect('https://127.0.0.1:1', { tls: { caFile }, connectTimeout: 500 });
+  await expect(connecting).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', detail: expect.stringContaining(caFile) });
+});
