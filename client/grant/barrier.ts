@@ -7,6 +7,7 @@ import { cmp, del, get, put, type Txn } from '../api/txn.js';
 import type { CallOptions } from '../calls/caller.js';
 import type { Revision } from '../core/ids.js';
 import { checkWhole, deadlineAfter } from '../core/numbers.js';
+import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { KeyRange } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
@@ -50,6 +51,7 @@ export class Presence implements AsyncDisposable {
    * waits anew.
    */
   async leave(options: CallOptions = {}): Promise<void> {
+    checkOptions('presence.leave', options, CALL_OPTIONS);
     if (this.#hasLeft) return;
     await this.#leave(options);
     this.#hasLeft = true;
@@ -84,7 +86,9 @@ export class Barrier {
    * Waits until `count` are there. Rejects with BARRIER_FULL when as many are there already, or have met and not all left; with
    * DEADLINE_EXCEEDED, CANCELED. Then it is not there.
    */
-  async enter({ count, ttl = TTL_MS, timeout = Infinity, signal }: EnterOptions): Promise<Presence> {
+  async enter(options: EnterOptions): Promise<Presence> {
+    checkOptions('barrier.enter', options, { count: true, ttl: true, ...CALL_OPTIONS });
+    const { count, ttl = TTL_MS, timeout = Infinity, signal } = options;
     checkWhole('count', count, 1);
     const own = `${this.#members}${randomId(this.#ports.random, 2)}`;
     return underSharedLease(this.#ports, { ttl, timeout, signal }, async (use, deadlineAt) => {
@@ -94,7 +98,7 @@ export class Barrier {
           await this.#register(visit, either);
           return this.#meet(visit, count, either);
         });
-        return new Presence((options) => this.#leave(visit, meeting, options));
+        return new Presence((leaving) => this.#leave(visit, meeting, leaving));
       } catch (error) {
         if (isLoss(error)) use.end(false);
         else void this.#withdraw(own, use);

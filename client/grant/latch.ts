@@ -3,6 +3,7 @@ import { cmp, del, get, put, type Txn } from '../api/txn.js';
 import type { CallOptions } from '../calls/caller.js';
 import { revision } from '../core/ids.js';
 import { deadlineAfter } from '../core/numbers.js';
+import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { KeyValue } from '../wire/key-value.js';
 import { type Ask, type AskPorts, untilAnswered } from './until-answered.js';
@@ -38,7 +39,9 @@ export class Latch {
    * True: it counted; false: it had before. INVALID_ARGUMENT: nobody of that name takes part. Without a timeout it waits until the
    * cluster answers.
    */
-  async countDown(id: string, { timeout = Infinity, signal }: CallOptions = {}): Promise<boolean> {
+  async countDown(id: string, options: CallOptions = {}): Promise<boolean> {
+    checkOptions('latch.countDown', options, CALL_OPTIONS);
+    const { timeout = Infinity, signal } = options;
     if (!this.#ids.includes(id)) {
       throw new QuorateError('INVALID_ARGUMENT', { detail: `${id} does not take part in the latch` });
     }
@@ -50,12 +53,14 @@ export class Latch {
     return this.#untilAnswered(
       deadlineAt,
       signal,
-      async (options, isInDoubt) => (await txn.commit(options)).ok || isInDoubt,
+      async (asking, isInDoubt) => (await txn.commit(asking)).ok || isInDoubt,
     );
   }
 
   /** Resolves once all have counted down. */
-  async wait({ timeout = Infinity, signal }: CallOptions = {}): Promise<void> {
+  async wait(options: CallOptions = {}): Promise<void> {
+    checkOptions('latch.wait', options, CALL_OPTIONS);
+    const { timeout = Infinity, signal } = options;
     const { clock } = this.#ports;
     const deadlineAt = deadlineAfter(clock.now(), timeout);
     await this.#setUp(deadlineAt, signal);
@@ -67,10 +72,12 @@ export class Latch {
   }
 
   /** Deletes the latch: the next one of its name begins closed. Those who still wait for this one go on. */
-  async remove({ timeout = Infinity, signal }: CallOptions = {}): Promise<void> {
+  async remove(options: CallOptions = {}): Promise<void> {
+    checkOptions('latch.remove', options, CALL_OPTIONS);
+    const { timeout = Infinity, signal } = options;
     const deadlineAt = deadlineAfter(this.#ports.clock.now(), timeout);
     const look = this.#ports.txn().then(get(this.#root), ...this.#keys.map((key) => get(key)));
-    const { results } = await this.#untilAnswered(deadlineAt, signal, (options) => look.commit(options));
+    const { results } = await this.#untilAnswered(deadlineAt, signal, (asking) => look.commit(asking));
     const [root, ...others] = results;
     if (!root || !isParticipantList(root.text())) return;
     const markers = others.flatMap((kv) => (kv?.value.length === 0 ? [kv.key] : []));
@@ -79,7 +86,7 @@ export class Latch {
       .txn()
       .if(cmp(this.#root).createRevision.equals(root.createRevision))
       .then(...[this.#root, ...markers].map((key) => del(key)));
-    await this.#untilAnswered(deadlineAt, signal, (options) => removal.commit(options));
+    await this.#untilAnswered(deadlineAt, signal, (asking) => removal.commit(asking));
   }
 
   /** Whoever comes first; the others must name the same participants. */

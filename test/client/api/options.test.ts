@@ -60,6 +60,11 @@ const calls: Record<string, (options: object) => unknown> = {
   'mutex.acquire': (options) => client.mutex('m').acquire(options),
   'grant.release': async (options) => (await client.mutex('released').acquire()).release(options),
   semaphore: (options) => client.semaphore('s', { permits: 1, ...options }),
+  'barrier.enter': (options) => client.barrier('b').enter({ count: 1, ...options }),
+  'presence.leave': async (options) => (await client.barrier('left').enter({ count: 1 })).leave(options),
+  'latch.countDown': (options) => client.latch('l', ['a']).countDown('a', options),
+  'latch.wait': (options) => client.latch('l', ['a']).wait(options),
+  'latch.remove': (options) => client.latch('l', ['a']).remove(options),
   'election.observe': (options) => client.election('e').observe(options),
   'term.proclaim': (options) => client.election('e').lead((term) => term.proclaim('v', options)),
 };
