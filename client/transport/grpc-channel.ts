@@ -30,6 +30,8 @@ const HANDSHAKE_TIMEOUT_STEP_MS = 1_000;
 export const HANDSHAKE_TIMEOUT_MS_MAX = 10_000;
 /** How long an established connection may take to send its last frames after `close`. */
 const LINGER_MS = 1_000;
+/** The abort signal of a channel can keep its closed sockets in memory, so a channel is replaced after this many. */
+export const DIALS_MAX = 16;
 const PROXY_FAILED = 'the proxy did not connect to it';
 
 export interface ChannelSettings {
@@ -52,7 +54,8 @@ export class GrpcChannel {
   /** Undefined: no connection attempt is in progress. */
   #attempt: { readonly phase: Phase; readonly timer: Timer } | undefined;
   #handshakeTimeoutMs: number;
-  #timeoutReason: string | undefined;
+  #dials = 0;
+  #closeReason: string | undefined;
 
   /** The caller starts a call at once, which starts the first attempt. `previous`: the channel that this one replaces. */
   constructor(settings: ChannelSettings, previous?: GrpcChannel) {
@@ -70,9 +73,9 @@ export class GrpcChannel {
     this.#followState();
   }
 
-  /** Set when a deadline has passed. The channel is closed from then on. */
-  get timeoutReason(): string | undefined {
-    return this.#timeoutReason;
+  /** Set when the channel has closed itself, at a deadline or after too many dials. */
+  get closeReason(): string | undefined {
+    return this.#closeReason;
   }
 
   /** On the latest socket, including parts of messages: grpc-js reports a message only when it is complete. */
@@ -85,7 +88,14 @@ export class GrpcChannel {
     const converted = callStatus(ended, wasSent);
     if (ended.code !== status.UNAVAILABLE) return converted;
     const isProxyDown = this.#settings.proxy !== undefined && isDialFailure(ended.details);
-    return { ...converted, text: this.#timeoutReason ?? (isProxyDown ? PROXY_FAILED : converted.text) };
+    return { ...converted, text: this.#closeReason ?? (isProxyDown ? PROXY_FAILED : converted.text) };
+  }
+
+  /** Closes the channel if it has dialed `DIALS_MAX` times and is between two connections. */
+  closeIfSpent(): void {
+    if (this.#dials < DIALS_MAX || this.#state !== connectivityState.IDLE) return;
+    this.#closeReason = 'the connection was closed';
+    this.close();
   }
 
   /** Closes the channel and all its sockets. Safe to call again. */
@@ -115,6 +125,7 @@ export class GrpcChannel {
   // grpc-js retries failed addresses and tries several in parallel. Neither restarts a phase, or the deadline would never pass.
 
   #onDial(): void {
+    this.#dials += 1;
     const phase = this.#attempt?.phase;
     if (phase === undefined || phase === 'name resolution') this.#enter('TCP connection', DIAL_TIMEOUT_MS);
   }
@@ -142,7 +153,7 @@ export class GrpcChannel {
       this.#handshakeTimeoutMs = isSlowHandshake
         ? Math.min(HANDSHAKE_TIMEOUT_MS_MAX, timeoutMs + HANDSHAKE_TIMEOUT_STEP_MS)
         : HANDSHAKE_TIMEOUT_MS;
-      this.#timeoutReason = `no answer within ${timeoutMs} ms (${phase})`;
+      this.#closeReason = `no answer within ${timeoutMs} ms (${phase})`;
       this.close();
     }, timeoutMs);
     this.#attempt = { phase, timer };

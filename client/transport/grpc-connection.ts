@@ -78,9 +78,10 @@ export class GrpcConnection implements Connection {
     this.#calls.reset();
   }
 
-  /** Replaces a channel whose connection attempt timed out. The new channel resolves the name again. */
+  /** Replaces a channel that has closed itself. The new channel resolves the name again. */
   #usableChannel(): GrpcChannel {
-    if (this.#channel === undefined || this.#channel.timeoutReason !== undefined) {
+    this.#channel?.closeIfSpent();
+    if (this.#channel === undefined || this.#channel.closeReason !== undefined) {
       this.#channel = new GrpcChannel(this.#settings, this.#channel);
     }
     return this.#channel;
@@ -117,7 +118,7 @@ export class GrpcConnection implements Connection {
     const look = (isLate: boolean): void => {
       if (this.#isClosed) return callback(notSent('UNAVAILABLE', 'the connection is closed'));
       channel ??= this.#usableChannel();
-      if (channel.timeoutReason !== undefined) return callback(notSent('UNAVAILABLE', channel.timeoutReason));
+      if (channel.closeReason !== undefined) return callback(notSent('UNAVAILABLE', channel.closeReason));
       const state = channel.client.getChannel().getConnectivityState(true);
       if (state === connectivityState.READY) return callback(undefined);
       if (state === connectivityState.TRANSIENT_FAILURE) return this.#explainFailure(channel, deadline, callback);

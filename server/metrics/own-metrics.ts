@@ -40,7 +40,7 @@ export function addOwnMetrics(metrics: MetricSet, parts: OwnMetricsParts): void 
   );
   metrics.gauge(
     'quorate_sessions',
-    'Sessions of clients.',
+    'Open sessions. Closed sessions are left out, but count against the limit until they expire.',
     told(() => node.machine.sessions.openCount),
   );
   metrics.gauge(

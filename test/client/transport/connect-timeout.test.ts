@@ -1,9 +1,17 @@
 /** Each phase of a connection attempt has a deadline. The socket is closed then, and the next attempt resolves the name again. */
 import { promises as dns } from 'node:dns';
+import { once } from 'node:events';
+import { createServer } from 'node:http2';
+import net, { type AddressInfo } from 'node:net';
 import { credentials } from '@grpc/grpc-js';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { silentLogger } from '../../../client/lib/logger.js';
-import { type ChannelSettings, DIAL_TIMEOUT_MS, RESOLVE_TIMEOUT_MS } from '../../../client/transport/grpc-channel.js';
+import {
+  type ChannelSettings,
+  DIAL_TIMEOUT_MS,
+  DIALS_MAX,
+  RESOLVE_TIMEOUT_MS,
+} from '../../../client/transport/grpc-channel.js';
 import { GrpcConnection } from '../../../client/transport/grpc-connection.js';
 import { TlsCredentials, TlsMaterial } from '../../../client/transport/tls-credentials.js';
 import type { CallStatus } from '../../../client/transport/transport.js';
@@ -80,4 +88,18 @@ it('gives up a name lookup that hangs', async () => {
   const status = call();
   await clock.advance(RESOLVE_TIMEOUT_MS);
   expect((await status).text).toBe('no answer within 20000 ms (name resolution)');
+});
+
+it('does not attach the sockets of all reconnects to one abort signal', async () => {
+  const server = createServer().listen(0, '127.0.0.1');
+  server.on('session', (session) =>
+    session.on('stream', (stream) => stream.on('error', () => undefined).session?.destroy()),
+  );
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  const { call, sockets } = setUp(port);
+  while (sockets().length <= 2 * DIALS_MAX) await call();
+  const dials = vi.mocked(net.connect).mock.calls.map(([options]) => options as unknown as net.TcpNetConnectOpts);
+  expect(new Set(dials.filter((dial) => dial.port === port).map(({ signal }) => signal)).size).toBeGreaterThan(1);
 });
