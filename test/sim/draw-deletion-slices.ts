@@ -1,9 +1,12 @@
-/** From how many keys on a deletion is prepared in slices. In the newest seeds that is nearly every deletion of a range. */
+/** The number of keys from which a deletion is prepared in slices. In some seeds, nearly every deletion is. */
 import { LIMITS } from '../../server/node/limits.js';
 
-/** Below it no seed has it: what was found before stays found. */
-const FROM_SEED = 4_260_000_000;
+/** Other seeds keep the default, so that recorded seeds still repeat. Only the first range has clients with leases. */
+const SEED_RANGES = [
+  [4_240_000_000, 4_250_000_000],
+  [4_260_000_000, Infinity],
+] as const;
 
 export function drawDeletionSliceKeys(seed: number): number {
-  return seed >= FROM_SEED ? 1 + (seed % 2) : LIMITS.deletionSliceKeys;
+  return SEED_RANGES.some(([from, to]) => seed >= from && seed < to) ? 1 + (seed % 2) : LIMITS.deletionSliceKeys;
 }
