@@ -2,10 +2,12 @@
 import {
   cmp,
   del as deletion,
+  type DeleteResult,
   get as read,
   type KeyValue,
   type LeaseId,
   leaseId,
+  put as write,
   type PutResult,
   type Revision,
 } from '@quorate/client';
@@ -104,10 +106,14 @@ export const put: Command = async (call) => {
     await output.show(writtenView(done));
     return 'done';
   }
-  const expected = revision === undefined ? 'absent' : { modRevision: revision as Revision };
-  const swap = await client.kv.compareAndSwap(key, expected, value, options);
-  if (!swap.ok) throw notAsExpected(key, swap.current);
-  await output.show(writtenView({ revision: swap.revision }));
+  const { ok, results } = await client
+    .txn()
+    .if(revision === undefined ? cmp(key).absent() : cmp(key).modRevision.equals(revision as Revision))
+    .then(write(key, value, options))
+    .else(read(key))
+    .commit();
+  if (!ok) throw notAsExpected(key, results[0]);
+  await output.show(writtenView(results[0]));
   return 'done';
 };
 
@@ -120,27 +126,26 @@ export const del: Command = async (call) => {
   const client = await (await call.cluster()).client();
   if (expected !== undefined) return deleteIf(call, wire, expected as Revision);
   const result = await client.kv.delete(range, { prevKv });
-  await output.show({
-    json: result,
-    text: () =>
-      [`${result.deleted}`, ...(result.prev ?? []).map((kv) => `${kv.key}  ${kv.text()}`)].map(oneLine).join('\n'),
-    raw: () => `${result.deleted}`,
-  });
+  await output.show(deletedView(result));
   if (result.deleted > 0 || !isSingle(wire)) return 'done';
   throw new Failure('notFound', `there was no key ${JSON.stringify(args[0])}`);
 };
 
-async function deleteIf({ cluster, output, args }: Call, wire: WireRange, modRevision: Revision): Promise<'done'> {
+async function deleteIf(
+  { cluster, output, args, given }: Call,
+  wire: WireRange,
+  modRevision: Revision,
+): Promise<'done'> {
   if (!isSingle(wire)) throw misuse('--if-rev is about one key');
   const client = await (await cluster()).client();
-  const { ok, revision, results } = await client
+  const { ok, results } = await client
     .txn()
     .if(cmp(wire.key).modRevision.equals(modRevision))
-    .then(deletion(wire.key))
+    .then(deletion(wire.key, { prevKv: given.has('prev-kv') }))
     .else(read(wire.key))
     .commit();
   if (!ok) throw notAsExpected(args[0] ?? '', results[0]);
-  await output.show({ json: { revision, deleted: 1 }, text: () => '1', raw: () => '1' });
+  await output.show(deletedView(results[0]));
   return 'done';
 }
 
@@ -151,6 +156,15 @@ function leaseFrom(given: Given): { readonly lease?: LeaseId; readonly keepLease
     return { keepLease: true };
   }
   return lease === undefined ? {} : { lease: leaseId(hexId(idFrom('--lease', lease))) };
+}
+
+function deletedView(result: DeleteResult): View {
+  return {
+    json: result,
+    text: () =>
+      [`${result.deleted}`, ...(result.prev ?? []).map((kv) => `${kv.key}  ${kv.text()}`)].map(oneLine).join('\n'),
+    raw: () => `${result.deleted}`,
+  };
 }
 
 function writtenView({ revision, prev }: PutResult): View {

@@ -86,3 +86,13 @@ it('user passwd keeps a colon in the name, and auth enable grants the root role'
   expect((await ctl('auth enable')).code).toBe(0);
   expect((await ctl('auth disable --user root:secret')).code).toBe(0);
 });
+
+it('prints the previous value of a conditional put or delete', async () => {
+  const json = async (line: string) => JSON.parse((await ctl(`${line} -o json`)).output);
+  const first = await json('put conditional one --if-absent');
+  expect(first).toEqual({ revision: expect.any(Number) });
+  const second = await json(`put conditional two --if-rev ${first.revision} --prev-kv`);
+  expect(second).toMatchObject({ revision: first.revision + 1, prev: { value: 'one' } });
+  const third = await json(`del conditional --if-rev ${second.revision} --prev-kv`);
+  expect(third).toMatchObject({ revision: first.revision + 2, deleted: 1, prev: [{ value: 'two' }] });
+});
