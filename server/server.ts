@@ -44,6 +44,7 @@ import { LIMITS } from './node/limits.js';
 import type { NodeParts } from './node/node-parts.js';
 import { RaftNode } from './node/raft-node.js';
 import { rebuildState } from './node/rebuild.js';
+import { CloseLog } from './rpc/transport/close-log.js';
 import type { ClientServer } from './rpc/client-server.js';
 import type { RunningServer } from './run.js';
 import { chooseEngine, createEngine, thisHost } from './storage/engine/choose-engine.js';
@@ -118,7 +119,7 @@ export async function startServer(
   const certificates = await openCertificates(config, logger).catch((error: unknown) => {
     throw startFailure(error);
   });
-  const probes = new HttpDoor(() => diskCalls.longestMs, certificates.client);
+  const probes = new HttpDoor(() => diskCalls.longestMs, certificates.client, new CloseLog(systemClock, logger));
   const writtenBytes = (): number => diskCalls.writtenBytes;
   const page = new MetricsPage({ measures, writtenBytes, certificates, clock: systemClock, logger });
   probes.routes.add('/metrics', () => page.answer());

@@ -10,9 +10,11 @@ import { InvariantError } from '../lib/assert.js';
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import { RareLog } from '../lib/rare-log.js';
+import { CloseLog } from '../rpc/transport/close-log.js';
 import type { Caller } from './caller.js';
 import type { ForeignPages } from './foreign-pages.js';
 import type { Gateway } from './gateway/gateway.js';
+import { logLimitCloses } from './limit-closes.js';
 import { overview } from './overview.js';
 import type { OwnLeases } from './plain/locks.js';
 import { PlainApi } from './plain/plain-api.js';
@@ -38,6 +40,7 @@ const HEADER_BYTES_MAX = 64 * 1024;
 const HEADERS_MS = 10_000;
 /** For a next request. Longer than clients keep a connection, so that none is closed while one is on its way. */
 const IDLE_MS = 300_000;
+const LIMITS = { maxHeaderSize: HEADER_BYTES_MAX, headersTimeout: HEADERS_MS, keepAliveTimeout: IDLE_MS };
 const CHECK_MS = 1_000;
 /** The log names a caller and why it was refused this often at most. */
 const LOG_INTERVAL_MS = 60_000;
@@ -45,6 +48,7 @@ const LOG_INTERVAL_MS = 60_000;
 export class ClientHttp {
   readonly #parts: ClientHttpParts;
   readonly #log: RareLog;
+  readonly #closeLog: CloseLog;
   /** Answered here alone. */
   readonly #ownRoutes = new Routes();
   readonly #server: Server;
@@ -60,12 +64,11 @@ export class ClientHttp {
     this.#plainApi = new PlainApi(parts);
     this.#ownRoutes.add('/', () => text(200, overview(parts.routes.paths)));
     this.#log = new RareLog(parts.clock, LOG_INTERVAL_MS);
+    this.#closeLog = new CloseLog(parts.clock, parts.logger);
     this.#server = createServer({
-      maxHeaderSize: HEADER_BYTES_MAX,
-      headersTimeout: HEADERS_MS,
+      ...LIMITS,
       // Some requests are a stream that goes on for as long as the client likes; whoever reads a whole one has a limit.
       requestTimeout: 0,
-      keepAliveTimeout: IDLE_MS,
       connectionsCheckingInterval: CHECK_MS,
     });
     const turns = new Turns(
@@ -85,6 +88,7 @@ export class ClientHttp {
   }
 
   readonly takeConnection = (socket: Socket): void => {
+    logLimitCloses(socket, LIMITS, this.#closeLog);
     this.#server.emit('connection', socket);
   };
 
@@ -118,7 +122,7 @@ export class ClientHttp {
   #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
     if (!asksForWebSocket(request)) {
       putBack(request, socket, head);
-      this.takeConnection(socket);
+      this.#server.emit('connection', socket);
       return;
     }
     const refusal = this.#refusalOf(request);
@@ -158,7 +162,7 @@ export class ClientHttp {
   #loadGateway(): Promise<Gateway> {
     const { door, clock, messageBytesMax } = this.#parts;
     this.#gateway ??= import('./gateway/gateway.js').then(
-      (loaded) => new loaded.Gateway({ door, clock, messageBytesMax }),
+      (loaded) => new loaded.Gateway({ door, clock, messageBytesMax, closeLog: this.#closeLog }),
     );
     return this.#gateway;
   }

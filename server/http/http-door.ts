@@ -4,13 +4,15 @@
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
-import type { AddressInfo } from 'node:net';
+import type { AddressInfo, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { type EndpointUrl, endpointUrl, isSecure, schemeOf } from '../lib/endpoint-url.js';
 import type { Health } from '../member/health.js';
+import type { CloseLog, RemoteAddress } from '../rpc/transport/close-log.js';
 import { ListenError } from '../rpc/transport/listeners.js';
 import type { Certificates } from '../tls/certificates.js';
 import { useCertificates } from '../tls/secure-server.js';
+import { logLimitCloses } from './limit-closes.js';
 import { addProbes } from './probes.js';
 import { reply } from './reply.js';
 import { Routes, text } from './routes.js';
@@ -34,12 +36,14 @@ export class HttpDoor {
   readonly #servers: Server[] = [];
   readonly #urls: string[] = [];
   readonly #certificates: Certificates | undefined;
+  readonly #closeLog: CloseLog | undefined;
   #health: Health | undefined;
 
   /**
    * `diskCallMs`: for how long the disk has not answered; 0: it has nothing to do. `certificates`: for addresses that begin with https.
    */
-  constructor(diskCallMs: () => number, certificates?: Certificates) {
+  constructor(diskCallMs: () => number, certificates?: Certificates, closeLog?: CloseLog) {
+    this.#closeLog = closeLog;
     this.#certificates = certificates;
     addProbes(this.routes, { health: () => this.#health, diskCallMs });
     addVersion(this.routes);
@@ -76,6 +80,14 @@ export class HttpDoor {
     const server = isSecure(endpoint) ? this.#createSecureServer() : createServer(serverOptions);
     server.on('request', (request, response) => void this.#answer(request, response));
     server.maxConnections = CONNECTIONS_MAX;
+    const log = this.#closeLog;
+    if (log !== undefined) {
+      const event = isSecure(endpoint) ? 'secureConnection' : 'connection';
+      server.on(event, (socket: Socket) => logLimitCloses(socket, serverOptions, log));
+      server.on('drop', (remote: RemoteAddress) =>
+        log.warn(remote, 'drop', `more than ${CONNECTIONS_MAX} connections`),
+      );
+    }
     return new Promise((resolve, reject) => {
       // Accepting can fail later, when the process runs out of descriptors; the listener itself goes on.
       server.on('error', (error) => reject(new ListenError(`${host} port ${port}`, error)));

@@ -1,6 +1,7 @@
 /** Requests and their answers, over either version of HTTP. */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Http2ServerRequest } from 'node:http2';
+import { REFUSED_BODY_TIMEOUT } from './limit-closes.js';
 import type { Answer } from './routes.js';
 
 export interface Exchange {
@@ -51,6 +52,9 @@ function sendsOn({ complete, headers }: IncomingMessage): boolean {
 
 /** Closed while its caller sends, a connection is reset, and the answer can be lost. */
 function readRest(request: IncomingMessage): void {
-  const timer = setTimeout(() => request.socket.destroy(), REST_MS);
+  const timer = setTimeout(() => {
+    const error = new Error(`the body of a refused request did not end within ${REST_MS} ms`);
+    request.socket.destroy(Object.assign(error, { code: REFUSED_BODY_TIMEOUT }));
+  }, REST_MS);
   request.resume().on('close', () => clearTimeout(timer));
 }

@@ -5,6 +5,7 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Clock } from '../../lib/clock.js';
+import type { CloseLog } from '../../rpc/transport/close-log.js';
 import type { LocalStatus } from '../../rpc/transport/local-door.js';
 import { tooLargeText } from '../../rpc/transport/message-size.js';
 import { timeoutMsFrom } from '../../rpc/transport/timeout-header.js';
@@ -23,6 +24,7 @@ import { WebSockets } from './web-sockets.js';
 export interface GatewayParts {
   readonly door: Caller['door'];
   readonly clock: Clock;
+  readonly closeLog: CloseLog;
   /** Of a request as gRPC's clients would send it. */
   readonly messageBytesMax: number;
 }
@@ -46,7 +48,7 @@ export class Gateway {
   constructor(parts: GatewayParts) {
     this.#parts = parts;
     this.#jsonBytesMax = parts.messageBytesMax * JSON_GROWTH;
-    this.#webSockets = new WebSockets(this.#jsonBytesMax);
+    this.#webSockets = new WebSockets(this.#jsonBytesMax, parts.closeLog);
   }
 
   /** Rejects with what nobody foresaw only. */

@@ -2,6 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { type WebSocket, WebSocketServer } from 'ws';
+import type { CloseLog } from '../../rpc/transport/close-log.js';
 import type { Caller } from '../caller.js';
 import { failureOf, streamFailure } from './failures.js';
 import { JsonStream } from './json-stream.js';
@@ -15,9 +16,13 @@ const ends = { done: 1_000, badMessage: 1_007, failed: 1_011 } as const;
 
 export class WebSockets {
   readonly #server: WebSocketServer;
+  readonly #bytesMax: number;
+  readonly #closeLog: CloseLog;
 
   /** `bytesMax`: of a frame that comes in. */
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, closeLog: CloseLog) {
+    this.#bytesMax = bytesMax;
+    this.#closeLog = closeLog;
     this.#server = new WebSocketServer({
       noServer: true,
       clientTracking: false,
@@ -28,6 +33,12 @@ export class WebSockets {
 
   take(request: IncomingMessage, socket: Socket, head: Buffer, method: GatewayMethod, caller: Caller): void {
     this.#server.handleUpgrade(request, socket, head, (opened) => {
+      // The library closes the connection after any error. Its own codes are for limits and protocol errors.
+      opened.on('error', ({ code = '', message }: NodeJS.ErrnoException) => {
+        if (code === 'WS_ERR_UNSUPPORTED_MESSAGE_LENGTH') {
+          this.#closeLog.warn(socket, code, `a WebSocket message exceeds ${this.#bytesMax} bytes`);
+        } else if (code.startsWith('WS_ERR_')) this.#closeLog.warn(socket, code, message);
+      });
       converse(opened, method, { ...caller, metadata: { ...caller.metadata, ...tokenIn(request) } });
     });
   }
@@ -66,7 +77,5 @@ function converse(socket: WebSocket, method: GatewayMethod, caller: Caller): voi
       socket.resume();
     }
   });
-  // What breaks a connection is the client's business, and also closes it.
-  socket.on('error', () => undefined);
   socket.on('close', () => stream.cancel());
 }

@@ -6,10 +6,8 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
-import { RareLog } from '../../lib/rare-log.js';
 import type { CallMeasure } from '../../measures/call-measures.js';
 import type { Credentials } from '../../member/auth-member.js';
-import type { ConnectionError } from '../http2/connection-error.js';
 import { Http2Connection } from '../http2/connection.js';
 import type { RequestHeaders } from '../http2/header-decoder.js';
 import type { DataReader, Http2Stream } from '../http2/stream.js';
@@ -17,6 +15,7 @@ import type { RequestRoom } from '../transport/arriving-bytes.js';
 import { addressOn, credentialsIn } from '../transport/credentials.js';
 import type { MessageStream, StreamReader } from '../transport/message-stream.js';
 import type { LocalDoor } from '../transport/local-door.js';
+import { CloseLog } from '../transport/close-log.js';
 import type { Pace } from '../transport/pace.js';
 import { isPlain } from '../transport/speaks-grpc.js';
 import { timeoutMsFrom } from '../transport/timeout-header.js';
@@ -57,20 +56,18 @@ export const unusedMs = 300_000;
 export const noticeMs = 5_000;
 /** A connection that answers no ping for so long is dead: its streams and memory are freed. */
 const KEEPALIVE_MS = { interval: 30_000, timeout: 20_000 } as const;
-/** Minimum time between two warnings about the same host and error code. */
-const LOG_INTERVAL_MS = 60_000;
 
 export class GrpcConnections {
   readonly #parts: ConnectionsParts;
   readonly #unary = new Map<string, ServeUnary>();
   readonly #streams = new Map<string, { readonly open: OpenStream; readonly measure: CallMeasure }>();
   readonly #open = new Set<Http2Connection>();
-  readonly #log: RareLog;
+  readonly #log: CloseLog;
   #isDraining = false;
 
   constructor(parts: ConnectionsParts) {
     this.#parts = parts;
-    this.#log = new RareLog(parts.clock, LOG_INTERVAL_MS);
+    this.#log = new CloseLog(parts.clock, parts.logger);
   }
 
   /** `path`: /package.Service/Method. */
@@ -97,7 +94,7 @@ export class GrpcConnections {
       accept: (stream, headers) =>
         this.#served(stream, headers, credentialsIn(headers, socket, address)) ??
         relayed.take(stream, headers, connection.roundTrips),
-      onError: (error) => this.#logClosed(socket, error),
+      onError: ({ code, message }) => this.#log.warn(socket, code, message),
     });
     this.#open.add(connection);
     socket.once('close', () => {
@@ -112,11 +109,6 @@ export class GrpcConnections {
   drain(): void {
     this.#isDraining = true;
     for (const connection of this.#open) connection.drain();
-  }
-
-  #logClosed({ remoteAddress, remotePort }: Socket, { code, message }: ConnectionError): void {
-    if (!this.#log.isDue(`${remoteAddress} ${code}`)) return;
-    this.#parts.logger?.warn('connection closed', { caller: `${remoteAddress}:${remotePort}`, reason: message });
   }
 
   #served(stream: Http2Stream, headers: RequestHeaders, credentials: Credentials): DataReader | undefined {

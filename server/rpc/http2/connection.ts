@@ -473,6 +473,8 @@ export class Http2Connection implements StreamCarrier {
   }
 
   #endUnused(): void {
+    const message = `no request within ${this.#options.unusedMs.patience} ms`;
+    this.#options.onError?.(new ConnectionError(constants.NGHTTP2_NO_ERROR, message));
     this.#sayGoodbye(ANY_STREAM, constants.NGHTTP2_NO_ERROR);
     this.#unusedTimer = this.#options.clock.setTimer(() => this.drain(), this.#options.unusedMs.notice);
   }

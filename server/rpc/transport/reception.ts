@@ -93,8 +93,9 @@ export class Reception {
     const arrival: Arrival = { socket, caller: callerOf(socket), hasSpoken: false, refusal: undefined, over };
     this.#arriving.set(key, arrival);
     socket.once('close', () => {
-      // One that never says a word looks whether somebody listens here.
-      if (isArriving() && arrival.hasSpoken) this.#say(arrival.caller, arrival.refusal ?? HUNG_UP);
+      // A client that disconnects without sending anything is a TCP probe, and is not logged.
+      const reason = arrival.refusal ?? (arrival.hasSpoken ? HUNG_UP : undefined);
+      if (isArriving() && reason !== undefined) this.#say(arrival.caller, reason);
       over();
     });
     return arrival;
@@ -104,6 +105,7 @@ export class Reception {
   #makeRoom(): boolean {
     for (const arrival of this.#arriving.values()) {
       if (arrival.hasSpoken) continue;
+      this.#say(arrival.caller, `the oldest of ${ARRIVING_MAX} connections that have not sent a request yet`);
       arrival.over();
       arrival.socket.destroy();
       return true;
