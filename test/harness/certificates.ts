@@ -12,6 +12,8 @@ export interface IssueOptions {
   /** In days from now. Default: a day ago, and in a year. */
   readonly fromDays?: number;
   readonly toDays?: number;
+  /** Default: a P-256 key. */
+  readonly isRsa?: boolean;
 }
 
 export interface Issued {
@@ -56,10 +58,14 @@ export class Authority {
     return readFileSync(this.certFile, 'utf8');
   }
 
-  issue(name: string, { cn = name, san = LOCAL, fromDays = -1, toDays = 365 }: IssueOptions = {}): Issued {
+  issue(
+    name: string,
+    { cn = name, san = LOCAL, fromDays = -1, toDays = 365, isRsa = false }: IssueOptions = {},
+  ): Issued {
     const [certFile, keyFile, request] = [`${name}.pem`, `${name}.key`, `${name}.csr`];
     const names = ['-subj', `/CN=${cn}`, '-addext', `subjectAltName=${san}`];
-    this.#openssl('req', '-new', ...NEW_KEY, '-keyout', keyFile, '-out', request, ...names);
+    const newKey = isRsa ? ['-newkey', 'rsa:2048', '-nodes'] : NEW_KEY;
+    this.#openssl('req', '-new', ...newKey, '-keyout', keyFile, '-out', request, ...names);
     const dates = ['-startdate', dateIn(fromDays), '-enddate', dateIn(toDays)];
     this.#openssl('ca', '-batch', '-notext', '-in', request, '-out', certFile, ...dates);
     const paths = { certFile: join(this.folder, certFile), keyFile: join(this.folder, keyFile) };
