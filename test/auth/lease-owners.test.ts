@@ -6,6 +6,7 @@ import { acquireFrom } from '../../server/rpc/coordination/grant-request.js';
 import { GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
 import type { AuthChange } from '../../server/state/auth/auth-change.js';
 import { MEMBER } from '../../server/state/auth/caller.js';
+import type { TxnOp } from '../../server/state/command.js';
 import { termOfRecord, termOfWrite } from '../../server/storage/codec/write-term.js';
 import { decodeLease, encodeLease } from '../../server/storage/codec/codec.js';
 import { stateOp } from '../../server/storage/codec/record-ops.js';
@@ -44,15 +45,21 @@ async function started() {
   const as = (user: User, { kv, leases, grants } = leader) => {
     const options = { caller: leader.node.machine.auth.user(user)?.login ?? 0 };
     const run = (work: Promise<unknown>) => cluster.run(codeOf(work));
-    const wish = (name: string) =>
-      GrantAcquireRequest.fromPartial({ attempt: name, names: [Buffer.from(name)], lease: LEASE });
+    const wish = (names: string[]) =>
+      GrantAcquireRequest.fromPartial({
+        attempt: names.join(''),
+        names: names.map((name) => Buffer.from(name)),
+        lease: LEASE,
+      });
     return {
       grant: () => run(leases.grant({ id: LEASE, ttl: 600n }, options)),
       revoke: () => run(leases.revoke(LEASE, options)),
       put: (key: string) => run(kv.put(putOf(key, '', LEASE), options)),
       startTxn: (key: string) =>
         codeOf(kv.txn({ kind: 'txn', compares: [], success: [putOf(key, '', LEASE)], failure: [] }, options)),
-      acquire: (name: string) => run(grants.acquire(acquireFrom(wish(name)), options)),
+      txn: (success: TxnOp[], failure: TxnOp[]) =>
+        run(kv.txn({ kind: 'txn', compares: [], success, failure }, options)),
+      acquire: (...names: string[]) => run(grants.acquire(acquireFrom(wish(names)), options)),
     };
   };
   return { cluster, leader, as };
@@ -76,6 +83,34 @@ it('lets users share a lease for keys that its owner may write', async () => {
   expect([await bob.put('s2'), await bob.revoke()]).toEqual(['OK', 'OK']);
   await as('root').grant();
   expect([await bob.put('b'), await bob.revoke()]).toEqual(['OK', 'OK']);
+});
+
+it('checks the else branch of a transaction, and nested transactions', async () => {
+  const { as } = await started();
+  await as('alice').grant();
+  const puts = [putOf('s', '', LEASE)];
+  const nested: TxnOp = { kind: 'txn', compares: [], success: puts, failure: [] };
+  expect([await as('bob').txn([], puts), await as('bob').txn([nested], [])]).toEqual([DENIED, DENIED]);
+  expect([await as('alice').txn([], puts), await as('alice').txn([nested], [])]).toEqual(['OK', 'OK']);
+});
+
+it('requires that the owner may write every name of a lock on its lease', async () => {
+  const { as } = await started();
+  await as('alice').grant();
+  const colleague = as('colleague');
+  expect([await colleague.acquire('a', 'c'), await colleague.acquire('a', 's')]).toEqual([DENIED, 'OK']);
+});
+
+it('does not restrict root', async () => {
+  const { as } = await started();
+  await as('alice').grant();
+  expect(await as('root').put('b')).toBe('OK');
+});
+
+it('lets every user use a lease without an owner', async () => {
+  const { cluster, leader, as } = await started();
+  await cluster.run(leader.leases.grant({ id: LEASE, ttl: 600n }, { caller: MEMBER }));
+  expect([await as('bob').acquire('b'), await as('bob').revoke()]).toEqual(['OK', 'OK']);
 });
 
 it('refuses another user on a member that has not applied the grant yet', async () => {
