@@ -11,6 +11,7 @@ export type {
   EntrySwapResult,
   InvalidEntry,
   KeyCodec,
+  KeysOnly,
   Keyspace,
   KeyspaceOptions,
   Reporting,

@@ -54,7 +54,8 @@ export interface Reporting {
   readonly invalid: 'report';
 }
 
-interface KeysOnly {
+/** Selects the overloads of `Keyspace.list` that return no values. */
+export interface KeysOnly {
   readonly keysOnly: true;
 }
 
