@@ -1,7 +1,7 @@
 /** The composition root: builds a client of its parts. Decides nothing that a part could decide. */
 import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { Client } from './api/client.js';
+import { Client } from './client.js';
 import { leaseWarning } from './api/lease-event.js';
 import { pause } from './api/pause.js';
 import { Requests } from './api/requests.js';
@@ -11,13 +11,13 @@ import { TracedCaller, traceHistory, traceLease, traceRetry } from './api/tracin
 import { Authenticator, type Credentials, noTokens } from './calls/authenticator.js';
 import type { Caller, CallerEvent, CallerStats, CallOptions } from './calls/caller.js';
 import { History, type HistoryChange, historyWarning } from './calls/history.js';
-import { LeaseKeeper } from './calls/lease-keeper.js';
-import { OpenStreams } from './calls/open-streams.js';
+import { LeaseKeeper } from './calls/stream/lease-keeper.js';
+import { OpenStreams } from './calls/stream/open-streams.js';
 import { canceled, orAborted } from './calls/or-aborted.js';
-import { SessionCaller } from './calls/session-caller.js';
+import { SessionCaller } from './calls/session/session-caller.js';
 import { type Tokens, UnaryCaller } from './calls/unary-caller.js';
-import { WatchStream } from './calls/watch-stream.js';
-import { within } from './calls/within.js';
+import { WatchStream } from './calls/stream/watch-stream.js';
+import { within } from './calls/with-timeout.js';
 import { backoffMs } from './core/backoff.js';
 import { parseEndpoints } from './core/endpoints.js';
 import { environmentSettings } from './core/environment.js';

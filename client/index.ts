@@ -1,5 +1,5 @@
 /** The promise to users: everything exported here, and nothing else of this package. */
-export { Client, type ClientStats } from './api/client.js';
+export { Client, type ClientStats } from './client.js';
 export type {
   Codec,
   Entry,
@@ -64,14 +64,14 @@ export { connect, type ConnectOptions, type InProcessServer } from './connect.js
 export { type Endpoints, parseEndpoints } from './core/endpoints.js';
 export type { ErrorCode } from './core/error-code.js';
 export type { AcquireOptions } from './grant/acquire.js';
-export type { Barrier, EnterOptions, Presence } from './grant/barrier.js';
-export type { Election, Leader, LeadOptions, Observation, Term } from './grant/election.js';
+export type { Barrier, EnterOptions, Presence } from './recipes/barrier.js';
+export type { Election, Leader, LeadOptions, Observation, Term } from './recipes/election.js';
 export type { Grant, GrantState } from './grant/grant.js';
 export type { GrantEvent, GrantKind, GrantTrace } from './grant/grant-trace.js';
-export type { Latch } from './grant/latch.js';
-export type { Mutex, MutexOptions } from './grant/mutex.js';
-export type { RwLock } from './grant/rw-lock.js';
-export type { PermitOptions, Semaphore } from './grant/semaphore.js';
+export type { Latch } from './recipes/latch.js';
+export type { Mutex, MutexOptions } from './recipes/mutex.js';
+export type { RwLock } from './recipes/rw-lock.js';
+export type { PermitOptions, Semaphore } from './recipes/semaphore.js';
 export { leaseId, type LeaseId, revision, type Revision } from './core/ids.js';
 export type { LeaseState } from './core/lease-deadline.js';
 export type { Outcome } from './core/outcome.js';

@@ -1,13 +1,13 @@
 /** `quoratectl __complete WORDS`: what a shell asks at each press of the tab key. It never fails, and never takes long. */
 import { nextWords } from './arguments/complete.js';
 import { optionsFor, readCommandLine } from './arguments/command-line.js';
-import { Given } from './core/given.js';
+import { Given } from './core/options.js';
 import type { Host } from './core/host.js';
 import { oneLine } from './output/text.js';
 import { contextsFile, maskSecrets, readContexts } from './settings/contexts.js';
 import { settingsFrom } from './settings/settings.js';
-import { globalOptions } from './table/global-options.js';
-import type { CommandSpec } from './table/spec.js';
+import { globalOptions } from './spec/global-options.js';
+import type { CommandSpec } from './spec/spec.js';
 
 interface Offer {
   readonly word: string;
@@ -53,10 +53,7 @@ async function liveNames(
   );
   const settings = settingsFrom({ given, environment, contexts });
   const ending = new AbortController();
-  const [{ Cluster }, { namesOf }] = await Promise.all([
-    import('./connection/cluster.js'),
-    import('./connection/names.js'),
-  ]);
+  const [{ Cluster }, { namesOf }] = await Promise.all([import('./cluster/cluster.js'), import('./cluster/names.js')]);
   const namespace = command?.isNamespaced === true ? given.text('namespace') : undefined;
   // Nobody is asked for a password in the middle of a line.
   const cluster = await Cluster.open(settings, { ...host, isInputTerminal: false }, ending.signal, namespace);

@@ -11,17 +11,17 @@ import {
 import { commandHelp, groupHelp, overview } from './arguments/help.js';
 import type { Call } from './commands/command.js';
 import { complete } from './completion.js';
-import type { Cluster } from './connection/cluster.js';
+import type { Cluster } from './cluster/cluster.js';
 import { type Exit, exitCodes } from './core/exit.js';
 import { Failure, failureOf } from './core/failure.js';
-import { Given } from './core/given.js';
+import { Given } from './core/options.js';
 import type { Host } from './core/host.js';
 import { type Format, formats, Output } from './output/output.js';
 import { jsonText } from './output/text.js';
 import { contextsFile, readContexts } from './settings/contexts.js';
 import { settingsFrom } from './settings/settings.js';
-import { commands, groups } from './table/commands.js';
-import type { CommandSpec } from './table/spec.js';
+import { commands, groups } from './spec/commands.js';
+import type { CommandSpec } from './spec/spec.js';
 
 export async function run(host: Host): Promise<number> {
   if (host.args[0] === '__complete') {
@@ -85,7 +85,7 @@ async function execute(host: Host, { args, rest, values }: CommandLine, spec: Co
   const namespace = spec.isNamespaced === true ? given.text('namespace') : undefined;
   let opened: Promise<Cluster> | undefined;
   const cluster = (): Promise<Cluster> => {
-    opened ??= import('./connection/cluster.js').then((module) =>
+    opened ??= import('./cluster/cluster.js').then((module) =>
       module.Cluster.open(settings, host, ending.signal, namespace),
     );
     return opened;

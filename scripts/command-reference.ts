@@ -1,7 +1,7 @@
 /** The reference of `quoratectl`, from the table that the command itself goes by. */
 import { optionText } from '../ctl/arguments/help.js';
-import { groups } from '../ctl/table/commands.js';
-import { globalOptions } from '../ctl/table/global-options.js';
+import { groups } from '../ctl/spec/commands.js';
+import { globalOptions } from '../ctl/spec/global-options.js';
 import { markdownTable } from './markdown-table.js';
 
 export const BEGIN = '<!-- made by npm run docs:commands -->\n';

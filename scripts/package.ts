@@ -12,8 +12,8 @@ import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { transform } from '@swc/core';
 import { build } from 'esbuild';
-import { compileCommands } from './joined-commands/compile.js';
-import { joinCommand } from './joined-commands/join.js';
+import { compileCommands } from './bundle/warm-code-cache.js';
+import { joinCommand } from './bundle/bundle.js';
 
 const root = join(import.meta.dirname, '..');
 /** Dependencies that cannot be required either. They become a part of the CommonJS form. */
@@ -22,7 +22,7 @@ const modulesOnly = ['leven', 'strip-json-comments'];
 await assemble('client/dist/cjs', ['proto', 'client'], { isCommonJs: true });
 await assemble('dist', ['proto', 'client', 'server', 'ctl'], { isCommonJs: false });
 await assemble('dist/cjs', ['proto', 'client', 'server'], { isCommonJs: true });
-await joinThread('dist/server/backup-thread.js');
+await joinThread('dist/server/backup/worker.js');
 const joined = [
   ...(await joinCommand('dist/server/quorate.cjs', 'dist/server/quorate.cjs')),
   ...(await joinCommand('dist/ctl/main.js', 'dist/ctl/quoratectl.cjs')),

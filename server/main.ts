@@ -1,14 +1,14 @@
 #!/usr/bin/env node
 /** Flags -> config -> run. The only place that exits the process, always with a number from exit-reason.ts. */
 import { isatty } from 'node:tty';
-import { optimizeEarly } from './early-optimization.js';
-import { type ExitReason, exitCodes } from './exit-reason.js';
+import { optimizeEarly } from './host/v8-tiering.js';
+import { type ExitReason, exitCodes } from './host/exit-codes.js';
 import { systemClock } from './lib/clock.js';
-import { collectLess } from './loading-memory.js';
-import { createLogger, stderrOutput } from './pino-logger.js';
+import { collectLess } from './host/startup-gc.js';
+import { createLogger, stderrOutput } from './host/pino-logger.js';
 import { run, type HostProcess } from './run.js';
-import { tellReady } from './service-manager.js';
-import { answerBeforeMerging, answerFirst } from './thread-priority.js';
+import { tellReady } from './host/systemd.js';
+import { answerBeforeMerging, answerFirst } from './host/thread-priority.js';
 
 // Node.js warns there, and nobody may be able to take it.
 process.stderr.on('error', () => undefined);

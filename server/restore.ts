@@ -4,21 +4,21 @@
  */
 import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
-import { openBackupInput } from './backup-input.js';
+import { openBackupInput } from './backup/backup-input.js';
 import { ConfigError, loadConfig, type ServerConfig } from './config/config.js';
-import { type ExitReason, FatalError } from './exit-reason.js';
-import { startFailure } from './fatal-reason.js';
+import { type ExitReason, FatalError } from './host/exit-codes.js';
+import { startFailure } from './wiring/exit-mapping.js';
 import type { HostProcess } from './run.js';
 import { nodeSecrets } from './secrets/node-secrets.js';
-import { openDataDirectory } from './storage/data-directory.js';
-import { chooseEngine, createEngine, thisHost } from './storage/engine/choose-engine.js';
+import { openDataDirectory } from './storage/data-dir/data-directory.js';
+import { chooseEngine, createEngine, thisHost } from './storage/choose-engine.js';
 import { openBackupFile } from './storage/etcd-snapshot/backup-file.js';
 import type { RestoredState } from './storage/etcd-snapshot/restored-state.js';
-import { hexId, type MemberIdentity, readIdentity } from './storage/identity.js';
-import { restoreMember } from './storage/restore-member.js';
-import { LAST_RESERVED } from './state/auth/caller.js';
+import { hexId, type MemberIdentity, readIdentity } from './storage/data-dir/identity.js';
+import { restoreMember } from './backup/restore-member.js';
+import { LAST_RESERVED } from './state/model/caller.js';
 import { LeasedKeys } from './state/lease/leased-keys.js';
-import type { MemberRecord } from './state/result.js';
+import type { MemberRecord } from './state/model/result.js';
 import { BackupError } from './storage/storage-errors.js';
 
 /** Above what anybody has counted between a backup and its use. */

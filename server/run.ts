@@ -4,17 +4,17 @@
  */
 import { ConfigError, loadConfig, usage, type LoadedConfig, type ServerConfig } from './config/config.js';
 import type { Environment } from './config/config-sources.js';
-import { etcdDataRefusal } from './etcd-data.js';
-import { FatalError, type ExitReason } from './exit-reason.js';
-import { leaveMsMax } from './kubernetes/leaving.js';
+import { etcdDataRefusal } from './bootstrap/etcd-data.js';
+import { FatalError, type ExitReason } from './host/exit-codes.js';
+import { leaveMsMax } from './membership/leave.js';
 import { InvariantError } from './lib/assert.js';
 import type { Clock } from './lib/clock.js';
 import { createDeferred } from './lib/deferred.js';
 import type { Logger } from './lib/logger.js';
-import type { LogLevel, ProcessLogger } from './pino-logger.js';
-import type { ClientDoor } from './rpc/transport/local-door.js';
+import type { LogLevel, ProcessLogger } from './host/pino-logger.js';
+import type { ClientDoor } from './rpc/call/in-process.js';
 import type { SessionSource } from './rpc/session/session-port.js';
-import { ownVersion } from './version.js';
+import { ownVersion } from './host/version.js';
 
 /** A member that serves. */
 export interface RunningServer {

@@ -5,8 +5,8 @@ import { checkWhole, deadlineAfter } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES, type NamesOf, unreadOptions } from '../core/option-names.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
-import { Turns } from '../calls/turns.js';
-import { within } from '../calls/within.js';
+import { Turns } from '../calls/keyed-queue.js';
+import { within } from '../calls/with-timeout.js';
 import type { Clock } from '../lib/clock.js';
 import { type Logger, warnOnce } from '../lib/logger.js';
 import type { Random } from '../lib/random.js';
@@ -18,7 +18,7 @@ import type { Sort } from '../wire/kv-requests.js';
 import type { Consistency, Request } from '../wire/request.js';
 import { pause } from './pause.js';
 import { checkKey, type Requests } from './requests.js';
-import { Surroundings } from './surroundings.js';
+import { Surroundings } from './call-context.js';
 import { cmp, type Condition, get, put, putFields, type PutOptions, Txn } from './txn.js';
 
 export interface ReadOptions extends CallOptions {

@@ -6,7 +6,7 @@ import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 import type { LeaseState } from '../core/lease-deadline.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
-import { type HeldLease, type Keeper, momentOf } from '../calls/lease-keeper.js';
+import { type HeldLease, type Keeper, momentOf } from '../calls/stream/lease-keeper.js';
 import type { Clock } from '../lib/clock.js';
 import { printAsJson, printedBytes, withJson } from '../lib/printing.js';
 import type { Namespace } from '../wire/key-range.js';

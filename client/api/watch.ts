@@ -3,7 +3,7 @@ import type { Revision } from '../core/ids.js';
 import { checkWhole } from '../core/numbers.js';
 import type { NamesOf } from '../core/option-names.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
-import type { StreamNews } from '../calls/watch-feed.js';
+import type { StreamNews } from '../calls/stream/watch-feed.js';
 import { onAbort } from '../lib/on-abort.js';
 import { isSingleKey, type KeyRange, rangeAfter } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';

@@ -23,7 +23,7 @@ import { Deadlines } from './deadlines.js';
 import type { History } from './history.js';
 import { PendingCall } from './pending-call.js';
 import { PendingWrites } from './pending-writes.js';
-import { within } from './within.js';
+import { within } from './with-timeout.js';
 
 /** Undefined: only members that keep sessions know it. */
 const methods: Readonly<Record<RequestKind, string | undefined>> = {

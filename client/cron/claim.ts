@@ -5,7 +5,7 @@
 import { cmp, type Condition, del, get, type Op, put } from '../api/txn.js';
 import type { LeaseLike } from '../api/lease-like.js';
 import { randomId } from '../grant/random-id.js';
-import { untilAnswered } from '../grant/until-answered.js';
+import { untilAnswered } from '../grant/retry.js';
 import type { KeyRange } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
 import type { Attempt } from './board.js';

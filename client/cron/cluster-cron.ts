@@ -5,11 +5,11 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { pause } from '../api/pause.js';
 import { get } from '../api/txn.js';
-import { linked } from '../calls/linked.js';
+import { linked } from '../calls/linked-signal.js';
 import { orAborted } from '../calls/or-aborted.js';
-import { within } from '../calls/within.js';
+import { within } from '../calls/with-timeout.js';
 import { QuorateError } from '../core/quorate-error.js';
-import { untilAnswered } from '../grant/until-answered.js';
+import { untilAnswered } from '../grant/retry.js';
 import { createDeferred } from '../lib/deferred.js';
 import type { Logger } from '../lib/logger.js';
 import { LATE_MS } from './calendar.js';

@@ -2,7 +2,7 @@
 import type { Kv } from '../api/kv.js';
 import type { Leases } from '../api/lease.js';
 import type { Txn } from '../api/txn.js';
-import type { Mutex } from '../grant/mutex.js';
+import type { Mutex } from '../recipes/mutex.js';
 import type { SharedLeasePorts } from '../grant/under-lease.js';
 import type { RangeWait } from '../grant/until-range.js';
 import type { Logger } from '../lib/logger.js';

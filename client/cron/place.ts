@@ -1,10 +1,10 @@
 /** Waits for the run before this one to end, for as long as the schedule wants that. */
 import { get } from '../api/txn.js';
-import { linked } from '../calls/linked.js';
+import { linked } from '../calls/linked-signal.js';
 import { isQuorateError } from '../core/quorate-error.js';
 import type { Grant } from '../grant/grant.js';
 import type { LeaseUse } from '../grant/lease-pool.js';
-import { untilAnswered } from '../grant/until-answered.js';
+import { untilAnswered } from '../grant/retry.js';
 import { untilRange } from '../grant/until-range.js';
 import type { CronPorts } from './cron-ports.js';
 import { lastFrom, runFrom } from './records.js';

@@ -2,7 +2,7 @@
 import { cmp, get, put } from '../api/txn.js';
 import { revision } from '../core/ids.js';
 import { isQuorateError } from '../core/quorate-error.js';
-import { untilAnswered } from '../grant/until-answered.js';
+import { untilAnswered } from '../grant/retry.js';
 import type { CronPorts } from './cron-ports.js';
 import { ruleSlots } from './crontab.js';
 import { checkUnoccupied } from './ownership.js';

@@ -1,8 +1,8 @@
 /** One schedule on one instance: looks at the board, sleeps until there is something to do, and does it. */
 import { cmp, type Condition } from '../api/txn.js';
 import { pause } from '../api/pause.js';
-import { Surroundings } from '../api/surroundings.js';
-import { within } from '../calls/within.js';
+import { Surroundings } from '../api/call-context.js';
+import { within } from '../calls/with-timeout.js';
 import { backoffMs } from '../core/backoff.js';
 import { isQuorateError } from '../core/quorate-error.js';
 import { randomId } from '../grant/random-id.js';

@@ -1,7 +1,7 @@
 /** The schedules of a cluster, and those that this client runs. */
 import { cmp, del, get, put } from '../api/txn.js';
 import type { CallOptions } from '../calls/caller.js';
-import { within } from '../calls/within.js';
+import { within } from '../calls/with-timeout.js';
 import { deadlineAfter } from '../core/numbers.js';
 import { unreadOptions } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';

@@ -13,14 +13,14 @@ import { type Logger, warnOnce } from '../lib/logger.js';
 import type { Random } from '../lib/random.js';
 import { type Bytes, bufferFrom } from '../wire/bytes.js';
 import { grantAcquire, grantAwait, type Place, type Wish } from '../wire/grant-wire.js';
-import { giveBack } from './give-back.js';
+import { giveBack } from './release.js';
 import { Grant, type GrantParts } from './grant.js';
 import { type GrantKind, type GrantTelling, inSpanOf, traceGrant } from './grant-trace.js';
 import type { LeasePool, LeaseUse } from './lease-pool.js';
 import { randomId } from './random-id.js';
 import type { Terms } from './terms.js';
 import { underLease, underSharedLease } from './under-lease.js';
-import { untilAnswered } from './until-answered.js';
+import { untilAnswered } from './retry.js';
 
 export interface GrantPorts {
   readonly caller: Caller;

@@ -1,18 +1,18 @@
 /** What a holder has in hand: a token that others can check, and the truth about whether it still holds. */
 import type { Lease } from '../api/lease.js';
 import type { CallOptions } from '../calls/caller.js';
-import { isAway } from '../core/away.js';
+import { isAway } from '../core/is-unavailable.js';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import { grantAwait, grantProclaim } from '../wire/grant-wire.js';
 import type { Timer } from '../lib/clock.js';
 import { printAsJson } from '../lib/printing.js';
 import type { Guard } from '../wire/txn-wire.js';
-import { type GiveBackPorts, giveBack, release } from './give-back.js';
+import { type GiveBackPorts, giveBack, release } from './release.js';
 import type { GrantTelling } from './grant-trace.js';
 import type { LeaseUse } from './lease-pool.js';
 import { underLease } from './under-lease.js';
-import { untilAnswered } from './until-answered.js';
+import { untilAnswered } from './retry.js';
 
 /**
  * `held`: it is surely held. `jeopardy`: renewals do not come through, and it will be lost unless one does soon. `lost`: it

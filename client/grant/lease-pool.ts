@@ -3,10 +3,10 @@
  * well. A lease that nobody uses for its ttl is revoked.
  */
 import type { Lease, Leases } from '../api/lease.js';
-import { within } from '../calls/within.js';
+import { within } from '../calls/with-timeout.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Timer } from '../lib/clock.js';
-import { type AskPorts, untilAnswered } from './until-answered.js';
+import { type AskPorts, untilAnswered } from './retry.js';
 
 /** Of one lease: members take at most 1,000 grants on it. */
 const USERS_MAX = 900;

@@ -1,6 +1,6 @@
 /** The terms of a client: when it closes, their work ends first, and then somebody else leads. */
-import { Surroundings } from '../api/surroundings.js';
-import { within } from '../calls/within.js';
+import { Surroundings } from '../api/call-context.js';
+import { within } from '../calls/with-timeout.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 

@@ -2,12 +2,12 @@
 import type { Lease } from '../api/lease.js';
 import { pause } from '../api/pause.js';
 import type { CallOptions } from '../calls/caller.js';
-import { linked } from '../calls/linked.js';
+import { linked } from '../calls/linked-signal.js';
 import { backoffMs } from '../core/backoff.js';
 import { deadlineAfter } from '../core/numbers.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { LeasePool, LeaseUse } from './lease-pool.js';
-import type { AskPorts } from './until-answered.js';
+import type { AskPorts } from './retry.js';
 
 /** Rejects with LEASE_LOST as soon as the lease is over. The signal that `work` is given is aborted then, or with `signal`. */
 export async function underLease<Result>(

@@ -1,6 +1,6 @@
 /** Waits until the keys of a range are as wanted, however the watch over them fares. */
 import type { Watch, WatchOptions } from '../api/watch.js';
-import { linked } from '../calls/linked.js';
+import { linked } from '../calls/linked-signal.js';
 import { canceled } from '../calls/or-aborted.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';

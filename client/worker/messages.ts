@@ -1,6 +1,6 @@
 /** What the main thread and the renewer say to each other. */
 import type { Credentials } from '../calls/authenticator.js';
-import type { GrantedLease } from '../calls/lease-keeper.js';
+import type { GrantedLease } from '../calls/stream/lease-keeper.js';
 import type { TlsOptions } from '../transport/tls-credentials.js';
 
 /** Given to the renewer at its start. */

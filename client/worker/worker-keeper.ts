@@ -8,8 +8,14 @@ import type { LeaseId } from '../core/ids.js';
 import { LeaseDeadline, type LeaseState, type Moment } from '../core/lease-deadline.js';
 import type { ToldMembers } from '../core/member-rotation.js';
 import { QuorateError } from '../core/quorate-error.js';
-import { within } from '../calls/within.js';
-import { type GrantedLease, type HeldLease, type Keeper, type LeaseEvents, momentOf } from '../calls/lease-keeper.js';
+import { within } from '../calls/with-timeout.js';
+import {
+  type GrantedLease,
+  type HeldLease,
+  type Keeper,
+  type LeaseEvents,
+  momentOf,
+} from '../calls/stream/lease-keeper.js';
 import type { Clock, Timer } from '../lib/clock.js';
 import { createDeferred } from '../lib/deferred.js';
 import type { Logger } from '../lib/logger.js';

@@ -2,9 +2,9 @@
 import { parseArgs } from 'node:util';
 import { closestMatch } from 'leven';
 import { misuse } from '../core/failure.js';
-import { booleanFrom, type Values } from '../core/given.js';
-import { globalOptions, namespaceOption, watchOption } from '../table/global-options.js';
-import type { CommandSpec, OptionSpec } from '../table/spec.js';
+import { booleanFrom, type Values } from '../core/options.js';
+import { globalOptions, namespaceOption, watchOption } from '../spec/global-options.js';
+import type { CommandSpec, OptionSpec } from '../spec/spec.js';
 
 export interface CommandLine {
   /** Undefined: the words name none. */

@@ -1,7 +1,7 @@
 /** Which words may come next on a command line, each with what it means. */
-import type { CommandSpec, OptionSpec } from '../table/spec.js';
+import type { CommandSpec, OptionSpec } from '../spec/spec.js';
 import { optionsFor, readCommandLine } from './command-line.js';
-import { globalOptions } from '../table/global-options.js';
+import { globalOptions } from '../spec/global-options.js';
 
 export interface Candidate {
   readonly word: string;

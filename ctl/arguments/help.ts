@@ -1,8 +1,8 @@
 /** What people read when they ask how something is done. */
 import { type Column, grid } from '../output/grid.js';
-import { globalOptions } from '../table/global-options.js';
-import type { Group } from '../table/commands.js';
-import type { CommandSpec, OptionSpec } from '../table/spec.js';
+import { globalOptions } from '../spec/global-options.js';
+import type { Group } from '../spec/commands.js';
+import type { CommandSpec, OptionSpec } from '../spec/spec.js';
 import { optionsFor } from './command-line.js';
 
 const INTRODUCTION = `quoratectl looks into a cluster of Quorate or etcd, and steers it.

@@ -2,7 +2,7 @@
 import { decodeSavedSecret } from '@quorate/client/internal/saved-text';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { type Permission, Permission_Type } from '@quorate/proto/etcd/permission.js';
-import { endOfPrefix, inNamespace, rangeFrom, type WireRange } from '../connection/ranges.js';
+import { endOfPrefix, inNamespace, rangeFrom, type WireRange } from '../cluster/ranges.js';
 import { Failure, failureOf, misuse } from '../core/failure.js';
 import { jsonBytes, oneLine, shownBytes } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';

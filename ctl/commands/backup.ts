@@ -1,7 +1,7 @@
 /** Backups of a whole cluster. */
 import { spawn } from 'node:child_process';
 import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
-import { checkBackup, isStandardStream, saveBackup } from '../connection/backup-file.js';
+import { checkBackup, isStandardStream, saveBackup } from '../cluster/backup-file.js';
 import { Failure } from '../core/failure.js';
 import { oneLine, shownSize } from '../output/text.js';
 import { doneView } from '../output/view.js';

@@ -1,7 +1,7 @@
 /** What happens to keys, and what has happened to them. */
 import type { Revision, WatchBatch, WatchEvent } from '@quorate/client';
-import { type Change, type KeyHistory, readHistory } from '../connection/key-history.js';
-import { clientRange, rangeFrom } from '../connection/ranges.js';
+import { type Change, type KeyHistory, readHistory } from '../cluster/key-history.js';
+import { clientRange, rangeFrom } from '../cluster/ranges.js';
 import { Failure, misuse } from '../core/failure.js';
 import { jsonBytes, oneLine, shownBytes } from '../output/text.js';
 import { listView, type View } from '../output/view.js';

@@ -2,9 +2,9 @@
 import { randomUUID } from 'node:crypto';
 import { shownDuration } from '../core/duration.js';
 import { Failure } from '../core/failure.js';
-import type { Finding } from '../diagnosis/finding.js';
-import { loadFindings, SYNC_MS } from '../diagnosis/load.js';
-import { takePicture } from '../diagnosis/take-picture.js';
+import type { Finding } from '../doctor/finding.js';
+import { loadFindings, SYNC_MS } from '../doctor/load.js';
+import { takePicture } from '../doctor/collect.js';
 import type { Output } from '../output/output.js';
 import { counted, oneLine } from '../output/text.js';
 import { probeDisk } from '../probe/disk.js';

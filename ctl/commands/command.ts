@@ -1,7 +1,7 @@
 /** What a command is given, and what it answers. */
-import type { Cluster } from '../connection/cluster.js';
+import type { Cluster } from '../cluster/cluster.js';
 import type { Exit } from '../core/exit.js';
-import type { Given } from '../core/given.js';
+import type { Given } from '../core/options.js';
 import type { Host } from '../core/host.js';
 import type { Output } from '../output/output.js';
 import type { Settings } from '../settings/settings.js';

@@ -1,8 +1,8 @@
 /** How the cluster is: at a glance, and in full. */
-import { answers, appliedOf, leaderOf, type MemberView, type Picture, roleOf, termOf } from '../diagnosis/picture.js';
-import { conclusionOf, findingsOf } from '../diagnosis/conclusion.js';
-import type { Finding, Level } from '../diagnosis/finding.js';
-import { takePicture } from '../diagnosis/take-picture.js';
+import { answers, appliedOf, leaderOf, type MemberView, type Picture, roleOf, termOf } from '../doctor/cluster-view.js';
+import { conclusionOf, findingsOf } from '../doctor/conclusion.js';
+import type { Finding, Level } from '../doctor/finding.js';
+import { takePicture } from '../doctor/collect.js';
 import { shownDuration } from '../core/duration.js';
 import { type Column, grid } from '../output/grid.js';
 import type { Paint } from '../output/paint.js';

@@ -1,10 +1,10 @@
 /** Who leads what. */
 import type { Observation } from '@quorate/client';
-import type { Cluster } from '../connection/cluster.js';
-import { ageText, findQueues, listQueues, queueJson, splitFullName, whoIs } from '../connection/grants.js';
-import { fromMember } from '../connection/local-answer.js';
-import { allAddresses } from '../connection/members.js';
-import { readRenewals } from '../connection/renewals.js';
+import type { Cluster } from '../cluster/cluster.js';
+import { ageText, findQueues, listQueues, queueJson, splitFullName, whoIs } from '../cluster/grants.js';
+import { fromMember } from '../cluster/local-answer.js';
+import { allAddresses } from '../cluster/members.js';
+import { readRenewals } from '../cluster/renewals.js';
 import { Failure, ifDenied } from '../core/failure.js';
 import { jsonBytes, oneLine, shownBytes } from '../output/text.js';
 import { listView, rawLines, type View } from '../output/view.js';

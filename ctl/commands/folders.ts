@@ -1,8 +1,8 @@
 /** Keys as folders, which `/` makes of them. */
-import { type Child, childrenOf, listFolder } from '../connection/folders.js';
-import { readRange } from '../connection/keys.js';
-import { fromMember } from '../connection/local-answer.js';
-import { prefixRange } from '../connection/ranges.js';
+import { type Child, childrenOf, listFolder } from '../cluster/folders.js';
+import { readRange } from '../cluster/keys.js';
+import { fromMember } from '../cluster/local-answer.js';
+import { prefixRange } from '../cluster/ranges.js';
 import { counted, jsonBytes, oneLine, shownBytes } from '../output/text.js';
 import { listView, rawLines } from '../output/view.js';
 import type { Command } from './command.js';

@@ -12,12 +12,12 @@ import {
   type Revision,
 } from '@quorate/client';
 import { RangeRequest_SortOrder, RangeRequest_SortTarget } from '@quorate/proto/etcd/kv.js';
-import { type Entry, type Found, type ReadOptions, readRange } from '../connection/keys.js';
-import { fromMember } from '../connection/local-answer.js';
-import { hexId, idFrom } from '../connection/ids.js';
-import { clientRange, isSingle, rangeFrom, type WireRange } from '../connection/ranges.js';
+import { type Entry, type Found, type ReadOptions, readRange } from '../cluster/keys.js';
+import { fromMember } from '../cluster/local-answer.js';
+import { hexId, idFrom } from '../cluster/ids.js';
+import { clientRange, isSingle, rangeFrom, type WireRange } from '../cluster/ranges.js';
 import { Failure, misuse } from '../core/failure.js';
-import type { Given } from '../core/given.js';
+import type { Given } from '../core/options.js';
 import { counted, manyLines, oneLine, shownBytes } from '../output/text.js';
 import { listView, type View } from '../output/view.js';
 import type { Call, Command } from './command.js';

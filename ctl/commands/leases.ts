@@ -6,14 +6,14 @@ import {
   type LeaseKeepAliveResponse,
   type LeaseTimeToLiveResponse,
 } from '@quorate/proto/etcd/lease.js';
-import { type Queue, readGrants, whoIs } from '../connection/grants.js';
-import { hexId, idFrom, signedId } from '../connection/ids.js';
-import type { MemberCalls } from '../connection/member-calls.js';
-import { allAddresses } from '../connection/members.js';
-import { readRenewals } from '../connection/renewals.js';
+import { type Queue, readGrants, whoIs } from '../cluster/grants.js';
+import { hexId, idFrom, signedId } from '../cluster/ids.js';
+import type { MemberCalls } from '../cluster/member-calls.js';
+import { allAddresses } from '../cluster/members.js';
+import { readRenewals } from '../cluster/renewals.js';
 import { shownDuration } from '../core/duration.js';
 import { Failure, failureOf } from '../core/failure.js';
-import { wholeNumber } from '../core/given.js';
+import { wholeNumber } from '../core/options.js';
 import { pairs } from '../output/grid.js';
 import { jsonBytes, oneLine, shownBytes } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';

@@ -3,12 +3,12 @@ import { hostname } from 'node:os';
 import { basename } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Grant, Lease } from '@quorate/client';
-import { patientClient } from '../connection/patient-client.js';
+import { patientClient } from '../cluster/waiting-client.js';
 import { failureOf } from '../core/failure.js';
-import { exitCodeOf, guardCodes, signalCode } from '../guard/exit-code.js';
-import { GuardedRun } from '../guard/guarded-run.js';
-import { onForwardedSignal } from '../guard/hangup.js';
-import { checkPlatform } from '../guard/platform.js';
+import { exitCodeOf, guardCodes, signalCode } from '../supervisor/exit-code.js';
+import { GuardedRun } from '../supervisor/supervised-run.js';
+import { onForwardedSignal } from '../supervisor/hangup.js';
+import { checkPlatform } from '../supervisor/platform.js';
 import type { Call, Command } from './command.js';
 
 const TTL_MS = 15_000;

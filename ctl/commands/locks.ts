@@ -1,9 +1,9 @@
 /** Who holds locks, who waits for them, and how to take one away. */
 import { hostname, userInfo } from 'node:os';
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
-import { circlesIn, circleText } from '../connection/circles.js';
-import type { Cluster } from '../connection/cluster.js';
-import { readEtcdQueue } from '../connection/etcd-queues.js';
+import { circlesIn, circleText } from '../cluster/deadlocks.js';
+import type { Cluster } from '../cluster/cluster.js';
+import { readEtcdQueue } from '../cluster/etcd-queues.js';
 import {
   type Attempt,
   ageText,
@@ -15,10 +15,10 @@ import {
   queueJson,
   readGrants,
   whoIs,
-} from '../connection/grants.js';
-import { fromMember } from '../connection/local-answer.js';
-import { allAddresses } from '../connection/members.js';
-import { readRenewals, type Renewal } from '../connection/renewals.js';
+} from '../cluster/grants.js';
+import { fromMember } from '../cluster/local-answer.js';
+import { allAddresses } from '../cluster/members.js';
+import { readRenewals, type Renewal } from '../cluster/renewals.js';
 import { shownDuration } from '../core/duration.js';
 import { Failure, misuse } from '../core/failure.js';
 import { type Column, grid, pairs } from '../output/grid.js';

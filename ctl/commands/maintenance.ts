@@ -1,9 +1,9 @@
 /** What operators of etcd are used to: health, alarms, compaction. */
 import { KVDefinition } from '@quorate/proto/etcd/kv.js';
 import { AlarmRequest_AlarmAction, AlarmType, MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
-import { hexId } from '../connection/ids.js';
-import { allAddresses } from '../connection/members.js';
-import { wholeNumber } from '../core/given.js';
+import { hexId } from '../cluster/ids.js';
+import { allAddresses } from '../cluster/members.js';
+import { wholeNumber } from '../core/options.js';
 import { failureOf } from '../core/failure.js';
 import { shownDuration } from '../core/duration.js';
 import { doneView, listView } from '../output/view.js';

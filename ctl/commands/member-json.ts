@@ -1,6 +1,6 @@
 /** What a member says, for programs: ids are hexadecimal, numbers are numbers, instants are in ISO form. */
-import { hexId } from '../connection/ids.js';
-import { type MemberView, roleOf } from '../diagnosis/picture.js';
+import { hexId } from '../cluster/ids.js';
+import { type MemberView, roleOf } from '../doctor/cluster-view.js';
 import { jsonBytes } from '../output/text.js';
 
 const ids: readonly string[] = ['id', 'leader', 'vote', 'clusterId', 'memberId', 'memberID'];

@@ -1,7 +1,7 @@
 /** Who belongs to the cluster, and how that changes. */
 import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
 import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
-import type { MemberCalls } from '../connection/member-calls.js';
+import type { MemberCalls } from '../cluster/member-calls.js';
 import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
 import {
   addressesOf,
@@ -11,7 +11,7 @@ import {
   type MemberFacts,
   readMembers,
   withoutVote,
-} from '../connection/members.js';
+} from '../cluster/members.js';
 import { Failure, failureOf, misuse } from '../core/failure.js';
 import { oneLine } from '../output/text.js';
 import { doneView, listView, type View } from '../output/view.js';

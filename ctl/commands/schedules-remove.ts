@@ -1,5 +1,5 @@
 /** `cron rm`: deletes a schedule and its history. */
-import { openSchedule } from '../connection/schedules.js';
+import { openSchedule } from '../cluster/schedules.js';
 import { Failure } from '../core/failure.js';
 import { oneLine } from '../output/text.js';
 import { doneView } from '../output/view.js';

@@ -1,11 +1,11 @@
 /** Runs a command at the times of a rule, each time on one of the machines that wait for it. */
 import { once } from 'node:events';
-import { exitCodeOf, signalCode } from '../guard/exit-code.js';
-import { type GuardedEnd, GuardedRun } from '../guard/guarded-run.js';
-import { patientClient } from '../connection/patient-client.js';
+import { exitCodeOf, signalCode } from '../supervisor/exit-code.js';
+import { type GuardedEnd, GuardedRun } from '../supervisor/supervised-run.js';
+import { patientClient } from '../cluster/waiting-client.js';
 import { misuse } from '../core/failure.js';
-import { onForwardedSignal } from '../guard/hangup.js';
-import { checkPlatform } from '../guard/platform.js';
+import { onForwardedSignal } from '../supervisor/hangup.js';
+import { checkPlatform } from '../supervisor/platform.js';
 import type { Command } from './command.js';
 
 /** Of the grant that keeps the runs of a schedule apart. */

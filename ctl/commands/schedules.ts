@@ -1,6 +1,6 @@
 /** Schedules: what runs when, and what became of it. */
 import type { PastRun, ScheduleInfo } from '@quorate/client';
-import { listSchedules, openSchedule } from '../connection/schedules.js';
+import { listSchedules, openSchedule } from '../cluster/schedules.js';
 import { shownDuration } from '../core/duration.js';
 import { Failure } from '../core/failure.js';
 import type { Column } from '../output/grid.js';

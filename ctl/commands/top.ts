@@ -1,17 +1,11 @@
 /** What is busy right now, as the members see it. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Cluster } from '../connection/cluster.js';
+import type { Cluster } from '../cluster/cluster.js';
 import { shownDuration } from '../core/duration.js';
-import { askMembers } from '../diagnosis/ask-members.js';
-import { type BusyFolder, busyFolders } from '../diagnosis/folders.js';
-import { answers, type MemberView, roleOf } from '../diagnosis/picture.js';
-import {
-  averageMs,
-  type Requests,
-  requestsBetween,
-  type SharedRequests,
-  sharedRequests,
-} from '../diagnosis/requests.js';
+import { askMembers } from '../doctor/ask-members.js';
+import { type BusyFolder, busyFolders } from '../doctor/folders.js';
+import { answers, type MemberView, roleOf } from '../doctor/cluster-view.js';
+import { averageMs, type Requests, requestsBetween, type SharedRequests, sharedRequests } from '../doctor/requests.js';
 import { type Column, grid } from '../output/grid.js';
 import type { View } from '../output/view.js';
 import type { Command } from './command.js';

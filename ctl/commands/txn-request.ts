@@ -1,8 +1,8 @@
 /** Parses one request of a transaction script: `put`, `get` or `del` with the flags of etcdctl. */
 import { del, get, type KeyRange, type LeaseId, leaseId, type Op, put, type Revision } from '@quorate/client';
-import { hexId, idFrom } from '../connection/ids.js';
+import { hexId, idFrom } from '../cluster/ids.js';
 import { misuse } from '../core/failure.js';
-import { booleanFrom, Given } from '../core/given.js';
+import { booleanFrom, Given } from '../core/options.js';
 import { splitWords, unquote } from './txn-strings.js';
 
 interface Request {

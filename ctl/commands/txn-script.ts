@@ -11,7 +11,7 @@
 import { cmp, type Condition, type Op, type Property, type Revision } from '@quorate/client';
 import { decodeSavedText } from '@quorate/client/internal/saved-text';
 import { Failure, misuse } from '../core/failure.js';
-import { wholeNumber } from '../core/given.js';
+import { wholeNumber } from '../core/options.js';
 import { parseLease, parseRequest, requireKey } from './txn-request.js';
 import { DOUBLE_QUOTED, unquote } from './txn-strings.js';
 

@@ -2,9 +2,9 @@
  * Where the cluster is and who asks, with the source of each value. A flag overrides the environment, and that the current context. A
  * context that was named by `--context` overrides the environment too: whoever names a cluster means that one.
  */
-import { durationOf } from '../core/given.js';
+import { durationOf } from '../core/options.js';
 import { Failure, misuse } from '../core/failure.js';
-import type { Given } from '../core/given.js';
+import type { Given } from '../core/options.js';
 import { type Context, type ContextField, type Contexts, contextFields } from './contexts.js';
 
 export interface Setting {

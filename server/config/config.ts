@@ -8,12 +8,12 @@ import type { TokenKind } from './auth-token.js';
 import { clusterIdOf, memberIdOf } from './cluster-ids.js';
 import { isOptionName, optionNames, optionsSchema, type OptionName, type OptionValues } from './config-options.js';
 import { collectGiven, environmentName, type Environment, type GivenValue } from './config-sources.js';
-import type { KeptHistory } from '../member/auto-compaction.js';
+import type { KeptHistory } from '../member/maintenance/auto-compaction.js';
 import { isLoopback, isSecure, isWildcard, type EndpointUrl } from '../lib/endpoint-url.js';
 import { suggestion } from './nearest-name.js';
 import { compareBigints } from '../lib/bytes.js';
 import { laterPeerUrls, numberIn, withPeerService } from './peer-service.js';
-import { holdsMember } from '../storage/data-directory.js';
+import { holdsMember } from '../storage/data-dir/data-directory.js';
 import type { TlsSettings } from '../tls/tls-settings.js';
 import {
   brokenTls,

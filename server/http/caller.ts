@@ -1,7 +1,7 @@
 /** Who asks over HTTP, for the services that are asked for it. */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
-import type { LocalDoor } from '../rpc/transport/local-door.js';
+import type { LocalDoor } from '../rpc/call/in-process.js';
 
 export interface Caller {
   readonly door: Pick<LocalDoor, 'unary' | 'stream'>;

@@ -10,17 +10,17 @@ import { InvariantError } from '../lib/assert.js';
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import { RareLog } from '../lib/rare-log.js';
-import { CloseLog } from '../rpc/transport/close-log.js';
+import { CloseLog } from '../rpc/listener/close-log.js';
 import type { Caller } from './caller.js';
-import type { ForeignPages } from './foreign-pages.js';
+import type { ForeignPages } from './origin-check.js';
 import type { Gateway } from './gateway/gateway.js';
 import { logLimitCloses } from './limit-closes.js';
 import { overview } from './overview.js';
-import type { OwnLeases } from './plain/locks.js';
-import { PlainApi } from './plain/plain-api.js';
+import type { OwnLeases } from './rest/locks.js';
+import { PlainApi } from './rest/rest-api.js';
 import { type Exchange, exchangeOf, reply, replyAndHangUp } from './reply.js';
 import { type Answer, Routes, text } from './routes.js';
-import { Turns } from './turns.js';
+import { Turns } from './pipelining.js';
 import { asksForWebSocket, exchangeOn, putBack } from './upgrades.js';
 
 export interface ClientHttpParts {

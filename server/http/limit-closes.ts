@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import type { CloseLog } from '../rpc/transport/close-log.js';
+import type { CloseLog } from '../rpc/listener/close-log.js';
 
 /** The options of Node's HTTP/1.1 server that close a connection. */
 interface Limits {

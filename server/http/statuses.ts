@@ -1,5 +1,5 @@
 /** How the endings of a call, as gRPC names them, are told in HTTP: with the numbers of etcd's gateway. */
-import type { LocalStatus } from '../rpc/transport/local-door.js';
+import type { LocalStatus } from '../rpc/call/in-process.js';
 
 interface Numbers {
   readonly code: number;

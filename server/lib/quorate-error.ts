@@ -1,6 +1,6 @@
 /**
  * Every error that a caller may meet. A code is a promise: it never changes its meaning and is never reused. The wire
- * status and text of each stand in one table, rpc/transport/errors.ts.
+ * status and text of each stand in one table, rpc/call/errors.ts.
  */
 export type ErrorCode =
   // The request itself is at fault; nothing was proposed.

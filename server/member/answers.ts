@@ -2,7 +2,7 @@
  * From what applying a command said to the answer that a door tells. What must be read at the very point where an entry
  * was applied is opened in the turn that applied it.
  */
-import type { Applied, RangeResult, TxnOpResult } from '../state/result.js';
+import type { Applied, RangeResult, TxnOpResult } from '../state/model/result.js';
 import type { DeleteRangeAnswer, Header, PutAnswer, TxnAnswer, TxnOpAnswer } from './member.js';
 import type { RangeReader } from './range-reader.js';
 import type { RaftNode } from '../node/raft-node.js';

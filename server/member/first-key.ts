@@ -1,6 +1,6 @@
 /** Where people look for a request when they ask what is busy: at the first key that it names. */
 import type { ByteString } from '../lib/bytes.js';
-import type { Command, TxnOp } from '../state/command.js';
+import type { Command, TxnOp } from '../state/model/command.js';
 
 /** Undefined: it is about no key. */
 export function firstKeyOf(request: Command | TxnOp): ByteString | undefined {

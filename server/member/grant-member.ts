@@ -7,17 +7,17 @@ import type { ByteString } from '../lib/bytes.js';
 import type { Clock } from '../lib/clock.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { Action } from '../state/auth/authorize.js';
-import { NOBODY } from '../state/auth/caller.js';
+import { NOBODY } from '../state/model/caller.js';
 import type {
   GrantAcquireCommand,
   GrantForceCommand,
   GrantProclaimCommand,
   GrantReleaseCommand,
-} from '../state/command.js';
-import type { GrantEntry } from '../state/grant/grant-entry.js';
+} from '../state/model/command.js';
+import type { GrantEntry } from '../state/model/grant-entry.js';
 import { GRANT_CAPACITY_MAX } from '../state/grant/grant-limits.js';
 import type { GrantView } from '../state/grant/grant-table.js';
-import { endOf, FROM_KEY_ON, isSingleKey, type KeyRange } from '../state/mvcc/key-range.js';
+import { endOf, FROM_KEY_ON, isSingleKey, type KeyRange } from '../state/model/key-range.js';
 import { type Consistency, LINEARIZABLE } from './consistency.js';
 import { type RankedName, rankedNames, type Ranking } from './grant-ranking.js';
 import type { Header, RequestOptions } from './member.js';

@@ -2,7 +2,7 @@
 import { type ByteString, compareByteStrings } from '../lib/bytes.js';
 import type { Clock } from '../lib/clock.js';
 import type { GrantView } from '../state/grant/grant-table.js';
-import { endOf, isSingleKey, type KeyRange } from '../state/mvcc/key-range.js';
+import { endOf, isSingleKey, type KeyRange } from '../state/model/key-range.js';
 import { SlicedSort } from '../state/mvcc/sliced-sort.js';
 
 /** `oldest`: what has been held for longest comes first. `mostAwaited`: what most attempts wait for does. */

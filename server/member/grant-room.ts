@@ -1,6 +1,6 @@
 /** Limits the total number of holders and waiters, so that the Maps of the grant table stay below V8's limit. */
 import { QuorateError } from '../lib/quorate-error.js';
-import type { GrantAcquireCommand } from '../state/command.js';
+import type { GrantAcquireCommand } from '../state/model/command.js';
 import type { GrantView } from '../state/grant/grant-table.js';
 
 /**

@@ -2,7 +2,7 @@
 import type { Clock, Timer } from '../lib/clock.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { isVoter } from '../raft/membership.js';
-import { durationText } from './diagnosis/words.js';
+import { durationText } from './diagnosis/format.js';
 
 export interface Check {
   readonly name: string;

@@ -6,7 +6,7 @@ import type { MeasuredHeap } from '../lib/heap-room.js';
 import { memberName } from '../lib/member-name.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import { isLearner, isVoter } from '../raft/membership.js';
-import type { Caller } from '../state/auth/caller.js';
+import type { Caller } from '../state/model/caller.js';
 import type {
   Command,
   CompactCommand,
@@ -14,11 +14,11 @@ import type {
   PutCommand,
   RangeQuery,
   TxnCommand,
-} from '../state/command.js';
+} from '../state/model/command.js';
 import { keyQuery } from '../state/key-query.js';
 import type { HashCursor } from '../state/mvcc/hash-cursor.js';
 import { isReadOnlyTxn, isSerializableTxn } from '../state/read-only-txn.js';
-import type { MemberInfo, UnreadKeyValue } from '../state/result.js';
+import type { MemberInfo, UnreadKeyValue } from '../state/model/result.js';
 import type { MemberStore } from '../storage/member-store.js';
 import type { WatchLoad } from '../watch/watch-hub.js';
 import type { WatchLimits } from '../watch/watch-limits.js';
@@ -45,13 +45,13 @@ import type {
   WatchStream,
 } from './member.js';
 import { RangeReader } from './range-reader.js';
-import { ReadAhead } from './read-ahead.js';
+import { ReadAhead } from './maintenance/value-prefetch.js';
 import type { RaftNode } from '../node/raft-node.js';
-import { partsOf } from '../node/value-reader.js';
-import { BusyFolders, type FolderLoad } from '../measures/busy-folders.js';
+import { partsOf } from '../node/apply/value-reader.js';
+import { BusyFolders, type FolderLoad } from '../stats/hot-prefixes.js';
 import { firstKeyOf } from './first-key.js';
 import { cursorOf, errorOf, type Maybe, Requests, resultOf } from './requests.js';
-import { WatchFeeder } from './watch-feeder.js';
+import { WatchFeeder } from './watch/watch-feeder.js';
 
 /** It reads all history. Whoever asks may lose patience sooner. */
 const HASH_MS_MAX = 3_600_000;

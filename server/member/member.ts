@@ -3,7 +3,7 @@
  * with QuorateError only: a definite code says the request surely did not happen, OUTCOME_UNKNOWN that it may have.
  */
 import type { BackupReader } from '../storage/member-store.js';
-import { type Caller, MEMBER } from '../state/auth/caller.js';
+import { type Caller, MEMBER } from '../state/model/caller.js';
 import type {
   Alarm,
   ChangeAlarmCommand,
@@ -13,8 +13,8 @@ import type {
   PutCommand,
   RangeQuery,
   TxnCommand,
-} from '../state/command.js';
-import type { KeyValue, MemberInfo, RangeResult } from '../state/result.js';
+} from '../state/model/command.js';
+import type { KeyValue, MemberInfo, RangeResult } from '../state/model/result.js';
 import type { StreamReader, WatchStream } from '../watch/watch-stream.js';
 
 export type { WatchBatch, WatchFault, WatchOutput, WatchRefusal, WatchSpec } from '../watch/watch-output.js';

@@ -6,7 +6,7 @@ import type { Clock } from '../lib/clock.js';
 import type { MeasuredHeap } from '../lib/heap-room.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import { RANGE_SLICE_KEYS, type RangeCursor } from '../state/mvcc/range-cursor.js';
-import type { RangeResult } from '../state/result.js';
+import type { RangeResult } from '../state/model/result.js';
 import type { StateMachine } from '../state/state-machine.js';
 import type { MemberStore, StoredRevision } from '../storage/member-store.js';
 import { LIMITS } from '../node/limits.js';

@@ -5,10 +5,10 @@
 import { assert } from '../lib/assert.js';
 import type { Clock } from '../lib/clock.js';
 import { QuorateError } from '../lib/quorate-error.js';
-import { NOBODY } from '../state/auth/caller.js';
-import type { LeaseGrantCommand, RangeQuery, Stamp } from '../state/command.js';
-import type { SessionWrite } from '../state/command-kinds.js';
-import type { Applied, SessionInfo } from '../state/result.js';
+import { NOBODY } from '../state/model/caller.js';
+import type { LeaseGrantCommand, RangeQuery, Stamp } from '../state/model/command.js';
+import type { SessionWrite } from '../state/model/command-kinds.js';
+import type { Applied, SessionInfo } from '../state/model/result.js';
 import { isSessionOutcome } from '../state/session/session-outcome.js';
 import {
   CLIENT_NAME_LENGTH_MAX,
@@ -24,12 +24,12 @@ import { type LeaseGrantAnswer, type NodeLeaseMember, seconds } from './lease-me
 import type { DeleteRangeAnswer, Header, PutAnswer, RangeAnswer, RequestOptions, TxnAnswer } from './member.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { type Asked, errorOf, type Maybe, Requests, resultOf } from './requests.js';
-import type { Leadership } from '../node/watchman.js';
+import type { Leadership } from '../node/status-notifier.js';
 
 export { SETTLED_WHEN_CLOSED };
 export type { Asked } from './requests.js';
-export type { Leadership } from '../node/watchman.js';
-export type { SessionWrite } from '../state/command-kinds.js';
+export type { Leadership } from '../node/status-notifier.js';
+export type { SessionWrite } from '../state/model/command-kinds.js';
 
 /** What was applied under the number of a write: where a client uses a number twice, not what it asks for now. */
 export type WriteAnswer =

@@ -1,6 +1,6 @@
 /** What clients ask for, and how it ends. */
-import type { CallMeasure, CallMeasures } from '../measures/call-measures.js';
-import type { Traffic } from '../measures/traffic.js';
+import type { CallMeasure, CallMeasures } from '../stats/call-stats.js';
+import type { Traffic } from '../stats/traffic.js';
 import type { MetricSet } from './metric-set.js';
 
 /** By the numbers of gRPC, spelt as etcd does. */

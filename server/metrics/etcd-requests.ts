@@ -1,6 +1,6 @@
 /** How long requests took, by the names that etcd has for them. Those of sessions that ask for the same count as well. */
-import { type CallMeasure, type CallMeasures, ETCD_SECONDS } from '../measures/call-measures.js';
-import { Distribution } from '../measures/distribution.js';
+import { type CallMeasure, type CallMeasures, ETCD_SECONDS } from '../stats/call-stats.js';
+import { Distribution } from '../stats/histogram.js';
 import type { MetricSet } from './metric-set.js';
 
 const TYPES: ReadonlyMap<string, string> = new Map([

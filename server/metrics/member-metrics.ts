@@ -1,10 +1,10 @@
 /** What the member is to its cluster, under the names of etcd. */
-import type { CallMeasures } from '../measures/call-measures.js';
-import type { LoopDelays } from '../measures/loop-delays.js';
+import type { CallMeasures } from '../stats/call-stats.js';
+import type { LoopDelays } from '../stats/loop-delays.js';
 import { etcdApiVersion } from '../member/etcd-version.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { isLearner } from '../raft/membership.js';
-import type { ClusterMeasures } from './cluster-measures.js';
+import type { ClusterMeasures } from './cluster-stats.js';
 import type { MetricSet } from './metric-set.js';
 
 export interface MemberMetricsParts {

@@ -3,7 +3,7 @@
  * number of scrapers sees the same. prom-client keeps the metrics apart and writes the text.
  */
 import { type Metric, Registry } from 'prom-client';
-import type { Distribution } from '../measures/distribution.js';
+import type { Distribution } from '../stats/histogram.js';
 
 type Labels = Readonly<Record<string, string>>;
 /** One value for each set of labels. */

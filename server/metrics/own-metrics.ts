@@ -3,8 +3,8 @@
  * them, and not everybody may read them. What is the same for the whole cluster is told by its leader alone.
  */
 import type { RaftNode } from '../node/raft-node.js';
-import type { ClusterMeasures } from './cluster-measures.js';
-import type { GrantLoad, GrantMeasures } from './grant-measures.js';
+import type { ClusterMeasures } from './cluster-stats.js';
+import type { GrantLoad, GrantMeasures } from './grant-stats.js';
 import type { MetricSet } from './metric-set.js';
 import { momentary } from './momentary.js';
 

@@ -1,6 +1,6 @@
 /** The links to the other members. Those that were removed are shown no more. */
 import type { Clock } from '../lib/clock.js';
-import type { PeerMeasure, PeerMeasures } from '../measures/peer-measures.js';
+import type { PeerMeasure, PeerMeasures } from '../stats/peer-stats.js';
 import type { PeerTransport } from '../node/ports.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { MetricSet } from './metric-set.js';

@@ -1,7 +1,7 @@
 /** How the process is: what it takes of the machine, and whether it is too busy. Known before the member has started. */
 import { readdir, readFile } from 'node:fs/promises';
-import type { LoopDelays } from '../measures/loop-delays.js';
-import type { Collections } from './collections.js';
+import type { LoopDelays } from '../stats/loop-delays.js';
+import type { Collections } from './gc-stats.js';
 import type { MetricSet } from './metric-set.js';
 
 export function addProcessMetrics(metrics: MetricSet, loopDelays: LoopDelays, collections: Collections): void {

@@ -1,12 +1,12 @@
 /** The disk, and what is stored on it. */
-import type { CallMeasures } from '../measures/call-measures.js';
-import type { Measures } from '../measures/measures.js';
+import type { CallMeasures } from '../stats/call-stats.js';
+import type { Measures } from '../stats/stats.js';
 import type { KvMember } from '../member/kv-member.js';
-import type { SpaceAlarm } from '../member/space-alarm.js';
+import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { MemberStore } from '../storage/member-store.js';
 import type { WatchLoad } from '../watch/watch-hub.js';
-import type { ClusterMeasures } from './cluster-measures.js';
+import type { ClusterMeasures } from './cluster-stats.js';
 import { Known } from './known.js';
 import type { MetricSet } from './metric-set.js';
 import { momentary } from './momentary.js';

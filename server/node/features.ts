@@ -1,6 +1,6 @@
 import { FEATURE_LEVEL } from '../lib/feature-level.js';
-import type { Command } from '../state/command.js';
-import { levelOf } from '../state/command-kinds.js';
+import type { Command } from '../state/model/command.js';
+import { levelOf } from '../state/model/command-kinds.js';
 
 /** The features of one release. Tests use other ones. */
 export interface Features {

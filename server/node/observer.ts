@@ -1,6 +1,6 @@
 /** Whoever measures what a member does. It changes nothing, and must not throw. */
-import type { Command, Stamp } from '../state/command.js';
-import type { Applied } from '../state/result.js';
+import type { Command, Stamp } from '../state/model/command.js';
+import type { Applied } from '../state/model/result.js';
 
 export interface NodeObserver {
   /** A command is about to be applied. */

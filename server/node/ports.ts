@@ -1,7 +1,7 @@
 /** What the driver needs of the world besides MemberStore and Clock. The composition root plugs in gRPC. */
 import type { ErrorCode } from '../lib/quorate-error.js';
 import type { LogIndex, Message, NodeId, Term } from '../raft/types.js';
-import type { StateSum } from '../storage/state-sums.js';
+import type { StateSum } from '../storage/state-hash.js';
 
 /**
  * Carries messages between members. Messages may be lost, doubled and reordered; nothing here depends on more. The

@@ -9,22 +9,22 @@ import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { HealthDefinition } from '@quorate/proto/grpc/health.js';
 import { systemClock } from '../lib/clock.js';
 import type { EndpointUrl } from '../lib/endpoint-url.js';
-import { CallMeasures } from '../measures/call-measures.js';
-import type { Traffic } from '../measures/traffic.js';
+import { CallMeasures } from '../stats/call-stats.js';
+import type { Traffic } from '../stats/traffic.js';
 import type { LeaseMember } from '../member/lease-member.js';
 import type { Certificates } from '../tls/certificates.js';
 import { type ClientServicesOptions, receiveOverheadBytes, serveClients, servedServices } from './client-services.js';
-import { lookAtRequests, type StreamListener } from './transport/library-requests.js';
-import { RequestGate } from './transport/request-gate.js';
+import { lookAtRequests, type StreamListener } from './grpc-js/stream-hook.js';
+import { RequestGate } from './call/request-limiter.js';
 import { GrpcConnections, streamsPerConnectionMax } from './grpc/connections.js';
-import { relayTo } from './grpc/relay.js';
-import { Health } from './health.js';
-import { Listeners } from './transport/listeners.js';
-import { LocalDoor } from './transport/local-door.js';
-import { Pace } from './transport/pace.js';
+import { relayTo } from './grpc-js/relay.js';
+import { Health } from './admin/health-service.js';
+import { Listeners } from './listener/listeners.js';
+import { LocalDoor } from './call/in-process.js';
+import { Pace } from './call/read-throttle.js';
 import type { SessionSource } from './session/session-port.js';
 import { serveSessionsDirectly } from './session/session-service.js';
-import { refuseOtherMethods } from './transport/unimplemented.js';
+import { refuseOtherMethods } from './call/unimplemented.js';
 
 /** Serves those who speak HTTP and not gRPC. */
 export interface PlainHttp {
@@ -100,7 +100,7 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
   const names = servedServices.map(({ fullName }) => fullName);
   const health = new Health(server, member, names);
   if (options.enableReflection) {
-    (await import('./reflection.js')).serveReflection(server, [...names, HealthDefinition.fullName]);
+    (await import('./admin/reflection.js')).serveReflection(server, [...names, HealthDefinition.fullName]);
   }
 
   serveSessionsDirectly(connections, services.sessions, options.auth, measures);

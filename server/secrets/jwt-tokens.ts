@@ -3,7 +3,7 @@ import { createPublicKey } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { type Algorithm, createSigner, createVerifier } from 'fast-jwt';
 import { QuorateError } from '../lib/quorate-error.js';
-import type { TokenScheme } from '../member/tokens.js';
+import type { TokenScheme } from '../member/auth/tokens.js';
 
 export interface JwtParts {
   readonly algorithm: Algorithm;

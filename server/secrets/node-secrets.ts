@@ -2,7 +2,7 @@
 import { createHmac, randomBytes, scrypt, type ScryptOptions, timingSafeEqual } from 'node:crypto';
 import { isBcrypt } from '../lib/bcrypt-hash.js';
 import { type ByteString, byteStringFrom, bytesFrom } from '../lib/bytes.js';
-import type { Secrets } from '../member/secrets.js';
+import type { Secrets } from '../member/auth/secrets.js';
 import { matchesBcrypt } from './bcrypt.js';
 
 /** 60 ms and 32 MiB for each password. The hash says what it was made with, so that these may rise. */

@@ -5,10 +5,10 @@
 import { compareBigints } from '../lib/bytes.js';
 import { memberName } from '../lib/member-name.js';
 import type { Action } from './auth/authorize.js';
-import type { Alarm, AlarmType, ChangeAlarmCommand, TxnOp } from './command.js';
+import type { Alarm, AlarmType, ChangeAlarmCommand, TxnOp } from './model/command.js';
 import { isReadOnlyTxn } from './read-only-txn.js';
-import { type Refusal, refuse } from './refusal.js';
-import type { StateWrite } from './result.js';
+import { type Refusal, refuse } from './model/refusal.js';
+import type { StateWrite } from './model/result.js';
 
 /** Operators may name members that do not exist, as in etcd. */
 export const ALARMS_MAX = 1_000;

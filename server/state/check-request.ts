@@ -15,9 +15,9 @@ import type {
   SortTarget,
   TxnCommand,
   TxnOp,
-} from './command.js';
+} from './model/command.js';
 import { duplicateKey } from './duplicate-key.js';
-import { type Refusal, refuse } from './refusal.js';
+import { type Refusal, refuse } from './model/refusal.js';
 
 /**
  * Compares, success ops and failure ops of a txn, each; a nested txn gets what its parent's longest list leaves. What

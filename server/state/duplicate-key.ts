@@ -8,7 +8,7 @@
  * A fence counts as a put.
  */
 import { type ByteString, compareByteStrings } from '../lib/bytes.js';
-import type { DeleteRangeCommand, TxnCommand, TxnOp } from './command.js';
+import type { DeleteRangeCommand, TxnCommand, TxnOp } from './model/command.js';
 
 export function duplicateKey(ops: readonly TxnOp[]): ByteString | undefined {
   const written = new WrittenKeys();

@@ -1,6 +1,6 @@
 /** The read that asks for nothing but one key: what other reads differ from by what they name. */
 import type { ByteString } from '../lib/bytes.js';
-import type { RangeQuery } from './command.js';
+import type { RangeQuery } from './model/command.js';
 
 export function keyQuery(key: ByteString): RangeQuery {
   return {

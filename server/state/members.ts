@@ -1,8 +1,8 @@
 /** The members as the replicated state knows them: who they are and where their clients reach them. */
 import { assert } from '../lib/assert.js';
 import { compareBigints } from '../lib/bytes.js';
-import type { ChangeMemberCommand, PublishMemberCommand } from './command.js';
-import type { MemberInfo, MemberRecord } from './result.js';
+import type { ChangeMemberCommand, PublishMemberCommand } from './model/command.js';
+import type { MemberInfo, MemberRecord } from './model/result.js';
 
 export class MemberTable {
   #sorted: readonly MemberInfo[];

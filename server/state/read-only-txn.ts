@@ -1,5 +1,5 @@
 /** Which transactions need no log: etcd's rule looks at the direct ops only, so a nested txn always takes the log. */
-import type { TxnCommand } from './command.js';
+import type { TxnCommand } from './model/command.js';
 
 /** Only ranges in both branches, no nested txn. A txn without any op is read-only too. */
 export function isReadOnlyTxn(txn: TxnCommand): boolean {

@@ -9,9 +9,9 @@ import { memberName } from '../lib/member-name.js';
 import { AlarmTable, type AlarmView } from './alarms.js';
 import { type Action, authorize } from './auth/authorize.js';
 import { AuthTable, type AuthView } from './auth/auth-table.js';
-import { type Caller, MEMBER, NOBODY } from './auth/caller.js';
+import { type Caller, MEMBER, NOBODY } from './model/caller.js';
 import { checkCompact, checkDeleteRange, checkPut, checkRange, checkTxn, unknownKind } from './check-request.js';
-import { isSessionWrite } from './command-kinds.js';
+import { isSessionWrite } from './model/command-kinds.js';
 import type {
   ChangeAlarmCommand,
   ChangeAuthCommand,
@@ -26,15 +26,15 @@ import type {
   SessionOpenCommand,
   Stamp,
   TxnCommand,
-} from './command.js';
-import { applyGrant, type GrantCommand } from './grant/grant-commands.js';
+} from './model/command.js';
+import { applyGrant, type GrantCommand } from './grant-commands.js';
 import type { GrantView } from './grant/grant-table.js';
-import { checkpointLeases, expireLeases, grantLease, type LeaseOutcome, revokeLease } from './lease/lease-commands.js';
+import { checkpointLeases, expireLeases, grantLease, type LeaseOutcome, revokeLease } from './lease-commands.js';
 import type { LeaseView } from './lease/lease-table.js';
 import { MemberTable } from './members.js';
 import { Compaction, type CompactionSlice } from './mvcc/compaction.js';
 import { HashCursor } from './mvcc/hash-cursor.js';
-import { wholeOf } from './held-value.js';
+import { wholeOf } from './model/held-value.js';
 import type { Pin } from './mvcc/pins.js';
 import { PreparedDeletion } from './mvcc/prepared-deletion.js';
 import { RANGE_SLICE_KEYS, RangeCursor } from './mvcc/range-cursor.js';
@@ -44,7 +44,7 @@ import { Store } from './mvcc/store.js';
 import { comparedKeys, decidePath, executePath, validateDeleteRange, validatePath, validatePut } from './mvcc/txn.js';
 import { type IsTold, unreadFrom, type UnreadSlice, unreadValuesOf } from './mvcc/unread-values.js';
 import { isReadOnlyTxn } from './read-only-txn.js';
-import { type Refusal, refuse } from './refusal.js';
+import { type Refusal, refuse } from './model/refusal.js';
 import type {
   Applied,
   CommandResult,
@@ -55,7 +55,7 @@ import type {
   Revision,
   StateWrite,
   UnreadKeyValue,
-} from './result.js';
+} from './model/result.js';
 import { checkAge } from './session/reply-age.js';
 import { isSessionOutcome } from './session/session-outcome.js';
 import { type Admission, SessionTable, type SessionView } from './session/session-table.js';

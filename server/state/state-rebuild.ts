@@ -1,15 +1,15 @@
 /** Brings a state machine back from what its writes left on disk, in slices, at a start or after a snapshot. */
 import { assert } from '../lib/assert.js';
 import { AlarmTable } from './alarms.js';
-import type { AuthRecord } from './auth/auth-records.js';
+import type { AuthRecord } from './model/auth-records.js';
 import { AuthTable } from './auth/auth-table.js';
-import type { Alarm } from './command.js';
+import type { Alarm } from './model/command.js';
 import type { GrantRecord } from './grant/grant-table.js';
 import { KeyHistory } from './mvcc/key-history.js';
 import type { HeldRecord } from './mvcc/revision.js';
 import { tombstone } from './mvcc/revision-writer.js';
 import { Store, type StorePoint } from './mvcc/store.js';
-import type { LeaseInfo, MemberRecord } from './result.js';
+import type { LeaseInfo, MemberRecord } from './model/result.js';
 import { type SessionRecord, SessionTable } from './session/session-table.js';
 import { StateMachine } from './state-machine.js';
 

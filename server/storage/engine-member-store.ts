@@ -6,12 +6,12 @@
  */
 import { assert } from '../lib/assert.js';
 import type { Entry, HardState, LogIndex, SnapshotMeta } from '../raft/types.js';
-import type { Revision } from '../state/result.js';
+import type { Revision } from '../state/model/result.js';
 import type { ActiveGeneration } from './codec/codec.js';
 import * as codec from './codec/codec.js';
 import type { Engine, EngineIterator, EngineOp, KeyRange, Pause } from './engine/engine.js';
 import { formatAt, type StoreVersion } from './formats.js';
-import type { MemberIdentity } from './identity.js';
+import type { MemberIdentity } from './data-dir/identity.js';
 import * as keys from './codec/keys.js';
 import { scanLog } from './log-scan.js';
 import { openBackupOf, type StateHost } from './etcd-snapshot/backup.js';
@@ -26,7 +26,7 @@ import { encode, type StateOps } from './codec/state-ops.js';
 import { EngineSnapshotReader } from './snapshot/snapshot-reader.js';
 import { EngineSnapshotWriter, type StagedSnapshot } from './snapshot/snapshot-writer.js';
 import { decodeRevisionRecord, StateScan } from './state-scan.js';
-import { newOrigin, StateSums, type StateSum } from './state-sums.js';
+import { newOrigin, StateSums, type StateSum } from './state-hash.js';
 import { isDamage, SnapshotError, StorageCorruptionError } from './storage-errors.js';
 
 /** What open-member-store.ts has read and checked already. */

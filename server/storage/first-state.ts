@@ -1,11 +1,11 @@
 /** What the disk of a member holds before its first entry. */
-import type { MemberRecord, StateWrite } from '../state/result.js';
+import type { MemberRecord, StateWrite } from '../state/model/result.js';
 import * as codec from './codec/codec.js';
 import { appliedSubkey, metaKey } from './codec/keys.js';
 import { activeOp, hardStateOp, identityOp, metaPut, statePut } from './codec/record-ops.js';
 import type { EngineOp } from './engine/engine.js';
 import { formatAt } from './formats.js';
-import type { MemberIdentity } from './identity.js';
+import type { MemberIdentity } from './data-dir/identity.js';
 import type { AppliedPoint } from './member-store.js';
 
 export const FIRST_GENERATION = 1;

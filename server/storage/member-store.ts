@@ -3,13 +3,13 @@
  * Interface first; ARCHITECTURE.md draws the key layout.
  */
 import type { ConfState, Entry, HardState, LogIndex, SnapshotMeta } from '../raft/types.js';
-import type { DeleteCause, KeyValue, LeaseInfo, MemberRecord, Revision, StateWrite } from '../state/result.js';
-import type { AuthRecord } from '../state/auth/auth-records.js';
-import type { Alarm } from '../state/command.js';
+import type { DeleteCause, KeyValue, LeaseInfo, MemberRecord, Revision, StateWrite } from '../state/model/result.js';
+import type { AuthRecord } from '../state/model/auth-records.js';
+import type { Alarm } from '../state/model/command.js';
 import type { GrantRecord } from '../state/grant/grant-table.js';
 import type { HeldRecord } from '../state/mvcc/revision.js';
 import type { SessionRecord } from '../state/session/session-table.js';
-import type { EntryEnd, StateSums } from './state-sums.js';
+import type { EntryEnd, StateSums } from './state-hash.js';
 import type { Pause } from './engine/engine.js';
 
 /** What a start finds on disk, checked: CRC of every record, contiguous log, pointers in order, identity agreeing. */

@@ -2,7 +2,7 @@
 import { identityOp } from './codec/record-ops.js';
 import type { Engine } from './engine/engine.js';
 import type { Migration, StoreVersion } from './formats.js';
-import type { MemberIdentity } from './identity.js';
+import type { MemberIdentity } from './data-dir/identity.js';
 import { DataDirectoryError } from './storage-errors.js';
 
 /** Before any other record is read: their bytes may mean something else. */

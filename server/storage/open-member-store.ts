@@ -8,16 +8,16 @@
  */
 import { FEATURE_LEVEL } from '../lib/feature-level.js';
 import type { ConfState, HardState } from '../raft/types.js';
-import type { MemberInfo } from '../state/result.js';
+import type { MemberInfo } from '../state/model/result.js';
 import * as codec from './codec/codec.js';
 import { EngineMemberStore, type OpenedMember } from './engine-member-store.js';
 import type { StateHost } from './etcd-snapshot/backup.js';
 import type { Engine } from './engine/engine.js';
 import { COUNTED_START, countedOn, FIRST_GENERATION, firstRecords, memberWrite } from './first-state.js';
 import { type Migration, MIGRATIONS, newestFormat } from './formats.js';
-import { FIRST_NUMBER, type Founders } from './founders.js';
-import { hexId, identityMissing, readIdentity, writeIdentity } from './identity.js';
-import type { IdentityFile, MemberIdentity, StoredIdentity } from './identity.js';
+import { FIRST_NUMBER, type Founders } from './data-dir/bootstrap-disks.js';
+import { hexId, identityMissing, readIdentity, writeIdentity } from './data-dir/identity.js';
+import type { IdentityFile, MemberIdentity, StoredIdentity } from './data-dir/identity.js';
 import { everyKey, memberSubkey, metaKey, stateKey } from './codec/keys.js';
 import type { MemberStore } from './member-store.js';
 import { checkVersion, migrate } from './migrate.js';

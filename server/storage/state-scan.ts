@@ -3,9 +3,9 @@
  * revision after the compacted one is missing. It never writes.
  */
 import { assert } from '../lib/assert.js';
-import type { LeaseInfo, MemberRecord, Revision } from '../state/result.js';
-import type { AuthRecord } from '../state/auth/auth-records.js';
-import type { Alarm } from '../state/command.js';
+import type { LeaseInfo, MemberRecord, Revision } from '../state/model/result.js';
+import type { AuthRecord } from '../state/model/auth-records.js';
+import type { Alarm } from '../state/model/command.js';
 import type { GrantRecord } from '../state/grant/grant-table.js';
 import type { HeldRecord } from '../state/mvcc/revision.js';
 import type { SessionRecord } from '../state/session/session-table.js';

@@ -3,8 +3,8 @@
  * made of it, such as its bytes on the wire, is made once: with() makes the longer run for the first who asks, and the
  * others get that one.
  */
-import { valueBytesOf } from '../state/held-value.js';
-import type { Event } from '../state/result.js';
+import { valueBytesOf } from '../state/model/held-value.js';
+import type { Event } from '../state/model/result.js';
 
 export class EventRun {
   readonly last: Event;

@@ -1,5 +1,5 @@
 /** The newest events, whole revisions without a gap: enough for most who are behind, and cheaper than their way to the disk. */
-import type { Event } from '../state/result.js';
+import type { Event } from '../state/model/result.js';
 import type { WatchLimits } from './watch-limits.js';
 import { bytesOf } from './event-run.js';
 

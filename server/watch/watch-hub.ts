@@ -8,8 +8,8 @@
 import { assert } from '../lib/assert.js';
 import type { ByteString } from '../lib/bytes.js';
 import { isFull, type MeasuredHeap } from '../lib/heap-room.js';
-import { isInMemory } from '../state/held-value.js';
-import type { Event } from '../state/result.js';
+import { isInMemory } from '../state/model/held-value.js';
+import type { Event } from '../state/model/result.js';
 import { EventRun } from './event-run.js';
 import { RecentEvents } from './recent-events.js';
 import { WatchIndex } from './watch-index.js';

@@ -1,7 +1,7 @@
 /** What a watch stream is asked and what it says, as plain data. */
 import type { ByteString } from '../lib/bytes.js';
 import type { ErrorCode } from '../lib/quorate-error.js';
-import type { Event } from '../state/result.js';
+import type { Event } from '../state/model/result.js';
 
 export interface WatchSpec {
   /** Not empty. */

@@ -3,7 +3,7 @@
  * always find room, so whoever feeds requests in must stop while the stream is full.
  */
 import type { ErrorCode } from '../lib/quorate-error.js';
-import type { KeyRange } from '../state/mvcc/key-range.js';
+import type { KeyRange } from '../state/model/key-range.js';
 import type { WatchBatch, WatchOutput, WatchRefusal, WatchSpec } from './watch-output.js';
 import { ALL_WATCHERS } from './watch-output.js';
 import type { WatchLimits } from './watch-limits.js';

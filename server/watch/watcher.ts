@@ -1,5 +1,5 @@
 /** One watcher: what it wants and how far it has come. */
-import type { Event } from '../state/result.js';
+import type { Event } from '../state/model/result.js';
 import type { EventRun } from './event-run.js';
 import type { WatchSpec } from './watch-output.js';
 

@@ -1,6 +1,6 @@
 /** The users of one run, and what their roles allow: drawn, so that ranges end and meet in other places each time. */
 import type { Random } from '../../server/lib/random.js';
-import { pick } from '../sim/draws.js';
+import { pick } from '../sim/plan/draws.js';
 import type { Caller } from './call-rules.js';
 import { MARKS, OPEN_END, type Span } from './key-space.js';
 import { type Permission, Rights } from './rights.js';

@@ -1,8 +1,8 @@
 /** The same requests over gRPC: whatever carries a call says who makes it, and is told the same. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { firstSeed } from '../harness/seed.js';
-import { serveMember, type ServedMember } from '../rpc/served-member.js';
-import { streamOf } from '../sim/draws.js';
+import { serveMember, type ServedMember } from '../server/rpc/served-member.js';
+import { streamOf } from '../sim/plan/draws.js';
 import { ask, type Asked, drawCase, findingOf, groupsOf } from './cases.js';
 import { type Actor, type Cast, drawCast } from './cast.js';
 import { castCalls, type EncodedCall, ENDING_CALLS, loginCall, tokenIn } from './cast-calls.js';

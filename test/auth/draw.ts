@@ -1,6 +1,6 @@
 /** What requests are made of: keys and ranges that stand in every relation to the rights of whoever makes them. */
 import type { Random } from '../../server/lib/random.js';
-import { pick } from '../sim/draws.js';
+import { pick } from '../sim/plan/draws.js';
 import type { Actor } from './cast.js';
 import { MARKS, NAMES, OPEN_END, type Span } from './key-space.js';
 import type { Hanging } from './rights.js';

@@ -1,12 +1,12 @@
 /** A user cannot disturb the locks of another user through a lease. */
 import { expect, it } from 'vitest';
 import { QuorateError } from '../../server/lib/quorate-error.js';
-import { putOf } from '../../server/member/waiting-line.js';
+import { putOf } from '../../server/member/concurrency/key-queue.js';
 import { acquireFrom } from '../../server/rpc/coordination/grant-request.js';
 import { GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
-import type { AuthChange } from '../../server/state/auth/auth-change.js';
-import { MEMBER } from '../../server/state/auth/caller.js';
-import type { TxnOp } from '../../server/state/command.js';
+import type { AuthChange } from '../../server/state/model/auth-change.js';
+import { MEMBER } from '../../server/state/model/caller.js';
+import type { TxnOp } from '../../server/state/model/command.js';
 import { termOfRecord, termOfWrite } from '../../server/storage/codec/write-term.js';
 import { decodeLease, encodeLease } from '../../server/storage/codec/codec.js';
 import { stateOp } from '../../server/storage/codec/record-ops.js';

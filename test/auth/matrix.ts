@@ -2,7 +2,7 @@
  * Users times requests times keys: asks all members of whole clusters in memory, and compares what they say of the
  * caller's rights with the model. Everything follows from the seed.
  */
-import { streamOf } from '../sim/draws.js';
+import { streamOf } from '../sim/plan/draws.js';
 import type { Verdict } from './answer.js';
 import type { Holdings } from './call-rules.js';
 import { ask, type Asked, type Case, drawCase, drawWrite, findingOf, groupsOf } from './cases.js';

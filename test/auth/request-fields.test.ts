@@ -10,7 +10,7 @@ import { descriptors as etcdDescriptors } from '@quorate/proto/etcd/descriptors.
 import { descriptors as ownDescriptors } from '@quorate/proto/quorate/descriptors.js';
 import { expect, it } from 'vitest';
 import { messageFromJson } from '../../server/http/gateway/json-request.js';
-import { openFrame } from '../rpc/session-client.js';
+import { openFrame } from '../server/rpc/session-client.js';
 import { Stage } from './stage.js';
 
 const KEY = btoa('k');
@@ -71,7 +71,7 @@ const NOT_VISIBLE: Readonly<Record<string, string>> = {
   'Resign: LeaderKey.lease': 'Its `key` and `rev` identify the leadership. Only Proclaim needs the lease.',
   'Request.traceparent': 'It is only logged.',
   'GrantForceRequest.reason': 'It is only logged.',
-  'Cancel.number': 'It needs a request in flight: see test/rpc/session.',
+  'Cancel.number': 'It needs a request in flight: see test/server/rpc/session.',
 };
 
 const registry = createFileRegistry({

@@ -1,7 +1,7 @@
 /** Requests of one user in a session with one member; begins a new one when the member has ended the last. */
 import { ServerFrame } from '@quorate/proto/quorate/v1/session.js';
 import type { Connection, Stream } from '../../client/transport/transport.js';
-import { openFrame, request, requestsFrame } from '../rpc/session-client.js';
+import { openFrame, request, requestsFrame } from '../server/rpc/session-client.js';
 import { type Answer, answerOf, answerOfFailure } from './answer.js';
 import type { Asked } from './call-rules.js';
 import { type Asking, metadataOf, SESSION } from './member-line.js';

@@ -2,8 +2,8 @@
 import type { ServerDuplexStream, ServerWritableStream } from '@grpc/grpc-js';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import type { Connection } from '../../client/transport/transport.js';
-import type { Carrier } from '../../server/rpc/transport/carrier.js';
-import type { LocalDoor } from '../../server/rpc/transport/local-door.js';
+import type { Carrier } from '../../server/rpc/call/registry.js';
+import type { LocalDoor } from '../../server/rpc/call/in-process.js';
 import { SdkCluster } from '../client/sdk-cluster.js';
 import type { Caller } from './call-rules.js';
 import type { Cast } from './cast.js';

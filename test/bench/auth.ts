@@ -3,7 +3,7 @@ import { Client, credentials } from '@grpc/grpc-js';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { Permission_Type } from '@quorate/proto/etcd/permission.js';
 import { Cluster } from '../harness/cluster.js';
-import { callOn } from '../rpc/call-on.js';
+import { callOn } from '../server/rpc/call-on.js';
 import { measureLogins } from './logins.js';
 import { endBoth, patience, sideBySide, type SideBySideOptions } from './side-by-side.js';
 

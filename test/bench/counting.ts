@@ -1,7 +1,7 @@
 /** What it costs a call to be counted, in processor time: every call pays it, whether anybody reads the metrics or not. */
 import { systemClock } from '../../server/lib/clock.js';
-import { BusyFolders } from '../../server/measures/busy-folders.js';
-import { CallMeasures } from '../../server/measures/call-measures.js';
+import { BusyFolders } from '../../server/stats/hot-prefixes.js';
+import { CallMeasures } from '../../server/stats/call-stats.js';
 import { spreadOf } from '../e2e/figures.js';
 
 const US_MAX = 0.3;

@@ -13,7 +13,7 @@ import { percentile, type Spread, spreadOf } from '../e2e/figures.js';
 import { Cluster, type ClusterMember, until } from '../harness/cluster.js';
 import type { Program } from '../harness/etcd.js';
 import { RawClient } from '../harness/raw-client.js';
-import { WatchClient } from '../rpc/watch-client.js';
+import { WatchClient } from '../server/rpc/watch-client.js';
 import { runLoad } from './h2load.js';
 import { KeepAliveLoad, type KeepAliveResult } from './keep-alive-load.js';
 

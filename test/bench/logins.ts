@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { Client, credentials } from '@grpc/grpc-js';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { createConfig, startServer } from '../../server/index.js';
-import { callOn } from '../rpc/call-on.js';
+import { callOn } from '../server/rpc/call-on.js';
 import { RemoteProcess, serve } from './remote-process.js';
 
 /** `other`: calls that need no password, at the same pace. What the loop does then is no fault of the logins. */

@@ -1,5 +1,5 @@
 /** Calls about grants, and what became of them, as plain data. */
-import type { GrantEntry, GrantWish } from '../../server/state/grant/grant-entry.js';
+import type { GrantEntry, GrantWish } from '../../server/state/model/grant-entry.js';
 
 export interface GrantOperation {
   readonly client: number;

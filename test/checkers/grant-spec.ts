@@ -3,10 +3,10 @@
  * state machine comes to, in answers and in what there is afterwards. What every lock promises is looked at besides, in
  * words of its own: tokens only rise, whatever is granted fits together, and nobody holds anything on a lease that is gone.
  */
-import type { Command, GrantAcquireCommand } from '../../server/state/command.js';
-import type { GrantEntry } from '../../server/state/grant/grant-entry.js';
+import type { Command, GrantAcquireCommand } from '../../server/state/model/command.js';
+import type { GrantEntry } from '../../server/state/model/grant-entry.js';
 import type { GrantView } from '../../server/state/grant/grant-table.js';
-import type { Applied } from '../../server/state/result.js';
+import type { Applied } from '../../server/state/model/result.js';
 import { GrantModel, type ModelEntry, plain } from './grant-model.js';
 import type { ToldQueue } from './grant-operation.js';
 

@@ -6,10 +6,10 @@ import type {
   DeleteRangeCommand,
   PutCommand,
   RangeQuery,
-} from '../../server/state/command.js';
-import type { KeyValue as ModelKeyValue } from '../../server/state/result.js';
-import { checkTxn, KvModel, type ModelResult } from '../state/kv-model.js';
-import { compact, del, put, range, txn } from '../state/commands.js';
+} from '../../server/state/model/command.js';
+import type { KeyValue as ModelKeyValue } from '../../server/state/model/result.js';
+import { checkTxn, KvModel, type ModelResult } from '../server/state/kv-model.js';
+import { compact, del, put, range, txn } from '../server/state/commands.js';
 import { KvSpec } from './kv-spec.js';
 import type { Call, Compare, KeyValue, TxnOp } from './operation.js';
 

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import type { Command } from '../../server/state/command.js';
-import type { Applied, Event } from '../../server/state/result.js';
+import type { Command } from '../../server/state/model/command.js';
+import type { Applied, Event } from '../../server/state/model/result.js';
 import { StateMachine } from '../../server/state/state-machine.js';
-import { del, put, txn } from '../node/requests.js';
-import { grant, revoke } from '../state/commands.js';
+import { del, put, txn } from '../server/node/requests.js';
+import { grant, revoke } from '../server/state/commands.js';
 import { LeaseSpec, type LoggedEntry } from './lease-spec.js';
 
 type Lie = (applied: Applied) => Applied;

@@ -10,8 +10,8 @@ import type {
   LeaseGranted,
   PutCommand,
   TxnCommand,
-} from '../../server/state/command.js';
-import type { Applied, CommandResult, Event, LeaseInfo } from '../../server/state/result.js';
+} from '../../server/state/model/command.js';
+import type { Applied, CommandResult, Event, LeaseInfo } from '../../server/state/model/result.js';
 import type { LeaseEnding, LeaseKeys, LeaseLife, LeaseNote, LogMoment } from './lease-life.js';
 
 export interface LoggedEntry extends LogMoment {

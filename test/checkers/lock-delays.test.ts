@@ -1,6 +1,6 @@
 /** Lock-delays in true time: what is too early, and what is too late. */
 import { describe, expect, it } from 'vitest';
-import type { GrantEntry } from '../../server/state/grant/grant-entry.js';
+import type { GrantEntry } from '../../server/state/model/grant-entry.js';
 import type { OfficeProof } from './lease-lateness.js';
 import { LockDelays } from './lock-delays.js';
 

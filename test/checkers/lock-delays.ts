@@ -5,7 +5,7 @@
  * by the same proof: a leader whose later proposals are applied has told the time when it was due. It tells it twice after a
  * loss, so that the delay begins, and again when that is over by its own clock.
  */
-import type { GrantEntry } from '../../server/state/grant/grant-entry.js';
+import type { GrantEntry } from '../../server/state/model/grant-entry.js';
 import { type OfficeProof, SLACK_MS } from './lease-lateness.js';
 import type { LogMoment } from './lease-life.js';
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { Command, Stamp } from '../../server/state/command.js';
-import type { Applied } from '../../server/state/result.js';
+import type { Command, Stamp } from '../../server/state/model/command.js';
+import type { Applied } from '../../server/state/model/result.js';
 import { StateMachine } from '../../server/state/state-machine.js';
-import { put } from '../node/requests.js';
+import { put } from '../server/node/requests.js';
 import { SessionSpec } from './session-spec.js';
 
 type Lie = (applied: Applied) => Applied;

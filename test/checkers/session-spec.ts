@@ -4,8 +4,8 @@
  * ends when the cluster's time says that its client was silent for too long, and never comes back. Every outcome is kept for
  * ever and looked for, so nothing here is shared with the state machine whose effects are judged.
  */
-import type { Command, Stamp } from '../../server/state/command.js';
-import type { Applied, Outcome } from '../../server/state/result.js';
+import type { Command, Stamp } from '../../server/state/model/command.js';
+import type { Applied, Outcome } from '../../server/state/model/result.js';
 
 export interface StampedEntry {
   readonly index: number;

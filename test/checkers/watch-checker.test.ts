@@ -1,8 +1,8 @@
 /** Hand-made records, each with one thing wrong: the checker names the property, and nothing where all is well. */
 import { describe, expect, it } from 'vitest';
-import type { Event, KeyValue } from '../../server/state/result.js';
+import type { Event, KeyValue } from '../../server/state/model/result.js';
 import type { WatchSpec } from '../../server/watch/watch-output.js';
-import { spec } from '../watch/hub-kit.js';
+import { spec } from '../server/watch/hub-kit.js';
 import { checkWatches } from './watch-checker.js';
 import type { WatchRecord, WatchSaid } from './watch-record.js';
 

@@ -2,8 +2,8 @@
  * Holds what watchers were told against the full history: ordered, unique, reliable, atomic, resumable, bookmarkable,
  * filtered, the key before, the key's creation; and that the answers around the events stand in their places.
  */
-import { wholeOf } from '../../server/state/held-value.js';
-import type { Event, KeyValue } from '../../server/state/result.js';
+import { wholeOf } from '../../server/state/model/held-value.js';
+import type { Event, KeyValue } from '../../server/state/model/result.js';
 import type { WatchSpec } from '../../server/watch/watch-output.js';
 import type { WatchHistory, WatchProperty, WatchRecord, WatchSaid, WatchViolation } from './watch-record.js';
 

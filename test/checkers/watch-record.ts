@@ -1,5 +1,5 @@
 /** What one watcher asked for and was told, in order: what the watch checker judges. */
-import type { Event } from '../../server/state/result.js';
+import type { Event } from '../../server/state/model/result.js';
 import type { WatchSpec } from '../../server/watch/watch-output.js';
 
 export type WatchSaid = Word & {

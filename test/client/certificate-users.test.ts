@@ -8,7 +8,7 @@ import type { RunningServer } from '../../server/run.js';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { Permission_Type } from '@quorate/proto/etcd/permission.js';
 import { Authority } from '../harness/certificates.js';
-import { callOn } from '../rpc/call-on.js';
+import { callOn } from '../server/rpc/call-on.js';
 
 const authority = new Authority();
 let server: RunningServer;

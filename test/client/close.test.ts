@@ -26,7 +26,7 @@ import {
   type Txn,
   type Watch,
 } from '../../client/index.js';
-import { clusterCron } from '../../client/cron/index.js';
+import { clusterCron } from '../../client/cron-index.js';
 import { type RunningServer, startServer } from '../../server/index.js';
 import { CountingClock } from './counting-clock.js';
 import { MutableTransport } from './mutable-transport.js';

@@ -2,7 +2,7 @@
 import { AuthUserAddRequest, AuthUserGrantRoleRequest } from '@quorate/proto/etcd/auth.js';
 import { RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Client } from '../../client/api/client.js';
+import type { Client } from '../../client/client.js';
 import { cmp, del, get, put } from '../../client/api/txn.js';
 import { connect } from '../../client/connect.js';
 import { isQuorateError } from '../../client/core/quorate-error.js';

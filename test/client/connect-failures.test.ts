@@ -8,7 +8,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { connect, type ConnectOptions, type Logger, type QuorateError } from '../../client/index.js';
 import { systemClock } from '../../client/lib/clock.js';
 import { createConfig, startServer } from '../../server/index.js';
-import { VirtualClock } from '../node/virtual-clock.js';
+import { VirtualClock } from '../server/node/virtual-clock.js';
 import { CountingClock } from './counting-clock.js';
 
 const ends: (() => void)[] = [];

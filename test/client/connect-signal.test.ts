@@ -1,7 +1,7 @@
 /** Signals that are none, which programs in JavaScript may pass. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { orAborted } from '../../client/calls/or-aborted.js';
-import { within } from '../../client/calls/within.js';
+import { within } from '../../client/calls/with-timeout.js';
 import { connect, type ConnectOptions } from '../../client/index.js';
 import { systemClock } from '../../client/lib/clock.js';
 import { type RunningServer, startServer } from '../../server/index.js';

@@ -1,7 +1,7 @@
 /** What `connect` says of its time, on a clock that stands still until it is told to go on. */
 import { expect, it } from 'vitest';
 import { connect, type Connection, type Transport } from '../../client/index.js';
-import { VirtualClock } from '../node/virtual-clock.js';
+import { VirtualClock } from '../server/node/virtual-clock.js';
 
 const ignore = (): void => undefined;
 

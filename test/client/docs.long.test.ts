@@ -19,7 +19,7 @@ const builtModules: Readonly<Record<string, string>> = {
   '@quorate/client': client,
   'quorate/server': server,
   '@quorate/server': server,
-  'quorate/cron': join(root, 'client/dist/cron/index.js'),
+  'quorate/cron': join(root, 'client/dist/cron-index.js'),
   'quorate/otel': join(root, 'client/dist/otel/index.js'),
   'node-cron': fileURLToPath(import.meta.resolve('node-cron')),
 };

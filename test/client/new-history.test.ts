@@ -12,8 +12,8 @@ import {
 import { silentLogger } from '../../client/lib/logger.js';
 import { type MemberDoor, MemoryTransport } from '../../client/transport/memory-transport.js';
 import { type RunningServer, startServer } from '../../server/index.js';
-import { encodeMessage } from '../../server/rpc/transport/codec.js';
-import type { UnaryMethod } from '../../server/rpc/transport/unary-calls.js';
+import { encodeMessage } from '../../server/rpc/framing/codec.js';
+import type { UnaryMethod } from '../../server/rpc/call/unary-calls.js';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { Permission_Type } from '@quorate/proto/etcd/permission.js';
 

@@ -7,12 +7,12 @@ import { connect } from '../../client/index.js';
 import type { CallStatus, Connection, Stream, StreamHandler, Transport } from '../../client/transport/transport.js';
 import { seededRandom } from '../../server/lib/random.js';
 import { silentLogger } from '../../server/lib/logger.js';
-import { RequestGate } from '../../server/rpc/transport/request-gate.js';
+import { RequestGate } from '../../server/rpc/call/request-limiter.js';
 import { serveClients } from '../../server/rpc/client-services.js';
-import type { Carrier } from '../../server/rpc/transport/carrier.js';
-import { LocalDoor } from '../../server/rpc/transport/local-door.js';
-import { type ClusterOptions, NodeCluster, TEST_OPTIONS } from '../node/node-cluster.js';
-import type { VirtualClock } from '../node/virtual-clock.js';
+import type { Carrier } from '../../server/rpc/call/registry.js';
+import { LocalDoor } from '../../server/rpc/call/in-process.js';
+import { type ClusterOptions, NodeCluster, TEST_OPTIONS } from '../server/node/node-cluster.js';
+import type { VirtualClock } from '../server/node/virtual-clock.js';
 
 const LOST: CallStatus = { name: 'UNAVAILABLE', text: 'connection lost', wasSent: true };
 const REFUSED: CallStatus = { name: 'UNAVAILABLE', text: 'nobody listens', wasSent: false };

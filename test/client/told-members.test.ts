@@ -1,6 +1,6 @@
 /** A client that was named one member goes on with those that the cluster has told it of, in all that it does. */
 import { expect, it } from 'vitest';
-import type { Client } from '../../client/api/client.js';
+import type { Client } from '../../client/client.js';
 import { SdkCluster } from './sdk-cluster.js';
 
 async function withoutItsMember(prepare: (client: Client, cluster: SdkCluster) => Promise<void>): Promise<SdkCluster> {

@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest';
 import type { Client, ConnectOptions } from '../../client/index.js';
 import { cmp, get, isQuorateError, put } from '../../client/index.js';
-import type { AuthChange } from '../../server/state/auth/auth-change.js';
-import { MEMBER } from '../../server/state/auth/caller.js';
+import type { AuthChange } from '../../server/state/model/auth-change.js';
+import { MEMBER } from '../../server/state/model/caller.js';
 import { SdkCluster } from './sdk-cluster.js';
 
 const OWN = { caller: MEMBER };

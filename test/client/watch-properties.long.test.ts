@@ -8,7 +8,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Client } from '../../client/api/client.js';
+import type { Client } from '../../client/client.js';
 import { connect } from '../../client/connect.js';
 import { revision } from '../../client/core/ids.js';
 import { until } from '../harness/cluster.js';

@@ -22,8 +22,8 @@ import {
 } from '@quorate/proto/etcd/maintenance.js';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type Members, newerEtcdctlFolder, requirePeer, useMembers } from '../harness/etcd.js';
-import type { UnaryMethod } from '../../server/rpc/transport/unary-calls.js';
-import { callOn } from '../rpc/call-on.js';
+import type { UnaryMethod } from '../../server/rpc/call/unary-calls.js';
+import { callOn } from '../server/rpc/call-on.js';
 import { comparableOutput, etcdctl } from './etcdctl.js';
 
 const MEMBER = 7n;

@@ -10,7 +10,7 @@ import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { describe, expect, it } from 'vitest';
 import { type Cluster, type ClusterMember, until, withCluster } from '../harness/cluster.js';
 import { requirePeer, targetProgram } from '../harness/etcd.js';
-import { callOn } from '../rpc/call-on.js';
+import { callOn } from '../server/rpc/call-on.js';
 import { EtcdctlProcess } from './etcdctl-process.js';
 
 /** Two elections fit in between two renewals: a first one without a winner is nobody's fault. */

@@ -17,8 +17,8 @@ import { WatchDefinition } from '@quorate/proto/etcd/watch.js';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { planMembers, requirePeer, startMember, untilServing } from '../harness/etcd.js';
 import { until } from '../harness/cluster.js';
-import { OpenStream } from '../rpc/call-on.js';
-import { serveMember } from '../rpc/served-member.js';
+import { OpenStream } from '../server/rpc/call-on.js';
+import { serveMember } from '../server/rpc/served-member.js';
 import { etcdctl } from './etcdctl.js';
 
 const services = [

@@ -8,8 +8,8 @@ import { KVDefinition, DeleteRangeRequest, PutRequest, RangeRequest } from '@quo
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { LockDefinition } from '@quorate/proto/etcd/lock.js';
 import type { KeyValue } from '@quorate/proto/etcd/mvcc.js';
-import { decodeMessage, encodeMessage } from '../../server/rpc/transport/codec.js';
-import type { UnaryMethod } from '../../server/rpc/transport/unary-calls.js';
+import { decodeMessage, encodeMessage } from '../../server/rpc/framing/codec.js';
+import type { UnaryMethod } from '../../server/rpc/call/unary-calls.js';
 import { until } from '../harness/cluster.js';
 
 const timeoutMs = 20_000;

@@ -12,7 +12,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { Cluster } from '../harness/cluster.js';
 import { requirePeer } from '../harness/etcd.js';
 import { RawClient } from '../harness/raw-client.js';
-import { inWords, WatchClient } from '../rpc/watch-client.js';
+import { inWords, WatchClient } from '../server/rpc/watch-client.js';
 
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');
 const quietMs = 400;

@@ -8,9 +8,9 @@ import { join } from 'node:path';
 
 const storage = new URL('../../server/dist/storage/', import.meta.url);
 const { chooseEngine, createEngine, rocksdbRefusal, thisHost } = await import(
-  new URL('engine/choose-engine.js', storage).href
+  new URL('choose-engine.js', storage).href
 );
-const { openDataDirectory } = await import(new URL('data-directory.js', storage).href);
+const { openDataDirectory } = await import(new URL('data-dir/data-directory.js', storage).href);
 const { openMemberStore } = await import(new URL('open-member-store.js', storage).href);
 
 const [folder] = process.argv.slice(2);

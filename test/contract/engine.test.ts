@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe } from 'vitest';
-import { rocksdbRefusal, thisHost } from '../../server/storage/engine/choose-engine.js';
+import { rocksdbRefusal, thisHost } from '../../server/storage/choose-engine.js';
 import { ClassicLevelEngine } from '../../server/storage/engine/classic-level-engine.js';
 import type { Engine } from '../../server/storage/engine/engine.js';
 import { MemoryDisk } from '../../server/storage/engine/memory-disk.js';

@@ -9,7 +9,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/run.js';
 import { startServer } from '../../server/server.js';
-import { backUp, restored } from '../restoring.js';
+import { backUp, restored } from '../integration/restoring.js';
 import { runCtl } from './fake-host.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-backup-'));

@@ -1,7 +1,7 @@
 /** What is said about a command line that makes no sense. */
 import { expect, it } from 'vitest';
 import { checkCommandLine, readCommandLine } from '../../ctl/arguments/command-line.js';
-import { commands } from '../../ctl/table/commands.js';
+import { commands } from '../../ctl/spec/commands.js';
 
 it.each([
   ['--count', 'did you mean --count-only?'],

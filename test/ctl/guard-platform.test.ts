@@ -1,5 +1,5 @@
 import { afterEach, expect, it } from 'vitest';
-import { isPast } from '../../ctl/guard/times.js';
+import { isPast } from '../../ctl/supervisor/deadlines.js';
 import { runCtl } from './fake-host.js';
 
 const { platform } = process;

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { QuorateError } from '@quorate/client';
 import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
 import { expect, it } from 'vitest';
-import { type AskOptions, MemberCalls } from '../../ctl/connection/member-calls.js';
+import { type AskOptions, MemberCalls } from '../../ctl/cluster/member-calls.js';
 
 const REFUSAL_MS = 300;
 

@@ -1,8 +1,8 @@
 /** quoratectl against programs that connect with a client namespace. */
 import { type Client, connect, put } from '@quorate/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { MemberCalls } from '../../ctl/connection/member-calls.js';
-import { scanNamespaces } from '../../ctl/connection/schedules.js';
+import { MemberCalls } from '../../ctl/cluster/member-calls.js';
+import { scanNamespaces } from '../../ctl/cluster/schedules.js';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/run.js';
 import { startServer } from '../../server/server.js';

@@ -3,9 +3,9 @@ import { resolve } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { commandHelp, overview } from '../../ctl/arguments/help.js';
 import { exitCodes } from '../../ctl/core/exit.js';
-import { guardCodes } from '../../ctl/guard/exit-code.js';
-import { commands, groups } from '../../ctl/table/commands.js';
-import { globalOptions, watchOption } from '../../ctl/table/global-options.js';
+import { guardCodes } from '../../ctl/supervisor/exit-code.js';
+import { commands, groups } from '../../ctl/spec/commands.js';
+import { globalOptions, watchOption } from '../../ctl/spec/global-options.js';
 import { withReference } from '../../scripts/command-reference.js';
 
 describe('the page about quoratectl', () => {

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
-import { commands } from '../../ctl/table/commands.js';
+import { commands } from '../../ctl/spec/commands.js';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/run.js';
 import { startServer } from '../../server/server.js';

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
-import { exitCodes } from '../../server/exit-reason.js';
+import { exitCodes } from '../../server/host/exit-codes.js';
 import { configOf } from './config-of.js';
 import { brokenRules, type KubernetesObject } from './manifest-rules.js';
 

@@ -1,6 +1,6 @@
 /** What pods say of the members of their cluster. */
 import { until } from '../harness/cluster.js';
-import { ask, memberList } from '../members-client.js';
+import { ask, memberList } from '../integration/members-client.js';
 import type { Pod } from './pods/pod.js';
 
 const SETTLE_MS = 60_000;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { DeleteRangeRequest, RangeRequest, RangeResponse } from '@quorate/proto/etcd/kv.js';
 import { until } from '../harness/cluster.js';
 import { RawClient } from '../harness/raw-client.js';
-import { backUp } from '../restoring.js';
+import { backUp } from '../integration/restoring.js';
 import type { Drill } from './drill.js';
 import type { Load } from './load.js';
 import { idOf, untilVoters } from './membership.js';

@@ -6,7 +6,7 @@ import { afterAll, expect, it } from 'vitest';
 import { etcdctl } from '../conformance/etcdctl.js';
 import { type ClusterMember, withCluster } from '../harness/cluster.js';
 import { requirePeer } from '../harness/etcd.js';
-import { ENGINES } from '../storage/member-kit.js';
+import { ENGINES } from '../server/storage/member-kit.js';
 
 const WRITERS = 8;
 const BACKUPS = 3;

@@ -11,7 +11,7 @@ import { WatchRequest } from '@quorate/proto/etcd/watch.js';
 import { describe, expect, it } from 'vitest';
 import { until, withCluster } from '../harness/cluster.js';
 import { RawClient } from '../harness/raw-client.js';
-import { OpenStream } from '../rpc/call-on.js';
+import { OpenStream } from '../server/rpc/call-on.js';
 import { hasSubject, subject } from './subject.js';
 
 const stopLimitMs = 5_000;

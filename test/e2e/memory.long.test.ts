@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { DeleteRangeRequest } from '@quorate/proto/etcd/kv.js';
 import { expect, it } from 'vitest';
-import { exitCodes } from '../../server/exit-reason.js';
+import { exitCodes } from '../../server/host/exit-codes.js';
 import { fill } from '../bench/fill.js';
 import { Cluster, ClusterMember, until } from '../harness/cluster.js';
 import { RawClient } from '../harness/raw-client.js';

@@ -143,7 +143,7 @@ describe.runIf(hasSubject())(`${subject}: three members`, () => {
   });
 });
 
-/** As server/exit-reason.ts promises. */
+/** As server/host/exit-codes.ts promises. */
 const exitCodes = { badConfig: 2, dataDirLocked: 3, badDataDir: 4, cannotListen: 6 };
 
 describe.runIf(subject === 'quorate' && hasSubject())('quorate: what it refuses', () => {

@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { DRILLS } from '../drills/drills.js';
-import { shuffled, streamOf } from '../sim/draws.js';
+import { shuffled, streamOf } from '../sim/plan/draws.js';
 import { readKnownSeeds } from '../sim/mutants/known-seeds.js';
 import { benchStep, drillStep, plantedBugsStep, simulatorStep, type Step, testStep } from './steps.js';
 
@@ -13,7 +13,7 @@ interface Part {
   readonly steps: (options: { readonly seed: number; readonly minutes: number }) => readonly Step[];
 }
 
-/** Runs below it leave out whatever the simulator learned last: see test/sim/draw-plan.ts. */
+/** Runs below it leave out whatever the simulator learned last: see test/sim/plan/draw-plan.ts. */
 const ALL_KINDS_FROM_SEED = 3_000_000_000;
 
 export const PARTS: readonly Part[] = [

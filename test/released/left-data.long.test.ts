@@ -7,7 +7,7 @@ import { connect } from '@quorate/client';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { rocksdbRefusal, thisHost } from '../../server/storage/engine/choose-engine.js';
+import { rocksdbRefusal, thisHost } from '../../server/storage/choose-engine.js';
 import { until } from '../harness/cluster.js';
 import { type MemberSpec, planMembers, quorateMain, requirePeer, startMember, untilServing } from '../harness/etcd.js';
 import type { RunningProcess } from '../harness/process.js';

@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { parse } from 'yaml';
 import { connect } from '../../client/index.js';
-import { commands } from '../../ctl/table/commands.js';
+import { commands } from '../../ctl/spec/commands.js';
 import { startServer, TestClock } from '../../server/index.js';
 import { quorateMain, requirePeer, useMembers } from '../harness/etcd.js';
 import { releasedFile } from './left-data.js';

@@ -3,21 +3,27 @@
  * what there is. Leaves with 0, with 1 when anything was violated, with 2 when the command line makes no sense.
  */
 import { readFileSync } from 'node:fs';
-import { runOrFail } from './failed-run.js';
-import { type MainOptions, parseMainOptions, type PlanSource, type RunManyOptions, USAGE } from './main-options.js';
-import { minimize } from './minimize.js';
-import { parsePlan, planText } from './plan-file.js';
-import type { Plan } from './plan-types.js';
-import { drawPlan } from './draw-plan.js';
-import { Progress } from './progress.js';
-import { failureText, planLine, verdictLine } from './report-lines.js';
-import { Totals } from './report-totals.js';
-import { runMany } from './run-many.js';
-import { SerialRuns } from './run-many-serial.js';
-import { runPlan } from './run-seed.js';
-import type { SeedResult } from './seed-result.js';
-import { readSeeds, recordSeed } from './seeds-file.js';
-import { UsageError } from './usage-error.js';
+import { runOrFail } from './runner/failed-run.js';
+import {
+  type MainOptions,
+  parseMainOptions,
+  type PlanSource,
+  type RunManyOptions,
+  USAGE,
+} from './runner/main-options.js';
+import { minimize } from './runner/minimize.js';
+import { parsePlan, planText } from './plan/plan-file.js';
+import type { Plan } from './plan/plan-types.js';
+import { drawPlan } from './plan/draw-plan.js';
+import { Progress } from './checks/progress.js';
+import { failureText, planLine, verdictLine } from './runner/report-lines.js';
+import { Totals } from './runner/report-totals.js';
+import { runMany } from './runner/run-many.js';
+import { SerialRuns } from './runner/run-many-serial.js';
+import { runPlan } from './runner/run-seed.js';
+import type { SeedResult } from './runner/seed-result.js';
+import { readSeeds, recordSeed } from './runner/seeds-file.js';
+import { UsageError } from './runner/usage-error.js';
 
 // A reader that has seen enough, such as head, is no error.
 process.stdout.on('error', () => process.exit());

@@ -6,7 +6,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, it } from 'vitest';
-import { FAULT_KINDS } from './plan-types.js';
+import { FAULT_KINDS } from './plan/plan-types.js';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 /** From where on seeds have everything in them. */

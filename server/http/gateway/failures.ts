@@ -1,6 +1,6 @@
 /** What callers of the gateway are told when something fails. Older ones look at `error`, newer ones at `message`. */
 import { type OutgoingHttpHeaders, STATUS_CODES } from 'node:http';
-import type { LocalStatus } from '../../rpc/transport/local-door.js';
+import type { LocalStatus } from '../../rpc/call/in-process.js';
 import { BadBody } from '../body.js';
 import { type Exchange, reply, replyAndHangUp } from '../reply.js';
 import { JSON_TYPE } from '../routes.js';

@@ -5,10 +5,10 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Clock } from '../../lib/clock.js';
-import type { CloseLog } from '../../rpc/transport/close-log.js';
-import type { LocalStatus } from '../../rpc/transport/local-door.js';
-import { tooLargeText } from '../../rpc/transport/message-size.js';
-import { timeoutMsFrom } from '../../rpc/transport/timeout-header.js';
+import type { CloseLog } from '../../rpc/listener/close-log.js';
+import type { LocalStatus } from '../../rpc/call/in-process.js';
+import { tooLargeText } from '../../rpc/framing/message-size.js';
+import { timeoutMsFrom } from '../../rpc/framing/timeout-header.js';
 import { BadBody, bodyOf } from '../body.js';
 import { type Caller, callerOf } from '../caller.js';
 import { type Exchange, reply } from '../reply.js';

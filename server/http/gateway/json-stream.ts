@@ -1,5 +1,5 @@
 /** A call that streams, in JSON: each message is an object, told as `{"result": ...}`. */
-import type { LocalStatus, LocalStream } from '../../rpc/transport/local-door.js';
+import type { LocalStatus, LocalStream } from '../../rpc/call/in-process.js';
 import type { Caller } from '../caller.js';
 import { messageFromJson } from './json-request.js';
 import { jsonOf } from './json-text.js';

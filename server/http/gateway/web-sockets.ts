@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { type WebSocket, WebSocketServer } from 'ws';
-import type { CloseLog } from '../../rpc/transport/close-log.js';
+import type { CloseLog } from '../../rpc/listener/close-log.js';
 import type { Caller } from '../caller.js';
 import { failureOf, streamFailure } from './failures.js';
 import { JsonStream } from './json-stream.js';

@@ -3,7 +3,7 @@
  * only where there is no connection, or where a word is owed: an answer, or a leader's heartbeat.
  */
 import type { Clock } from '../../lib/clock.js';
-import type { PeerMeasures } from '../../measures/peer-measures.js';
+import type { PeerMeasures } from '../../stats/peer-stats.js';
 import type { PeerTransport } from '../../node/ports.js';
 import type { NodeId } from '../../raft/types.js';
 

@@ -1,9 +1,9 @@
 /** What a member tells of itself and of the others as it sees them. It asks nobody for it, so it answers without a leader, too. */
-import type { CallTotals } from '../../measures/call-measures.js';
-import type { FolderLoad } from '../../measures/busy-folders.js';
-import type { LastMinute } from '../../measures/timings.js';
+import type { CallTotals } from '../../stats/call-stats.js';
+import type { FolderLoad } from '../../stats/hot-prefixes.js';
+import type { LastMinute } from '../../stats/timings.js';
 import type { Role } from '../../raft/types.js';
-import type { Caller } from '../../state/auth/caller.js';
+import type { Caller } from '../../state/model/caller.js';
 import type { Header } from '../member.js';
 import type { ClusterEvent } from './cluster-events.js';
 import type { SlowRequest } from './slow-requests.js';

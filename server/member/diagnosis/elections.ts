@@ -8,7 +8,7 @@ import { isVoter } from '../../raft/membership.js';
 import type { Message, NodeId, Term } from '../../raft/types.js';
 import type { ClusterEvents } from './cluster-events.js';
 import type { Contacts } from './contacts.js';
-import { durationText } from './words.js';
+import { durationText } from './format.js';
 
 export interface ElectionsParts {
   readonly node: Pick<RaftNode, 'core' | 'id' | 'leader' | 'machine'>;

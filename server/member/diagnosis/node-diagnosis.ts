@@ -2,26 +2,26 @@
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
-import type { Measures } from '../../measures/measures.js';
-import type { LastMinute } from '../../measures/timings.js';
+import type { Measures } from '../../stats/stats.js';
+import type { LastMinute } from '../../stats/timings.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { isLearner } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
-import type { Caller } from '../../state/auth/caller.js';
+import type { Caller } from '../../state/model/caller.js';
 import type { MemberStore } from '../../storage/member-store.js';
 import type { Header } from '../member.js';
 import { Requests } from '../requests.js';
 import { type ClusterEvent, ClusterEvents } from './cluster-events.js';
-import { ClusterWatch } from './cluster-watch.js';
+import { ClusterWatch } from './event-recorder.js';
 import { Contacts } from './contacts.js';
 import { type Diagnosis, type Look, type MemberFacts, type PeerView, type Renewal, RENEWALS_MAX } from './diagnosis.js';
 import { Elections } from './elections.js';
 import { LeaderlessLog } from './leaderless-log.js';
-import type { OverheardTransport } from './overheard-transport.js';
+import type { OverheardTransport } from './transport-tap.js';
 import { SlowCauses } from './slow-causes.js';
 import { SlowLog } from './slow-log.js';
 import { SlowRequests } from './slow-requests.js';
-import { nameIn } from './words.js';
+import { nameIn } from './format.js';
 
 export interface NodeDiagnosisParts {
   readonly node: RaftNode;

@@ -5,7 +5,7 @@
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { traceFields } from '../../lib/trace-context.js';
-import type { SlowCall } from '../../measures/call-measures.js';
+import type { SlowCall } from '../../stats/call-stats.js';
 
 export interface SlowLogParts {
   readonly clock: Pick<Clock, 'setTimer'>;

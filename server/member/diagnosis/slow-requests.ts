@@ -1,7 +1,7 @@
 /** The slowest requests of the last hour, each with what most of its time went to. */
 import { type Clock, wallTimeOf } from '../../lib/clock.js';
-import type { CallMeasures, SlowCall } from '../../measures/call-measures.js';
-import { RecentSlots } from '../../measures/recent-slots.js';
+import type { CallMeasures, SlowCall } from '../../stats/call-stats.js';
+import { RecentSlots } from '../../stats/recent-slots.js';
 import type { SlowCause, SlowCauses } from './slow-causes.js';
 import type { SlowLog } from './slow-log.js';
 

@@ -9,7 +9,7 @@ import { byteStringFrom, bytesFrom } from '../../lib/bytes.js';
 import { safeInteger } from '../../lib/integers.js';
 import { NewerReleaseError } from '../../lib/newer-release-error.js';
 import { ReusedWriter } from '../../lib/reused-writer.js';
-import { NOBODY } from '../../state/auth/caller.js';
+import { NOBODY } from '../../state/model/caller.js';
 import { authChangeFromWire, authChangeToWire } from './auth-change-codec.js';
 import type { LoggedCommand, Origin, ProposalId } from './logged-command.js';
 import { encodePut, readPut } from './put-codec.js';
@@ -21,7 +21,7 @@ import type {
   LeaseGranted,
   Stamp,
   TxnOp,
-} from '../../state/command.js';
+} from '../../state/model/command.js';
 import { alarmFromWire, alarmToWire } from '../../storage/codec/alarm-records.js';
 import { wishFromWire, wishToWire } from '../../storage/codec/grant-codec.js';
 import { queryFromWire, queryToWire, wordAt } from '../../storage/codec/query-codec.js';

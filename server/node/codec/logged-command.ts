@@ -1,5 +1,5 @@
-import type { Caller } from '../../state/auth/caller.js';
-import type { Command, Stamp } from '../../state/command.js';
+import type { Caller } from '../../state/model/caller.js';
+import type { Command, Stamp } from '../../state/model/command.js';
 
 /** Who proposed an entry: a member, one life of it, and a number that this life uses once. */
 export interface ProposalId {

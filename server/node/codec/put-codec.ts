@@ -4,8 +4,8 @@
  */
 import { WireReader } from '../../lib/wire-reader.js';
 import { bytesFieldSize, varintFieldSize, varintSize, WireWriter } from '../../lib/wire-writer.js';
-import type { PutCommand, Stamp } from '../../state/command.js';
-import { type Caller, NOBODY } from '../../state/auth/caller.js';
+import type { PutCommand, Stamp } from '../../state/model/command.js';
+import { type Caller, NOBODY } from '../../state/model/caller.js';
 import type { LoggedCommand, ProposalId } from './logged-command.js';
 
 const VERSION = 1;

@@ -16,13 +16,13 @@ import type { Clock } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { ProposeResult } from '../../raft/raft.js';
 import type { LogIndex, Term } from '../../raft/types.js';
-import type { Command, LeaseCheckpointCommand, LeaseGranted } from '../../state/command.js';
+import type { Command, LeaseCheckpointCommand, LeaseGranted } from '../../state/model/command.js';
 import type { LeaseView } from '../../state/lease/lease-table.js';
-import type { Applied, LeaseInfo } from '../../state/result.js';
+import type { Applied, LeaseInfo } from '../../state/model/result.js';
 import { LeaseDeadlines, type TimedLease } from './lease-deadlines.js';
 import { LIMITS } from '../limits.js';
 import type { NodeObserver } from '../observer.js';
-import type { ReadWaiter } from '../reads.js';
+import type { ReadWaiter } from '../read/reads.js';
 
 /** What there is to say about a lease: `ttlMs` 0 when there is none. */
 export interface LeaseTime {

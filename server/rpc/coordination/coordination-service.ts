@@ -11,9 +11,9 @@ import { QuorateError } from '../../lib/quorate-error.js';
 import { traceFields } from '../../lib/trace-context.js';
 import { DESCRIBE_NAMES_MAX, EVERY_NAME, FORCE_REASON_MAX, type GrantMember } from '../../member/grant-member.js';
 import { LINEARIZABLE, SERIALIZABLE } from '../../member/consistency.js';
-import type { Carrier } from '../transport/carrier.js';
-import { decodeMessage, encodeMessage, passBytes } from '../transport/codec.js';
-import { drained } from '../transport/drained.js';
+import type { Carrier } from '../call/registry.js';
+import { decodeMessage, encodeMessage, passBytes } from '../framing/codec.js';
+import { drained } from '../call/drained.js';
 import { acquireToWire, describeToWire, pageToWire, queueToWire } from './grant-answer.js';
 import {
   acquireFrom,
@@ -27,9 +27,9 @@ import {
 } from './grant-request.js';
 import { headerToWire } from '../kv/kv-answer.js';
 import { assertFits, type KvLimits } from '../kv/kv-service.js';
-import { openStream, type StreamOptions } from '../transport/open-stream.js';
-import type { StreamEnds } from '../transport/stream-ends.js';
-import type { UnaryCalls } from '../transport/unary-calls.js';
+import { openStream, type StreamOptions } from '../call/open-stream.js';
+import type { StreamEnds } from '../call/stream-ends.js';
+import type { UnaryCalls } from '../call/unary-calls.js';
 
 export interface CoordinationPorts {
   readonly grants: GrantMember;

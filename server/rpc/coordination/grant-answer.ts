@@ -17,7 +17,7 @@ import type {
   QueueAnswer,
 } from '../../member/grant-member.js';
 import type { RankedName } from '../../member/grant-ranking.js';
-import type { GrantEntry } from '../../state/grant/grant-entry.js';
+import type { GrantEntry } from '../../state/model/grant-entry.js';
 import { headerToWire } from '../kv/kv-answer.js';
 
 export function acquireToWire({ place, ...answer }: AcquireAnswer): GrantAcquireResponse {

@@ -17,10 +17,10 @@ import type {
   GrantForceCommand,
   GrantProclaimCommand,
   GrantReleaseCommand,
-} from '../../state/command.js';
-import { checkAttemptId, checkGrantName, checkWish } from '../../state/check-wish.js';
-import type { Refusal } from '../../state/refusal.js';
-import type { GrantMode } from '../../state/grant/grant-entry.js';
+} from '../../state/model/command.js';
+import { checkAttemptId, checkGrantName, checkWish } from '../../state/grant/check-acquire.js';
+import type { Refusal } from '../../state/model/refusal.js';
+import type { GrantMode } from '../../state/model/grant-entry.js';
 
 const modes: readonly (GrantMode | undefined)[] = ['exclusive', 'shared'];
 

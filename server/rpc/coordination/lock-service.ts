@@ -2,13 +2,13 @@
 import { LockDefinition } from '@quorate/proto/etcd/lock.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import type { Member } from '../../member/member.js';
-import { type LineParts, placeBytes, WaitingLine } from '../../member/waiting-line.js';
+import { type LineParts, placeBytes, WaitingLine } from '../../member/concurrency/key-queue.js';
 import { headerToWire } from '../kv/kv-answer.js';
 import { assertFits, type KvLimits } from '../kv/kv-service.js';
 import { deleteRangeFrom } from '../kv/kv-request.js';
 import { type OwnLeases, withLease } from '../lease/own-lease.js';
 import { untyped } from './untyped-refusal.js';
-import type { UnaryCalls } from '../transport/unary-calls.js';
+import type { UnaryCalls } from '../call/unary-calls.js';
 
 export interface LockPorts extends LineParts {
   readonly kv: Pick<Member, 'txn' | 'deleteRange'>;

@@ -3,8 +3,8 @@
  * say to the same: their clients know the errors by their texts.
  */
 import { QuorateError } from '../../lib/quorate-error.js';
-import type { UnaryHandler } from '../transport/unary-calls.js';
-import { UntypedRefusal } from '../transport/errors.js';
+import type { UnaryHandler } from '../call/unary-calls.js';
+import { UntypedRefusal } from '../call/errors.js';
 
 const untypedCodes: ReadonlySet<string> = new Set([
   'EMPTY_KEY',

@@ -1,13 +1,13 @@
 /** A call that streams both ways on a stream of HTTP/2: messages in and out, and back-pressure both ways. */
 import { status } from '@grpc/grpc-js';
-import type { CallMeasure } from '../../measures/call-measures.js';
-import type { Credentials } from '../../member/auth-member.js';
+import type { CallMeasure } from '../../stats/call-stats.js';
+import type { Credentials } from '../../member/auth/auth-member.js';
 import type { DataReader, Http2Stream } from '../http2/stream.js';
-import { ArrivingBytes, type RequestRoom } from '../transport/arriving-bytes.js';
-import { type MessageStream, refusalOf, type StreamReader, type StreamStatus } from '../transport/message-stream.js';
-import { writeFramed } from '../transport/message-frame.js';
-import { MessageSplitter } from '../transport/message-splitter.js';
-import { answerHeaders, noMetadata, okTrailers, trailersOf } from './answers.js';
+import { ArrivingBytes, type RequestRoom } from '../call/partial-message.js';
+import { type MessageStream, refusalOf, type StreamReader, type StreamStatus } from '../call/message-stream.js';
+import { writeFramed } from '../framing/message-frame.js';
+import { MessageSplitter } from '../framing/message-splitter.js';
+import { answerHeaders, noMetadata, okTrailers, trailersOf } from './trailers.js';
 
 export interface MessageStreamOptions {
   readonly credentials: Credentials;

@@ -2,17 +2,17 @@
 import { Metadata } from '@grpc/grpc-js';
 import type { Clock } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
-import type { Credentials } from '../../member/auth-member.js';
-import type { RequestHeaders } from '../http2/header-decoder.js';
+import type { Credentials } from '../../member/auth/auth-member.js';
+import type { RequestHeaders } from '../http2/hpack-decoder.js';
 import type { DataReader, Http2Stream } from '../http2/stream.js';
-import { ArrivingBytes, type RequestRoom } from '../transport/arriving-bytes.js';
-import { refusalOf } from '../transport/message-stream.js';
-import { wireStatusOf } from '../transport/errors.js';
-import type { LocalDoor, LocalStream, Refusal } from '../transport/local-door.js';
-import { MessageBundle } from '../transport/message-bundle.js';
-import { FRAME_HEADER_BYTES, writeFramed } from '../transport/message-frame.js';
-import { MessageSplitter } from '../transport/message-splitter.js';
-import { answerHeaders, noMetadata, trailersOf } from './answers.js';
+import { ArrivingBytes, type RequestRoom } from '../call/partial-message.js';
+import { refusalOf } from '../call/message-stream.js';
+import { wireStatusOf } from '../call/errors.js';
+import type { LocalDoor, LocalStream, Refusal } from '../call/in-process.js';
+import { MessageBundle } from '../framing/message-bundle.js';
+import { FRAME_HEADER_BYTES, writeFramed } from '../framing/message-frame.js';
+import { MessageSplitter } from '../framing/message-splitter.js';
+import { answerHeaders, noMetadata, trailersOf } from './trailers.js';
 
 export interface ServiceStreamOptions {
   readonly path: string;

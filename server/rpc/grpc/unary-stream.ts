@@ -1,16 +1,16 @@
 /** One unary call on a stream of HTTP/2: reads its one message, and writes the answer with its status. */
 import { status } from '@grpc/grpc-js';
-import type { Credentials } from '../../member/auth-member.js';
+import type { Credentials } from '../../member/auth/auth-member.js';
 import type { Http2Stream, DataReader } from '../http2/stream.js';
-import { ArrivingBytes, type RequestRoom } from '../transport/arriving-bytes.js';
-import { wireStatusOf } from '../transport/errors.js';
-import type { Refusal } from '../transport/local-door.js';
-import { writeFramed } from '../transport/message-frame.js';
-import { tooLargeText } from '../transport/message-size.js';
-import { OneMessage } from '../transport/one-message.js';
-import { countedBytesMin } from '../transport/request-gate.js';
-import type { ServeUnary, UnaryCall } from '../transport/unary-call.js';
-import { answerHeaders, noMetadata, okTrailers, refusalHeaders } from './answers.js';
+import { ArrivingBytes, type RequestRoom } from '../call/partial-message.js';
+import { wireStatusOf } from '../call/errors.js';
+import type { Refusal } from '../call/in-process.js';
+import { writeFramed } from '../framing/message-frame.js';
+import { tooLargeText } from '../framing/message-size.js';
+import { OneMessage } from '../framing/one-message.js';
+import { countedBytesMin } from '../call/request-limiter.js';
+import type { ServeUnary, UnaryCall } from '../call/unary-call.js';
+import { answerHeaders, noMetadata, okTrailers, refusalHeaders } from './trailers.js';
 
 export interface UnaryStreamOptions {
   readonly credentials: Credentials;

@@ -2,7 +2,7 @@
 import { constants } from 'node:http2';
 import { frameSizeError, protocolError, windowOverflowError } from './connection-error.js';
 import { flag, type Frame, FRAME_BYTES_MAX, frameType, WINDOW_MAX } from './frames.js';
-import { headerBytesMax } from './header-decoder.js';
+import { headerBytesMax } from './hpack-decoder.js';
 
 const SETTING_BYTES = 6;
 /** Largest legal value of SETTINGS_MAX_FRAME_SIZE. */

@@ -10,7 +10,7 @@ import type { ResponseHeader } from '@quorate/proto/etcd/header.js';
 import type { KeyValue as WireKeyValue } from '@quorate/proto/etcd/mvcc.js';
 import { bytesFrom } from '../../lib/bytes.js';
 import type { DeleteRangeAnswer, Header, PutAnswer, RangeAnswer, TxnAnswer, TxnOpAnswer } from '../../member/member.js';
-import type { KeyValue } from '../../state/result.js';
+import type { KeyValue } from '../../state/model/result.js';
 
 /** The header of a nested transaction's answer: present, and empty. */
 const emptyHeader: ResponseHeader = { clusterId: 0n, memberId: 0n, revision: 0n, raftTerm: 0n };

@@ -34,8 +34,8 @@ import type {
   SortTarget,
   TxnCommand,
   TxnOp,
-} from '../../state/command.js';
-import type { Refusal } from '../../state/refusal.js';
+} from '../../state/model/command.js';
+import type { Refusal } from '../../state/model/refusal.js';
 
 const sortOrders: readonly (SortOrder | undefined)[] = ['none', 'ascend', 'descend'];
 const sortTargets: readonly (SortTarget | undefined)[] = ['key', 'version', 'create', 'mod', 'value'];

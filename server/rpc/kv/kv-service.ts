@@ -27,7 +27,7 @@ import {
 } from './large-answer.js';
 import { txnRequestShape } from './kv-shapes.js';
 import { readPut } from './put-reader.js';
-import type { CallContext, UnaryCalls, UnaryHandler } from '../transport/unary-calls.js';
+import type { CallContext, UnaryCalls, UnaryHandler } from '../call/unary-calls.js';
 
 export interface KvLimits {
   /** Of a request that writes, as it stands on the wire. */

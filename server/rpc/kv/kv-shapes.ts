@@ -1,5 +1,5 @@
 /** Where requests of the KV service hold messages inside messages, by field number: see etcd/kv.proto. */
-import { FLAT, type MessageShape } from '../transport/wire-check.js';
+import { FLAT, type MessageShape } from '../framing/wire-check.js';
 
 interface RecursiveShape extends MessageShape {
   [field: number]: MessageShape;

@@ -7,10 +7,10 @@ import { DeleteRangeResponse, RangeResponse, ResponseOp, TxnResponse } from '@qu
 import { KeyValue as WireKeyValue } from '@quorate/proto/etcd/mvcc.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { DeleteRangeAnswer, RangeAnswer, TxnAnswer, TxnOpAnswer } from '../../member/member.js';
-import type { KeyValue } from '../../state/result.js';
-import { encodeMessage, encodeWith } from '../transport/codec.js';
-import { answerBytesMax } from '../transport/request-gate.js';
-import { nextTurn } from '../transport/turns.js';
+import type { KeyValue } from '../../state/model/result.js';
+import { encodeMessage, encodeWith } from '../framing/codec.js';
+import { answerBytesMax } from '../call/request-limiter.js';
+import { nextTurn } from '../call/time-slices.js';
 import { deleteRangeToWire, headerToWire, keyValueToWire, opHeader, opToWire, rangeToWire } from './kv-answer.js';
 
 /** What is encoded in one go, which takes about half a millisecond. */

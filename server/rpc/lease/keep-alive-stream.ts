@@ -6,11 +6,11 @@
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { soon } from '../../lib/soon.js';
 import type { LeaseKeepAliveAnswer, LeaseMember } from '../../member/lease-member.js';
-import type { Caller } from '../../state/auth/caller.js';
-import { wireStatusOf, type WireStatus } from '../transport/errors.js';
-import { MessageBundle } from '../transport/message-bundle.js';
+import type { Caller } from '../../state/model/caller.js';
+import { wireStatusOf, type WireStatus } from '../call/errors.js';
+import { MessageBundle } from '../framing/message-bundle.js';
 import { decodeRenewal, RenewalAnswers } from './renewal-codec.js';
-import type { RequestGate } from '../transport/request-gate.js';
+import type { RequestGate } from '../call/request-limiter.js';
 
 export const renewalsPerStreamMax = 1_024;
 

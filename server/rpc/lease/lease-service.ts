@@ -3,15 +3,15 @@ import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { bytesFrom } from '../../lib/bytes.js';
 import type { Logger } from '../../lib/logger.js';
 import type { LeaseMember } from '../../member/lease-member.js';
-import type { Carrier } from '../transport/carrier.js';
-import { passBytes } from '../transport/codec.js';
-import { credentialsOf } from '../transport/credentials.js';
+import type { Carrier } from '../call/registry.js';
+import { passBytes } from '../framing/codec.js';
+import { credentialsOf } from '../call/credentials.js';
 import { headerToWire } from '../kv/kv-answer.js';
 import { type Call, KeepAliveStream } from './keep-alive-stream.js';
-import type { RequestGate } from '../transport/request-gate.js';
-import { serializeBundle } from '../transport/message-bundle.js';
-import type { StreamEnds } from '../transport/stream-ends.js';
-import type { UnaryCalls } from '../transport/unary-calls.js';
+import type { RequestGate } from '../call/request-limiter.js';
+import { serializeBundle } from '../framing/message-bundle.js';
+import type { StreamEnds } from '../call/stream-ends.js';
+import type { UnaryCalls } from '../call/unary-calls.js';
 
 export interface LeasePorts {
   readonly server: Carrier;

@@ -1,7 +1,7 @@
 /** Callers of the lock and election services may leave the lease to the server. */
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { RequestOptions } from '../../member/member.js';
-import { callerIn } from '../../member/waiting-line.js';
+import { callerIn } from '../../member/concurrency/key-queue.js';
 
 export interface OwnLeases {
   grant(

@@ -7,9 +7,9 @@ import { WireReader } from '../../lib/wire-reader.js';
 import { WireWriter } from '../../lib/wire-writer.js';
 import type { LeaseKeepAliveAnswer } from '../../member/lease-member.js';
 import type { Header } from '../../member/member.js';
-import { decodeMessage, encodeMessage } from '../transport/codec.js';
+import { decodeMessage, encodeMessage } from '../framing/codec.js';
 import { headerToWire } from '../kv/kv-answer.js';
-import type { Message } from '../transport/message-bundle.js';
+import type { Message } from '../framing/message-bundle.js';
 
 /** LeaseKeepAliveRequest.ID: field 1, a varint. */
 const REQUEST_ID_TAG = 1 << 3;

@@ -10,9 +10,9 @@ import {
 import { AdmitReply, AdmitRequest, type Hello, PeerDefinition } from '@quorate/proto/quorate/internal/peer.js';
 import type { EndpointUrl } from '../../lib/endpoint-url.js';
 import type { Certificates } from '../../tls/certificates.js';
-import { decodeMessage, encodeMessage } from '../transport/codec.js';
-import { listenersOf, type ServedBy } from '../transport/server-listeners.js';
-import type { Listeners } from '../transport/listeners.js';
+import { decodeMessage, encodeMessage } from '../framing/codec.js';
+import { listenersOf, type ServedBy } from '../grpc-js/server-listeners.js';
+import type { Listeners } from '../listener/listeners.js';
 import { peerClient } from './peer-client.js';
 import { decodeFrame } from './peer-frames.js';
 import { EXCHANGE_PATH, PEER_CHANNEL_OPTIONS, passThrough } from './peer-link.js';

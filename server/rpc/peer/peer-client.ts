@@ -2,7 +2,7 @@
 import { type ChannelCredentials, Client, credentials, InterceptingCall, type Interceptor } from '@grpc/grpc-js';
 import { addressOf, isSecure, parseEndpointUrl } from '../../lib/endpoint-url.js';
 import type { Certificates } from '../../tls/certificates.js';
-import { DialCredentials } from '../transport/dial-credentials.js';
+import { DialCredentials } from '../grpc-js/dial-credentials.js';
 import { abortableTarget } from './abortable-target.js';
 import { PEER_CHANNEL_OPTIONS } from './peer-link.js';
 

@@ -16,8 +16,8 @@ import type {
   RefusedForward,
 } from '../../node/ports.js';
 import { encodeAppendFrame, readAppendFrame } from './append-frame.js';
-import { decodeMessage, encodeMessage } from '../transport/codec.js';
-import { isErrorCode } from '../transport/errors.js';
+import { decodeMessage, encodeMessage } from '../framing/codec.js';
+import { isErrorCode } from '../call/errors.js';
 
 /** Raised when the meaning of a frame changes; both sides must speak the same. */
 export const PEER_PROTOCOL_VERSION = 1;

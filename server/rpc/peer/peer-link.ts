@@ -8,10 +8,10 @@ import type { Clock, Timer } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { RareLog } from '../../lib/rare-log.js';
 import { soon } from '../../lib/soon.js';
-import type { PeerMeasure } from '../../measures/peer-measures.js';
+import type { PeerMeasure } from '../../stats/peer-stats.js';
 import type { PeerMessage } from '../../node/ports.js';
 import type { Certificates } from '../../tls/certificates.js';
-import { DialledStream } from '../grpc/dialled-stream.js';
+import { DialledStream } from '../grpc/client-stream.js';
 import { decodeFrame, encodeFrames, helloFrame, type PeerIdentity, type PeerLane, sizeOf } from './peer-frames.js';
 
 export const EXCHANGE_PATH = `/${PeerDefinition.fullName}/${PeerDefinition.methods.exchange.name}`;

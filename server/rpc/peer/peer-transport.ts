@@ -10,18 +10,18 @@ import { type EndpointUrl, parseEndpointUrl } from '../../lib/endpoint-url.js';
 import type { Clock } from '../../lib/clock.js';
 import { safeInteger } from '../../lib/integers.js';
 import type { Logger } from '../../lib/logger.js';
-import { CallMeasures } from '../../measures/call-measures.js';
-import { PeerMeasures } from '../../measures/peer-measures.js';
+import { CallMeasures } from '../../stats/call-stats.js';
+import { PeerMeasures } from '../../stats/peer-stats.js';
 import type { OutgoingSnapshot, PeerMessage, PeerReceiver, PeerTransport } from '../../node/ports.js';
 import type { Certificates } from '../../tls/certificates.js';
 import { GrpcConnections } from '../grpc/connections.js';
-import { relayTo } from '../grpc/relay.js';
-import type { RequestRoom } from '../transport/arriving-bytes.js';
-import { decodeMessage, encodeMessage } from '../transport/codec.js';
-import { drained } from '../transport/drained.js';
-import { innerConnectionsMax } from '../transport/connections-max.js';
-import { IncomingMessages } from '../transport/incoming-messages.js';
-import type { MessageStream, StreamReader } from '../transport/message-stream.js';
+import { relayTo } from '../grpc-js/relay.js';
+import type { RequestRoom } from '../call/partial-message.js';
+import { decodeMessage, encodeMessage } from '../framing/codec.js';
+import { drained } from '../call/drained.js';
+import { innerConnectionsMax } from '../listener/connection-limits.js';
+import { IncomingMessages } from '../call/incoming-messages.js';
+import type { MessageStream, StreamReader } from '../call/message-stream.js';
 import {
   decodeFrame,
   hello,
@@ -34,7 +34,7 @@ import {
   REMOVED,
   removalOf,
 } from './peer-frames.js';
-import { Listeners } from '../transport/listeners.js';
+import { Listeners } from '../listener/listeners.js';
 import { serveAdmission, serveDescription } from './describe.js';
 import { peerClient } from './peer-client.js';
 import { EXCHANGE_PATH, PEER_CHANNEL_OPTIONS, PEER_MESSAGE_BYTES_MAX, passThrough, PeerLink } from './peer-link.js';

@@ -5,7 +5,7 @@
 import { ResponseHeader } from '@quorate/proto/etcd/header.js';
 import { bytesFieldSize, varintFieldSize, varintSize, type WireWriter } from '../../lib/wire-writer.js';
 import type { Header, RangeAnswer } from '../../member/member.js';
-import type { KeyValue } from '../../state/result.js';
+import type { KeyValue } from '../../state/model/result.js';
 
 export type PlainAnswer =
   | { readonly kind: 'put'; readonly header: Header }

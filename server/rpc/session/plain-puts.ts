@@ -4,7 +4,7 @@
  * way for all other frames.
  */
 import { WireReader } from '../../lib/wire-reader.js';
-import type { PutCommand } from '../../state/command.js';
+import type { PutCommand } from '../../state/model/command.js';
 import { putTag } from '../kv/put-reader.js';
 
 /** As a Request of session.proto, but for the put itself, which is not checked yet. */

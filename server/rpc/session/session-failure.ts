@@ -4,7 +4,7 @@
  */
 import { type Failure, Outcome } from '@quorate/proto/quorate/v1/session.js';
 import type { ErrorCode, QuorateError } from '../../lib/quorate-error.js';
-import { toldDetail, wireErrors } from '../transport/errors.js';
+import { toldDetail, wireErrors } from '../call/errors.js';
 
 /** `outcome` is of a write: a read that failed was never applied. */
 interface Meaning {

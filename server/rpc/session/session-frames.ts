@@ -13,11 +13,11 @@ import {
   type Welcome,
 } from '@quorate/proto/quorate/v1/session.js';
 import { bytesFieldSize, varintFieldSize, varintSize, WireWriter } from '../../lib/wire-writer.js';
-import { encodeMessage, MalformedMessage } from '../transport/codec.js';
+import { encodeMessage, MalformedMessage } from '../framing/codec.js';
 import { txnRequestShape } from '../kv/kv-shapes.js';
 import { type PlainAnswer, plainReplySize, writePlainReply } from './plain-answer.js';
 import { type PlainPut, readPlainPuts } from './plain-puts.js';
-import { FLAT, type MessageShape, wireFault } from '../transport/wire-check.js';
+import { FLAT, type MessageShape, wireFault } from '../framing/wire-check.js';
 
 export interface SizedRequest {
   readonly request: Request | PlainPut;

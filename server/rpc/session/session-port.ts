@@ -3,8 +3,8 @@
  * (session-service.ts); a program that embeds a member, or a simulator, may be another.
  */
 
-import type { Origin } from '../../measures/call-measures.js';
-import type { Caller } from '../../state/auth/caller.js';
+import type { Origin } from '../../stats/call-stats.js';
+import type { Caller } from '../../state/model/caller.js';
 
 /** What carries frames to a client. */
 export interface SessionSink {

@@ -6,7 +6,7 @@ import type { Failure } from '@quorate/proto/quorate/v1/session.js';
 import type { Clock } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { soon } from '../../lib/soon.js';
-import { countedBytesMin, type RequestGate } from '../transport/request-gate.js';
+import { countedBytesMin, type RequestGate } from '../call/request-limiter.js';
 import { type Content, small } from './session-answers.js';
 import { type FramedReply, largeReplyFrame, repliesFrame } from './session-frames.js';
 import type { SessionSink } from './session-port.js';

@@ -19,7 +19,7 @@ import {
   SETTLED_WHEN_CLOSED,
   type WriteAnswer,
 } from '../../member/session-member.js';
-import type { Stamp } from '../../state/command.js';
+import type { Stamp } from '../../state/model/command.js';
 import { isReadOnlyTxn } from '../../state/read-only-txn.js';
 import { awaitToWire } from '../coordination/grant-answer.js';
 import { acquireFrom, placeFrom, proclaimFrom, releaseFrom } from '../coordination/grant-request.js';

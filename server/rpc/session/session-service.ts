@@ -2,15 +2,15 @@
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { SessionDefinition } from '@quorate/proto/quorate/v1/session.js';
 import { QuorateError } from '../../lib/quorate-error.js';
-import type { CallMeasures } from '../../measures/call-measures.js';
-import type { AuthMember, Credentials } from '../../member/auth-member.js';
-import type { Caller } from '../../state/auth/caller.js';
+import type { CallMeasures } from '../../stats/call-stats.js';
+import type { AuthMember, Credentials } from '../../member/auth/auth-member.js';
+import type { Caller } from '../../state/model/caller.js';
 import type { GrpcConnections } from '../grpc/connections.js';
-import type { Carrier } from '../transport/carrier.js';
-import { passBytes } from '../transport/codec.js';
-import { credentialsOf } from '../transport/credentials.js';
-import type { MessageStream, StreamReader } from '../transport/message-stream.js';
-import { wireStatusOf } from '../transport/errors.js';
+import type { Carrier } from '../call/registry.js';
+import { passBytes } from '../framing/codec.js';
+import { credentialsOf } from '../call/credentials.js';
+import type { MessageStream, StreamReader } from '../call/message-stream.js';
+import { wireStatusOf } from '../call/errors.js';
 import type { SessionSource } from './session-port.js';
 
 export type SessionAuth = Pick<AuthMember, 'callerOf' | 'attend'>;

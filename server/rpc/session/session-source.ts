@@ -1,14 +1,14 @@
 /** The sessions of a member for whoever carries frames: one Exchange for each client, with shared bounds. */
-import type { CallMeasures, Origin } from '../../measures/call-measures.js';
+import type { CallMeasures, Origin } from '../../stats/call-stats.js';
 import type { GrantMember } from '../../member/grant-member.js';
 import type { LeaseMember } from '../../member/lease-member.js';
 import type { Member } from '../../member/member.js';
-import { NOBODY } from '../../state/auth/caller.js';
+import { NOBODY } from '../../state/model/caller.js';
 import type { KvLimits } from '../kv/kv-service.js';
-import { HERE } from '../transport/credentials.js';
+import { HERE } from '../call/credentials.js';
 import { Exchange, type ExchangeParts } from './session-exchange.js';
 import type { SessionExchange, SessionSink, SessionSource } from './session-port.js';
-import { RequestMeasures } from './request-measures.js';
+import { RequestMeasures } from './request-stats.js';
 import { SessionRequests } from './session-requests.js';
 
 export interface SessionSourceParts extends Omit<ExchangeParts, 'requests' | 'member' | 'measures'> {

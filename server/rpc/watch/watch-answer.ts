@@ -8,12 +8,12 @@ import { Event as WireEvent, Event_DeleteCause, Event_EventType } from '@quorate
 import { WatchResponse } from '@quorate/proto/etcd/watch.js';
 import { isWatchFault } from '../../member/member.js';
 import type { Header, WatchBatch, WatchFault, WatchOutput, WatchRefusal, WatchSpec } from '../../member/member.js';
-import { wholeOf } from '../../state/held-value.js';
-import type { DeleteCause, Event } from '../../state/result.js';
-import { encodeWith } from '../transport/codec.js';
-import { wireErrors } from '../transport/errors.js';
+import { wholeOf } from '../../state/model/held-value.js';
+import type { DeleteCause, Event } from '../../state/model/result.js';
+import { encodeWith } from '../framing/codec.js';
+import { wireErrors } from '../call/errors.js';
 import { headerToWire, keyValueToWire } from '../kv/kv-answer.js';
-import type { Message } from '../transport/message-bundle.js';
+import type { Message } from '../framing/message-bundle.js';
 
 /** Some of them clients know by heart. */
 const refusalTexts: Readonly<Record<WatchFault, string>> = {

@@ -7,12 +7,12 @@ import { WatchRequest } from '@quorate/proto/etcd/watch.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Random } from '../../lib/random.js';
-import type { CallMeasures } from '../../measures/call-measures.js';
+import type { CallMeasures } from '../../stats/call-stats.js';
 import type { StreamReader, WatchOutput, WatchSource, WatchStream } from '../../member/member.js';
-import type { Caller } from '../../state/auth/caller.js';
-import { decodeMessage } from '../transport/codec.js';
-import { wireStatusOf } from '../transport/errors.js';
-import { type Message, MessageBundle } from '../transport/message-bundle.js';
+import type { Caller } from '../../state/model/caller.js';
+import { decodeMessage } from '../framing/codec.js';
+import { wireStatusOf } from '../call/errors.js';
+import { type Message, MessageBundle } from '../framing/message-bundle.js';
 import { eventBytes, type WatchEncoder } from './watch-answer.js';
 import { handleRequest, watchRequestShape } from './watch-request.js';
 

@@ -7,7 +7,7 @@ import {
 import { byteStringFrom } from '../../lib/bytes.js';
 import { clampedInteger } from '../../lib/integers.js';
 import type { WatchSpec, WatchStream } from '../../member/member.js';
-import { FLAT, type MessageShape } from '../transport/wire-check.js';
+import { FLAT, type MessageShape } from '../framing/wire-check.js';
 
 export const watchRequestShape: MessageShape = { 1: FLAT, 2: FLAT, 3: FLAT };
 

@@ -2,12 +2,12 @@
 import { WatchDefinition } from '@quorate/proto/etcd/watch.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Random } from '../../lib/random.js';
-import type { CallMeasures } from '../../measures/call-measures.js';
+import type { CallMeasures } from '../../stats/call-stats.js';
 import type { WatchSource } from '../../member/member.js';
-import type { Carrier } from '../transport/carrier.js';
-import { passBytes } from '../transport/codec.js';
-import { serializeBundle } from '../transport/message-bundle.js';
-import type { StreamEnds } from '../transport/stream-ends.js';
+import type { Carrier } from '../call/registry.js';
+import { passBytes } from '../framing/codec.js';
+import { serializeBundle } from '../framing/message-bundle.js';
+import type { StreamEnds } from '../call/stream-ends.js';
 import { WatchEncoder } from './watch-answer.js';
 import { type Call, WatchCall } from './watch-call.js';
 

@@ -3,9 +3,9 @@
  * told by authorize.ts. Only apply may write.
  */
 import { compareByteStrings } from '../../lib/bytes.js';
-import { type Refusal, refuse } from '../refusal.js';
-import { FROM_KEY_ON } from '../mvcc/key-range.js';
-import type { AuthChange } from './auth-change.js';
+import { type Refusal, refuse } from '../model/refusal.js';
+import { FROM_KEY_ON } from '../model/key-range.js';
+import type { AuthChange } from '../model/auth-change.js';
 import { NAME_LENGTH_MAX, PERMISSION_KEY_BYTES_MAX, PERMISSIONS_PER_ROLE_MAX } from './auth-limits.js';
 import { ROLES_MAX, ROLES_PER_USER_MAX, USERS_MAX } from './auth-limits.js';
 import {
@@ -16,8 +16,8 @@ import {
   ROOT,
   type RoleRecord,
   type UserRecord,
-} from './auth-records.js';
-import { type Caller, LAST_RESERVED } from './caller.js';
+} from '../model/auth-records.js';
+import { type Caller, LAST_RESERVED } from '../model/caller.js';
 import { KeyRights } from './key-rights.js';
 
 /** What others than apply may do with it. */

@@ -4,14 +4,14 @@
  * transaction does not do this time tells something as well.
  */
 import type { ByteString } from '../../lib/bytes.js';
-import type { Command, Compare, PutCommand, RangeQuery, TxnOp } from '../command.js';
-import { isOfMembers } from '../command-kinds.js';
+import type { Command, Compare, PutCommand, RangeQuery, TxnOp } from '../model/command.js';
+import { isOfMembers } from '../model/command-kinds.js';
 import type { GrantTable } from '../grant/grant-table.js';
 import type { LeaseTable } from '../lease/lease-table.js';
-import type { KeyRange } from '../mvcc/key-range.js';
-import { type Refusal, refuse } from '../refusal.js';
+import type { KeyRange } from '../model/key-range.js';
+import { type Refusal, refuse } from '../model/refusal.js';
 import type { AuthTable } from './auth-table.js';
-import { type Caller, MEMBER, NOBODY } from './caller.js';
+import { type Caller, MEMBER, NOBODY } from '../model/caller.js';
 import type { KeyRights } from './key-rights.js';
 
 /** What somebody wants to do. */

@@ -3,11 +3,11 @@
  * of all releases must keep the same.
  */
 import { type ByteString, bytesFrom } from '../../lib/bytes.js';
-import type { TxnOp } from '../command.js';
-import { FROM_KEY_ON, isSingleKey, type KeyRange } from '../mvcc/key-range.js';
+import type { TxnOp } from '../model/command.js';
+import { FROM_KEY_ON, isSingleKey, type KeyRange } from '../model/key-range.js';
 import type { AuthView } from './auth-table.js';
 import { type Action, keyOf, placesOf } from './authorize.js';
-import type { Caller } from './caller.js';
+import type { Caller } from '../model/caller.js';
 
 interface Need {
   readonly right: 'read' | 'write';

@@ -2,13 +2,13 @@
  * Permission rules that only the member that receives a request checks, in addition to authorize.ts. Apply must not use them:
  * members of older releases apply the same log without them (adr/0020).
  */
-import type { TxnOp } from '../command.js';
+import type { TxnOp } from '../model/command.js';
 import type { LeaseView } from '../lease/lease-table.js';
-import type { KeyRange } from '../mvcc/key-range.js';
-import { type Refusal, refuse } from '../refusal.js';
+import type { KeyRange } from '../model/key-range.js';
+import { type Refusal, refuse } from '../model/refusal.js';
 import type { AuthView } from './auth-table.js';
 import { type Action, keyOf, placesOf } from './authorize.js';
-import type { Caller } from './caller.js';
+import type { Caller } from '../model/caller.js';
 import type { KeyRights } from './key-rights.js';
 
 interface EntryState {

@@ -3,8 +3,8 @@
  * allow side by side. Never changes: another permission makes another one.
  */
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
-import { FROM_KEY_ON, type KeyRange } from '../mvcc/key-range.js';
-import type { Permission, Right } from './auth-records.js';
+import { FROM_KEY_ON, type KeyRange } from '../model/key-range.js';
+import type { Permission, Right } from '../model/auth-records.js';
 
 /** From `from` on, up to but without `to`; undefined: to the end. */
 interface Interval {

@@ -5,7 +5,7 @@
  * capacity. Nothing that waits is granted before what waits ahead of it.
  */
 import { assert } from '../../lib/assert.js';
-import { compareTurns, type GrantEntry, type GrantWish, hasToken, isHeld } from './grant-entry.js';
+import { compareTurns, type GrantEntry, type GrantWish, hasToken, isHeld } from '../model/grant-entry.js';
 
 export class GrantQueue {
   /** By token. */

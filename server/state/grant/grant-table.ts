@@ -9,10 +9,10 @@
 import { assert } from '../../lib/assert.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
 import { Heap } from '../../lib/heap.js';
-import { type Refusal, refuse } from '../refusal.js';
-import type { GrantClock, StateWrite } from '../result.js';
-import { checkWish } from '../check-wish.js';
-import { SortedKeys } from '../mvcc/sorted-keys.js';
+import { type Refusal, refuse } from '../model/refusal.js';
+import type { GrantClock, StateWrite } from '../model/result.js';
+import { checkWish } from './check-acquire.js';
+import { SortedKeys } from '../../lib/sorted-keys.js';
 import {
   BAR_NOT_BEGUN,
   BAR_TOLD_ONCE,
@@ -21,7 +21,7 @@ import {
   type GrantWish,
   isHeld,
   newEntry,
-} from './grant-entry.js';
+} from '../model/grant-entry.js';
 import {
   ENTRIES_PER_LEASE_MAX,
   ENTRIES_PER_NAME_MAX,

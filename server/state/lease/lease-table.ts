@@ -7,9 +7,9 @@
  */
 import { assert } from '../../lib/assert.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
-import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from '../mvcc/write-limits.js';
-import { type Refusal, refuse } from '../refusal.js';
-import type { LeaseInfo } from '../result.js';
+import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from '../model/write-limits.js';
+import { type Refusal, refuse } from '../model/refusal.js';
+import type { LeaseInfo } from '../model/result.js';
 
 /**
  * What may hang on one lease. Its end deletes all of it in one revision, which is one atomic batch: so a lease never

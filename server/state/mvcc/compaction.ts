@@ -4,7 +4,7 @@
  */
 import { assert } from '../../lib/assert.js';
 import type { ByteString } from '../../lib/bytes.js';
-import type { StateWrite } from '../result.js';
+import type { StateWrite } from '../model/result.js';
 import { STRIDE } from './key-history.js';
 import { NEVER_COMPACTED } from './revision.js';
 import type { Store } from './store.js';

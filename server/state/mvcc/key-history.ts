@@ -9,8 +9,8 @@
  * #firstCreated remembers its revision.
  */
 import type { ByteString } from '../../lib/bytes.js';
-import type { HeldKeyValue, KeyValue, Revision } from '../result.js';
-import { isInMemory } from '../held-value.js';
+import type { HeldKeyValue, KeyValue, Revision } from '../model/result.js';
+import { isInMemory } from '../model/held-value.js';
 import { ChunkedNumbers } from './chunked-numbers.js';
 import { isVisibleAt, storedBytes } from './revision.js';
 

@@ -5,10 +5,10 @@
  */
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
 import { checkTxn } from '../check-request.js';
-import type { Command, TxnCommand, TxnOp } from '../command.js';
-import { leasesEndedBy } from '../lease/lease-commands.js';
-import type { DeleteCause } from '../result.js';
-import { endOf, isSingleKey, type KeyRange } from './key-range.js';
+import type { Command, TxnCommand, TxnOp } from '../model/command.js';
+import { leasesEndedBy } from '../lease-commands.js';
+import type { DeleteCause } from '../model/result.js';
+import { endOf, isSingleKey, type KeyRange } from '../model/key-range.js';
 import { allocateDeletion, type KeyDeletion, liveHistoryOf, type PreparedKeys } from './revision-writer.js';
 import { SlicedSort } from './sliced-sort.js';
 import type { Store } from './store.js';

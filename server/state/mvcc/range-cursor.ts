@@ -5,11 +5,11 @@
  */
 import { assert } from '../../lib/assert.js';
 import type { ByteString } from '../../lib/bytes.js';
-import type { RangeQuery } from '../command.js';
-import type { KeyValue, RangeResult, Revision } from '../result.js';
-import { isInMemory } from '../held-value.js';
+import type { RangeQuery } from '../model/command.js';
+import type { KeyValue, RangeResult, Revision } from '../model/result.js';
+import { isInMemory } from '../model/held-value.js';
 import type { KeyHistory, PastVersion, SelectedVersion } from './key-history.js';
-import { endOf, isSingleKey } from './key-range.js';
+import { endOf, isSingleKey } from '../model/key-range.js';
 import type { Pin } from './pins.js';
 import { planRange, type RangePlan } from './range-plan.js';
 import type { RevisionRecord } from './revision.js';

@@ -4,8 +4,8 @@
  * know of `more`; a sort target other than the key then still sorts, ascending, the reserve included.
  */
 import { compareByteStrings } from '../../lib/bytes.js';
-import type { RangeQuery, SortTarget } from '../command.js';
-import { isInMemory } from '../held-value.js';
+import type { RangeQuery, SortTarget } from '../model/command.js';
+import { isInMemory } from '../model/held-value.js';
 import type { SelectedVersion } from './key-history.js';
 
 export type Order = (a: SelectedVersion, b: SelectedVersion) => number;

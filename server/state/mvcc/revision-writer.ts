@@ -4,14 +4,14 @@
  */
 import { assert } from '../../lib/assert.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
-import type { DeleteRangeCommand, FenceOp, PutCommand } from '../command.js';
-import { raiseFence } from '../grant/fence-mark.js';
-import type { DeleteCause, Event, HeldKeyValue, KeyValue, Revision, StateWrite } from '../result.js';
-import { wholeOf } from '../held-value.js';
+import type { DeleteRangeCommand, FenceOp, PutCommand } from '../model/command.js';
+import { raiseFence } from './fence-mark.js';
+import type { DeleteCause, Event, HeldKeyValue, KeyValue, Revision, StateWrite } from '../model/result.js';
+import { wholeOf } from '../model/held-value.js';
 import { KeyHistory } from './key-history.js';
-import { endOf, type KeyRange } from './key-range.js';
+import { endOf, type KeyRange } from '../model/key-range.js';
 import { afterAllOf } from './revision.js';
-import { SortedKeys } from './sorted-keys.js';
+import { SortedKeys } from '../../lib/sorted-keys.js';
 import type { Store } from './store.js';
 
 type Writable<T> = { -readonly [Field in keyof T]: T[Field] };

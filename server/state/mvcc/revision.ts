@@ -1,6 +1,6 @@
 /** Points of history: every write stands at one (main, sub), every read looks from one. */
-import type { HeldKeyValue, KeyValue, Revision } from '../result.js';
-import { valueBytesOf } from '../held-value.js';
+import type { HeldKeyValue, KeyValue, Revision } from '../model/result.js';
+import { valueBytesOf } from '../model/held-value.js';
 
 /** The store revision of an empty store; the first write makes 2. */
 export const FIRST_REVISION = 1;

@@ -6,14 +6,14 @@ import { assert } from '../../lib/assert.js';
 import type { ByteString } from '../../lib/bytes.js';
 import { GrantTable } from '../grant/grant-table.js';
 import { LeaseTable } from '../lease/lease-table.js';
-import { type Refusal, refuse } from '../refusal.js';
-import type { HeldKeyValue, KeyValue } from '../result.js';
-import { heapBytesOf, isInMemory } from '../held-value.js';
+import { type Refusal, refuse } from '../model/refusal.js';
+import type { HeldKeyValue, KeyValue } from '../model/result.js';
+import { heapBytesOf, isInMemory } from '../model/held-value.js';
 import type { KeyHistory } from './key-history.js';
-import { endOf, isSingleKey, type KeyRange } from './key-range.js';
+import { endOf, isSingleKey, type KeyRange } from '../model/key-range.js';
 import { Pins } from './pins.js';
 import { FIRST_REVISION, NEVER_COMPACTED, type RevisionRecord, storedBytes } from './revision.js';
-import { SortedKeys } from './sorted-keys.js';
+import { SortedKeys } from '../../lib/sorted-keys.js';
 
 export interface StorePoint {
   readonly revision: number;

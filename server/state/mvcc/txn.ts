@@ -13,13 +13,13 @@ import type {
   RangeQuery,
   TxnCommand,
   TxnOp,
-} from '../command.js';
-import { validateFence } from '../grant/fence-mark.js';
-import { LeaseRoom } from '../lease/lease-room.js';
-import { type Refusal, refuse } from '../refusal.js';
-import type { HeldKeyValue, PendingRange, TxnOpResult } from '../result.js';
-import { wholeOf } from '../held-value.js';
-import { endOf, FROM_KEY_ON, isSingleKey } from './key-range.js';
+} from '../model/command.js';
+import { validateFence } from './fence-mark.js';
+import { LeaseRoom } from './lease-room.js';
+import { type Refusal, refuse } from '../model/refusal.js';
+import type { HeldKeyValue, PendingRange, TxnOpResult } from '../model/result.js';
+import { wholeOf } from '../model/held-value.js';
+import { endOf, FROM_KEY_ON, isSingleKey } from '../model/key-range.js';
 import { afterAllOf } from './revision.js';
 import type { PreparedKeys, RevisionWriter } from './revision-writer.js';
 import type { Store } from './store.js';

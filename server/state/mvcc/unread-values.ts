@@ -1,10 +1,10 @@
 /** Values that a start has left on the disk, and that nobody has read since. */
 import type { ByteString } from '../../lib/bytes.js';
-import type { Command, TxnCommand, TxnOp } from '../command.js';
-import { leasesEndedBy } from '../lease/lease-commands.js';
-import type { HeldKeyValue, UnreadKeyValue } from '../result.js';
-import { isInMemory } from '../held-value.js';
-import type { KeyRange } from './key-range.js';
+import type { Command, TxnCommand, TxnOp } from '../model/command.js';
+import { leasesEndedBy } from '../lease-commands.js';
+import type { HeldKeyValue, UnreadKeyValue } from '../model/result.js';
+import { isInMemory } from '../model/held-value.js';
+import type { KeyRange } from '../model/key-range.js';
 import type { PreparedKeys } from './revision-writer.js';
 import type { Store } from './store.js';
 

@@ -3,14 +3,14 @@
  * values. All of it goes to the disk in one atomic batch, which has a limit; so this has one too, and it is part of the
  * log's meaning: every member refuses the same requests.
  */
-import type { FenceOp, PutCommand } from '../command.js';
-import { type Refusal, refuse } from '../refusal.js';
-import type { HeldKeyValue } from '../result.js';
-import { valueBytesOf } from '../held-value.js';
-import { isSingleKey, type KeyRange } from './key-range.js';
+import type { FenceOp, PutCommand } from '../model/command.js';
+import { type Refusal, refuse } from '../model/refusal.js';
+import type { HeldKeyValue } from '../model/result.js';
+import { valueBytesOf } from '../model/held-value.js';
+import { isSingleKey, type KeyRange } from '../model/key-range.js';
 import type { PreparedKeys } from './revision-writer.js';
 import type { Store } from './store.js';
-import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from './write-limits.js';
+import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from '../model/write-limits.js';
 
 export class WriteSize {
   readonly #store: Store;

@@ -3,8 +3,8 @@
  * compaction ends that, at the same entry on every member, whatever each of them has removed by then.
  */
 import { afterAllOf } from '../mvcc/revision.js';
-import { type Refusal, refuse } from '../refusal.js';
-import type { Outcome, Revision, TxnOpResult } from '../result.js';
+import { type Refusal, refuse } from '../model/refusal.js';
+import type { Outcome, Revision, TxnOpResult } from '../model/result.js';
 
 /** Undefined while the reply can be given again. */
 export function checkAge(outcome: Outcome, compactedRevision: number): Refusal | undefined {

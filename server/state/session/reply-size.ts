@@ -1,5 +1,5 @@
 /** What a kept reply counts for. About what it takes in memory, and the same on every member. */
-import type { KeyValue, Outcome, TxnOpResult } from '../result.js';
+import type { KeyValue, Outcome, TxnOpResult } from '../model/result.js';
 
 /** Of a reply, and of each operation in it. */
 const REPLY_BYTES = 128;

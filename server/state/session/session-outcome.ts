@@ -1,5 +1,5 @@
-import { isSessionWriteKind } from '../command-kinds.js';
-import type { Outcome, SessionOutcome } from '../result.js';
+import { isSessionWriteKind } from '../model/command-kinds.js';
+import type { Outcome, SessionOutcome } from '../model/result.js';
 
 export function isSessionOutcome(outcome: Outcome): outcome is SessionOutcome {
   return !outcome.ok || isSessionWriteKind(outcome.result.kind);

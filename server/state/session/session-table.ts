@@ -4,9 +4,9 @@
  * alone: `advance` is the only clock there is. Only apply may write.
  */
 import { assert } from '../../lib/assert.js';
-import type { ClusterTimeCommand, SessionOpenCommand, Stamp } from '../command.js';
-import { type Refusal, refuse } from '../refusal.js';
-import type { SessionOutcome, SessionInfo, StateWrite } from '../result.js';
+import type { ClusterTimeCommand, SessionOpenCommand, Stamp } from '../model/command.js';
+import { type Refusal, refuse } from '../model/refusal.js';
+import type { SessionOutcome, SessionInfo, StateWrite } from '../model/result.js';
 import { type KeptReply, Session } from './session.js';
 import {
   CLIENT_NAME_LENGTH_MAX,

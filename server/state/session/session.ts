@@ -8,7 +8,7 @@
  * of `applied`: then the numbers between are given up, and the next one comes after them.
  */
 import { assert } from '../../lib/assert.js';
-import type { SessionOutcome, SessionInfo, SessionReply } from '../result.js';
+import type { SessionOutcome, SessionInfo, SessionReply } from '../model/result.js';
 import { replyBytes } from './reply-size.js';
 import { WINDOW_REPLIES } from './session-limits.js';
 

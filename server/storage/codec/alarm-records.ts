@@ -1,6 +1,6 @@
 /** Alarms as records, checked: each must stand where it says it belongs. An alarm is the same in the log. */
 import * as wire from '@quorate/proto/quorate/internal/command.js';
-import type { Alarm, AlarmType } from '../../state/command.js';
+import type { Alarm, AlarmType } from '../../state/model/command.js';
 import { StorageCorruptionError } from '../storage-errors.js';
 import { decodeStored } from './codec.js';
 import { alarmSubkey } from './keys.js';

@@ -3,7 +3,7 @@ import type * as log from '@quorate/proto/quorate/internal/command.js';
 import * as wire from '@quorate/proto/quorate/internal/storage.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { safeInteger } from '../../lib/integers.js';
-import type { AuthSettings, Permission, Right, RoleRecord, UserRecord } from '../../state/auth/auth-records.js';
+import type { AuthSettings, Permission, Right, RoleRecord, UserRecord } from '../../state/model/auth-records.js';
 import { wordAt } from './query-codec.js';
 
 export function encodeAuthSettings({ isEnabled, revision, lastId, tokenKey }: AuthSettings): Uint8Array {

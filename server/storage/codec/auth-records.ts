@@ -1,5 +1,5 @@
 /** The records of users and roles, checked: each must stand where it says it belongs. */
-import type { AuthRecord } from '../../state/auth/auth-records.js';
+import type { AuthRecord } from '../../state/model/auth-records.js';
 import { StorageCorruptionError } from '../storage-errors.js';
 import { decodeAuthSettings, decodeRole, decodeUser } from './auth-codec.js';
 import { decodeStored } from './codec.js';

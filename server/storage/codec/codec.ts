@@ -7,11 +7,11 @@ import * as raftProto from '@quorate/proto/quorate/internal/raft.js';
 import * as storageProto from '@quorate/proto/quorate/internal/storage.js';
 import { ReusedWriter } from '../../lib/reused-writer.js';
 import type { ConfState, HardState, LogIndex, SnapshotMeta } from '../../raft/types.js';
-import type { LeaseInfo, MemberRecord } from '../../state/result.js';
+import type { LeaseInfo, MemberRecord } from '../../state/model/result.js';
 import { FIRST_FORMAT, type StoreVersion } from '../formats.js';
-import type { MemberIdentity } from '../identity.js';
+import type { MemberIdentity } from '../data-dir/identity.js';
 import type { AppliedPoint } from '../member-store.js';
-import type { StateSum } from '../state-sums.js';
+import type { StateSum } from '../state-hash.js';
 import { StorageCorruptionError } from '../storage-errors.js';
 
 /** The generation that counts and the start of its log. */

@@ -1,7 +1,7 @@
 /** What a member tells one that is about to join: the cluster, and its members as they are stored. */
 import { DescribeReply } from '@quorate/proto/quorate/internal/peer.js';
-import type { MemberRecord } from '../../state/result.js';
-import type { Founders } from '../founders.js';
+import type { MemberRecord } from '../../state/model/result.js';
+import type { Founders } from '../data-dir/bootstrap-disks.js';
 import { memberFrom, memberMessage } from './codec.js';
 
 export interface Description {

@@ -3,8 +3,8 @@ import type * as log from '@quorate/proto/quorate/internal/command.js';
 import * as wire from '@quorate/proto/quorate/internal/storage.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { safeInteger } from '../../lib/integers.js';
-import type { GrantEntry, GrantMode, GrantWish } from '../../state/grant/grant-entry.js';
-import type { GrantClock } from '../../state/result.js';
+import type { GrantEntry, GrantMode, GrantWish } from '../../state/model/grant-entry.js';
+import type { GrantClock } from '../../state/model/result.js';
 import { wordAt } from './query-codec.js';
 
 export function encodeGrantClock({ lastPlace, lastToken, changes }: GrantClock): Uint8Array {

@@ -12,7 +12,7 @@
  */
 import { WireWriter } from '../../lib/wire-writer.js';
 import type { LogIndex, NodeId } from '../../raft/types.js';
-import type { Revision } from '../../state/result.js';
+import type { Revision } from '../../state/model/result.js';
 import type { KeyRange } from '../engine/engine.js';
 
 const LOG_PREFIX = 0x6c;

@@ -1,6 +1,6 @@
 /** A batch of many or large entries and writes is encoded in slices, and others run meanwhile. */
 import type { Entry } from '../../raft/types.js';
-import type { StateWrite } from '../../state/result.js';
+import type { StateWrite } from '../../state/model/result.js';
 import type { EngineOp, Pause } from '../engine/engine.js';
 import { inSlices, isOneSlice } from '../engine/slices.js';
 import { entryOp } from './record-ops.js';

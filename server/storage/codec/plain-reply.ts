@@ -3,7 +3,7 @@
  * is written by hand; what session-codec.ts makes of it is the measure, and the way for every other reply.
  */
 import type { WireWriter } from '../../lib/wire-writer.js';
-import type { SessionReply } from '../../state/result.js';
+import type { SessionReply } from '../../state/model/result.js';
 
 const tag = { session: 0x08, sequence: 0x10, settled: 0x18, contactMs: 0x20, revision: 0x28, operation: 0x3a } as const;
 const beforeTag = 0x78;

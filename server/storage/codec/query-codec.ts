@@ -2,7 +2,7 @@
 import type * as wire from '@quorate/proto/quorate/internal/command.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { safeInteger } from '../../lib/integers.js';
-import type { RangeQuery, SortOrder, SortTarget } from '../../state/command.js';
+import type { RangeQuery, SortOrder, SortTarget } from '../../state/model/command.js';
 
 /** Where each word stands is its number in the message. */
 const SORT_ORDERS: readonly SortOrder[] = ['none', 'ascend', 'descend'];

@@ -1,12 +1,12 @@
 /** The engine operations that store or delete one record each: key, payload and frame together. */
 import { WireWriter } from '../../lib/wire-writer.js';
 import type { Entry, HardState, LogIndex } from '../../raft/types.js';
-import type { PutRevision, SessionReply, StateWrite } from '../../state/result.js';
+import type { PutRevision, SessionReply, StateWrite } from '../../state/model/result.js';
 import type { ActiveGeneration } from './codec.js';
 import * as codec from './codec.js';
 import type { EngineOp } from '../engine/engine.js';
 import type { StoreVersion } from '../formats.js';
-import type { MemberIdentity } from '../identity.js';
+import type { MemberIdentity } from '../data-dir/identity.js';
 import { entrySize, writeEntry } from './entry-codec.js';
 import { encodeAlarm, subkeyOfAlarm } from './alarm-records.js';
 import { encodeAuthSettings, encodeRole, encodeUser } from './auth-codec.js';

@@ -3,7 +3,7 @@
  * one, their revisions too, and all say the same. The last one stands for all of them, in one record. It stays until
  * another reply takes its slot, and by then its client has settled them all.
  */
-import type { SessionReply, StateWrite } from '../../state/result.js';
+import type { SessionReply, StateWrite } from '../../state/model/result.js';
 import { isPlain } from './plain-reply.js';
 
 export class ReplyRun {

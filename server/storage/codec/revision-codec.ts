@@ -5,7 +5,7 @@
 import * as storageProto from '@quorate/proto/quorate/internal/storage.js';
 import { WireReader } from '../../lib/wire-reader.js';
 import type { WireWriter } from '../../lib/wire-writer.js';
-import type { DeleteCause, KeyValue, PutRevision, UnreadKeyValue } from '../../state/result.js';
+import type { DeleteCause, KeyValue, PutRevision, UnreadKeyValue } from '../../state/model/result.js';
 import type { StoredRevision } from '../member-store.js';
 import { keyValueFrom } from './stored-key-value.js';
 

@@ -13,7 +13,7 @@ import type {
   SessionReply,
   SessionResult,
   TxnOpResult,
-} from '../../state/result.js';
+} from '../../state/model/result.js';
 import { queryFromWire, queryToWire } from './query-codec.js';
 import { keyValueFrom } from './stored-key-value.js';
 

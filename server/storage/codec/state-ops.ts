@@ -1,5 +1,5 @@
 /** The engine operations of one batch of state writes, and what each write adds to the sum over the state. */
-import type { StateWrite } from '../../state/result.js';
+import type { StateWrite } from '../../state/model/result.js';
 import type { EngineOp } from '../engine/engine.js';
 import { stateOp } from './record-ops.js';
 import { ReplyRun } from './reply-run.js';

@@ -1,7 +1,7 @@
 /** A key with its value, as all records of one hold it: our own and those of etcd. */
 import { byteStringFrom } from '../../lib/bytes.js';
 import { safeInteger } from '../../lib/integers.js';
-import type { KeyValue } from '../../state/result.js';
+import type { KeyValue } from '../../state/model/result.js';
 
 interface StoredKeyValue {
   readonly key: Buffer;

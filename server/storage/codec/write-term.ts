@@ -4,7 +4,7 @@
  * choose better: then members that are updated one after the other would seem to differ.
  */
 import { crc32 } from 'node:zlib';
-import type { MemberRecord, SessionReply, StateWrite } from '../../state/result.js';
+import type { MemberRecord, SessionReply, StateWrite } from '../../state/model/result.js';
 import type { EngineOp } from '../engine/engine.js';
 import { stateSubkey } from './keys.js';
 import { isPlain } from './plain-reply.js';

@@ -8,7 +8,7 @@ import { EngineError, engineLimits } from './engine.js';
 import type { Engine, EngineIterator, EngineName, EngineOp, KeyRange, Pair, Pause } from './engine.js';
 import type { DiskCalls } from '../disk-calls.js';
 import { syncFolder } from '../files.js';
-import { asEngineError, WriteLane } from './write-lane.js';
+import { asEngineError, WriteLane } from './write-queue.js';
 
 type Status = 'new' | 'opening' | 'open' | 'closed';
 

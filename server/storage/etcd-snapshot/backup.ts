@@ -3,7 +3,7 @@
  * because the file is written in two passes.
  */
 import { assert } from '../../lib/assert.js';
-import type { AuthRecord } from '../../state/auth/auth-records.js';
+import type { AuthRecord } from '../../state/model/auth-records.js';
 import type { GrantRecord } from '../../state/grant/grant-table.js';
 import type { SessionRecord } from '../../state/session/session-table.js';
 import { stateRange } from '../codec/keys.js';

@@ -6,8 +6,8 @@ import { bytesFrom, byteStringFrom, compareByteStrings } from '../../lib/bytes.j
 import { safeInteger } from '../../lib/integers.js';
 import { WireReader } from '../../lib/wire-reader.js';
 import { WireWriter } from '../../lib/wire-writer.js';
-import type { Right, RoleRecord, UserRecord } from '../../state/auth/auth-records.js';
-import type { LeaseInfo, Revision } from '../../state/result.js';
+import type { Right, RoleRecord, UserRecord } from '../../state/model/auth-records.js';
+import type { LeaseInfo, Revision } from '../../state/model/result.js';
 import { CRC_BYTES } from '../codec/record.js';
 import { causeCodes, causeOf } from '../codec/revision-codec.js';
 import { keyValueFrom } from '../codec/stored-key-value.js';

@@ -2,7 +2,7 @@
  * What etcd has no words for, in a bucket of its own that etcd leaves as it is: our records, each under its key. So one file serves both
  * systems.
  */
-import type { GrantClock, SessionClock } from '../../state/result.js';
+import type { GrantClock, SessionClock } from '../../state/model/result.js';
 import type { GrantRecord } from '../../state/grant/grant-table.js';
 import type { SessionRecord } from '../../state/session/session-table.js';
 import { decodeApplied, decodeStored, encodeApplied } from '../codec/codec.js';

@@ -29,7 +29,7 @@ import { SNAPSHOT_FORMAT } from '../formats.js';
 import { openChunk, openRecords } from './snapshot-frame.js';
 import type { Chunk, SnapshotRecord } from './snapshot-frame.js';
 import { decodeLeaseRecord, decodeRevisionRecord } from '../state-scan.js';
-import type { StateSum } from '../state-sums.js';
+import type { StateSum } from '../state-hash.js';
 import { SnapshotError } from '../storage-errors.js';
 
 /** A snapshot that is whole, verified and durable, and waits to be installed. */

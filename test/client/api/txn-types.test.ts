@@ -1,6 +1,6 @@
 /** What the compiler says of transactions and keyspaces; nothing of it needs a cluster. */
 import { describe, expect, expectTypeOf, it } from 'vitest';
-import type { Client } from '../../../client/api/client.js';
+import type { Client } from '../../../client/client.js';
 import type { Entry } from '../../../client/api/keyspace.js';
 import type { StandardSchema } from '../../../client/api/standard-schema.js';
 import { cmp, del, get, type Op, put, Txn } from '../../../client/api/txn.js';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { Watch, type WatchBatch, type WatchOptions } from '../../../client/api/watch.js';
-import type { StreamNews } from '../../../client/calls/watch-feed.js';
+import type { StreamNews } from '../../../client/calls/stream/watch-feed.js';
 import { type Revision, revision } from '../../../client/core/ids.js';
 import { QuorateError } from '../../../client/core/quorate-error.js';
 import type { KeyRange } from '../../../client/wire/key-range.js';

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { History } from '../../../client/calls/history.js';
 import { type Revision, revision } from '../../../client/core/ids.js';
-import { VirtualClock } from '../../node/virtual-clock.js';
+import { VirtualClock } from '../../server/node/virtual-clock.js';
 
 it('a watch that came further while the cluster was asked is not set back by the answer', async () => {
   const events: string[] = [];

@@ -2,10 +2,10 @@
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { describe, expect, it } from 'vitest';
 import { noTokens } from '../../../client/calls/authenticator.js';
-import { LeaseKeeper, momentOf } from '../../../client/calls/lease-keeper.js';
+import { LeaseKeeper, momentOf } from '../../../client/calls/stream/lease-keeper.js';
 import { leaseIdFrom } from '../../../client/core/ids.js';
 import { StreamRotation } from '../../../client/core/stream-rotation.js';
-import { VirtualClock } from '../../node/virtual-clock.js';
+import { VirtualClock } from '../../server/node/virtual-clock.js';
 import { ScriptedMembers, type ScriptedStream } from '../scripted-streams.js';
 
 const STEP_MS = 5;

@@ -10,7 +10,7 @@ import { ByteWriter } from '../../../client/wire/byte-writer.js';
 import type { KeyValue } from '../../../client/wire/key-value.js';
 import { type PutResult, readOne, readPut } from '../../../client/wire/kv-answers.js';
 import { writePutRequest, writeRangeRequest } from '../../../client/wire/kv-requests.js';
-import { VirtualClock } from '../../node/virtual-clock.js';
+import { VirtualClock } from '../../server/node/virtual-clock.js';
 
 const writer = new ByteWriter();
 const putAnswer = PutResponse.encode(PutResponse.fromPartial({ header: { revision: 7n } })).finish();

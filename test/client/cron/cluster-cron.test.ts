@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import * as imported from 'node-cron';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, type ConnectOptions } from '../../../client/index.js';
-import { clusterCron } from '../../../client/cron/index.js';
+import { clusterCron } from '../../../client/cron-index.js';
 import { systemClock } from '../../../client/lib/clock.js';
 import { createDeferred } from '../../../client/lib/deferred.js';
 import { silentLogger } from '../../../client/lib/logger.js';

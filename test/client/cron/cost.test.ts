@@ -2,7 +2,7 @@
 import { tracingChannel } from 'node:diagnostics_channel';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Client } from '../../../client/index.js';
-import { clusterCron } from '../../../client/cron/index.js';
+import { clusterCron } from '../../../client/cron-index.js';
 import { loadParser } from '../../../client/cron/rule-parser.js';
 import { seededRandom } from '../../../server/lib/random.js';
 import { SdkCluster } from '../sdk-cluster.js';

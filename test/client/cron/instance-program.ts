@@ -1,7 +1,7 @@
 /** An instance in a process of its own: `PRODUCT NAME RULE ENDPOINTS`. Says `ready`, and a line of JSON for each run. */
 import nodeCron from 'node-cron';
 import { connect, type CronRun } from '../../../client/index.js';
-import { clusterCron } from '../../../client/cron/index.js';
+import { clusterCron } from '../../../client/cron-index.js';
 
 const [product, name = '', rule = '', endpoints = ''] = process.argv.slice(2);
 const timezone = 'UTC';

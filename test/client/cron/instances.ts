@@ -4,7 +4,7 @@ import { loadParser } from '../../../client/cron/rule-parser.js';
 import { seededRandom } from '../../../server/lib/random.js';
 import type { Connection, Transport } from '../../../client/transport/transport.js';
 import type { Clock } from '../../../server/lib/clock.js';
-import type { ClockProcess } from '../../node/virtual-clock.js';
+import type { ClockProcess } from '../../server/node/virtual-clock.js';
 import { SdkCluster } from '../sdk-cluster.js';
 
 export interface Start {

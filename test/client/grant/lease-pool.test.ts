@@ -4,7 +4,7 @@ import type { Lease, Leases } from '../../../client/api/lease.js';
 import { LeasePool } from '../../../client/grant/lease-pool.js';
 import { isQuorateError, QuorateError } from '../../../client/index.js';
 import { seededRandom } from '../../../server/lib/random.js';
-import { VirtualClock } from '../../node/virtual-clock.js';
+import { VirtualClock } from '../../server/node/virtual-clock.js';
 
 class Rig {
   readonly clock = new VirtualClock();

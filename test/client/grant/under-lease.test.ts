@@ -3,7 +3,7 @@ import type { LeasePool } from '../../../client/grant/lease-pool.js';
 import { underSharedLease } from '../../../client/grant/under-lease.js';
 import { isQuorateError, QuorateError } from '../../../client/index.js';
 import { seededRandom } from '../../../server/lib/random.js';
-import { VirtualClock } from '../../node/virtual-clock.js';
+import { VirtualClock } from '../../server/node/virtual-clock.js';
 
 it('gives up at its deadline while the shared lease stays at risk', async () => {
   const clock = new VirtualClock();

@@ -16,7 +16,7 @@ import { GrpcConnection } from '../../../client/transport/grpc-connection.js';
 import { TlsCredentials, TlsMaterial } from '../../../client/transport/tls-credentials.js';
 import type { CallStatus } from '../../../client/transport/transport.js';
 import { portThatDropsPackets, portThatStaysSilent, recordSockets } from '../../harness/silent-addresses.js';
-import { VirtualClock } from '../../node/virtual-clock.js';
+import { VirtualClock } from '../../server/node/virtual-clock.js';
 
 function setUp(port: number, settings: Partial<ChannelSettings> = {}) {
   const lookup = vi.spyOn(dns, 'lookup').mockResolvedValue([{ address: '127.0.0.1', family: 4 }] as never);

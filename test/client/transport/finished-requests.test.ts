@@ -2,7 +2,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { callError, GrpcTransport, isQuorateError } from '../../../client/index.js';
 import type { CallStatus, Connection } from '../../../client/index.js';
 import { MaintenanceDefinition, SnapshotResponse } from '@quorate/proto/etcd/maintenance.js';
-import { serveMember, type ServedMember } from '../../rpc/served-member.js';
+import { serveMember, type ServedMember } from '../../server/rpc/served-member.js';
 
 describe('a transport that is used by itself', () => {
   let member: ServedMember | undefined;

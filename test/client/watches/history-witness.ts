@@ -1,6 +1,6 @@
 /** Records everything that happens, beside a member that is left in peace and with nothing of the client's. */
 import { type Event as EventMessage, Event_DeleteCause, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
-import type { Event, KeyValue } from '../../../server/state/result.js';
+import type { Event, KeyValue } from '../../../server/state/model/result.js';
 import { type RawWatch, startRawWatch } from '../../harness/raw-watch.js';
 
 const causes: Readonly<Record<number, NonNullable<Event['cause']>>> = {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Event, KeyValue } from '../../../server/state/result.js';
+import type { Event, KeyValue } from '../../../server/state/model/result.js';
 import { judgeWatched } from './judge.js';
 import { mutations } from './mutations.js';
 import { StoreHistory } from './store-history.js';

@@ -7,7 +7,7 @@
  * hide that its streams broke, but not that a compaction took what its reader needed.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { Event, KeyValue } from '../../../server/state/result.js';
+import type { Event, KeyValue } from '../../../server/state/model/result.js';
 import { checkWatches, isWatched } from '../../checkers/watch-checker.js';
 import type { WatchRecord, WatchSaid } from '../../checkers/watch-record.js';
 import { applyTo, type Contents, type StoreHistory } from './store-history.js';

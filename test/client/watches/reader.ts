@@ -1,6 +1,6 @@
 /** A reader of one watch of the client, and what it notes. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Client } from '../../../client/api/client.js';
+import type { Client } from '../../../client/client.js';
 import type { WatchBatch, WatchOptions } from '../../../client/api/watch.js';
 import { revision } from '../../../client/core/ids.js';
 import type { KeyRange } from '../../../client/wire/key-range.js';

@@ -1,5 +1,5 @@
 /** The history of a store: what it held at any revision, and where in a revision each change stands. */
-import type { Event, KeyValue } from '../../../server/state/result.js';
+import type { Event, KeyValue } from '../../../server/state/model/result.js';
 
 export type Contents = ReadonlyMap<string, KeyValue>;
 

@@ -3,7 +3,7 @@ import type { WatchBatch } from '../../../client/api/watch.js';
 import { leaseIdNumber } from '../../../client/core/ids.js';
 import type { KeyValue as ClientKeyValue } from '../../../client/wire/key-value.js';
 import type { WatchEvent } from '../../../client/wire/watch-wire.js';
-import type { Event, KeyValue } from '../../../server/state/result.js';
+import type { Event, KeyValue } from '../../../server/state/model/result.js';
 
 export interface Asked {
   readonly name: string;

@@ -1,6 +1,6 @@
 /** Writes of every kind, without a pause to speak of, until it is told to stop. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Client } from '../../../client/api/client.js';
+import type { Client } from '../../../client/client.js';
 import { del, type Op, put } from '../../../client/api/txn.js';
 import { isQuorateError } from '../../../client/core/quorate-error.js';
 import { mulberry } from '../mulberry.js';

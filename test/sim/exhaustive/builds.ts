@@ -2,7 +2,7 @@
 import type { Ready } from '../../../server/raft/ready.js';
 import { Raft } from '../../../server/raft/raft.js';
 import type { Message, NodeId } from '../../../server/raft/types.js';
-import { type DiskSave, FakeDisk } from '../../raft/fake-disk.js';
+import { type DiskSave, FakeDisk } from '../../server/raft/fake-disk.js';
 import type { Build } from './member.js';
 
 export const SOUND: Build = {

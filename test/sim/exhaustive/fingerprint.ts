@@ -9,7 +9,7 @@ import type { Core } from '../../../server/raft/core.js';
 import { describeConf, describeEntry, describeHardState, describeMessage } from '../../../server/raft/describe.js';
 import type { Progress } from '../../../server/raft/progress.js';
 import type { Entry, LogIndex } from '../../../server/raft/types.js';
-import type { DiskImage } from '../../raft/fake-disk.js';
+import type { DiskImage } from '../../server/raft/fake-disk.js';
 import type { Member, PendingSave } from './member.js';
 
 export function takeFingerprint(member: Member): string {

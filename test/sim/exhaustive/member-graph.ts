@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto';
 import { InvariantError, assert } from '../../../server/lib/assert.js';
 import { describeMessage } from '../../../server/raft/describe.js';
 import type { LogIndex, Message, NodeId, Role, Term } from '../../../server/raft/types.js';
-import type { DiskImage } from '../../raft/fake-disk.js';
+import type { DiskImage } from '../../server/raft/fake-disk.js';
 import { takeFingerprint } from './fingerprint.js';
 import { type Input, type LivingInput, describeInput } from './input.js';
 import { type Log, Logs } from './logs.js';

@@ -10,8 +10,8 @@ import { checkState, checkStep } from '../../../server/raft/invariants.js';
 import type { Raft, RaftStatus } from '../../../server/raft/raft.js';
 import type { Ready } from '../../../server/raft/ready.js';
 import type { Entry, HardState, Message, NodeId, Term } from '../../../server/raft/types.js';
-import { ClusterChecks } from '../../raft/cluster-checks.js';
-import type { DiskImage, FakeDisk } from '../../raft/fake-disk.js';
+import { ClusterChecks } from '../../server/raft/cluster-checks.js';
+import type { DiskImage, FakeDisk } from '../../server/raft/fake-disk.js';
 import type { LivingInput } from './input.js';
 import { type CreateRaft, openRaft } from './open-raft.js';
 

@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from 'vitest';
 import type { Message, NodeId } from '../../../server/raft/types.js';
-import type { DiskImage } from '../../raft/fake-disk.js';
+import type { DiskImage } from '../../server/raft/fake-disk.js';
 import type { Bounds } from './bounds.js';
 import {
   CREDULOUS_LEADER,

@@ -5,7 +5,7 @@
  */
 import { InvariantError, assert } from '../../../server/lib/assert.js';
 import type { ConfState } from '../../../server/raft/types.js';
-import type { DiskImage } from '../../raft/fake-disk.js';
+import type { DiskImage } from '../../server/raft/fake-disk.js';
 import type { Bounds } from './bounds.js';
 import { Frontier } from './frontier.js';
 import { type History, Histories } from './histories.js';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { FoundingRounds, type Question, verdictOf } from '../../../server/founding.js';
-import { areSameFounders, type Founders } from '../../../server/storage/founders.js';
+import { FoundingRounds, type Question, verdictOf } from '../../../server/bootstrap/new-cluster.js';
+import { areSameFounders, type Founders } from '../../../server/storage/data-dir/bootstrap-disks.js';
 import { type FoundingOptions, type Rounds, runFounding } from './run.js';
 
 const SEEDS = 20_000;

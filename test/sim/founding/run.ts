@@ -2,13 +2,13 @@
  * The start of a new cluster, one step of one member at a time, in an order that a seed decides: members start, ask each other, die and
  * lose their disks at any moment. What they conclude is the product's own code; disks and answers are played.
  */
-import { type Answers, FoundingRounds, type Question, type Verdict } from '../../../server/founding.js';
-import { isNobodyLeft } from '../../../server/join.js';
+import { type Answers, FoundingRounds, type Question, type Verdict } from '../../../server/bootstrap/new-cluster.js';
+import { isNobodyLeft } from '../../../server/bootstrap/join.js';
 import type { Random } from '../../../server/lib/random.js';
 import type { NodeId } from '../../../server/raft/types.js';
 import type { Description } from '../../../server/storage/codec/description.js';
-import { datedDisk, firstNumberOf, type Founders, isDated } from '../../../server/storage/founders.js';
-import { chance, pick, streamOf } from '../draws.js';
+import { datedDisk, firstNumberOf, type Founders, isDated } from '../../../server/storage/data-dir/bootstrap-disks.js';
+import { chance, pick, streamOf } from '../plan/draws.js';
 
 /** What a member makes of the answers. A planted bug has another one. */
 export interface Rounds {

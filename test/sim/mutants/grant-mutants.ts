@@ -179,7 +179,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     hazard: 'A write of the holder before comes after those of the present one.',
     replacements: [
       {
-        file: 'state/grant/fence-mark.ts',
+        file: 'state/mvcc/fence-mark.ts',
         find: '  return Number(mark) <= token ? undefined',
         replace: '  return Number(mark) <= token + 1 ? undefined',
       },
@@ -272,7 +272,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     hazard: 'The time is told in its own rhythm only, so a short delay becomes a long one.',
     replacements: [
       {
-        file: 'node/session-time.ts',
+        file: 'node/propose/cluster-time.ts',
         find: 'sessions.hasOverdue || grants.isTimeWanted(sessions.timeMs + Math.floor(passed));',
         replace: 'sessions.hasOverdue;',
       },
@@ -329,7 +329,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     hazard: 'Only the first token is ever marked.',
     replacements: [
       {
-        file: 'state/grant/fence-mark.ts',
+        file: 'state/mvcc/fence-mark.ts',
         find: '  if (markAt(store, key) === String(token)) return undefined;',
         replace: '  if (store.live(key) !== undefined) return undefined;',
       },
@@ -340,7 +340,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     hazard: 'Who is promoted because a lease ended is told when anything else happens to the name.',
     replacements: [
       {
-        file: 'state/lease/lease-commands.ts',
+        file: 'state/lease-commands.ts',
         find: "return { result: { kind: 'leaseExpire', expired }, events, writes, grantNames: grants.names };",
         replace: "return { result: { kind: 'leaseExpire', expired }, events, writes, grantNames: [] };",
       },

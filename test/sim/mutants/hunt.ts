@@ -1,8 +1,8 @@
 /** Looks for one planted bug: runs the simulator over a copy that has it, seed by seed, until something is violated. */
 import { join } from 'node:path';
-import type { Plan } from '../plan-types.js';
-import { runMany } from '../run-many.js';
-import type { Violation } from '../seed-result.js';
+import type { Plan } from '../plan/plan-types.js';
+import { runMany } from '../runner/run-many.js';
+import type { Violation } from '../runner/seed-result.js';
 import type { Mutant } from './mutant.js';
 import { copyWith, removeCopy } from './mutant-copy.js';
 
@@ -27,7 +27,7 @@ export async function hunt(mutant: Mutant, plans: Iterable<Plan>, tell: (seed: n
     await runMany({
       plans,
       workers: 1,
-      program: { file: join(folder, 'test/sim/run-many-worker.ts'), cwd: folder },
+      program: { file: join(folder, 'test/sim/runner/run-many-worker.ts'), cwd: folder },
       onResult: ({ plan, violation }) => {
         seeds += 1;
         // A run that is only slow proves nothing.

@@ -2,7 +2,7 @@
 import type { Mutant, Replacement } from './mutant.js';
 
 const KEEPER = 'node/lease/lease-keeper.ts';
-const COMMANDS = 'state/lease/lease-commands.ts';
+const COMMANDS = 'state/lease-commands.ts';
 const WRITER = 'state/mvcc/revision-writer.ts';
 const TABLE = 'state/lease/lease-table.ts';
 

@@ -7,7 +7,7 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     hazard: 'The level rises while a learner runs the older release: it applies the log, too.',
     replacements: [
       {
-        file: 'node/cluster-level.ts',
+        file: 'node/propose/cluster-level.ts',
         find: '[...raft.conf.voters, ...raft.conf.learners]',
         replace: 'raft.conf.voters',
       },
@@ -18,7 +18,7 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     hazard: 'The level rises while a member is down, which may come back with the older release.',
     replacements: [
       {
-        file: 'node/cluster-level.ts',
+        file: 'node/propose/cluster-level.ts',
         find: 'if (knows === undefined) return `${memberName(id)} is not connected, and may run an older release`;',
         replace: 'if (knows === undefined) continue;',
       },
@@ -29,7 +29,7 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     hazard: 'What a follower forwards enters the log before every member knows it.',
     replacements: [
       {
-        file: 'node/placement.ts',
+        file: 'node/propose/router.ts',
         find: "forward.level === 0 ? 'reached'",
         replace: "forward.level >= 0 ? 'reached'",
       },
@@ -40,7 +40,7 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     hazard: 'A member that was restarted, or took a snapshot, believes in the level of the beginning.',
     replacements: [
       {
-        file: 'node/rebuild.ts',
+        file: 'node/apply/rebuild.ts',
         find: 'new StateRebuild({ revision, level,',
         replace: 'new StateRebuild({ revision, level: 0 * level,',
       },

@@ -3,9 +3,9 @@
  * simulator to find it. Prints the table for the README. Leaves with 0, with 1 when a bug was not found, with 2 when the
  * command line makes no sense; a bug that does not fit the sources any more ends it at once, by name.
  */
-import type { Plan } from '../plan-types.js';
-import { drawPlan } from '../draw-plan.js';
-import { UsageError } from '../usage-error.js';
+import type { Plan } from '../plan/plan-types.js';
+import { drawPlan } from '../plan/draw-plan.js';
+import { UsageError } from '../runner/usage-error.js';
 import { type Hunt, hunt } from './hunt.js';
 import { hunted, huntTable, huntTotals } from './hunt-report.js';
 import { type KnownSeeds, readKnownSeeds, writeKnownSeeds } from './known-seeds.js';

@@ -18,7 +18,7 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
     hazard: 'Clients and members are told of some that are gone, and not of those that came.',
     replacements: [
       {
-        file: 'node/applier.ts',
+        file: 'node/apply/applier.ts',
         find: 'if (commands.length > 0) for',
         replace: "if (commands.length > 0 && entry.kind !== 'conf') for",
       },

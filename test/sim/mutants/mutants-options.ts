@@ -1,8 +1,8 @@
 /** The command line of the hunt for planted bugs. */
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
-import { SEED_MAX } from '../main-options.js';
-import { UsageError } from '../usage-error.js';
+import { SEED_MAX } from '../runner/main-options.js';
+import { UsageError } from '../runner/usage-error.js';
 import type { Mutant } from './mutant.js';
 
 export interface MutantsOptions {

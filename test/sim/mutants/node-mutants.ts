@@ -7,7 +7,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     hazard: 'A confirmed read does not wait until this member has applied as far as it must.',
     replacements: [
       {
-        file: 'node/reads.ts',
+        file: 'node/read/reads.ts',
         find: 'this.#confirmed.push({ index: state.index, waiters, askedAt });',
         replace: 'this.#confirmed.push({ index: Math.min(state.index, 0), waiters, askedAt });',
       },
@@ -29,7 +29,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     hazard: 'What the disk says is applied stays behind when a command is refused.',
     replacements: [
       {
-        file: 'node/applier.ts',
+        file: 'node/apply/applier.ts',
         find:
           'if (commands.length > 0) for (const logged of commands) this.#applyCommand(entry, logged);\n' +
           '      else this',
@@ -39,18 +39,18 @@ export const NODE_MUTANTS: readonly Mutant[] = [
           '        if (!isDone) continue;\n      } else this',
       },
       {
-        file: 'node/applier.ts',
+        file: 'node/apply/applier.ts',
         find: 'this.#parts.proposals.entryApplied(entry.term, this.#ownSeq(id), applied);',
         replace:
           'this.#parts.proposals.entryApplied(entry.term, this.#ownSeq(id), applied);\n    return applied.outcome.ok;',
       },
       {
-        file: 'node/applier.ts',
+        file: 'node/apply/applier.ts',
         find: '}: LoggedCommand): void {',
         replace: '}: LoggedCommand): boolean {',
       },
       {
-        file: 'node/applier.ts',
+        file: 'node/apply/applier.ts',
         find: 'raft.applied(this.#point.index);',
         replace: 'raft.applied(entries.at(-1)?.index ?? this.#point.index);',
       },
@@ -62,14 +62,14 @@ export const NODE_MUTANTS: readonly Mutant[] = [
       'A proposal is answered by whatever is applied at its index, though another leader put something else there. The end of its term does not drop it any more.',
     replacements: [
       {
-        file: 'node/applier.ts',
+        file: 'node/apply/applier.ts',
         find: 'this.#parts.proposals.entryApplied(entry.term, this.#ownSeq(id), applied);',
         replace:
           'const { proposals } = this.#parts;\n' +
           '    proposals.entryApplied(entry.term, proposals.placedAt(entry.index) ?? this.#ownSeq(id), applied);',
       },
       {
-        file: 'node/proposals.ts',
+        file: 'node/propose/proposals.ts',
         find: '  expire(now: number): void {',
         replace:
           '  placedAt(index: LogIndex): number | undefined {\n' +
@@ -79,7 +79,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
           '  expire(now: number): void {',
       },
       {
-        file: 'node/proposals.ts',
+        file: 'node/propose/proposals.ts',
         find: "this.#fail(proposal, new QuorateError('PROPOSAL_DROPPED', 'another leader took its place in the log'));",
         replace: 'continue;',
       },
@@ -90,7 +90,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     hazard: 'A forward that the network doubles, or that is sent again, is appended again.',
     replacements: [
       {
-        file: 'node/forwards.ts',
+        file: 'node/propose/forwards.ts',
         find: 'if (sender === undefined || this.#isSeen(sender, key.attempt)) return false;',
         replace: 'if (sender === undefined) return false;',
       },
@@ -101,7 +101,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     hazard: 'The leader cannot tell that it took the silent one already, and appends it again.',
     replacements: [
       {
-        file: 'node/proposals.ts',
+        file: 'node/propose/proposals.ts',
         find: 'this.#sent(proposal, term, attempt, now);\n      silent.push({ attempt, data, level });',
         replace: 'silent.push({ attempt: this.forwarded(proposal, term, now), data, level });',
       },
@@ -112,7 +112,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     hazard: 'A deposed leader says that it never took what it took, and its sender proposes it again.',
     replacements: [
       {
-        file: 'node/forwards.ts',
+        file: 'node/propose/forwards.ts',
         find: 'if (key.term <= this.#bornTerm || key.term < this.#term) return false;',
         replace: 'if (key.term <= this.#bornTerm || key.term <= this.#term) return true;',
       },
@@ -123,7 +123,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     hazard: 'A write that stands in a log when its time is up counts as not done, and is applied later.',
     replacements: [
       {
-        file: 'node/proposals.ts',
+        file: 'node/propose/proposals.ts',
         find: "return proposal.place.kind === 'waiting'\n    ? new QuorateError('DEADLINE_EXCEEDED'",
         replace: "return proposal.place.kind !== 'forwarded'\n    ? new QuorateError('DEADLINE_EXCEEDED'",
       },
@@ -134,7 +134,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     hazard: 'The snapshot that replaced the log may well hold the write.',
     replacements: [
       {
-        file: 'node/proposals.ts',
+        file: 'node/propose/proposals.ts',
         find: "new QuorateError('OUTCOME_UNKNOWN', 'a snapshot replaced the log it stood in')",
         replace: "new QuorateError('PROPOSAL_DROPPED', 'a snapshot replaced the log it stood in')",
       },
@@ -145,7 +145,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     hazard: 'Snapshots and restarts bring back members that were removed, and forget those that were added.',
     replacements: [
       {
-        file: 'node/applier.ts',
+        file: 'node/apply/applier.ts',
         find: "conf: entry.kind === 'conf' ? entry.conf : this.#point.conf,",
         replace: 'conf: this.#point.conf,',
       },
@@ -156,7 +156,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     hazard: 'The member goes on and promises what its disk has refused.',
     replacements: [
       {
-        file: 'node/save-lane.ts',
+        file: 'node/persist/save-queue.ts',
         find: 'this.#hasFailed = true;\n        this.#inFlight = undefined;\n        this.#events.failed(error);',
         replace: 'void error;\n        this.#finished(pending);',
       },
@@ -190,22 +190,22 @@ export const NODE_MUTANTS: readonly Mutant[] = [
       'The log goes, synced, before the state that stands for it is written. No tail is kept, which would hide it, and the assertions of lane and store are gone, too.',
     replacements: [
       {
-        file: 'node/log-trim.ts',
+        file: 'node/persist/log-trim.ts',
         find: 'const wanted = Math.min(durableIndex - options.snapshotCatchUpEntries, neededIndex);',
         replace: 'const wanted = Math.min(durableIndex, neededIndex);',
       },
       {
-        file: 'node/housekeeping.ts',
+        file: 'node/persist/housekeeping.ts',
         find: 'const durableIndex = lane.durablePoint.index;',
         replace: 'const durableIndex = raft.appliedIndex;',
       },
       {
-        file: 'node/save-lane.ts',
+        file: 'node/persist/save-queue.ts',
         find: "    assert(trimTo.index <= this.#durable.index, 'trim beyond the durable state', { index: trimTo.index });\n",
         replace: '',
       },
       {
-        file: 'node/save-lane.ts',
+        file: 'node/persist/save-queue.ts',
         find: '      ...(pending.trimTo === undefined ? {} : { trimTo: pending.trimTo }),\n    };\n',
         replace:
           '    };\n    if (pending.trimTo !== undefined) await this.#store.save({ trimTo: pending.trimTo }, { sync: true });\n',

@@ -2,13 +2,13 @@
 import type { Mutant } from './mutant.js';
 
 const LEASE = 'client/api/lease.ts';
-const KEEPER = 'client/calls/lease-keeper.ts';
+const KEEPER = 'client/calls/stream/lease-keeper.ts';
 const DEADLINE = 'client/core/lease-deadline.ts';
 const ACQUIRE = 'client/grant/acquire.ts';
 const GRANT = 'client/grant/grant.ts';
-const ELECTION = 'client/grant/election.ts';
-const MUTEX = 'client/grant/mutex.ts';
-const KEPT = 'client/grant/kept-lock.ts';
+const ELECTION = 'client/recipes/election.ts';
+const MUTEX = 'client/recipes/mutex.ts';
+const KEPT = 'client/recipes/kept-lock.ts';
 
 export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   {
@@ -250,12 +250,12 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     hazard: 'A member that is behind takes it back.',
     replacements: [
       {
-        file: 'client/calls/observe-stream.ts',
+        file: 'client/calls/stream/observe-stream.ts',
         find: '      if (observed.change <= this.#change) return;\n',
         replace: '',
       },
       {
-        file: 'client/calls/observe-stream.ts',
+        file: 'client/calls/stream/observe-stream.ts',
         find: 'observeMessage(name, Math.max(0, this.#change))',
         replace: 'observeMessage(name, 0)',
       },

@@ -42,12 +42,12 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     hazard: "Each member goes by its own clock instead of the leader's word.",
     replacements: [
       {
-        file: 'node/applier.ts',
+        file: 'node/apply/applier.ts',
         find: '  /** Events of one revision, in order. */',
         replace: '  readonly now: () => number;\n  /** Events of one revision, in order. */',
       },
       {
-        file: 'node/applier.ts',
+        file: 'node/apply/applier.ts',
         find: 'const applied = this.#machine.apply(command, entry.term, entry.index, stamp, caller);',
         replace:
           "const timed = command.kind === 'clusterTime' ? { ...command, ms: Math.floor(this.#parts.now()) } : command;\n" +
@@ -226,7 +226,7 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     hazard: 'The SDK asks any member, and forgets to say how new its state must be.',
     replacements: [
       {
-        file: 'client/calls/freshness.ts',
+        file: 'client/calls/session/freshness.ts',
         find: 'seen === undefined ? linearizableFreshness : sessionFreshness(seen);',
         replace: 'seen === undefined ? linearizableFreshness : sessionFreshness(0);',
       },

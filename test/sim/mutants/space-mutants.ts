@@ -7,7 +7,7 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'alarm forgotten at a restart',
     hazard: 'A member that was restarted, or took a snapshot, stores what all others refuse.',
-    replacements: [{ file: 'node/rebuild.ts', find: 'rebuild.addAlarms(slice)', replace: 'void slice' }],
+    replacements: [{ file: 'node/apply/rebuild.ts', find: 'rebuild.addAlarms(slice)', replace: 'void slice' }],
   },
   {
     name: 'put in the other branch overlooked',
@@ -25,7 +25,7 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     hazard: 'One member that is gone for good keeps the whole cluster from writing.',
     replacements: [
       {
-        file: 'member/space-alarm.ts',
+        file: 'member/maintenance/space-alarm.ts',
         find: 'this.#ownChange() ?? this.#missingChange()',
         replace: 'this.#ownChange()',
       },

@@ -19,12 +19,12 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     hazard: 'A member that was restarted compares with nothing, and decides a transaction otherwise than the others.',
     replacements: [
       {
-        file: 'node/applier.ts',
+        file: 'node/apply/applier.ts',
         find: 'lane.isFull || this.#mustRead(commands)',
         replace: 'lane.isFull',
       },
       {
-        file: 'state/held-value.ts',
+        file: 'state/model/held-value.ts',
         find: "  assert(isInMemory(kv), 'a value is looked at that was not read', { revision: kv.modRevision });\n  return kv;",
         replace: "  return isInMemory(kv) ? kv : { ...kv, value: '' };",
       },
@@ -78,12 +78,12 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     hazard: 'A put is refused or not by the time at which a member comes to apply it.',
     replacements: [
       {
-        file: 'node/applier.ts',
+        file: 'node/apply/applier.ts',
         find: '  /** Events of one revision, in order. */',
         replace: '  readonly wallTime: () => number;\n  /** Events of one revision, in order. */',
       },
       {
-        file: 'node/applier.ts',
+        file: 'node/apply/applier.ts',
         find: 'const applied = this.#machine.apply(command, entry.term, entry.index, stamp, caller);',
         replace:
           "const isLate = command.kind === 'put' && this.#parts.wallTime() % 1000 < 20;\n" +

@@ -23,7 +23,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     hazard: 'All writes of a request but the first are a batch of their own.',
     replacements: [
       {
-        file: 'node/save-lane.ts',
+        file: 'node/persist/save-queue.ts',
         find: '    const batch: SaveBatch = {',
         replace:
           "    const isLater = (write: StateWrite): boolean => write.kind === 'putRevision' && write.revision.sub > 0;\n" +
@@ -32,7 +32,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
           '    const batch: SaveBatch = {',
       },
       {
-        file: 'node/save-lane.ts',
+        file: 'node/persist/save-queue.ts',
         find: 'if (Object.keys(batch).length > 0) await this.#store.save(batch, { sync: pending.mustSync });',
         replace:
           'if (Object.keys(batch).length > 0) await this.#store.save(batch, { sync: pending.mustSync });\n' +
@@ -47,7 +47,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     replacements: [
       { file: 'node/limits.ts', find: 'lazyWriteMs: 50,', replace: 'lazyWriteMs: 0,' },
       {
-        file: 'storage/engine/write-lane.ts',
+        file: 'storage/engine/write-queue.ts',
         find: 'this.#carried = mustSync || this.#mayLose ? [] : fresh;',
         replace: 'this.#carried = [];',
       },
@@ -99,12 +99,12 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
       },
       {
         // Its sync would cover the switch.
-        file: 'node/save-lane.ts',
+        file: 'node/persist/save-queue.ts',
         find: 'await this.#store.save(batch, { sync: pending.mustSync });',
         replace: 'await this.#store.save(batch, { sync: pending.mustSync && pending.snapshot === undefined });',
       },
       {
-        file: 'storage/engine/write-lane.ts',
+        file: 'storage/engine/write-queue.ts',
         find: 'const mustSync = sync || (hasCarried && fresh.length > 0) || isTooLarge;',
         replace: 'const mustSync = sync;',
       },

@@ -34,7 +34,7 @@ export const SUM_MUTANTS: readonly Mutant[] = [
     hazard: 'A member answers with the state that it has now, so a leader that is right takes itself for wrong.',
     replacements: [
       {
-        file: 'node/state-comparison.ts',
+        file: 'node/apply/hash-check.ts',
         find: 'const own = store.sums.at(index);\n    if (own === undefined) return;',
         replace: 'const own = store.sums.latest;',
       },
@@ -45,7 +45,7 @@ export const SUM_MUTANTS: readonly Mutant[] = [
     hazard: 'Whoever joins seems to differ from the others, and right members stop.',
     replacements: [
       {
-        file: 'node/state-comparison.ts',
+        file: 'node/apply/hash-check.ts',
         find: 'this.#reached.set(id, raft.commitIndex);',
         replace: 'this.#reached.set(id, 0);',
       },

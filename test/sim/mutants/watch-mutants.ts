@@ -316,7 +316,7 @@ const historyMutants: readonly Mutant[] = [
     hazard: 'A compaction takes what is being read.',
     replacements: [
       {
-        file: 'member/watch-history.ts',
+        file: 'member/watch/watch-history.ts',
         find: 'const pin = machine.pin({ main: from, sub: 0 });',
         replace: 'const pin = machine.pin({ main: Number.MAX_SAFE_INTEGER, sub: 0 });',
       },
@@ -327,7 +327,7 @@ const historyMutants: readonly Mutant[] = [
     hazard: 'Old revisions stay on the disk for ever.',
     replacements: [
       {
-        file: 'member/watch-history.ts',
+        file: 'member/watch/watch-history.ts',
         find: '    } finally {\n      pin.release();\n    }',
         replace: '    } finally {\n      void pin;\n    }',
       },
@@ -336,14 +336,14 @@ const historyMutants: readonly Mutant[] = [
   {
     name: 'history read before it is written',
     hazard: 'What was applied and is not yet on the disk is missing from the slice.',
-    replacements: [{ file: 'member/watch-history.ts', find: '      await this.#node.written();\n', replace: '' }],
+    replacements: [{ file: 'member/watch/watch-history.ts', find: '      await this.#node.written();\n', replace: '' }],
   },
   {
     name: 'history cut within a revision',
     hazard: 'A slice that has become too large ends anywhere, and says that its last revision is whole.',
     replacements: [
       {
-        file: 'member/watch-history.ts',
+        file: 'member/watch/watch-history.ts',
         find: 'if (bytes >= this.#limits.sliceBytesMax && record.revision.main !== last) return { records, to: last };',
         replace: 'if (bytes >= this.#limits.sliceBytesMax) return { records, to: last };',
       },
@@ -354,7 +354,7 @@ const historyMutants: readonly Mutant[] = [
     hazard: 'History shows a key before a change as it was one revision too early.',
     replacements: [
       {
-        file: 'member/watch-history.ts',
+        file: 'member/watch/watch-history.ts',
         find: 'const opened = machine.openRange(keyQuery(record.kv.key), afterAllOf(before));',
         replace:
           'const opened = machine.openRange(keyQuery(record.kv.key), afterAllOf(Math.max(before - 1, machine.compactedRevision, 1)));',
@@ -405,7 +405,7 @@ const historyMutants: readonly Mutant[] = [
     hazard: 'A slice that was read while a snapshot replaced the state counts, whatever was still there to be read.',
     replacements: [
       {
-        file: 'member/watch-history.ts',
+        file: 'member/watch/watch-history.ts',
         find: 'return this.#node.machine === machine && this.#node.isServing;',
         replace: 'return this.#node.machine.revision >= machine.revision;',
       },

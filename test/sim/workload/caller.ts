@@ -2,13 +2,13 @@
  * Makes calls on behalf of all clients of a run and records each with its outcome. A call that has no answer when its
  * client's patience ends is of unknown outcome, and the client goes on; what the member says later changes nothing.
  */
-import type { Caller as UserId } from '../../../server/state/auth/caller.js';
+import type { Caller as UserId } from '../../../server/state/model/caller.js';
 import { createDeferred } from '../../../server/lib/deferred.js';
 import type { Call, Operation, Outcome } from '../../checkers/operation.js';
-import type { Target, WorkloadPorts } from '../workload-ports.js';
+import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import { describeCall, describeOutcome } from './describe-call.js';
 import type { Findings } from './findings.js';
-import { isRightsRefusal } from '../step-checks-rights.js';
+import { isRightsRefusal } from '../checks/rights.js';
 import { type Known, MemberLives } from './member-lives.js';
 import { isRead, rejectionOf } from './outcome-codes.js';
 import { askedOf, isStale, type Received, send, WrongShape } from './request.js';

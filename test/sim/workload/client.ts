@@ -1,9 +1,9 @@
 /** One client: plays one play after the other, and thinks in between, until it is told to end. */
 import type { Random } from '../../../server/lib/random.js';
-import { type Caller as UserId, NOBODY } from '../../../server/state/auth/caller.js';
+import { type Caller as UserId, NOBODY } from '../../../server/state/model/caller.js';
 import type { Call, Operation } from '../../checkers/operation.js';
-import { isRightsRefusal } from '../step-checks-rights.js';
-import type { Target, WorkloadPorts } from '../workload-ports.js';
+import { isRightsRefusal } from '../checks/rights.js';
+import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import type { Caller } from './caller.js';
 import { between, chance, pick, pickWeighted } from './draw.js';
 import { ENDLESS_MS } from './mix.js';

@@ -1,9 +1,9 @@
 /** A process that runs schedules, and the next one after its end, until it is told to end. */
 import type { Logger } from '../../../client/lib/logger.js';
 import type { Random } from '../../../server/lib/random.js';
-import { longTail } from '../draws.js';
-import { WALL_START } from '../member-clock.js';
-import { CRON_NAMESPACE } from '../step-checks-cron.js';
+import { longTail } from '../plan/draws.js';
+import { WALL_START } from '../world/member-clock.js';
+import { CRON_NAMESPACE } from '../checks/cron.js';
 import { connectSdk } from './sdk-connect.js';
 import { CronLife, type CronParts } from './cron-life.js';
 import { chance, pick } from './draw.js';

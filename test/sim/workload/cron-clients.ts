@@ -2,10 +2,10 @@
 import { type Random, seededRandom } from '../../../server/lib/random.js';
 import type { FinalHistory } from '../../checkers/final-history.js';
 import type { Operation } from '../../checkers/operation.js';
-import { longTail, streamOf } from '../draws.js';
-import { WALL_START } from '../member-clock.js';
-import type { Plan } from '../plan-types.js';
-import type { WorkloadPorts } from '../workload-ports.js';
+import { longTail, streamOf } from '../plan/draws.js';
+import { WALL_START } from '../world/member-clock.js';
+import type { Plan } from '../plan/plan-types.js';
+import type { WorkloadPorts } from '../world/workload-ports.js';
 import { CronClient } from './cron-client.js';
 import { drawCronMix } from './cron-mix.js';
 import { CronTold } from './cron-told.js';

@@ -1,9 +1,9 @@
 /** One process that runs schedules, from its connecting to its end. */
 import type { Client, CronRun, Schedule } from '../../../client/index.js';
 import type { Random } from '../../../server/lib/random.js';
-import { longTail } from '../draws.js';
-import { WALL_START } from '../member-clock.js';
-import type { HeldGrant, Holding, SdkProcess, WorkloadPorts } from '../workload-ports.js';
+import { longTail } from '../plan/draws.js';
+import { WALL_START } from '../world/member-clock.js';
+import type { HeldGrant, Holding, SdkProcess, WorkloadPorts } from '../world/workload-ports.js';
 import type { CronMix, CronRelease } from './cron-mix.js';
 import type { CronTold } from './cron-told.js';
 import { chance } from './draw.js';

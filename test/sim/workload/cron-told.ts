@@ -3,10 +3,10 @@ import { checkCalm } from '../../checkers/cron-calm.js';
 import { checkSchedule, type CronContext } from '../../checkers/cron-checker.js';
 import type { CronCalm, CronInstance, CronStart } from '../../checkers/cron-record.js';
 import { storyFrom } from '../../checkers/cron-story.js';
-import { areMembersInTime } from '../draw-member-clocks.js';
-import { WALL_START } from '../member-clock.js';
-import type { Plan } from '../plan-types.js';
-import type { CronRecords, HeldRecords, Holding } from '../workload-ports.js';
+import { areMembersInTime } from '../plan/draw-member-clocks.js';
+import { WALL_START } from '../world/member-clock.js';
+import type { Plan } from '../plan/plan-types.js';
+import type { CronRecords, HeldRecords, Holding } from '../world/workload-ports.js';
 import type { Findings } from './findings.js';
 
 /** Of two members' clocks, and of a slot that is taken up as it comes. */

@@ -4,7 +4,7 @@
  */
 import type { FinalHistory } from '../../checkers/final-history.js';
 import type { KeyValue } from '../../checkers/operation.js';
-import type { Target } from '../workload-ports.js';
+import type { Target } from '../world/workload-ports.js';
 import { ALL_KEYS } from './keys.js';
 import { persist, type PersistParts } from './persist.js';
 import type { RevisionGaps } from './revision-gaps.js';

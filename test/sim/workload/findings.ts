@@ -1,5 +1,5 @@
 /** What was noticed against the cluster while it ran, before any checker looks at the whole history. */
-import type { Finding } from '../workload-ports.js';
+import type { Finding } from '../world/workload-ports.js';
 
 /** The first ones tell the story; a member gone mad would fill the memory with the rest. */
 const FINDINGS_MAX = 100;

@@ -1,7 +1,7 @@
 /** Makes calls about grants and records each with its outcome, as caller.ts does for those on keys. They may overlap. */
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import type { RequestOptions } from '../../../server/member/member.js';
-import type { PutCommand, TxnCommand } from '../../../server/state/command.js';
+import type { PutCommand, TxnCommand } from '../../../server/state/model/command.js';
 import {
   describeGrantCall,
   describeGrantOutcome,
@@ -10,7 +10,7 @@ import {
   type GrantOperation,
   type GrantOutcome,
 } from '../../checkers/grant-operation.js';
-import type { Target, WorkloadPorts } from '../workload-ports.js';
+import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import type { Findings } from './findings.js';
 import { isGrantDoubt, isGrantRefusal } from './outcome-codes.js';
 import type { Tally } from './tally.js';

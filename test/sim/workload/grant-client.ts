@@ -3,9 +3,9 @@
  * not answered it asks for again, under the same attempt id, wherever; and sometimes it asks twice at once.
  */
 import type { Random } from '../../../server/lib/random.js';
-import type { GrantWish } from '../../../server/state/grant/grant-entry.js';
+import type { GrantWish } from '../../../server/state/model/grant-entry.js';
 import type { GrantAnswer, GrantCall, GrantOperation } from '../../checkers/grant-operation.js';
-import type { Target, WorkloadPorts } from '../workload-ports.js';
+import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import { between, chance, pick, pickWeighted } from './draw.js';
 import type { GrantBoard } from './grant-board.js';
 import type { GrantCaller } from './grant-caller.js';

@@ -1,6 +1,6 @@
 /** What a play of a client with grants may use. */
 import type { Random } from '../../../server/lib/random.js';
-import type { GrantWish } from '../../../server/state/grant/grant-entry.js';
+import type { GrantWish } from '../../../server/state/model/grant-entry.js';
 import type { GrantAnswer, GrantCall, GrantOperation } from '../../checkers/grant-operation.js';
 import type { GrantBoard } from './grant-board.js';
 import type { GrantMix } from './grant-mix.js';

@@ -3,10 +3,10 @@
  * members can be made to lie.
  */
 import { Tally } from './tally.js';
-import { runPlan } from '../run-seed.js';
-import type { Plan } from '../plan-types.js';
+import { runPlan } from '../runner/run-seed.js';
+import type { Plan } from '../plan/plan-types.js';
 import type { Member } from '../../../server/member/member.js';
-import type { Finding, MakeWorkload, Target } from '../workload-ports.js';
+import type { Finding, MakeWorkload, Target } from '../world/workload-ports.js';
 import { lyingWatches, type WatchLie } from './lying-watches.js';
 import { makeWorkload } from './workload.js';
 

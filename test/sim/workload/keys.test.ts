@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../server/lib/random.js';
-import type { Plan } from '../plan-types.js';
+import type { Plan } from '../plan/plan-types.js';
 import { Keys } from './keys.js';
 import { drawMix, REGISTER_CLIENTS_MAX } from './mix.js';
 

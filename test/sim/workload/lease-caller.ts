@@ -13,7 +13,7 @@ import {
   type LeaseOperation,
   type LeaseOutcome,
 } from '../../checkers/lease-operation.js';
-import type { Target, WorkloadPorts } from '../workload-ports.js';
+import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import type { Findings } from './findings.js';
 import { MemberLives } from './member-lives.js';
 import { isLeaseRefusal } from './outcome-codes.js';

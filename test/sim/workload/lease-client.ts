@@ -5,7 +5,7 @@
 import type { Random } from '../../../server/lib/random.js';
 import type { LeaseCall, LeaseOperation } from '../../checkers/lease-operation.js';
 import type { Call, Operation } from '../../checkers/operation.js';
-import type { Target, WorkloadPorts } from '../workload-ports.js';
+import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import type { Caller } from './caller.js';
 import { between, chance, pick, pickWeighted } from './draw.js';
 import type { HeldLeases } from './held-leases.js';

@@ -2,9 +2,9 @@
 import { seededRandom } from '../../../server/lib/random.js';
 import { checkLeases } from '../../checkers/lease-checker.js';
 import type { Operation } from '../../checkers/operation.js';
-import { streamOf } from '../draws.js';
-import type { Plan } from '../plan-types.js';
-import type { Finding, WorkloadPorts } from '../workload-ports.js';
+import { streamOf } from '../plan/draws.js';
+import type { Plan } from '../plan/plan-types.js';
+import type { Finding, WorkloadPorts } from '../world/workload-ports.js';
 import type { Caller } from './caller.js';
 import type { Findings } from './findings.js';
 import { HeldLeases } from './held-leases.js';

@@ -3,10 +3,10 @@
  * of it on one stream is recorded by itself, and all of them together as if they had been one.
  */
 import type { WatchSpec } from '../../../server/member/member.js';
-import type { Event } from '../../../server/state/result.js';
+import type { Event } from '../../../server/state/model/result.js';
 import type { WatchHistory, WatchRecord, WatchSaid } from '../../checkers/watch-record.js';
 import { wantsEvent } from '../../checkers/watch-checker.js';
-import { UNKNOWN_SUB, type WatchTold } from '../watch-ports.js';
+import { UNKNOWN_SUB, type WatchTold } from '../world/watch-ports.js';
 
 interface Stretch {
   readonly name: string;

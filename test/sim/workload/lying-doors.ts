@@ -1,8 +1,8 @@
 /** Members that break their word now and then, one way each: what a judge must find out. */
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import type { Member, TxnAnswer, TxnOpAnswer } from '../../../server/member/member.js';
-import type { TxnCommand, TxnOp } from '../../../server/state/command.js';
-import { get, put } from '../../node/requests.js';
+import type { TxnCommand, TxnOp } from '../../../server/state/model/command.js';
+import { get, put } from '../../server/node/requests.js';
 import type { Door } from './judged-run.js';
 import { ALL_KEYS } from './keys.js';
 

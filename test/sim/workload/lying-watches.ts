@@ -1,5 +1,5 @@
 /** Watch streams of members that break their word now and then, one way each: what a judge must find out. */
-import type { WatchTarget, WatchTold } from '../watch-ports.js';
+import type { WatchTarget, WatchTold } from '../world/watch-ports.js';
 
 /** What reaches the client of each thing that was said. One for each stream. */
 export type WatchLie = () => (told: WatchTold) => readonly WatchTold[];

@@ -4,7 +4,7 @@
  * against what was known when its question was asked.
  */
 import type { Header, Member } from '../../../server/member/member.js';
-import type { Target } from '../workload-ports.js';
+import type { Target } from '../world/workload-ports.js';
 
 export interface Known {
   readonly raftTerm: number;

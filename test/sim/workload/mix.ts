@@ -1,7 +1,7 @@
 /** What one seed has drawn for its clients: what they do, how fast, on how many keys, and how patient they are. */
 import type { Random } from '../../../server/lib/random.js';
-import { streamOf } from '../draws.js';
-import type { Plan } from '../plan-types.js';
+import { streamOf } from '../plan/draws.js';
+import type { Plan } from '../plan/plan-types.js';
 import { between, chance, pick, pickSome, type Weighted } from './draw.js';
 
 export const PLAY_NAMES = [

@@ -4,7 +4,7 @@ import { putsOf } from '../../checkers/operation-facts.js';
 import type { GrantCall } from '../../checkers/grant-operation.js';
 import type { LeaseCall } from '../../checkers/lease-operation.js';
 import type { Call, Outcome } from '../../checkers/operation.js';
-import { isRightsRefusal } from '../step-checks-rights.js';
+import { isRightsRefusal } from '../checks/rights.js';
 
 /** The member did not take the request; a client may ask another one. */
 const REFUSED_WRITE: ReadonlySet<ErrorCode> = new Set([

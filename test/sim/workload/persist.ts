@@ -1,6 +1,6 @@
 /** Asks one member again and again until it answers: for after the faults, when every member should. */
 import type { Call, Operation } from '../../checkers/operation.js';
-import type { Target, WorkloadPorts } from '../workload-ports.js';
+import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import type { Caller } from './caller.js';
 
 const PATIENCE_MS = 2000;

@@ -3,7 +3,7 @@
  * What is refused or not answered is tried again for as long as it takes.
  */
 import type { Call } from '../../checkers/operation.js';
-import type { Target } from '../workload-ports.js';
+import type { Target } from '../world/workload-ports.js';
 import { persist, type PersistParts } from './persist.js';
 import type { Values } from './values.js';
 

@@ -6,8 +6,8 @@ import type {
   RequestOptions,
   TxnOpAnswer,
 } from '../../../server/member/member.js';
-import type * as commands from '../../../server/state/command.js';
-import type { KeyValue as MemberKeyValue, RangeResult } from '../../../server/state/result.js';
+import type * as commands from '../../../server/state/model/command.js';
+import type { KeyValue as MemberKeyValue, RangeResult } from '../../../server/state/model/result.js';
 import type {
   Answer,
   Call,
@@ -19,8 +19,8 @@ import type {
   RangeAnswer,
   TxnOp,
 } from '../../checkers/operation.js';
-import type { Judged } from '../step-checks-rights.js';
-import { compact, del, get, put, txn } from '../../node/requests.js';
+import type { Judged } from '../checks/rights.js';
+import { compact, del, get, put, txn } from '../../server/node/requests.js';
 
 export interface Received {
   readonly header: Header;

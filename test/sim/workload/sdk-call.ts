@@ -1,6 +1,6 @@
 /** From a recorded call to the SDK, and from what it gives to a recorded answer. Nothing is said in other words on the way. */
 import { cmp, del, get, put } from '../../../client/api/txn.js';
-import type { Client } from '../../../client/api/client.js';
+import type { Client } from '../../../client/client.js';
 import type { CallOptions } from '../../../client/calls/caller.js';
 import { type Revision, revision } from '../../../client/core/ids.js';
 import type { KeyRange } from '../../../client/wire/key-range.js';

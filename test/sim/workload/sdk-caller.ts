@@ -2,13 +2,13 @@
  * Makes calls through clients of the SDK and records each with its outcome, in the words of every other history. What the
  * SDK says is taken at its word: how the log and the reads of others bear it out is judged at the end.
  */
-import type { Client } from '../../../client/api/client.js';
+import type { Client } from '../../../client/client.js';
 import { isQuorateError, type QuorateError } from '../../../client/core/quorate-error.js';
 import type { Consistency } from '../../../client/wire/request.js';
 import { createDeferred, type Deferred } from '../../../server/lib/deferred.js';
 import { putsOf } from '../../checkers/operation-facts.js';
 import type { Call, Operation, Outcome } from '../../checkers/operation.js';
-import type { WorkloadPorts } from '../workload-ports.js';
+import type { WorkloadPorts } from '../world/workload-ports.js';
 import { describeCall, describeOutcome } from './describe-call.js';
 import type { Findings } from './findings.js';
 import { isRead } from './outcome-codes.js';

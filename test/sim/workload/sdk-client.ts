@@ -4,7 +4,7 @@
  */
 import type { Random } from '../../../server/lib/random.js';
 import type { Call, Operation } from '../../checkers/operation.js';
-import type { SdkProcess, WorkloadPorts } from '../workload-ports.js';
+import type { SdkProcess, WorkloadPorts } from '../world/workload-ports.js';
 import { connectSdk } from './sdk-connect.js';
 import { chance, pick, pickWeighted } from './draw.js';
 import type { Findings } from './findings.js';

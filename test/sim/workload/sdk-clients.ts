@@ -2,9 +2,9 @@
 import { seededRandom } from '../../../server/lib/random.js';
 import type { FinalHistory } from '../../checkers/final-history.js';
 import type { Operation } from '../../checkers/operation.js';
-import { streamOf } from '../draws.js';
-import type { Plan } from '../plan-types.js';
-import type { Target, WorkloadPorts } from '../workload-ports.js';
+import { streamOf } from '../plan/draws.js';
+import type { Plan } from '../plan/plan-types.js';
+import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import type { Findings } from './findings.js';
 import { SdkCaller } from './sdk-caller.js';
 import { SdkClient } from './sdk-client.js';

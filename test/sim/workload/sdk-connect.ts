@@ -1,8 +1,8 @@
 /** A process of the SDK that has found the cluster, however long that takes. */
-import type { Client } from '../../../client/api/client.js';
+import type { Client } from '../../../client/client.js';
 import { connect, type ConnectOptions } from '../../../client/connect.js';
 import { isQuorateError } from '../../../client/core/quorate-error.js';
-import type { SdkProcess, SdkProcessOptions, WorkloadPorts } from '../workload-ports.js';
+import type { SdkProcess, SdkProcessOptions, WorkloadPorts } from '../world/workload-ports.js';
 import type { Findings } from './findings.js';
 
 const CONNECT_MS = 10_000;

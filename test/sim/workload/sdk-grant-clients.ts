@@ -1,9 +1,9 @@
 /** The processes of a run that take grants through the SDK, and the judgement of what they were told. */
 import { seededRandom } from '../../../server/lib/random.js';
 import type { Operation } from '../../checkers/operation.js';
-import { streamOf } from '../draws.js';
-import type { Plan } from '../plan-types.js';
-import type { Target, WorkloadPorts } from '../workload-ports.js';
+import { streamOf } from '../plan/draws.js';
+import type { Plan } from '../plan/plan-types.js';
+import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import type { Findings } from './findings.js';
 import { SdkGrantClient } from './sdk-grant-client.js';
 import { drawSdkGrantMix } from './sdk-grant-mix.js';

@@ -1,5 +1,5 @@
 /** Candidates of an election, whose terms may not overlap in one object, and observers, who may not be taken back. */
-import type { Election } from '../../../client/grant/election.js';
+import type { Election } from '../../../client/recipes/election.js';
 import { chance, pick } from './draw.js';
 import type { SdkGrantLane } from './sdk-grant-lane.js';
 import { ELECTION } from './sdk-grant-plays.js';

@@ -1,7 +1,7 @@
 /** One process that takes grants through the SDK, from its connecting to its end, and what all that it does has in common. */
-import type { Client } from '../../../client/api/client.js';
+import type { Client } from '../../../client/client.js';
 import { isQuorateError } from '../../../client/core/quorate-error.js';
-import type { HeldGrant, Holding, SdkProcess, WorkloadPorts } from '../workload-ports.js';
+import type { HeldGrant, Holding, SdkProcess, WorkloadPorts } from '../world/workload-ports.js';
 import type { Findings } from './findings.js';
 import type { SdkGrantMix } from './sdk-grant-mix.js';
 import type { SdkGrantTold } from './sdk-grant-told.js';

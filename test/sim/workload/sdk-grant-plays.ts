@@ -1,5 +1,5 @@
 /** What a process that takes grants through the SDK may do in one turn. */
-import type { Mutex } from '../../../client/grant/mutex.js';
+import type { Mutex } from '../../../client/recipes/mutex.js';
 import { between, chance, pick } from './draw.js';
 import type { SdkGrantLane, Wanted } from './sdk-grant-lane.js';
 import type { SdkGrantPlayName } from './sdk-grant-mix.js';

@@ -1,6 +1,6 @@
 /** What a client of the SDK may do in one turn. */
 import type { Call, Operation } from '../../checkers/operation.js';
-import { markedEnd } from '../write-marks.js';
+import { markedEnd } from '../checks/write-marks.js';
 import { transfer } from './bank-play.js';
 import { chance, pick } from './draw.js';
 import { append } from './list-play.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { SessionRecords } from '../workload-ports.js';
+import type { SessionRecords } from '../world/workload-ports.js';
 import { Findings } from './findings.js';
 import { Tally } from './tally.js';
 import { ToldOutcomes } from './told-outcomes.js';

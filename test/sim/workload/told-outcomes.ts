@@ -4,8 +4,8 @@
  */
 import type { Outcome as SdkOutcome } from '../../../client/core/outcome.js';
 import type { Call } from '../../checkers/operation.js';
-import type { SessionRecords } from '../workload-ports.js';
-import { markOf } from '../write-marks.js';
+import type { SessionRecords } from '../world/workload-ports.js';
+import { markOf } from '../checks/write-marks.js';
 import { describeCall } from './describe-call.js';
 import type { Findings } from './findings.js';
 import type { Tally } from './tally.js';

@@ -4,7 +4,7 @@
  */
 import type { Random } from '../../../server/lib/random.js';
 import type { WatchRefusal, WatchSpec } from '../../../server/member/member.js';
-import type { Target, WorkloadPorts } from '../workload-ports.js';
+import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import { between, chance, pick, pickWeighted } from './draw.js';
 import type { Findings } from './findings.js';
 import type { Keys } from './keys.js';

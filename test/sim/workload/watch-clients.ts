@@ -1,10 +1,10 @@
 /** All clients of a run that watch, and the judgement of what they were told. */
 import { seededRandom } from '../../../server/lib/random.js';
-import type { Event } from '../../../server/state/result.js';
+import type { Event } from '../../../server/state/model/result.js';
 import { checkWatches } from '../../checkers/watch-checker.js';
-import { streamOf } from '../draws.js';
-import type { Plan } from '../plan-types.js';
-import type { Target, WorkloadPorts } from '../workload-ports.js';
+import { streamOf } from '../plan/draws.js';
+import type { Plan } from '../plan/plan-types.js';
+import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import type { Findings } from './findings.js';
 import { placeName, withPlaces } from './long-watch.js';
 import type { Board } from './turn.js';

@@ -1,6 +1,6 @@
 /** What one seed has drawn for its clients that watch: what they ask for, how they read, and what they do besides. */
 import type { Random } from '../../../server/lib/random.js';
-import type { WatchWish } from '../watch-ports.js';
+import type { WatchWish } from '../world/watch-ports.js';
 import { between, chance, pick, type Weighted } from './draw.js';
 
 /** Where a watcher begins. */

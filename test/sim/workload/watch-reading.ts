@@ -3,8 +3,8 @@
  * that is told fits. Answers come in the order of what was asked.
  */
 import type { WatchRefusal } from '../../../server/member/member.js';
-import type { WatchConnection, WatchTarget, WatchTold, WatchWish } from '../watch-ports.js';
-import type { Target, WorkloadPorts } from '../workload-ports.js';
+import type { WatchConnection, WatchTarget, WatchTold, WatchWish } from '../world/watch-ports.js';
+import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import type { Findings } from './findings.js';
 import type { LongWatch } from './long-watch.js';
 import type { Tally } from './tally.js';

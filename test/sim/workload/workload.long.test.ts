@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
-import type { Plan } from '../plan-types.js';
+import type { Plan } from '../plan/plan-types.js';
 import { cleanRuns, type Door, judgedRun } from './judged-run.js';
 import * as doors from './lying-doors.js';
 

@@ -2,7 +2,7 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifThere, isMissing } from '../../files.js';
-import { damagedFile, damagedFiles } from './damage.js';
+import { damagedFile, damagedFiles } from './corruption.js';
 import { type Manifest, readManifest } from './manifest.js';
 import type { TablePlace } from './table-cursor.js';
 

@@ -1,7 +1,7 @@
 /** Reads a file, mostly from its beginning to its end, through one buffer: a new one for each piece would cost more than the reading. */
 import { type FileHandle, open } from 'node:fs/promises';
 import type { Pause } from '../engine.js';
-import { readFailure } from './damage.js';
+import { readFailure } from './corruption.js';
 
 const WINDOW_BYTES = 1024 * 1024;
 

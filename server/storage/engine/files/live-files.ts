@@ -4,9 +4,9 @@
  */
 import { ifThere } from '../../files.js';
 import type { KeyRange } from '../engine.js';
-import { damagedFiles } from './damage.js';
+import { damagedFiles } from './corruption.js';
 import { EngineFolder } from './engine-folder.js';
-import { LogEntries, readLogEntries } from './log-entries.js';
+import { LogEntries, readLogEntries } from './wal-entries.js';
 import type { Manifest } from './manifest.js';
 import { TableMerge } from './table-merge.js';
 

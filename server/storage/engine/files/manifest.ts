@@ -1,7 +1,7 @@
 /** The manifest of both engines: a log of edits that says which tables there are, and from which log file on writes are replayed. */
 import { WireReader } from '../../../lib/wire-reader.js';
-import { damagedFile } from './damage.js';
-import { readLogRecords } from './log-records.js';
+import { damagedFile } from './corruption.js';
+import { readLogRecords } from './wal-records.js';
 
 export interface Table {
   readonly size: number;

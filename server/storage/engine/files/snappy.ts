@@ -2,7 +2,7 @@
  * Decompresses what both engines store. The packages for it allocate the output anew for each block, of which a start reads tens of
  * thousands.
  */
-import { malformedBlock } from './damage.js';
+import { malformedBlock } from './corruption.js';
 
 /** The kinds of elements: bytes as they are, or a copy of earlier output with its distance in one, two or four bytes. */
 const LITERAL = 0;

@@ -1,7 +1,7 @@
 /** The blocks of a table. Each ends with its type and its checksum. */
 import { WireReader } from '../../../lib/wire-reader.js';
 import { storedCrcOf } from './crc32c.js';
-import { malformedBlock } from './damage.js';
+import { malformedBlock } from './corruption.js';
 import type { FileWindow } from './file-window.js';
 import { uncompress } from './snappy.js';
 import { entriesEnd } from './table-entries.js';

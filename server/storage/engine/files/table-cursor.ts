@@ -1,7 +1,7 @@
 /** Reads the entries of one table in the order of their keys, some blocks at a time. */
 import type { KeyRange } from '../engine.js';
 import type { BlockMemory } from './block-memory.js';
-import { damagedFile, readFailure } from './damage.js';
+import { damagedFile, readFailure } from './corruption.js';
 import { FileWindow } from './file-window.js';
 import type { Table } from './manifest.js';
 import { contentOf, type IndexEntry, readBlock, readIndex } from './table-block.js';

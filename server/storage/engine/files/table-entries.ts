@@ -3,7 +3,7 @@
  * type of the operation that wrote it.
  */
 import { WireReader } from '../../../lib/wire-reader.js';
-import { malformedBlock } from './damage.js';
+import { malformedBlock } from './corruption.js';
 
 export interface TableEntry {
   readonly key: Buffer;

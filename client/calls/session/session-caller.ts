@@ -1,0 +1,498 @@
+/**
+ * Requests over a session: one stream to one member at a time, everything of one tick in one frame, every write at most
+ * once. Drives the ledger: frames out, replies in, streams opened and left, deadlines kept.
+ */
+import type { ErrorCode } from '../../core/error-code.js';
+import type { MemberRotation } from '../../core/member-rotation.js';
+import type { MemberTime } from '../../core/member-time.js';
+import { deadlineAfter } from '../../core/numbers.js';
+import { QuorateError } from '../../core/quorate-error.js';
+import { type Refusal, SessionLedger } from '../../core/session-ledger.js';
+import type { Clock, Timer } from '../../lib/clock.js';
+import { createDeferred, type Deferred } from '../../lib/deferred.js';
+import type { Logger } from '../../lib/logger.js';
+import type { Random } from '../../lib/random.js';
+import type { Connection } from '../../transport/transport.js';
+import { MalformedMessage } from '../../wire/byte-reader.js';
+import type { AnswerReader } from '../../wire/answer-reader.js';
+import { cancelRequest, type FramedRequest, requestsFrame } from '../../wire/client-frames.js';
+import type { Request } from '../../wire/request.js';
+import {
+  eachReply,
+  FAILURE_FIELD,
+  type Leadership,
+  readFailure,
+  VOID_FIELD,
+  type Welcome,
+} from '../../wire/server-frames.js';
+import { refusalOf } from '../admission.js';
+import { codeOfFailure } from '../call-faults.js';
+import type { Caller, CallerEvent, CallerStats, CallOptions } from '../caller.js';
+import { Deadlines } from '../deadlines.js';
+import { Exchange, type ExchangeEnd, needsToken, reasonOf } from './exchange.js';
+import { freshnessOf, isLocalRead } from './freshness.js';
+import type { History } from '../history.js';
+import { KnownLeader } from './known-leader.js';
+import { LeaderPatience } from './leader-timeout.js';
+import { type Opening, openingOf } from './opening.js';
+import { PendingCall } from '../pending-call.js';
+import { PendingWrites } from '../pending-writes.js';
+import type { ReadLineOptions } from './read-stream.js';
+import { ReadLines } from './read-balancer.js';
+import { Reconnection } from './reconnection.js';
+import { SessionUpkeep } from './keepalive.js';
+import type { Tokens } from '../unary-caller.js';
+import { WelcomePatience } from './handshake-timeout.js';
+import { within } from '../with-timeout.js';
+
+/** Members accept 2 MiB in a message; a single request may be larger than this, and then it goes alone. */
+const FRAME_BYTES_MAX = 512 * 1024;
+/** How long a stream to another member than the leader may take to finish what it has, once the leader's is open. */
+const DRAIN_MS = 1_000;
+
+export interface SessionCallerOptions {
+  readonly rotation: MemberRotation;
+  readonly connectionTo: (address: string) => Connection;
+  readonly tokens: Tokens;
+  readonly clientName: string;
+  readonly namespaceLength: number;
+  readonly timeoutMs: number;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly stats: CallerStats;
+  readonly history: History;
+  readonly memberTime: MemberTime;
+  readonly onEvent: (event: CallerEvent) => void;
+}
+
+export class SessionCaller implements Caller {
+  readonly #options: SessionCallerOptions;
+  readonly #clock: Clock;
+  readonly #stats: CallerStats;
+  readonly #ledger: SessionLedger<PendingCall>;
+  readonly #deadlines: Deadlines<PendingCall>;
+  readonly #readLines: ReadLines;
+  readonly #leader: KnownLeader;
+  readonly #patience: LeaderPatience;
+  readonly #welcomePatience: WelcomePatience;
+  readonly #upkeep: SessionUpkeep;
+  readonly writes = new PendingWrites<PendingCall>();
+  #sessionId = 0n;
+  #requestBytesMax = Infinity;
+  /** The stream in use. Undefined: none is open. */
+  #current: { readonly exchange: Exchange; readonly member: string } | undefined;
+  /** A stream that is being opened, to be used once the member says welcome. */
+  #opening: { readonly exchange: Exchange; readonly member: string } | undefined;
+  /** The leader's stream is open, and takes over when the current one owes nothing any more. */
+  #successor: { readonly member: string; readonly welcome: Welcome; readonly exchange: Exchange } | undefined;
+  #drainTimer: Timer | undefined;
+  readonly #reconnection: Reconnection;
+  #holdTimer: Timer | undefined;
+  #isFlushDue = false;
+  #isSending = false;
+  #isClosing = false;
+  #isClosed = false;
+  #waiting = 0;
+  #idle: Deferred<void> | undefined;
+  /** Until the first member has answered. */
+  #onOpening: Deferred<Opening> | undefined;
+
+  constructor(options: SessionCallerOptions) {
+    this.#options = options;
+    this.#clock = options.clock;
+    this.#stats = options.stats;
+    this.#ledger = new SessionLedger(options.random);
+    this.#deadlines = new Deadlines(options.clock, (call) => {
+      const detail = this.#current === undefined ? `no member could be reached: ${options.rotation.troubles}` : '';
+      this.#giveUp(call, 'DEADLINE_EXCEEDED', detail);
+    });
+    this.#readLines = this.#createReadLines();
+    this.#reconnection = new Reconnection({
+      ...options,
+      connect: () => this.#connect(options.rotation.current),
+      onRefused: (error) => this.#onNoToken(error),
+    });
+    this.#welcomePatience = new WelcomePatience(() => options.rotation.addresses.length);
+    this.#leader = new KnownLeader(options.rotation, options.onEvent);
+    this.#patience = new LeaderPatience(options.clock, () => this.#turnAgain());
+    this.#upkeep = new SessionUpkeep(options.clock, (call) => {
+      if (this.#isClosing) return;
+      this.#waiting += 1;
+      this.#submit(call);
+    });
+  }
+
+  /** Reads that any member may answer, on their way to others than the main one. */
+  #createReadLines(): ReadLines {
+    return new ReadLines({
+      addresses: this.#options.rotation.addresses,
+      clock: this.#clock,
+      optionsFor: (member) => this.#lineTo(member),
+      hooks: {
+        onAnswer: (call, reader) => this.#answer(call, reader),
+        onRefusal: (call, refusal) => this.#refuse(call, refusal),
+        onReturned: (call) => {
+          call.place = 'fresh';
+          this.#submit(call);
+        },
+      },
+    });
+  }
+
+  /** What a stream to this member begins with. */
+  #lineTo(member: string): ReadLineOptions {
+    const { connectionTo, tokens } = this.#options;
+    const sessionId = this.#sessionId;
+    return { ...this.#options, member, connection: connectionTo(member), metadata: tokens.metadata(), sessionId };
+  }
+
+  /** Turns to the members until one answers. Rejects when the time is over first: `leftMs` of the `timeoutMs` that the caller knows. */
+  async start(leftMs: number, timeoutMs = leftMs): Promise<Opening> {
+    const opening = createDeferred<Opening>();
+    const timer = this.#clock.setTimer(() => {
+      const detail = `no member answered within ${timeoutMs} ms: ${this.#options.rotation.troubles}`;
+      opening.reject(new QuorateError('UNAVAILABLE', { outcome: 'notApplied', detail }));
+    }, leftMs);
+    this.#onOpening = opening;
+    this.#connect(this.#options.rotation.current);
+    try {
+      return await opening.promise;
+    } catch (error) {
+      this.#end();
+      throw error;
+    } finally {
+      timer.cancel();
+      this.#onOpening = undefined;
+    }
+  }
+
+  call<Answer>(request: Request<Answer>, { signal, timeout = this.#options.timeoutMs }: CallOptions): Promise<Answer> {
+    const admission = {
+      isClosing: this.#isClosing,
+      waiting: this.#waiting,
+      requestBytes: request.body.length,
+      requestBytesMax: this.#requestBytesMax,
+    };
+    const refusal = refusalOf(admission, signal);
+    if (refusal !== undefined) return Promise.reject(refusal);
+    return new Promise((resolve, reject) => {
+      const { seen } = this.#options.history;
+      const call = new PendingCall(request, freshnessOf(request, seen), resolve as (answer: unknown) => void, reject);
+      call.deadlineAt = deadlineAfter(this.#clock.now(), timeout);
+      if (signal !== undefined) call.watch(signal, () => this.#giveUp(call, 'CANCELED', '', signal.reason));
+      this.#waiting += 1;
+      this.writes.begin(call);
+      this.#deadlines.add(call);
+      const main = isLocalRead(request, seen) ? this.#current?.member : undefined;
+      if (main === undefined || !this.#readLines.take(call, main)) this.#submit(call);
+    });
+  }
+
+  #submit(call: PendingCall): void {
+    call.giveUp = () => this.#ledger.giveUp(call);
+    this.#ledger.submit(call);
+    this.#flushSoon();
+  }
+
+  async close(timeoutMs: number): Promise<void> {
+    const deadlineAt = this.#clock.now() + timeoutMs;
+    this.#isClosing = true;
+    // These wait for others, for as long as that takes, or nobody waits for them.
+    this.#dismiss([...this.#ledger.everything().filter(({ isPatient }) => isPatient), ...this.#upkeep.calls]);
+    if (this.#waiting > 0 && !this.#isClosed) {
+      this.#idle ??= createDeferred();
+      await within(this.#clock, { timeout: timeoutMs }, this.#idle.promise).catch(() => undefined);
+    }
+    const exchange = this.#current?.exchange;
+    this.#current = undefined;
+    this.#end();
+    await exchange?.closeSession(this.#ledger.nextNumber(), deadlineAt - this.#clock.now());
+  }
+
+  count(): void {
+    this.#stats.inFlight = this.#ledger.inFlightCount;
+    this.#stats.waiting = this.#ledger.waitingCount;
+  }
+
+  /** Ends everything; whoever still waits is told so. */
+  #end(): void {
+    if (this.#isClosed) return;
+    this.#isClosing = true;
+    this.#isClosed = true;
+    this.#reconnection.stop();
+    for (const timer of [this.#holdTimer, this.#drainTimer]) timer?.cancel();
+    this.#upkeep.stop();
+    this.#patience.stop();
+    this.#deadlines.stop();
+    this.#readLines.close();
+    this.#onOpening?.reject(new QuorateError('CLOSED'));
+    this.#leaveStreams();
+    this.#dismiss(this.#ledger.everything());
+  }
+
+  #dismiss(calls: readonly PendingCall[], code: ErrorCode = 'CLOSED', detail = 'the client was closed first'): void {
+    for (const call of calls) this.#giveUp(call, code, detail);
+  }
+
+  #connect(member: string): void {
+    if (this.#isClosed) return;
+    const options = { ...this.#lineTo(member), patience: this.#welcomePatience };
+    const exchange: Exchange = new Exchange(options, {
+      onWelcome: (welcome) => this.#onWelcome(exchange, member, welcome),
+      onReplies: (bytes) => this.#onReplies(bytes),
+      onLeadership: (leadership) => this.#onLeadership(member, leadership),
+      onEnd: (end) => this.#onEnd(exchange, member, end),
+      // Also a frame that does not leave: what was in it may be given up by now, and nothing else is sent before it.
+      isOwed: () => this.#ledger.inFlightCount > 0 || this.#isSending,
+      onSilence: () => {
+        if (this.#ledger.inFlightCount > 0 && !this.#ledger.isAnswerDue) this.#upkeep.probe();
+      },
+    });
+    this.#opening = { exchange, member };
+  }
+
+  #onWelcome(exchange: Exchange, member: string, welcome: Welcome): void {
+    this.#opening = undefined;
+    if (this.#current === undefined) return this.#use(exchange, member, welcome);
+    // The present stream goes on until it has answered what it has, so that nothing is in doubt for the move's sake.
+    this.#successor = { exchange, member, welcome };
+    this.#drainTimer = this.#clock.setTimer(() => this.#succeed(), DRAIN_MS);
+    if (!this.#ledger.isAnswerDue) this.#succeed();
+  }
+
+  #succeed(): void {
+    const successor = this.#successor;
+    if (successor === undefined) return;
+    this.#drainTimer?.cancel();
+    this.#successor = undefined;
+    this.#current?.exchange.leave();
+    this.#ledger.streamLost();
+    this.#use(successor.exchange, successor.member, successor.welcome);
+  }
+
+  #use(exchange: Exchange, member: string, welcome: Welcome): void {
+    this.#options.history.isOf(welcome.clusterId);
+    const isNew = this.#sessionId !== welcome.sessionId;
+    this.#sessionId = welcome.sessionId;
+    if (isNew) this.#ledger.begin(welcome);
+    else this.#ledger.resume(welcome);
+    this.#current = { exchange, member };
+    this.#requestBytesMax = welcome.requestBytesMax;
+    this.#options.rotation.answered(member);
+    this.#isSending = false;
+    this.#options.logger.debug('connected', { member, sessionId: welcome.sessionId });
+    this.#options.onEvent({ kind: 'connected', member });
+    this.#onOpening?.resolve('session');
+    this.#upkeep.keepSession(welcome.sessionTtlMs);
+    this.#onLeadership(member, welcome.leadership);
+    this.#flush();
+  }
+
+  #onEnd(exchange: Exchange, member: string, end: ExchangeEnd): void {
+    const { rotation, logger, onEvent } = this.#options;
+    rotation.failed(member, reasonOf(end));
+    if (this.#opening?.exchange === exchange) this.#opening = undefined;
+    if (this.#successor?.exchange === exchange) {
+      this.#drainTimer?.cancel();
+      this.#successor = undefined;
+    }
+    const wasCurrent = this.#current?.exchange === exchange;
+    if (wasCurrent) {
+      this.#current = undefined;
+      this.#ledger.streamLost();
+      this.#stats.reconnects += 1;
+    }
+    const isRefused = needsToken(end);
+    if ((!isRefused && this.#decideOpening(end)) || this.#isClosed) return;
+    if (end.kind === 'goodbye' && end.refusal.code === 'SESSION_EXPIRED') this.#leaveSession();
+    // The move to the leader came to nothing: things stay as they are for now.
+    if (this.#current !== undefined) {
+      if (isRefused) this.#options.tokens.refresh().catch(() => undefined);
+      return this.#patience.missed();
+    }
+    if (this.#successor !== undefined) return this.#succeed();
+    if (this.#opening !== undefined) return;
+    const reason = reasonOf(end);
+    logger.debug('connection lost', { member, reason });
+    onEvent({ kind: 'reconnecting', member, reason });
+    this.#reconnection.again(isRefused);
+  }
+
+  /** Whoever waits would wait in vain. Calls that come later wait for the next attempt. */
+  #onNoToken(error: QuorateError): void {
+    this.#onOpening?.reject(error);
+    if (!error.retryable) this.#dismiss(this.#ledger.everything(), error.code, error.detail);
+  }
+
+  /** While nobody has answered yet, some ends tell what the members are. */
+  #decideOpening(end: ExchangeEnd): boolean {
+    const found = this.#onOpening === undefined ? undefined : openingOf(end);
+    if (found === undefined) return false;
+    if (found instanceof QuorateError) this.#onOpening?.reject(found);
+    else this.#onOpening?.resolve(found);
+    return true;
+  }
+
+  #onLeadership(member: string, leadership: Leadership): void {
+    this.#leader.told(leadership);
+    if (this.#current?.member !== member) return;
+    this.#patience.heard(leadership.leaderId !== 0n);
+    if (this.#leader.address !== undefined) this.#moveTo(this.#leader.address);
+  }
+
+  #turnAgain(): void {
+    const { rotation } = this.#options;
+    const member = this.#current?.member;
+    if (member === undefined) return;
+    if (this.#leader.address === undefined) rotation.failed(member);
+    this.#moveTo(this.#leader.address ?? rotation.current);
+  }
+
+  /** The present stream is used until the other one is open. */
+  #moveTo(member: string): void {
+    if (member !== this.#current?.member && (this.#opening ?? this.#successor) === undefined) this.#connect(member);
+  }
+
+  #flushSoon(): void {
+    if (this.#isFlushDue) return;
+    this.#isFlushDue = true;
+    this.#clock.defer(() => {
+      this.#isFlushDue = false;
+      this.#flush();
+    });
+  }
+
+  #flush(): void {
+    // While a frame is on its way out, the next one collects.
+    if (this.#current === undefined || this.#successor !== undefined || this.#isSending) return;
+    const now = this.#clock.now();
+    // First, because numbers rise within a stream.
+    const cancels = this.#ledger.takeCancels().map((number) => cancelRequest(this.#ledger.nextNumber(), number));
+    const calls = this.#ledger.take(now, FRAME_BYTES_MAX);
+    if (cancels.length + calls.length === 0) return this.#flushWhenAllowed(now);
+    const { exchange, member } = this.#current;
+    for (const call of calls) {
+      call.isSentTo(member, now);
+      if (call.isWrite) this.#upkeep.wroteAt = now;
+      if (call.attempts > 1) this.#stats.retries += 1;
+    }
+    const requests: readonly FramedRequest[] = cancels.length === 0 ? calls : [...cancels, ...calls];
+    this.#stats.sent += calls.length;
+    this.#stats.frames += 1;
+    this.#isSending = true;
+    exchange.send(requestsFrame(requests, this.#ledger.settled), () => {
+      this.#isSending = false;
+      if (this.#ledger.waitingCount > 0) this.#flush();
+    });
+  }
+
+  #flushWhenAllowed(now: number): void {
+    const { heldUntil } = this.#ledger;
+    if (heldUntil <= now || this.#ledger.waitingCount === 0) return;
+    this.#holdTimer?.cancel();
+    this.#holdTimer = this.#clock.setTimer(() => this.#flush(), heldUntil - now);
+  }
+
+  #onReplies(bytes: Uint8Array): void {
+    this.#reconnection.isWell();
+    let isExpired = false;
+    const now = this.#clock.now();
+    const wallTime = eachReply(bytes, this.#options.namespaceLength, (number, field, reader) => {
+      if (field === FAILURE_FIELD) isExpired = this.#onRefusal(number, readFailure(reader)) || isExpired;
+      else this.#onAnswer(number, field, reader);
+    });
+    this.#options.memberTime.heard(wallTime, now);
+    if (isExpired) {
+      this.#leaveSession();
+      return this.#reconnection.again();
+    }
+    if (this.#successor !== undefined && !this.#ledger.isAnswerDue) return this.#succeed();
+    if (this.#ledger.waitingCount > 0) this.#flushSoon();
+  }
+
+  #onAnswer(number: number, field: number, reader: AnswerReader): void {
+    const call = this.#ledger.answered(number);
+    if (call === undefined) return;
+    if (call.isVoid) {
+      // The caller has left, or waits to hear whether an earlier attempt of what was refused came through after all.
+      if (call.refusal === undefined) return;
+      if (field === VOID_FIELD) {
+        call.outcome = 'notApplied';
+        return this.#refuse(call, call.refusal);
+      }
+    }
+    this.#answer(call, reader);
+  }
+
+  #answer(call: PendingCall, reader: AnswerReader): void {
+    let answer: unknown;
+    try {
+      answer = call.decode(reader);
+    } catch (error) {
+      if (!(error instanceof MalformedMessage)) throw error;
+      call.outcome = 'applied';
+      return this.#reject(call, 'UNRECOGNIZED', error.message);
+    }
+    this.#options.history.saw(reader.revision);
+    this.#over(call);
+    this.writes.answered(call);
+    call.resolve(answer, reader.revision);
+  }
+
+  /** True: the whole session has expired. */
+  #onRefusal(number: number, refusal: Refusal): boolean {
+    const { verdict, entry } = this.#ledger.refused(number, refusal, this.#clock.now());
+    if (verdict === 'rejected' && entry !== undefined) this.#refuse(entry, refusal);
+    if (verdict === 'again')
+      this.#options.onEvent({ kind: 'retry', member: this.#current?.member ?? '', code: refusal.code });
+    return verdict === 'expired';
+  }
+
+  /**
+   * The session is over, and with it all streams: also the one in use, and one that is being opened. What was sent of it is in
+   * doubt for ever, and the rest goes on in the next one.
+   */
+  #leaveSession(): void {
+    this.#leaveStreams();
+    this.#drainTimer?.cancel();
+    this.#sessionId = 0n;
+    this.#readLines.leaveAll();
+    for (const call of this.#ledger.expired()) {
+      call.outcome = 'unknown';
+      this.#reject(call, 'SESSION_EXPIRED', '');
+    }
+    for (const call of this.#ledger.everything()) call.forgetSeen();
+    this.#options.history.doubt();
+    this.#options.onEvent({ kind: 'sessionExpired' });
+  }
+
+  #leaveStreams(): void {
+    for (const line of [this.#current, this.#opening, this.#successor]) line?.exchange.leave();
+    [this.#current, this.#opening, this.#successor] = [undefined, undefined, undefined];
+  }
+
+  #giveUp(call: PendingCall, code: ErrorCode, detail: string, cause?: unknown): void {
+    call.outcome = call.giveUp();
+    this.#reject(call, code, detail, cause);
+    this.#flushSoon();
+  }
+
+  #refuse(call: PendingCall, refusal: Refusal): void {
+    const { code, detail } = codeOfFailure(refusal);
+    this.#options.history.saw(refusal.revision);
+    this.#reject(call, code, detail);
+  }
+
+  #reject(call: PendingCall, code: ErrorCode, detail: string, cause?: unknown): void {
+    this.#over(call);
+    this.writes.rejected(call);
+    call.reject(code, detail, cause);
+  }
+
+  #over(call: PendingCall): void {
+    this.#deadlines.remove(call);
+    this.#waiting -= 1;
+    if (this.#waiting === 0) this.#idle?.resolve();
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * Who holds a name, over as many streams as it takes. Only the newest state counts: what the reader has not taken is
+ * replaced, and no member is believed that is behind what was told before.
+ */
+import type { QuorateError } from '../../core/quorate-error.js';
+import { MalformedMessage } from '../../wire/byte-reader.js';
+import { type Observed, observeMessage, readObserved } from '../../wire/observe-wire.js';
+import type { History } from '../history.js';
+import { MemberStream, type MemberStreamOptions } from './member-stream.js';
+
+const METHOD = '/quorate.v1.Coordination/Observe';
+
+export interface ObserveOptions extends MemberStreamOptions {
+  readonly history: Pick<History, 'saw'>;
+}
+
+export class ObserveStream {
+  readonly #history: ObserveOptions['history'];
+  readonly #stream: MemberStream;
+  /** Of the newest state that came; -1: none did. A cluster that never had a grant stands at 0. */
+  #change = -1;
+  #news: Observed | undefined;
+  #wake: (() => void) | undefined;
+  #error: QuorateError | undefined;
+
+  constructor(name: Buffer, options: ObserveOptions) {
+    this.#history = options.history;
+    this.#stream = new MemberStream(METHOD, options, {
+      onOpened: () => this.#stream.send(observeMessage(name, Math.max(0, this.#change))),
+      onMessage: (bytes) => this.#onMessage(bytes),
+      onHistory: () => {
+        this.#change = -1;
+      },
+      onLeft: () => undefined,
+      onOver: (error) => {
+        this.#error = error;
+        this.#wake?.();
+      },
+    });
+    this.#stream.open();
+  }
+
+  /** The newest state that was not taken yet; undefined once it was ended. Rejects with what no other member can mend. */
+  async next(): Promise<Observed | undefined> {
+    for (;;) {
+      const news = this.#news;
+      this.#news = undefined;
+      if (news !== undefined) return news;
+      if (this.#error !== undefined) throw this.#error;
+      if (this.#stream.isOver) return undefined;
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+    }
+  }
+
+  /** Safe to call again. */
+  end(): void {
+    this.#stream.end();
+    this.#wake?.();
+  }
+
+  #onMessage(bytes: Uint8Array): void {
+    try {
+      const observed = readObserved(bytes);
+      this.#stream.isWell();
+      if (observed.change <= this.#change) return;
+      this.#change = observed.change;
+      this.#history.saw(observed.revision);
+      this.#news = observed;
+      this.#wake?.();
+    } catch (error) {
+      if (!(error instanceof MalformedMessage)) throw error;
+      this.#stream.lost(error.message);
+    }
+  }
+}

@@ -1,0 +1,257 @@
+/**
+ * All watches of a client, on one stream that goes on at whichever member answers. A slow reader holds up no other watch:
+ * the member is told to forget a watch whose feed is full, and is asked again, from where it stood, once there is room.
+ */
+import { backoffMs } from '../../core/backoff.js';
+import type { Revision } from '../../core/ids.js';
+import { QuorateError } from '../../core/quorate-error.js';
+import type { Timer } from '../../lib/clock.js';
+import type { Logger } from '../../lib/logger.js';
+import { Queue } from '../../lib/queue.js';
+import { MalformedMessage } from '../../wire/byte-reader.js';
+import type { Namespace } from '../../wire/key-range.js';
+import {
+  readWatchAnswer,
+  type WatchAnswer,
+  watchCancelMessage,
+  watchCreateMessage,
+  type WatchSpec,
+} from '../../wire/watch-wire.js';
+import { faultOfText } from '../call-faults.js';
+import type { History } from '../history.js';
+import type { Incoming } from '../incoming.js';
+import { MemberStream, type MemberStreamOptions } from './member-stream.js';
+import { WatchFeed } from './watch-feed.js';
+
+const METHOD = '/etcdserverpb.Watch/Watch';
+/** A member that was asked for a watch is left after so long in which nothing came from it. */
+const SILENCE_MS = 3_000;
+/** Events of any size may be ahead of its answer. But behind a proxy, what comes may also be from another member. */
+const ANSWER_MS_MAX = 120_000;
+const LOOK_MS = 1_000;
+/** How long the stream outlives its last watch: a reset for each short watch would cost the connection. */
+const IDLE_MS = 1_000;
+/** A watch that a member refuses for now is asked for again after a random part of the longest pause. */
+const REFUSALS = 10;
+
+const ignore = (): void => undefined;
+
+export interface WatchStreamOptions extends MemberStreamOptions {
+  readonly namespace: Namespace;
+  readonly logger: Pick<Logger, 'warn'>;
+  readonly history: Pick<History, 'isChanging' | 'isOf' | 'saw' | 'doubt'>;
+}
+
+export class WatchStream {
+  readonly #options: WatchStreamOptions;
+  /** With the id under which the present stream carries the watch; undefined: it does not. */
+  readonly #feeds = new Map<WatchFeed, bigint | undefined>();
+  readonly #byId = new Map<bigint, WatchFeed>();
+  /** Asked for on the present stream and not answered yet. Members answer in order. */
+  #asked = new Queue<WatchFeed>();
+  readonly #refused = new Map<WatchFeed, Timer>();
+  /** Undefined: there has been no watch for a while. */
+  #stream: MemberStream | undefined;
+  #heardAt = 0;
+  #silence: Timer | undefined;
+  #idle: Timer | undefined;
+
+  constructor(options: WatchStreamOptions) {
+    this.#options = options;
+  }
+
+  open(spec: WatchSpec, onFull: (told: Revision) => void = ignore): WatchFeed {
+    const feed: WatchFeed = new WatchFeed(spec, {
+      onFull,
+      onRoom: () => this.#ask(feed),
+      onEnd: () => this.#forget(feed),
+      isChanging: () => this.#options.history.isChanging,
+    });
+    this.#idle?.cancel();
+    this.#feeds.set(feed, undefined);
+    if (this.#stream === undefined) this.#begin();
+    else this.#ask(feed);
+    return feed;
+  }
+
+  #begin(): void {
+    this.#stream = new MemberStream(METHOD, this.#options, {
+      onOpened: () => {
+        for (const feed of this.#feeds.keys()) this.#ask(feed);
+      },
+      onMessage: (bytes) => this.#onMessage(bytes),
+      onHistory: (revision) => {
+        for (const feed of this.#feeds.keys()) feed.beginAnew(revision);
+      },
+      onLeft: () => this.#onLeft(),
+      onOver: (error) => {
+        const feeds = [...this.#feeds.keys()];
+        this.#feeds.clear();
+        this.#leave();
+        for (const feed of feeds) {
+          if (error === undefined) feed.end();
+          else feed.fail(error);
+        }
+      },
+    });
+    this.#stream.open();
+  }
+
+  #leave(): void {
+    this.#idle?.cancel();
+    this.#stream?.end();
+    this.#stream = undefined;
+  }
+
+  #onLeft(): void {
+    this.#silence?.cancel();
+    this.#silence = undefined;
+    for (const timer of this.#refused.values()) timer.cancel();
+    this.#refused.clear();
+    this.#asked = new Queue();
+    this.#byId.clear();
+    for (const feed of this.#feeds.keys()) this.#feeds.set(feed, undefined);
+  }
+
+  // Requests out
+
+  /** Does nothing while no stream is open: the next one begins with every watch. */
+  #ask(feed: WatchFeed): void {
+    if (this.#stream?.isOpen !== true || feed.isFull) return;
+    this.#stream.send(watchCreateMessage(this.#options.namespace, feed.wanted));
+    this.#asked.push(feed);
+    if (this.#silence !== undefined) return;
+    this.#heardAt = this.#options.clock.now();
+    this.#awaitAnswer(this.#stream.incoming, this.#heardAt);
+  }
+
+  /** `cameAt`: when `incoming` last brought anything. */
+  #awaitAnswer(incoming: Incoming, cameAt: number): void {
+    const { clock } = this.#options;
+    const leftMs = Math.max(this.#heardAt, cameAt) + SILENCE_MS - clock.now();
+    this.#silence = clock.setTimer(
+      () => {
+        this.#silence = undefined;
+        if (this.#asked.length === 0) return;
+        const now = clock.now();
+        const lastAt = incoming.look() ? now : cameAt;
+        const isSilent = now - Math.max(this.#heardAt, lastAt) >= SILENCE_MS;
+        if (isSilent || now - this.#heardAt >= ANSWER_MS_MAX) this.#stream?.lost('it does not answer');
+        else this.#awaitAnswer(incoming, lastAt);
+      },
+      Math.min(LOOK_MS, leftMs),
+    );
+  }
+
+  /** The stream carries the watch no longer. */
+  #release(feed: WatchFeed): void {
+    const id = this.#feeds.get(feed);
+    if (id === undefined) return;
+    this.#feeds.set(feed, undefined);
+    this.#cancel(id);
+  }
+
+  #cancel(id: bigint): void {
+    this.#byId.delete(id);
+    this.#stream?.send(watchCancelMessage(id));
+  }
+
+  #forget(feed: WatchFeed): void {
+    this.#release(feed);
+    this.#refused.get(feed)?.cancel();
+    this.#refused.delete(feed);
+    if (!this.#feeds.delete(feed) || this.#feeds.size > 0) return;
+    this.#idle = this.#options.clock.setTimer(() => this.#leave(), IDLE_MS);
+  }
+
+  #beginAnew(feed: WatchFeed, revision: Revision): void {
+    if (!this.#feeds.has(feed)) return;
+    this.#release(feed);
+    feed.beginAnew(revision);
+    this.#ask(feed);
+  }
+
+  /** The member has not reached `from`. It may only lag, so a linearizable read decides whether the cluster has. */
+  #verifyFrom(feed: WatchFeed, from: number): void {
+    const rewind = (newest: Revision): void => {
+      if (!this.#feeds.has(feed) || feed.unverifiedFrom === undefined) return;
+      this.#options.logger.warn(
+        `a watch starts from revision ${from}, but the newest revision of the cluster is ${newest}: the cluster may have been ` +
+          'restored or rebuilt, so the watch resyncs. To wait for a future revision, set allowFuture',
+      );
+      this.#release(feed);
+      feed.rewind(newest);
+      this.#ask(feed);
+    };
+    this.#options.history.doubt({ told: from - 1, beginAnew: rewind });
+  }
+
+  // Answers in
+
+  #onMessage(bytes: Uint8Array): void {
+    let answer: WatchAnswer;
+    try {
+      answer = readWatchAnswer(bytes, this.#options.namespace?.length ?? 0);
+    } catch (error) {
+      if (!(error instanceof MalformedMessage)) throw error;
+      return this.#stream?.lost(error.message);
+    }
+    this.#heardAt = this.#options.clock.now();
+    if (answer.created) return this.#onCreated(answer);
+    // Of one that was canceled there may be more under way.
+    const feed = this.#byId.get(answer.watchId);
+    if (feed === undefined) return;
+    if (answer.events.length > 0 || !answer.canceled) feed.take(answer.events, answer.revision);
+    this.#options.history.saw(feed.told);
+    if (answer.canceled) this.#onCanceled(feed, answer);
+    else if (feed.isFull) this.#release(feed);
+  }
+
+  #onCreated(answer: WatchAnswer): void {
+    const feed = this.#asked.shift();
+    if (feed === undefined) return this.#stream?.lost('it answers what nobody asked');
+    this.#stream?.isWell();
+    const { history } = this.#options;
+    if (answer.clusterId !== undefined) history.isOf(answer.clusterId);
+    const isWanted = this.#feeds.has(feed);
+    if (answer.canceled) {
+      if (isWanted) this.#onCanceled(feed, answer);
+    } else if (isWanted) {
+      this.#release(feed);
+      this.#feeds.set(feed, answer.watchId);
+      this.#byId.set(answer.watchId, feed);
+      feed.began(answer.revision);
+      if (feed.told === 0 && feed.unverifiedFrom !== undefined) this.#verifyFrom(feed, feed.unverifiedFrom);
+      else if (answer.revision >= feed.told) history.saw(feed.told);
+      else history.doubt({ told: feed.told, beginAnew: (revision) => this.#beginAnew(feed, revision) });
+    } else {
+      this.#cancel(answer.watchId);
+    }
+  }
+
+  #onCanceled(feed: WatchFeed, { watchId, compactRevision, cancelReason }: WatchAnswer): void {
+    this.#byId.delete(watchId);
+    this.#feeds.set(feed, undefined);
+    if (compactRevision > 0) {
+      feed.compacted(compactRevision);
+      return this.#ask(feed);
+    }
+    const fault = faultOfText(cancelReason);
+    // All that is asked on this stream comes with the same token.
+    if (fault?.code === 'INVALID_AUTH_TOKEN') return this.#stream?.refresh();
+    if (fault === undefined || fault.retryable) return this.#askLater(feed);
+    feed.fail(
+      new QuorateError(fault.code, { detail: cancelReason, member: this.#stream?.member, outcome: 'notApplied' }),
+    );
+  }
+
+  /** The member refuses this watch alone, for now. */
+  #askLater(feed: WatchFeed): void {
+    const { clock, random } = this.#options;
+    const again = (): void => {
+      this.#refused.delete(feed);
+      this.#ask(feed);
+    };
+    this.#refused.set(feed, clock.setTimer(again, backoffMs(REFUSALS, random)));
+  }
+}

@@ -1,0 +1,80 @@
+/** Locks, semaphores and elections of a client, by name. */
+import { type ObserveOptions, ObserveStream } from '../calls/stream/observe-stream.js';
+import { within } from '../calls/with-timeout.js';
+import { QuorateError } from '../core/quorate-error.js';
+import type { Namespace } from '../wire/key-range.js';
+import type { GrantPorts } from '../grant/acquire.js';
+import { Election } from './election.js';
+import type { GrantKind } from '../grant/grant-trace.js';
+import { Mutex, type MutexOptions, runsAround } from './mutex.js';
+import { RwLock } from './rw-lock.js';
+import { Semaphore } from './semaphore.js';
+import { Terms } from '../grant/terms.js';
+
+export interface GrantsParts extends Omit<GrantPorts, 'nameOf' | 'kept' | 'bodies' | 'terms'> {
+  readonly namespace: Namespace;
+  readonly observe: ObserveOptions;
+}
+
+const NOTHING = Buffer.alloc(0);
+
+export class Grants {
+  readonly #ports: GrantPorts;
+  readonly #observe: ObserveOptions;
+
+  constructor({ namespace = NOTHING, observe, ...ports }: GrantsParts) {
+    const nameOf = (kind: GrantKind, name: string): Buffer => {
+      if (typeof name !== 'string' || name === '') {
+        throw new QuorateError('INVALID_ARGUMENT', { detail: `a ${kind} needs a name` });
+      }
+      return Buffer.concat([namespace, Buffer.from(`${kind}/${name}`)]);
+    };
+    this.#ports = { ...ports, nameOf, kept: { count: 0 }, bodies: new Map(), terms: new Terms() };
+    this.#observe = observe;
+  }
+
+  /** Has the bodies of `lead` end. Resolves once they have resigned, or after `timeoutMs`. */
+  async resign(timeoutMs: number): Promise<void> {
+    await this.#ports.terms.end(this.#ports.clock, timeoutMs);
+  }
+
+  /** Resolves once no body of `run` is at work, or after `timeoutMs`. One around this call would wait for itself, and does not count. */
+  async atRest(timeoutMs: number): Promise<void> {
+    const { bodies, clock } = this.#ports;
+    const around = runsAround();
+    const others = (): Promise<unknown>[] =>
+      [...bodies].filter(([run]) => !around.includes(run)).map(([, work]) => work);
+    const allEnded = async (): Promise<void> => {
+      // While some end, others may get the lock that they waited for.
+      for (let left = others(); left.length > 0; left = others()) await Promise.allSettled(left);
+    };
+    await within(clock, { timeout: timeoutMs }, allEnded()).catch(() => undefined);
+  }
+
+  /** Several names: all or none. */
+  mutex(names: readonly string[], options?: MutexOptions): Mutex {
+    return new Mutex(
+      this.#ports,
+      names.map((name) => this.#ports.nameOf('mutex', name)),
+      options,
+    );
+  }
+
+  /** What keeps the runs of a schedule apart. */
+  cronLock(name: string): Mutex {
+    return new Mutex(this.#ports, [this.#ports.nameOf('cron', name)], {}, 'cron');
+  }
+
+  rwLock(name: string): RwLock {
+    return new RwLock(this.#ports, this.#ports.nameOf('rwLock', name));
+  }
+
+  semaphore(name: string, permits: number): Semaphore {
+    return new Semaphore(this.#ports, this.#ports.nameOf('semaphore', name), permits);
+  }
+
+  election(name: string): Election {
+    const named = this.#ports.nameOf('election', name);
+    return new Election(this.#ports, named, () => new ObserveStream(named, this.#observe));
+  }
+}

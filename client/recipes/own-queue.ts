@@ -1,0 +1,58 @@
+/** Lets the calls of one object wait for each other, in the order in which they were made. */
+import { Turns } from '../calls/keyed-queue.js';
+import type { Clock } from '../lib/clock.js';
+import { createDeferred } from '../lib/deferred.js';
+import { checkMs } from '../core/numbers.js';
+import type { AcquireOptions } from '../grant/acquire.js';
+import type { Grant } from '../grant/grant.js';
+
+/** Of one object: how many calls may wait. */
+const WAITING_MAX = 65_536;
+const LINE = '';
+
+export class OwnQueue {
+  readonly #clock: Clock;
+  readonly #turns: Turns;
+  #calls = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#turns = new Turns(clock, WAITING_MAX);
+  }
+
+  /** Something is held or waited for through the object. */
+  get isBusy(): boolean {
+    return this.#calls > 0;
+  }
+
+  /** Calls `ask` once the grant of the call before is over. The timeout covers both. */
+  take<Result extends Grant | null>(
+    ask: (options: AcquireOptions) => Promise<Result>,
+    options: AcquireOptions,
+  ): Promise<Result> {
+    const { timeout = Infinity, signal } = options;
+    checkMs('timeout', timeout);
+    const deadlineAt = this.#clock.now() + timeout;
+    const { promise, resolve, reject } = createDeferred<Result>();
+    const end = (): void => {
+      this.#calls -= 1;
+    };
+    const turn = async (): Promise<void> => {
+      const grant = await ask({ ...options, timeout: Math.max(1, deadlineAt - this.#clock.now()) });
+      resolve(grant);
+      if (grant === null) return end();
+      await new Promise<void>((over) =>
+        grant.whenOver(() => {
+          end();
+          over();
+        }),
+      );
+    };
+    this.#calls += 1;
+    this.#turns.run(LINE, turn, { timeout, signal }).catch((error: Error) => {
+      end();
+      reject(error);
+    });
+    return promise;
+  }
+}

@@ -1,0 +1,62 @@
+/** Which keys, as people name them on a command line and as the wire has them. */
+import type { KeyRange } from '@quorate/client';
+import { misuse } from '../core/failure.js';
+import type { Given } from '../core/options.js';
+
+export interface WireRange {
+  readonly key: Buffer;
+  /** Empty: the single key. */
+  readonly rangeEnd: Buffer;
+}
+
+const NOTHING = Buffer.alloc(0);
+/** As a key: from the very first one; as an end: to the very last one. */
+const BOUNDLESS = Buffer.from([0]);
+
+export function prefixRange(prefix: Uint8Array): WireRange {
+  return { key: prefix.length === 0 ? BOUNDLESS : Buffer.from(prefix), rangeEnd: endOfPrefix(prefix) };
+}
+
+export function fromKeyOn(key: Uint8Array): WireRange {
+  return { key: key.length === 0 ? BOUNDLESS : Buffer.from(key), rangeEnd: BOUNDLESS };
+}
+
+/** The first key above all that begin with the prefix. */
+export function endOfPrefix(prefix: Uint8Array): Buffer {
+  for (let last = prefix.length - 1; last >= 0; last -= 1) {
+    const byte = prefix[last] ?? 0;
+    if (byte < 0xff) return Buffer.concat([prefix.subarray(0, last), Buffer.from([byte + 1])]);
+  }
+  return BOUNDLESS;
+}
+
+/** `KEY [RANGE_END]` with `--prefix` or `--from-key`, as etcdctl has them. */
+export function rangeFrom([key = '', end]: readonly string[], given: Given): WireRange {
+  const [isPrefix, isFrom] = [given.has('prefix'), given.has('from-key')];
+  if (isPrefix && isFrom) throw misuse('--prefix and --from-key exclude each other');
+  if (end !== undefined && (isPrefix || isFrom)) {
+    throw misuse(`--${isPrefix ? 'prefix' : 'from-key'} and an end of the range exclude each other`);
+  }
+  if (isPrefix) return prefixRange(Buffer.from(key));
+  if (isFrom) return fromKeyOn(Buffer.from(key));
+  if (key === '') throw misuse('the key is empty', '--prefix with an empty key names all keys');
+  return { key: Buffer.from(key), rangeEnd: end === undefined ? NOTHING : Buffer.from(end) };
+}
+
+export function isSingle({ rangeEnd }: WireRange): boolean {
+  return rangeEnd.length === 0;
+}
+
+/** Moves a range into a namespace. An open-ended range stops at the end of the namespace. */
+export function inNamespace(namespace: string, { key, rangeEnd }: WireRange): WireRange {
+  const prefix = Buffer.from(namespace);
+  const start = Buffer.concat([prefix, key]);
+  if (rangeEnd.length === 0) return { key: start, rangeEnd };
+  return { key: start, rangeEnd: rangeEnd.equals(BOUNDLESS) ? endOfPrefix(prefix) : Buffer.concat([prefix, rangeEnd]) };
+}
+
+/** Converts a range for the SDK, which adds its namespace itself. */
+export function clientRange({ key, rangeEnd }: WireRange): KeyRange {
+  if (rangeEnd.length === 0) return key;
+  return rangeEnd.equals(BOUNDLESS) ? { start: key } : { start: key, end: rangeEnd };
+}

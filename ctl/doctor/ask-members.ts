@@ -1,0 +1,165 @@
+/** Asks every member how it is, all at the same time: one endpoint is enough, because the members say where the others are. */
+import { isQuorateError } from '@quorate/client';
+import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
+import { MaintenanceDefinition, type StatusResponse } from '@quorate/proto/etcd/maintenance.js';
+import { type ClusterEvent, DiagnosisDefinition, type LookResponse } from '@quorate/proto/quorate/v1/diagnosis.js';
+import { hexId } from '../cluster/ids.js';
+import type { Cluster } from '../cluster/cluster.js';
+import type { MemberCalls } from '../cluster/member-calls.js';
+import { addressesOf, allFacts, type MemberFacts, withoutVote } from '../cluster/members.js';
+import { Failure, failureOf } from '../core/failure.js';
+import { RENEWAL } from './finding.js';
+import type { MemberView } from './cluster-view.js';
+
+const EVENTS_MAX = 500;
+
+interface Reply {
+  readonly address: string;
+  readonly look: LookResponse | undefined;
+  readonly status: StatusResponse | undefined;
+  readonly events: readonly ClusterEvent[];
+  /** None: it is a learner, which does not tell them. */
+  readonly members: readonly MemberFacts[];
+  readonly clock: MemberView['clock'];
+}
+
+type Asked = Reply | { readonly address: string; readonly problem: string; readonly isDenied: boolean };
+
+export interface Members {
+  readonly members: readonly MemberView[];
+  readonly strangers: readonly string[];
+}
+
+/** Throws Failure when nobody answers. */
+export async function askMembers({ calls, target }: Cluster): Promise<Members> {
+  const askOne = (address: string): Promise<Asked> => ask(calls, address, target.lookMs);
+  const first = await Promise.all(calls.addresses.map(askOne));
+  const newest = first
+    .filter(isReply)
+    .filter((reply) => reply.members.length > 0)
+    .toSorted((a, b) => Number(progressOf(b) - progressOf(a)))[0];
+  if (newest === undefined) throw nobody(first);
+  const clusterId = clusterOf(newest);
+  const others = newest.members
+    .filter((facts) => !first.some((one) => isReply(one) && isAtHome(one, facts)))
+    .flatMap(({ clientUrls }) => addressesOf(clientUrls))
+    .filter((address) => !calls.addresses.includes(address));
+  const asked = [...first, ...(await Promise.all(others.map(askOne)))];
+  const replies = asked.filter(isReply);
+  const voteless = withoutVote(newest.look);
+  const members = newest.members.map((facts) => ({ ...facts, isLearner: facts.isLearner || voteless.has(facts.id) }));
+  return {
+    members: members.map((facts) => viewOf(facts, asked)),
+    strangers: replies.filter((reply) => clusterOf(reply) !== clusterId).map(({ address }) => address),
+  };
+}
+
+async function ask(calls: MemberCalls, address: string, timeoutMs: number): Promise<Asked> {
+  const options = { timeoutMs };
+  const { look, events } = DiagnosisDefinition.methods;
+  const { status } = MaintenanceDefinition.methods;
+  const { memberList } = ClusterDefinition.methods;
+  const sentAt = Date.now();
+  const looked = calls.at(address, DiagnosisDefinition, look, {}, options).then((answer) => {
+    const tookMs = Date.now() - sentAt;
+    const clock = { aheadMs: Number(answer.wallTimeMs) - sentAt - tookMs / 2, errorMs: tookMs / 2 };
+    const slowRequests = answer.slowRequests.map((request) => inOwnTime(request, clock));
+    return { look: { ...answer, slowRequests }, clock };
+  }, unlessUnknown);
+  const told = calls
+    .at(address, DiagnosisDefinition, events, { after: 0n, limit: EVENTS_MAX }, options)
+    .then((answer) => answer.events, unlessUnknown);
+  try {
+    const [own, happened = [], stated, members] = await Promise.all([
+      looked,
+      told,
+      calls.at(address, MaintenanceDefinition, status, {}, options),
+      calls
+        .at(address, ClusterDefinition, memberList, { linearizable: false }, options)
+        .then((answer) => allFacts(answer.members), noneOfLearner),
+    ]);
+    const events = happened.map((event) => inOwnTime(event, own?.clock));
+    return { address, look: own?.look, clock: own?.clock, status: stated, events, members };
+  } catch (error) {
+    const { exit } = failureOf(error);
+    return { address, problem: problemOf(error), isDenied: exit === 'denied' };
+  }
+}
+
+/** By the clock of this machine, as far as that of the member is surely another one: what several members saw stays in order. */
+function inOwnTime<T extends { wallTimeMs: bigint }>(told: T, clock: MemberView['clock']): T {
+  if (clock === undefined) return told;
+  const { aheadMs, errorMs } = clock;
+  const surelyMs = Math.sign(aheadMs) * Math.max(0, Math.abs(aheadMs) - errorMs);
+  return { ...told, wallTimeMs: told.wallTimeMs - BigInt(Math.round(surelyMs)) };
+}
+
+/** Members of etcd and older releases do not know the question. */
+function unlessUnknown(error: unknown): undefined {
+  if (isQuorateError(error, 'UNIMPLEMENTED')) return undefined;
+  throw error;
+}
+
+function noneOfLearner(error: unknown): [] {
+  if (isQuorateError(error, 'NOT_ON_LEARNER')) return [];
+  throw error;
+}
+
+function problemOf(error: unknown): string {
+  if (!isQuorateError(error)) return String(error);
+  return error.detail === '' ? failureOf(error).message : error.detail;
+}
+
+function isReply(asked: Asked): asked is Reply {
+  return 'members' in asked;
+}
+
+const idOf = ({ status }: Reply): string => hexId(status?.header?.memberId ?? 0n);
+/** Elsewhere a proxy may answer, which asks another member each time. */
+const isAtHome = (reply: Reply, { id, clientUrls }: MemberFacts): boolean =>
+  idOf(reply) === id && addressesOf(clientUrls).includes(reply.address);
+const clusterOf = ({ status }: Reply): bigint => status?.header?.clusterId ?? 0n;
+const progressOf = ({ status }: Reply): bigint => status?.raftAppliedIndex ?? 0n;
+
+function nobody(asked: readonly Asked[]): Failure {
+  const problems = asked.map((one) =>
+    isReply(one) ? { ...one, problem: 'a learner, which does not tell the members', isDenied: false } : one,
+  );
+  const detail = problems.map(({ address, problem }) => `${address}: ${problem}`).join('; ');
+  if (problems.some(({ isDenied }) => isDenied)) {
+    return new Failure('denied', detail, { hint: 'log in with --user NAME and --password-file FILE' });
+  }
+  const isExpired = problems.some(({ problem }) => /expired/i.test(problem));
+  return new Failure('unavailable', `no member answers: ${detail}`, {
+    hint: isExpired
+      ? RENEWAL
+      : 'start the members, or name others with --endpoints; one that runs already says in its log what it waits for',
+  });
+}
+
+function viewOf(facts: MemberFacts, asked: readonly Asked[]): MemberView {
+  const { id, name, isLearner, clientUrls } = facts;
+  const addresses = addressesOf(clientUrls);
+  const replies = asked.filter(isReply).filter((one) => idOf(one) === id);
+  const reply = replies.find((one) => isAtHome(one, facts)) ?? replies[0];
+  const tried = asked.find((one) => !isReply(one) && addresses.includes(one.address));
+  const [address = ''] = addresses;
+  const shown = name === '' ? (address === '' ? id : address) : name;
+  if (reply !== undefined) {
+    const { look, status, events, clock } = reply;
+    return { id, name: shown, address: reply.address, isLearner, look, status, events, clock, problem: undefined };
+  }
+  const problem =
+    tried !== undefined && 'problem' in tried ? tried.problem : 'it has not started yet, or advertises no address';
+  return {
+    id,
+    name: shown,
+    address,
+    isLearner,
+    look: undefined,
+    status: undefined,
+    events: [],
+    clock: undefined,
+    problem,
+  };
+}

@@ -1,0 +1,61 @@
+/** All that there is to know about a cluster for a diagnosis. Nothing of it needs a leader. */
+import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
+import { circlesIn } from '../cluster/deadlocks.js';
+import { type Queue, readGrants, whoIs } from '../cluster/grants.js';
+import { signedId } from '../cluster/ids.js';
+import type { Cluster } from '../cluster/cluster.js';
+import type { MemberCalls } from '../cluster/member-calls.js';
+import { readRenewals } from '../cluster/renewals.js';
+import { askMembers } from './ask-members.js';
+import { answers, type HeldLease, leaderOf, type MemberView, type Picture } from './cluster-view.js';
+
+/** Of the locks that others wait for, the longest queues first. */
+const LEASES_MAX = 50;
+
+export async function takePicture(cluster: Cluster): Promise<Picture> {
+  const { calls } = cluster;
+  const takenAt = Date.now();
+  const { members, strangers } = await askMembers(cluster);
+  const queues = members.some(({ look }) => look !== undefined) ? await knownQueues(calls) : undefined;
+  const leases = await heldLeases(cluster, members, queues ?? []);
+  return { takenAt, members, strangers, queues, circles: circlesIn(queues ?? []), leases };
+}
+
+/** Undefined: no member that answers tells them to this user. */
+async function knownQueues(calls: MemberCalls): Promise<readonly Queue[] | undefined> {
+  return readGrants(calls, undefined, true).then(
+    ({ queues }) => queues,
+    () => undefined,
+  );
+}
+
+/** Only a leader knows how much time a lease has left. */
+async function heldLeases(
+  { calls, target }: Cluster,
+  members: readonly MemberView[],
+  queues: readonly Queue[],
+): Promise<readonly HeldLease[]> {
+  const leader = leaderOf(members);
+  const waitedFor = queues
+    .filter(({ waitingCount, granted }) => waitingCount > 0 && granted.length > 0)
+    .toSorted((a, b) => b.waitingCount - a.waitingCount)
+    .slice(0, LEASES_MAX);
+  if (leader === undefined || !answers(leader) || waitedFor.length === 0) return [];
+  const addresses = members.filter(answers).map(({ address }) => address);
+  const ids = waitedFor.flatMap(({ granted }) => granted.map(({ lease }) => lease));
+  const renewals = await readRenewals(calls, ids, addresses);
+  const { leaseTimeToLive } = LeaseDefinition.methods;
+  const found = waitedFor.map(async (queue): Promise<readonly HeldLease[]> => {
+    const [holder] = queue.granted;
+    if (holder === undefined || holder.isBar) return [];
+    const request = { ID: signedId(BigInt(`0x${holder.lease}`)), keys: false };
+    const answer = await calls.at(leader.address, LeaseDefinition, leaseTimeToLive, request, {
+      timeoutMs: target.lookMs,
+    });
+    if (answer.TTL < 0n) return [];
+    const [remainingMs, grantedMs] = [Number(answer.TTL) * 1_000, Number(answer.grantedTTL) * 1_000];
+    return [{ queue, who: whoIs(holder), remainingMs, grantedMs, caller: renewals.get(holder.lease)?.caller ?? '' }];
+  });
+  const settled = await Promise.allSettled(found);
+  return settled.flatMap((one) => (one.status === 'fulfilled' ? one.value : []));
+}

@@ -1,0 +1,30 @@
+/** Every command, in the order of the help. */
+import { accessCommands } from './access.js';
+import { backupCommands, healthCommands, memberCommands, scheduleCommands } from './cluster.js';
+import { keyCommands } from './keys.js';
+import { lockCommands } from './locks.js';
+import { ownCommands } from './meta.js';
+import type { CommandSpec } from './spec.js';
+
+export interface Group {
+  readonly title: string;
+  readonly commands: readonly CommandSpec[];
+}
+
+/** Adds `--namespace` to the commands. Leases belong to the whole cluster, so their commands refuse the option. */
+function namespaced(specs: readonly CommandSpec[]): readonly CommandSpec[] {
+  return specs.map((spec) => ({ ...spec, isNamespaced: !spec.name.startsWith('leases ') }));
+}
+
+export const groups: readonly Group[] = [
+  { title: 'The cluster', commands: healthCommands },
+  { title: 'Locks, elections, leases', commands: namespaced(lockCommands) },
+  { title: 'Keys', commands: namespaced(keyCommands) },
+  { title: 'Schedules', commands: namespaced(scheduleCommands) },
+  { title: 'Members', commands: memberCommands },
+  { title: 'Backups', commands: backupCommands },
+  { title: 'Users and roles', commands: accessCommands },
+  { title: 'This command', commands: ownCommands },
+];
+
+export const commands: readonly CommandSpec[] = groups.flatMap((group) => group.commands);

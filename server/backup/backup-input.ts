@@ -1,0 +1,83 @@
+/** Opens the input of `quorate restore`. bbolt needs random access, so a pipe or a gzip file is first copied to a temporary file. */
+import { randomUUID } from 'node:crypto';
+import { constants, createReadStream, existsSync, fstatSync, openSync, statSync } from 'node:fs';
+import { type FileHandle, open, rm } from 'node:fs/promises';
+import { Socket } from 'node:net';
+import { dirname, join, resolve } from 'node:path';
+import { pipeline } from 'node:stream';
+import { createGunzip } from 'node:zlib';
+import { HEAD_BYTES, refuseOtherFormat, unreadable } from '../storage/etcd-snapshot/backup-file.js';
+import { BackupError } from '../storage/storage-errors.js';
+
+/** Of the temporary copy. An uncompressed regular file has no limit. */
+const COPY_BYTES_MAX = 64 * 1024 ** 3;
+/** The first byte of gzip's signature, because the first chunk of a pipe can be a single byte. A bbolt file starts with 0. */
+const GZIP = 0x1f;
+
+/** `path` may be `-` for stdin. Rejects with BackupError. */
+export async function openBackupInput(path: string, dataDir: string): Promise<FileHandle> {
+  try {
+    if (isStdin(path)) return await copyOf(process.stdin, dataDir);
+    const stats = statSync(path);
+    if (stats.isFIFO()) {
+      // A blocking read would keep the process from exiting after an error.
+      const fd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
+      return await copyOf(new Socket({ fd, writable: false }), dataDir);
+    }
+    if (stats.isFile()) {
+      const file = await open(path);
+      const { buffer } = await file.read(Buffer.alloc(1), 0, 1, 0);
+      if (buffer[0] !== GZIP) return file;
+      await file.close();
+    }
+    return await copyOf(createReadStream(path), dataDir);
+  } catch (error: unknown) {
+    throw error instanceof BackupError ? error : unreadable(error);
+  }
+}
+
+function isStdin(path: string): boolean {
+  return path === '-' || (path === '/dev/stdin' && !fstatSync(0).isFile());
+}
+
+/** The copy is on the volume of the data directory. It is unlinked at once, so that not even a killed process leaves it behind. */
+async function copyOf(source: AsyncIterable<Buffer>, dataDir: string): Promise<FileHandle> {
+  let folder = resolve(dataDir);
+  while (!existsSync(folder) && folder !== dirname(folder)) folder = dirname(folder);
+  const path = join(folder, `.quorate-restore-${randomUUID()}`);
+  const file = await open(path, 'wx+', 0o600);
+  try {
+    await rm(path);
+    let head = Buffer.alloc(0);
+    let bytes = 0;
+    for await (const chunk of decompressed(source)) {
+      if (bytes < HEAD_BYTES) {
+        head = Buffer.concat([head, chunk.subarray(0, HEAD_BYTES - bytes)]);
+        if (head.length === HEAD_BYTES) refuseOtherFormat(head, true);
+      }
+      bytes += chunk.length;
+      if (bytes > COPY_BYTES_MAX) {
+        throw new BackupError(
+          'UNREADABLE',
+          `it has more than ${COPY_BYTES_MAX} bytes: restore it from an uncompressed file`,
+        );
+      }
+      await file.writeFile(chunk);
+    }
+    return file;
+  } catch (error: unknown) {
+    await file.close();
+    throw error;
+  }
+}
+
+async function* decompressed(source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  const chunks = source[Symbol.asyncIterator]();
+  const first = await chunks.next();
+  if (first.done === true) return;
+  async function* all(): AsyncGenerator<Buffer> {
+    yield first.value;
+    yield* { [Symbol.asyncIterator]: () => chunks };
+  }
+  yield* first.value[0] === GZIP ? pipeline(all(), createGunzip(), () => undefined) : all();
+}

@@ -1,0 +1,158 @@
+/**
+ * Finds the members of `initial-cluster` in DNS, by etcd's rules: the SRV records of a domain name one peer URL each, and this member is the
+ * one whose address it advertises. A record that is missing is waited for, because whoever founds a cluster without it founds another one.
+ */
+import { lookup } from 'node:dns/promises';
+import { setTimeout as delay } from 'node:timers/promises';
+import { clusterIdOf, memberIdOf } from '../config/cluster-ids.js';
+import type { InitialMember, ServerConfig } from '../config/config.js';
+import { FatalError } from '../host/exit-codes.js';
+import { compareBigints } from '../lib/bytes.js';
+import { addressOf, type EndpointUrl, endpointUrl, type Scheme, schemeOf } from '../lib/endpoint-url.js';
+import { type Patience, PatientWait } from './startup-wait.js';
+
+const LOOK_EVERY_MS = 2_000;
+/** There is no such name, or no such record of it. */
+const NOTHING_THERE: readonly unknown[] = ['ENOTFOUND', 'ENODATA'];
+
+type Discovering = Pick<
+  ServerConfig,
+  'discoverySrv' | 'discoverySrvName' | 'initialAdvertisePeerUrls' | 'initialClusterState'
+>;
+
+/** The SRV records of a name. */
+export type ResolveSrv = (name: string) => Promise<readonly { readonly name: string; readonly port: number }[]>;
+
+export interface DiscoveryParts extends Patience {
+  readonly resolveSrv: ResolveSrv;
+}
+
+/**
+ * Calls `begin` with the members that DNS names, and again when it names others while that still waits: members that have looked at
+ * different moments would wait for each other for ever.
+ */
+export async function withDiscovered<T>(
+  config: ServerConfig,
+  parts: DiscoveryParts,
+  begin: (config: ServerConfig, signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const { resolveSrv, logger, signal } = parts;
+  for (;;) {
+    const urls = await discover(config, parts);
+    logger.info('members found in DNS', { peerUrls: urls.all.map(({ url }) => url) });
+    const [changed, over] = [new AbortController(), new AbortController()];
+    const stopping = signal === undefined ? changed.signal : AbortSignal.any([changed.signal, signal]);
+    void untilChanged(config, urls, resolveSrv, over.signal).then(
+      () => changed.abort(),
+      () => undefined,
+    );
+    try {
+      return await begin(withMembers(config, urls), stopping);
+    } catch (error) {
+      const isAsked = signal?.aborted === true || !changed.signal.aborted;
+      if (isAsked || !(error instanceof FatalError && error.reason === 'stopped')) throw error;
+    } finally {
+      over.abort();
+    }
+  }
+}
+
+interface Discovered {
+  /** Ascending. */
+  readonly all: readonly EndpointUrl[];
+  /** Undefined: a member that joins need not be there. */
+  readonly own: EndpointUrl | undefined;
+}
+
+/** Why the members are not known yet. */
+interface Missing {
+  readonly reasons: readonly string[];
+}
+
+async function discover(config: Discovering, { resolveSrv, logger, signal }: DiscoveryParts): Promise<Discovered> {
+  const wait = new PatientWait(LOOK_EVERY_MS, signal);
+  for (;;) {
+    const found = await wait.orStopped(lookOnce(config, resolveSrv));
+    if ('all' in found) return found;
+    const { reasons } = found;
+    await wait.pause(() => logger.warn('waiting for the members in DNS', { domain: config.discoverySrv, reasons }));
+  }
+}
+
+async function untilChanged(
+  config: Discovering,
+  before: Discovered,
+  resolveSrv: ResolveSrv,
+  signal: AbortSignal,
+): Promise<void> {
+  const textOf = ({ all }: Discovered): string => all.map(({ url }) => url).join();
+  for (;;) {
+    await delay(LOOK_EVERY_MS, undefined, { signal, ref: false });
+    const found = await lookOnce(config, resolveSrv);
+    if ('all' in found && textOf(found) !== textOf(before)) return;
+  }
+}
+
+async function lookOnce(config: Discovering, resolveSrv: ResolveSrv): Promise<Discovered | Missing> {
+  const service = (kind: string): string =>
+    `_${[kind, config.discoverySrvName].filter((part) => part !== '').join('-')}._tcp.${config.discoverySrv}`;
+  const [plain, secure] = [service('etcd-server'), service('etcd-server-ssl')];
+  const reasons: string[] = [];
+  const records = async (name: string, scheme: Scheme): Promise<readonly EndpointUrl[]> => {
+    try {
+      const found = await resolveSrv(name);
+      return found.map(({ name: host, port }) => endpointUrl(host.toLowerCase().replace(/\.$/, ''), port, scheme));
+    } catch (error) {
+      const isNothing = error instanceof Error && 'code' in error && NOTHING_THERE.includes(error.code);
+      if (!isNothing) reasons.push(`${name}: ${String(error)}`);
+      return [];
+    }
+  };
+  const all = (await Promise.all([records(plain, 'http'), records(secure, 'https')])).flat();
+  if (all.length + reasons.length === 0) reasons.push(`${plain} has no SRV record`);
+  if (reasons.length > 0) return { reasons };
+  return withOwn(
+    config,
+    all.toSorted((a, b) => (a.url < b.url ? -1 : 1)),
+    plain,
+  );
+}
+
+async function withOwn(
+  { initialAdvertisePeerUrls: advertised, initialClusterState }: Discovering,
+  all: readonly EndpointUrl[],
+  name: string,
+): Promise<Discovered | Missing> {
+  const reasons: string[] = [];
+  const isOwn = async (record: EndpointUrl): Promise<boolean> => {
+    const near = advertised.filter((own) => own.port === record.port && schemeOf(own) === schemeOf(record));
+    if (near.length === 0) return false;
+    if (near.some(({ host }) => host === record.host)) return true;
+    try {
+      const addresses = await Promise.all([record, ...near].map(({ host }) => lookup(host, { all: true })));
+      const [theirs = [], ...ours] = addresses.map((each) => each.map(({ address }) => address));
+      return ours.flat().some((address) => theirs.includes(address));
+    } catch (error) {
+      reasons.push(String(error));
+      return false;
+    }
+  };
+  const owns = await Promise.all(all.map(isOwn));
+  const [own, ...more] = all.filter((_, place) => owns[place]);
+  const urls = advertised.map(({ url }) => url).join();
+  if (more.length > 0) return { reasons: [`${name} names this member, at ${urls}, more than once`] };
+  if (own !== undefined || initialClusterState === 'existing') return { all, own };
+  return { reasons: [...reasons, `${name} does not name this member, at ${urls}`] };
+}
+
+/** Until a member tells its name, it is called by its address: everywhere the same. */
+function withMembers(config: ServerConfig, { all, own }: Discovered): ServerConfig {
+  const member = ({ url, host, port }: EndpointUrl): InitialMember => ({
+    id: memberIdOf([url], config.initialClusterToken),
+    name: addressOf({ host, port }),
+    peerUrls: [url],
+  });
+  const initialCluster = all.map(member).sort((a, b) => compareBigints(a.id, b.id));
+  const identity = own === undefined ? {} : { memberId: member(own).id, initialAdvertisePeerUrls: [own] };
+  return { ...config, ...identity, initialCluster, clusterId: clusterIdOf(initialCluster.map(({ id }) => id)) };
+}

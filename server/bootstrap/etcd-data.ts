@@ -1,0 +1,77 @@
+/**
+ * Detects etcd's files in the data directory. A member that ignored them would bootstrap an empty cluster, without authentication, at
+ * the address where clients expect their data. Nothing here changes the directory.
+ */
+import { existsSync, readdirSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import type { ServerConfig } from '../config/config.js';
+import { FatalError } from '../host/exit-codes.js';
+import type { Logger } from '../lib/logger.js';
+import { IDENTITY_FILE } from '../storage/data-dir/data-directory.js';
+import { codeOf } from '../storage/files.js';
+
+/** Relative to etcd's `--data-dir`, and to its `member` folder. */
+const DATABASES = ['member/snap/db', 'snap/db'];
+/** Where WAL segments and Raft snapshots can be. The directory itself may be etcd's `--wal-dir`. */
+const RAFT_FOLDERS = ['member/wal', 'member/snap', 'wal', 'snap', '.'];
+const RAFT_FILE = /^[0-9a-f]{16}-[0-9a-f]{16}\.(wal|snap)$/;
+
+interface EtcdData {
+  readonly path: string;
+  readonly isDatabase: boolean;
+}
+
+/**
+ * Throws FatalError if the data directory holds etcd's data and no member. If it holds both, the member starts with a warning: the data
+ * was restored in place, or an earlier release bootstrapped a cluster there, which may have acknowledged writes.
+ */
+export function checkEtcdData({ dataDir, name }: Pick<ServerConfig, 'dataDir' | 'name'>, logger: Logger): void {
+  const refusal = etcdDataRefusal(dataDir, ['--data-dir', resolve(dataDir), '--name', name]);
+  if (refusal !== undefined) throw new FatalError('badDataDir', refusal);
+  const found = findEtcdData(dataDir);
+  if (found === undefined) return;
+  const message = `the data directory also holds files of etcd, which this member does not read. If their data was restored, move them \
+elsewhere. If keys or users of etcd are missing, run \`quorate restore\` with an empty data directory`;
+  logger.warn(message, { etcdData: found.path });
+}
+
+/** Returns why a member must not start in `dataDir`, with the commands that migrate the data. `startFlags` are repeated in those commands. */
+export function etcdDataRefusal(dataDir: string, startFlags: readonly string[]): string | undefined {
+  const found = existsSync(join(dataDir, IDENTITY_FILE)) ? undefined : findEtcdData(dataDir);
+  if (found === undefined) return undefined;
+  const restore = (...args: readonly string[]): string =>
+    `  quorate restore ${[...args, ...startFlags].map(shellWord).join(' ')}`;
+  const fromDatabase = [
+    'Or, if etcd was shut down cleanly and this member was up to date, restore its database:',
+    restore(found.path, '--skip-hash-check'),
+  ];
+  return [
+    `the data directory holds the data of etcd (${found.path}), which Quorate cannot open. Nothing was changed.`,
+    'To migrate it, start etcd again, stop its clients, and run (with the endpoints and credentials of your etcd):',
+    '  etcdctl snapshot save etcd-snapshot.db',
+    restore('etcd-snapshot.db', '--bump-revision=0'),
+    ...(found.isDatabase ? fromDatabase : []),
+    'Then stop etcd and start this member again. Restore one member only: the others join it with an empty --data-dir.',
+  ].join('\n');
+}
+
+function findEtcdData(dataDir: string): EtcdData | undefined {
+  if (dataDir === ':memory:') return undefined;
+  const database = DATABASES.map((path) => resolve(dataDir, path)).find((path) => existsSync(path));
+  if (database !== undefined) return { path: database, isDatabase: true };
+  const folder = RAFT_FOLDERS.find((path) => holdsRaftFiles(dataDir, path));
+  return folder === undefined ? undefined : { path: resolve(dataDir, folder), isDatabase: false };
+}
+
+function holdsRaftFiles(dataDir: string, folder: string): boolean {
+  try {
+    return readdirSync(join(dataDir, folder)).some((name) => RAFT_FILE.test(name));
+  } catch (error: unknown) {
+    // etcd creates `member` with mode 0700, often as another user.
+    return codeOf(error) === 'EACCES' && existsSync(join(dataDir, 'member'));
+  }
+}
+
+function shellWord(word: string): string {
+  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
+}

@@ -1,0 +1,116 @@
+/** Keys, watches and locks for people with curl and for scripts: everything that a client does with them is done by the same services. */
+import type { Clock } from '../../lib/clock.js';
+import type { LocalStatus } from '../../rpc/call/in-process.js';
+import { BadBody, bodyOf } from '../body.js';
+import type { Caller } from '../caller.js';
+import { type Exchange, reply, replyAndHangUp } from '../reply.js';
+import { text } from '../routes.js';
+import { numbers } from '../statuses.js';
+import { CallFailed, Calls } from './calls.js';
+import { deleteKey, readKey, writeKey } from './keys.js';
+import { listKeys } from './list.js';
+import { type OwnLeases, releaseLock, renewLock, showLock, takeLock } from './locks.js';
+import { BadRequest, Target } from './target.js';
+import { watchKeys } from './watch.js';
+
+export interface PlainApiParts {
+  readonly door: Caller['door'];
+  readonly leases: OwnLeases;
+  readonly clock: Clock;
+  readonly messageBytesMax: number;
+}
+
+type Serve = (exchange: Exchange, target: Target, calls: Calls) => void | Promise<void>;
+
+const RENEW = /\/renew$/;
+
+export class PlainApi {
+  readonly #parts: PlainApiParts;
+  /** By the first part of the path and the method. */
+  readonly #serves: Readonly<Record<string, Readonly<Record<string, Serve>>>>;
+
+  constructor(parts: PlainApiParts) {
+    this.#parts = parts;
+    const { clock, leases, messageBytesMax } = parts;
+    const read: Serve = (exchange, target, calls) =>
+      target.has('list') ? listKeys(exchange, target, calls) : readKey(exchange, target, calls);
+    // These requests ignore their body, but must not take effect before they have ended cleanly.
+    const whenComplete =
+      (serve: Serve): Serve =>
+      async (exchange, target, calls) => {
+        await bodyOf(exchange.request, messageBytesMax, clock);
+        await serve(exchange, target, calls);
+      };
+    this.#serves = {
+      kv: {
+        GET: read,
+        HEAD: read,
+        PUT: async (exchange, target, calls) =>
+          writeKey(exchange, target, calls, await bodyOf(exchange.request, messageBytesMax, clock)),
+        DELETE: whenComplete(deleteKey),
+      },
+      watch: {
+        GET: (exchange, target, calls) =>
+          watchKeys(exchange, target, { calls, clock, refuse: (status) => refuse(exchange, status) }),
+      },
+      locks: {
+        GET: showLock,
+        HEAD: showLock,
+        POST: whenComplete((exchange, target, calls) => takeLock(exchange, target, { calls, clock, leases })),
+        PUT: whenComplete(renewLock),
+        DELETE: whenComplete(releaseLock),
+      },
+    };
+  }
+
+  /** Undefined: the path leads elsewhere. Rejects with what nobody foresaw only. */
+  answer(exchange: Exchange): Promise<void> | undefined {
+    const { method = '', url = '' } = exchange.request;
+    const [, area = '', rest = '', query = ''] = /^\/([a-z]+)\/([^?]*)\??(.*)$/s.exec(url) ?? [];
+    const serves = Object.hasOwn(this.#serves, area) ? this.#serves[area] : undefined;
+    if (serves === undefined) return undefined;
+    // A lock is renewed under a path of its own.
+    const methods = Object.keys(serves).filter((each) => area !== 'locks' || each !== 'PUT' || RENEW.test(rest));
+    const serve = methods.includes(method) ? serves[method] : undefined;
+    if (serve === undefined) {
+      reply(exchange, text(405, `${method} means nothing here\n`), { allow: methods.join(', ') });
+      return Promise.resolve();
+    }
+    return this.#serve(
+      exchange,
+      () => new Target(method === 'PUT' && area === 'locks' ? rest.replace(RENEW, '') : rest, query),
+      serve,
+    );
+  }
+
+  async #serve(exchange: Exchange, targetOf: () => Target, serve: Serve): Promise<void> {
+    try {
+      await serve(exchange, targetOf(), new Calls(exchange, this.#parts.door));
+    } catch (error) {
+      if (error instanceof CallFailed) refuse(exchange, error.status);
+      else if (error instanceof BadRequest) reply(exchange, text(400, `${error.message}\n`));
+      else if (error instanceof BadBody) replyAndHangUp(exchange, text(error.status, `${error.message}\n`));
+      else throw error;
+    }
+  }
+}
+
+/** Says what to do where the text of etcd does not. */
+const hints: Readonly<Record<string, string>> = {
+  USER_EMPTY: ': log in at /v3/auth/authenticate, and send the token as Authorization',
+};
+
+function refuse(
+  exchange: Exchange,
+  status: Pick<LocalStatus, 'name' | 'text' | 'quorateCode' | 'quorateDetail'>,
+): void {
+  const { name, text: said, quorateCode: code = '', quorateDetail: detail = '' } = status;
+  const more = hints[code] ?? (detail === '' ? '' : `: ${detail}`);
+  reply(exchange, text(numberOf(name, code), `${said}${more}\n`), code === '' ? {} : { 'quorate-code': code });
+}
+
+function numberOf(name: LocalStatus['name'], code: string): number {
+  if (code === 'USER_EMPTY') return 401;
+  // The write may have happened: 503 would say that it was refused, and proxies would send it again.
+  return code === 'OUTCOME_UNKNOWN' ? 504 : numbers[name].http;
+}

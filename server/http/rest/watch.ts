@@ -1,0 +1,162 @@
+/**
+ * /watch/KEY: every change of a key, or of all keys that begin with it, as a server-sent event. Its id is the revision, so a client that
+ * comes back with the last one misses nothing.
+ */
+import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
+import { type Event, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
+import { WatchDefinition, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
+import type { Clock, Timer } from '../../lib/clock.js';
+import { type LocalStatus, type LocalStream, statusInWords } from '../../rpc/call/in-process.js';
+import type { Exchange } from '../reply.js';
+import type { Calls } from './calls.js';
+import { EventStream } from './event-stream.js';
+import { endOfPrefix, keyJson } from './key-json.js';
+import { BadRequest, type Target } from './target.js';
+
+const BEAT_MS = 15_000;
+
+type Ending = Pick<LocalStatus, 'name' | 'text' | 'quorateCode'>;
+
+type KeyRange = Pick<RangeRequest, 'key' | 'rangeEnd'>;
+
+export interface WatchPorts {
+  readonly calls: Calls;
+  readonly clock: Clock;
+  /** Tells the client what went wrong before anything else was told. */
+  readonly refuse: (status: Ending) => void;
+}
+
+interface Start {
+  /** The first revision to send; 0 means the next change. */
+  readonly from: bigint;
+  /** The client's revision belongs to a history that this cluster does not have, so the client must read the keys again. */
+  readonly needsResync: boolean;
+}
+
+/** Rejects with BadRequest or CallFailed. */
+export async function watchKeys(exchange: Exchange, target: Target, ports: WatchPorts): Promise<void> {
+  target.takesOnly('prefix', 'rev', 'future');
+  const isPrefix = target.has('prefix');
+  if (target.name.length === 0 && !isPrefix) throw new BadRequest('name a key: /watch/KEY, or /watch/?prefix for all');
+  const last = exchange.request.headers['last-event-id']?.toString();
+  if (last !== undefined && !/^\d{1,16}$/.test(last)) throw new BadRequest(`Last-Event-ID: "${last}" is no revision`);
+  const from = last === undefined ? BigInt(target.integer('rev', 1, Number.MAX_SAFE_INTEGER) ?? 0) : BigInt(last) + 1n;
+  const key = target.name.length === 0 ? Buffer.of(0) : target.name;
+  const range = { key, rangeEnd: isPrefix ? endOfPrefix(target.name) : Buffer.alloc(0) };
+  const start =
+    from === 0n || target.has('future') ? { from, needsResync: false } : await startOf(ports.calls, key, from);
+  void new KeyWatch(exchange, range, start, ports);
+}
+
+/** Moves a start beyond the cluster's next revision, as after a rebuild, back to that revision. */
+async function startOf(calls: Calls, key: Buffer, from: bigint): Promise<Start> {
+  const nextRevision = async (serializable: boolean): Promise<bigint> => {
+    const request = RangeRequest.create({ key, countOnly: true, serializable });
+    const { header } = await calls.ask(KVDefinition, KVDefinition.methods.range, request);
+    return (header?.revision ?? 0n) + 1n;
+  };
+  // The local read needs no leader. The linearizable read rules out that this member only lags behind.
+  if (from <= (await nextRevision(true))) return { from, needsResync: false };
+  const next = await nextRevision(false);
+  return from <= next ? { from, needsResync: false } : { from: next, needsResync: true };
+}
+
+class KeyWatch {
+  readonly #events: EventStream;
+  readonly #range: KeyRange;
+  readonly #ports: WatchPorts;
+  readonly #stream: LocalStream;
+  #timer: Timer | undefined;
+
+  constructor(exchange: Exchange, range: KeyRange, start: Start, ports: WatchPorts) {
+    const { response } = exchange;
+    this.#events = new EventStream(exchange);
+    this.#ports = ports;
+    this.#range = range;
+    this.#stream = ports.calls.stream(WatchDefinition, WatchDefinition.methods.watch, {
+      onMessage: (bytes) => this.#hear(WatchResponse.decode(bytes), start),
+      onEnd: (status) => this.#end(status),
+    });
+    response.on('drain', () => this.#stream.resume());
+    void exchange.over.then(() => this.#timer?.cancel());
+    this.#watch(start.from);
+  }
+
+  #watch(startRevision: bigint): void {
+    this.#ask({ $case: 'createRequest', value: { ...WATCH, ...this.#range, startRevision } });
+  }
+
+  #ask(requestUnion: WatchRequest['requestUnion']): void {
+    this.#stream.send(WatchRequest.encode({ requestUnion }).finish());
+  }
+
+  #hear({ header, created, canceled, compactRevision, cancelReason, events }: WatchResponse, start: Start): void {
+    const { from, needsResync } = start;
+    const revision = header?.revision ?? 0n;
+    let goesOn = true;
+    if (canceled && compactRevision > 0n) {
+      // It has missed something, and should read anew. What is left is told from here on.
+      this.#begin();
+      goesOn = this.#sendCompacted(compactRevision);
+      this.#watch(compactRevision);
+    } else if (canceled) this.#end(statusInWords(cancelReason));
+    else if (created) {
+      if (this.#events.hasBegun) return;
+      this.#begin();
+      goesOn = needsResync ? this.#sendCompacted(from) : this.#events.mark(from === 0n ? revision : from - 1n);
+    } else if (events.length === 0) goesOn = this.#events.mark(revision);
+    else goesOn = this.#tell(events);
+    if (!goesOn) this.#stream.pause();
+  }
+
+  #sendCompacted(firstRevision: bigint): boolean {
+    return this.#events.tell('compacted', { compact_revision: Number(firstRevision) }, firstRevision - 1n);
+  }
+
+  #tell(events: readonly Event[]): boolean {
+    let goesOn = true;
+    for (const [at, { type, kv }] of events.entries()) {
+      if (kv === undefined) continue;
+      // Who comes back after half of a transaction gets all of it again.
+      const isLast = events[at + 1]?.kv?.modRevision !== kv.modRevision;
+      const id = isLast ? kv.modRevision : undefined;
+      goesOn =
+        type === Event_EventType.PUT
+          ? this.#events.tell('put', keyJson(kv), id)
+          : this.#events.tell('delete', deletionJson(kv), id);
+    }
+    return goesOn;
+  }
+
+  #begin(): void {
+    if (this.#events.hasBegun) return;
+    this.#events.begin();
+    this.#beatLater();
+  }
+
+  #beatLater(): void {
+    this.#timer = this.#ports.clock.setTimer(() => {
+      this.#events.beat();
+      // So that a client that hears of no event still knows where to go on, however much is compacted meanwhile.
+      this.#ask({ $case: 'progressRequest', value: {} });
+      this.#beatLater();
+    }, BEAT_MS);
+  }
+
+  #end(status: Ending): void {
+    this.#timer?.cancel();
+    this.#stream.cancel();
+    if (!this.#events.hasBegun) this.#ports.refuse(status);
+    else {
+      if (status.name !== 'OK' && status.name !== 'CANCELLED') this.#events.tell('failed', { message: status.text });
+      this.#events.end();
+    }
+  }
+}
+
+const WATCH = { progressNotify: false, filters: [], prevKv: false, watchId: 0n, fragment: false };
+
+function deletionJson(kv: NonNullable<Event['kv']>): object {
+  const { create_revision: _, version: __, ...said } = keyJson(kv, false) as Record<string, unknown>;
+  return said;
+}

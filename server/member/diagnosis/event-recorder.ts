@@ -1,0 +1,214 @@
+/** Notes what happens to the cluster: what was applied, who comes and goes, what this member is warned of. It decides nothing. */
+import { bytesFrom } from '../../lib/bytes.js';
+import type { Clock, Timer } from '../../lib/clock.js';
+import { RareLog } from '../../lib/rare-log.js';
+import type { Leadership } from '../../node/status-notifier.js';
+import type { RaftNode } from '../../node/raft-node.js';
+import { isLearner } from '../../raft/membership.js';
+import type { ConfState, LogIndex, NodeId } from '../../raft/types.js';
+import type { AuthChange } from '../../state/model/auth-change.js';
+import type { Caller } from '../../state/model/caller.js';
+import type { AlarmType, Command } from '../../state/model/command.js';
+import type { Applied, MemberInfo } from '../../state/model/result.js';
+import type { ClusterEvents } from './cluster-events.js';
+import type { Contact, Contacts } from './contacts.js';
+import { MassExpiry } from './mass-expiry.js';
+import { durationText, nameIn } from './format.js';
+
+export interface ClusterWatchParts {
+  readonly node: Pick<
+    RaftNode,
+    'core' | 'id' | 'leader' | 'machine' | 'onEvents' | 'onLeadershipChange' | 'stateListeners'
+  >;
+  readonly contacts: Contacts;
+  readonly events: ClusterEvents;
+  readonly clock: Clock;
+  readonly electionMs: number;
+  readonly nameOf: (id: NodeId) => string;
+  readonly warnings: () => readonly string[];
+}
+
+const LOOK_MS = 500;
+/** A transfer that fails is tried again with the next heartbeat. */
+const FAILURE_MS = 60_000;
+
+const ALARMS: Readonly<Record<AlarmType, Readonly<Record<'raise' | 'clear', string>>>> = {
+  noSpace: { raise: 'has no space left: the cluster stores nothing more', clear: 'has space again' },
+  corrupt: {
+    raise: 'has damaged data: the cluster changes nothing more',
+    clear: 'is no longer said to have damaged data',
+  },
+};
+
+const NOTED = ['grantForce', 'changeAuth', 'changeAlarm', 'leaseExpire'] as const;
+
+const AUTH_CHANGES: Readonly<Record<AuthChange['kind'], string>> = {
+  enable: 'clients have to log in from now on',
+  disable: 'clients need not log in any more',
+  addUser: 'a user was added',
+  setPassword: 'a user has another password',
+  deleteUser: 'a user was deleted',
+  addRole: 'a role was added',
+  deleteRole: 'a role was deleted',
+  grantRole: 'a user was given a role',
+  revokeRole: 'a role was taken from a user',
+  grantPermission: 'a role may do more',
+  revokePermission: 'a role may do less',
+};
+
+export class ClusterWatch {
+  readonly #parts: ClusterWatchParts;
+  readonly #expiry: MassExpiry;
+  readonly #failures: RareLog;
+  readonly #startedAt: number;
+  readonly #lost = new Set<NodeId>();
+  #members: readonly MemberInfo[];
+  #conf: ConfState;
+  /** Without their numbers, which change all the time. */
+  #warned: readonly string[] = [];
+  #timer: Timer | undefined;
+
+  constructor(parts: ClusterWatchParts) {
+    const { node, clock, events } = parts;
+    this.#parts = parts;
+    this.#expiry = new MassExpiry(clock);
+    this.#failures = new RareLog(clock, FAILURE_MS);
+    this.#startedAt = clock.now();
+    this.#members = node.machine.members();
+    this.#conf = node.core.conf;
+    node.onLeadershipChange((leadership) => this.#membersChanged(leadership));
+    node.onEvents(
+      () => undefined,
+      () =>
+        events.add(
+          'snapshot-installed',
+          `the state of another member became this one's, at revision ${node.machine.revision}`,
+        ),
+    );
+    node.stateListeners.onApplied(NOTED, (command, applied, caller) => this.#applied(command, applied, caller));
+  }
+
+  start(): void {
+    this.#timer = this.#parts.clock.setTimer(() => this.#look(), LOOK_MS);
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+  }
+
+  snapshotSent(to: NodeId, index: LogIndex): void {
+    const { events, nameOf } = this.#parts;
+    events.add('snapshot-sent', `${nameOf(to)} was far behind and has taken the whole state, up to entry ${index}`);
+  }
+
+  snapshotFailed(to: NodeId, error: unknown): void {
+    const name = this.#parts.nameOf(to);
+    if (!this.#failures.isDue(name)) return;
+    const reason = error instanceof Error ? error.message : String(error);
+    this.#parts.events.add('snapshot-failed', `${name} is far behind and could not take the whole state: ${reason}`);
+  }
+
+  #look(): void {
+    const { node, events } = this.#parts;
+    for (const { id } of this.#members) if (id !== node.id) this.#lookAt(id);
+    const expired = this.#expiry.take();
+    if (expired !== undefined) {
+      events.add('leases-expired', `${expired} leases ended within seconds, because their clients did not renew them`);
+    }
+    this.#lookAtWarnings();
+    this.start();
+  }
+
+  #lookAt(id: NodeId): void {
+    const { node, contacts, clock, electionMs, events, nameOf } = this.#parts;
+    const contact = contacts.of(id, id === node.leader);
+    const silenceMs = contact.silenceMs ?? clock.now() - this.#startedAt;
+    const isLost = silenceMs >= electionMs;
+    if (isLost === this.#lost.has(id)) return;
+    if (isLost) {
+      this.#lost.add(id);
+      events.add('peer-lost', `${nameOf(id)} ${absenceText(contact)}`);
+    } else {
+      this.#lost.delete(id);
+      events.add('peer-found', `${nameOf(id)} is there again`);
+    }
+  }
+
+  #lookAtWarnings(): void {
+    const warnings = this.#parts.warnings();
+    const told = warnings.map((warning) => warning.replace(/\d+/g, ''));
+    warnings.forEach((warning, place) => {
+      if (!this.#warned.includes(told[place] ?? '')) this.#parts.events.add('warning', warning);
+    });
+    this.#warned = told;
+  }
+
+  #membersChanged({ members }: Leadership): void {
+    const { node, contacts, events } = this.#parts;
+    const { conf } = node.core;
+    if (members === this.#members && conf === this.#conf) return;
+    // Whoever joins hears of all the others at once, and they were there before.
+    if (this.#members.length === 0) this.#members = members;
+    for (const former of this.#members) {
+      if (members.some(({ id }) => id === former.id)) continue;
+      events.add('member-changed', `${nameIn(this.#members, former.id)} was removed from the cluster`);
+      contacts.forget(former.id);
+      this.#lost.delete(former.id);
+    }
+    for (const member of members) {
+      const former = this.#members.find(({ id }) => id === member.id);
+      const change = changeOf(former, member, this.#conf, conf);
+      if (change !== undefined) events.add('member-changed', `${nameIn(members, member.id)} ${change}`);
+    }
+    this.#members = members;
+    this.#conf = conf;
+  }
+
+  #applied(command: Command, { outcome, writes }: Applied, caller: Caller): void {
+    const { events, nameOf } = this.#parts;
+    if (!outcome.ok) return;
+    if (command.kind === 'grantForce') {
+      const names = `${JSON.stringify(bytesFrom(command.name).toString())}, token ${command.token}${this.#by(caller)}`;
+      events.add('grant-forced', 'an operator took a grant from its holder', names);
+    } else if (command.kind === 'changeAuth') {
+      events.add('users-changed', AUTH_CHANGES[command.change.kind], `${namesIn(command.change)}${this.#by(caller)}`);
+    } else if (command.kind === 'changeAlarm' && writes.length > 0) {
+      const { member, type } = command.alarm;
+      const kind = command.change === 'raise' ? 'alarm-raised' : 'alarm-cleared';
+      events.add(kind, `${nameOf(member)} ${ALARMS[type][command.change]}`);
+    } else if (outcome.result.kind === 'leaseExpire') this.#expiry.expired(outcome.result.expired.length);
+  }
+
+  #by(caller: Caller): string {
+    const user = this.#parts.node.machine.auth.userOf(caller);
+    return user === undefined ? '' : `, by ${JSON.stringify(user.name)}`;
+  }
+}
+
+function absenceText({ isConnected, silenceMs, problem }: Contact): string {
+  const why = problem === undefined ? '' : `: ${problem}`;
+  if (silenceMs === undefined) return `was not reached since this member started${why}`;
+  return `has not ${isConnected ? 'answered' : 'been connected'} for ${durationText(silenceMs)}${why}`;
+}
+
+function changeOf(
+  former: MemberInfo | undefined,
+  member: MemberInfo,
+  before: ConfState,
+  now: ConfState,
+): string | undefined {
+  const learns = isLearner(now, member.id);
+  if (former === undefined) return `has joined the cluster${learns ? ', without a vote' : ''}`;
+  if (isLearner(before, member.id) && !learns) return 'has a vote from now on';
+  return former.peerUrls.join() === member.peerUrls.join() ? undefined : `is reached at ${member.peerUrls.join(', ')}`;
+}
+
+/** In quotes, so that text stays text whatever is in it. */
+function namesIn(change: AuthChange): string {
+  const names = [
+    'name' in change ? change.name : undefined,
+    'user' in change ? change.user : undefined,
+    'role' in change ? change.role : undefined,
+  ];
+  return names.flatMap((name) => (name === undefined ? [] : JSON.stringify(name))).join(', ');
+}

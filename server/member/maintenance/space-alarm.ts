@@ -1,0 +1,184 @@
+/**
+ * Raises an alarm when this member has no space left for more data, and clears it as soon as there is enough again. What is refused
+ * meanwhile every member decides alike: state/alarms.ts.
+ */
+import type { Clock, Timer } from '../../lib/clock.js';
+import type { Logger } from '../../lib/logger.js';
+import { memberName } from '../../lib/member-name.js';
+import { RareLog } from '../../lib/rare-log.js';
+import type { RaftNode } from '../../node/raft-node.js';
+import { type AlarmChange, type Member, OWN_ACCOUNT } from '../member.js';
+import { type DiskRoom, Space, type SpaceParts } from './space.js';
+
+const LOOK_MS = 200;
+const WARNED_SHARES = [0.9, 0.75];
+/** History that takes more than the keys themselves, and at least so much, is worth a word: nobody may know that it is kept. */
+const HISTORY_BYTES_MIN = 64 * 1024 * 1024;
+/** Of what was told: below it, it may be told again. */
+const FORGOTTEN_SHARE = 0.6;
+const FAILURE_LOG_MS = 60_000;
+/** A member that the leader has not heard for so long takes no data: the others go on without it. */
+const MISSING_MS = 60_000;
+
+export interface SpaceAlarmParts extends SpaceParts {
+  readonly node: Pick<
+    RaftNode,
+    'id' | 'isServing' | 'leader' | 'machine' | 'onEvents' | 'status' | 'trimTail' | 'written'
+  >;
+  readonly member: Pick<Member, 'changeAlarm'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export class SpaceAlarm {
+  readonly #parts: SpaceAlarmParts;
+  readonly #space: Space;
+  readonly #failures: RareLog;
+  #timer: Timer | undefined;
+  #isLooking = false;
+  /** One of them came to its end, and the look that this asks for was or is being taken. */
+  #isReached = false;
+  #isHistoryTold = false;
+  /** What the log was last warned of. */
+  #warnedShare = 0;
+  /** Of members with an alarm, when the leader last heard them. */
+  readonly #heardAt = new Map<bigint, number>();
+
+  constructor(parts: SpaceAlarmParts) {
+    this.#parts = parts;
+    this.#space = new Space(parts);
+    this.#failures = new RareLog(parts.clock, FAILURE_LOG_MS);
+    parts.node.onEvents(() => this.#grown());
+  }
+
+  start(): void {
+    this.#timer = this.#parts.clock.setTimer(() => void this.#look(), LOOK_MS);
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  /** As last seen; undefined where there is no disk. */
+  get disk(): DiskRoom | undefined {
+    return this.#space.disk;
+  }
+
+  /** How near each is to its end. At 1 this member raises the alarm. */
+  get shares(): Readonly<Record<'quota' | 'disk' | 'memory', number>> {
+    const { quotaShare: quota, diskShare: disk, heapShare: memory } = this.#space;
+    return { quota, disk, memory };
+  }
+
+  /** For whoever asks for the status of this member. */
+  warnings(): readonly string[] {
+    const { quotaShare, heapShare, diskShare } = this.#space;
+    const { quotaBytes, heapBytes, heapLimitBytes, freeBytes, neededBytes, freeFiles } = this.#space.describe();
+    const diskText =
+      freeFiles === undefined
+        ? `the disk has ${freeBytes} bytes left, and at ${neededBytes} puts are refused`
+        : `the disk takes only ${freeFiles} more files, and puts are refused`;
+    const least = Math.min(...WARNED_SHARES);
+    const { bytes, liveBytes } = this.#parts.node.machine;
+    return [
+      ...(this.#hasMuchHistory
+        ? [`old revisions take ${bytes - liveBytes} bytes, and the keys ${liveBytes}: see --auto-compaction-retention`]
+        : []),
+      ...(quotaShare < least ? [] : [`keys and history take ${Math.floor(quotaShare * 100)} % of ${quotaBytes} bytes`]),
+      ...(heapShare < least
+        ? []
+        : [
+            `${heapBytes} bytes of memory are taken, the limit is ${heapLimitBytes}: see --max-old-space-size of Node.js`,
+          ]),
+      ...(diskShare < least ? [] : [diskText]),
+    ];
+  }
+
+  get #hasMuchHistory(): boolean {
+    const { bytes, liveBytes } = this.#parts.node.machine;
+    return bytes - liveBytes >= Math.max(liveBytes, HISTORY_BYTES_MIN);
+  }
+
+  /** Much may be written until the next look: the alarm follows the write that reaches the quota, or the end of the memory. */
+  #grown(): void {
+    if (this.#isReached || this.#space.grownShare < 1) return;
+    this.#isReached = true;
+    this.#parts.clock.defer(() => {
+      if (this.#timer === undefined || this.#isLooking) return;
+      this.#timer.cancel();
+      void this.#look();
+    });
+  }
+
+  async #look(): Promise<void> {
+    this.#isLooking = true;
+    void this.#space.look();
+    this.#isReached = this.#space.grownShare >= 1;
+    this.#warn();
+    const change = this.#ownChange() ?? this.#missingChange();
+    if (change !== undefined) await this.#tell(change);
+    this.#isLooking = false;
+    if (this.#timer !== undefined) this.start();
+  }
+
+  get #usedShare(): number {
+    return Math.max(this.#space.grownShare, this.#space.diskShare);
+  }
+
+  #ownChange(): AlarmChange | undefined {
+    const { id: member, machine } = this.#parts.node;
+    const alarm = { member, type: 'noSpace', isOwn: true } as const;
+    const raised = machine.alarms.find(member, 'noSpace');
+    if (raised === undefined) return this.#usedShare >= 1 ? { change: 'raise', alarm } : undefined;
+    return raised.isOwn && this.#space.hasEnough ? { change: 'clear', alarm } : undefined;
+  }
+
+  /** It raises the alarm again when it comes back, if it has to. */
+  #missingChange(): AlarmChange | undefined {
+    const { node, clock } = this.#parts;
+    const alarms = node.machine.alarms.all().filter(({ member, isOwn }) => isOwn && member !== node.id);
+    if (node.leader !== node.id || alarms.length === 0) {
+      this.#heardAt.clear();
+      return undefined;
+    }
+    const now = clock.now();
+    const heard = node.status().peers.filter(({ recentActive }) => recentActive);
+    for (const { member } of alarms) {
+      if (!this.#heardAt.has(member) || heard.some(({ id }) => id === member)) this.#heardAt.set(member, now);
+    }
+    const alarm = alarms.find(({ member }) => now - (this.#heardAt.get(member) ?? now) >= MISSING_MS);
+    return alarm && { change: 'clear', alarm };
+  }
+
+  async #tell({ change, alarm }: AlarmChange): Promise<void> {
+    const { member, logger } = this.#parts;
+    const fields = { member: memberName(alarm.member), ...this.#space.describe() };
+    try {
+      await member.changeAlarm({ change, alarm }, OWN_ACCOUNT);
+      if (change === 'raise') logger.error('no space left: the cluster refuses to store more', fields);
+      else logger.info('the cluster stores data again', fields);
+    } catch (error) {
+      // The next look tries again.
+      if (this.#failures.isDue(change)) logger.warn(`the alarm about space: cannot ${change} it`, { ...fields, error });
+    }
+  }
+
+  #warn(): void {
+    if (this.#hasMuchHistory && !this.#isHistoryTold) {
+      this.#parts.logger.warn(
+        'old revisions take more space than the keys: compact them, or set --auto-compaction-retention',
+        {
+          ...this.#space.describe(),
+          keyBytes: this.#parts.node.machine.liveBytes,
+        },
+      );
+    }
+    this.#isHistoryTold = this.#hasMuchHistory;
+    const share = WARNED_SHARES.find((one) => this.#usedShare >= one) ?? 0;
+    if (share > this.#warnedShare) {
+      this.#parts.logger.warn('space runs out: delete keys and compact', this.#space.describe());
+    }
+    if (share > this.#warnedShare || this.#usedShare < this.#warnedShare * FORGOTTEN_SHARE) this.#warnedShare = share;
+  }
+}

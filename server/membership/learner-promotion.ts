@@ -1,0 +1,57 @@
+/** Lets members vote that were added to vote, as soon as they have caught up: the leader of the moment sees to it. */
+import type { Clock, Timer } from '../lib/clock.js';
+import type { RaftNode } from '../node/raft-node.js';
+import { type Member, OWN_ACCOUNT } from '../member/member.js';
+
+const LOOK_MS = 200;
+/** Whoever is that close has the rest within a round trip. */
+const ENTRIES_BEHIND_MAX = 100;
+
+export class Promotions {
+  readonly #node: Pick<RaftNode, 'id' | 'leader' | 'machine' | 'status'>;
+  readonly #member: Pick<Member, 'changeMember'>;
+  readonly #clock: Clock;
+  #timer: Timer | undefined;
+
+  constructor(
+    node: Pick<RaftNode, 'id' | 'leader' | 'machine' | 'status'>,
+    member: Pick<Member, 'changeMember'>,
+    clock: Clock,
+  ) {
+    this.#node = node;
+    this.#member = member;
+    this.#clock = clock;
+  }
+
+  start(): void {
+    this.#timer = this.#clock.setTimer(() => void this.#look(), LOOK_MS);
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  async #look(): Promise<void> {
+    const id = this.#ready();
+    // What is refused or lost now is tried again.
+    if (id !== undefined)
+      await this.#member.changeMember({ change: 'promote', id, peerUrls: [] }, OWN_ACCOUNT).catch(() => undefined);
+    if (this.#timer !== undefined) this.start();
+  }
+
+  #ready(): bigint | undefined {
+    const node = this.#node;
+    if (node.leader !== node.id) return undefined;
+    const waiting = node.machine.members().filter(({ willVote }) => willVote === true);
+    if (waiting.length === 0) return undefined;
+    const { peers, lastIndex, conf } = node.status();
+    return peers.find(
+      ({ id, match, recentActive }) =>
+        recentActive &&
+        match >= lastIndex - ENTRIES_BEHIND_MAX &&
+        conf.learners.includes(id) &&
+        waiting.some((member) => member.id === id),
+    )?.id;
+  }
+}

@@ -1,0 +1,114 @@
+/** Where the other members are: the links to them follow the membership, and a member that has left it is told so. */
+import type { InitialMember, ServerConfig } from '../config/config.js';
+import type { Clock } from '../lib/clock.js';
+import { createDeferred } from '../lib/deferred.js';
+import type { Logger } from '../lib/logger.js';
+import type { PeerMeasures } from '../stats/peer-stats.js';
+import { QuorateError } from '../lib/quorate-error.js';
+import { admit, type Applicant } from './join-request.js';
+import { type Member, OWN_ACCOUNT } from '../member/member.js';
+import type { RaftNode } from '../node/raft-node.js';
+import { newMemberId } from '../rpc/admin/member-id.js';
+import { GrpcPeerTransport, type PeerUrls } from '../rpc/peer/peer-transport.js';
+import type { MemberInfo } from '../state/model/result.js';
+import type { StateMachine } from '../state/state-machine.js';
+import { encodeDescription } from '../storage/codec/description.js';
+import type { Founders } from '../storage/data-dir/bootstrap-disks.js';
+import type { MemberStore } from '../storage/member-store.js';
+import type { MemberIdentity } from '../storage/data-dir/identity.js';
+import type { Certificates } from '../tls/certificates.js';
+
+export interface PeersParts {
+  readonly identity: MemberIdentity;
+  readonly founders: Founders;
+  readonly machine: StateMachine;
+  readonly store: Pick<MemberStore, 'openSnapshot'>;
+  readonly config: ServerConfig;
+  readonly certificates: Certificates | undefined;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly measures: PeerMeasures;
+}
+
+export class Peers {
+  readonly transport: GrpcPeerTransport;
+  readonly #parts: PeersParts;
+  readonly #removed = createDeferred<void>();
+  #machine: () => StateMachine;
+  #admit: (applicant: Applicant) => Promise<void> = () => Promise.reject(new QuorateError('NO_LEADER'));
+  #leads: () => boolean = () => false;
+
+  constructor(parts: PeersParts) {
+    const { identity, founders, machine, config, certificates, clock, logger, measures } = parts;
+    const { clusterId, memberId } = identity;
+    this.#parts = parts;
+    this.#machine = () => machine;
+    this.transport = new GrpcPeerTransport({
+      identity: { clusterId, memberId, peerUrls: config.initialAdvertisePeerUrls.map(({ url }) => url) },
+      listen: config.listenPeerUrls,
+      certificates,
+      peers: this.#urls(machine.members()),
+      describe: () => encodeDescription({ clusterId, members: this.#machine().memberRecords(), founders }),
+      admit: (applicant) => this.#admit(applicant),
+      openState: async () => {
+        if (!this.#leads()) throw new QuorateError('NO_LEADER', 'this member does not lead');
+        return parts.store.openSnapshot();
+      },
+      onRemoved: this.#removed.resolve,
+      clock,
+      logger,
+      measures,
+    });
+  }
+
+  /** Settles when this member has none any more, because it was removed. */
+  get removed(): Promise<void> {
+    return this.#removed.promise;
+  }
+
+  /** To be called before the node starts. */
+  follow(node: RaftNode, member: Member): void {
+    this.#admit = (applicant) => admit(member, applicant, newMemberId());
+    const { identity, config, clock } = this.#parts;
+    this.#machine = () => node.machine;
+    this.#leads = () => node.core.role === 'leader' && node.isServing;
+    node.onLeadershipChange(({ leader, members }) => {
+      const { removedMembers } = node.machine;
+      this.transport.update(this.#urls(members), removedMembers);
+      // The others hear of it from this member first, if it leads.
+      if (removedMembers.has(identity.memberId)) clock.setTimer(this.#removed.resolve, config.electionTimeoutMs);
+      if (leader !== 0n) this.#announceMove(member, members);
+    });
+  }
+
+  /**
+   * The service that names this member may have another name than before. No flag of the members that have joined tells them of each
+   * other, so all must find the new address in the data.
+   */
+  #announceMove(member: Member, members: readonly MemberInfo[]): void {
+    const { identity, config, logger } = this.#parts;
+    const id = identity.memberId;
+    const known = members.find((one) => one.id === id)?.peerUrls;
+    const peerUrls = config.initialAdvertisePeerUrls.map(({ url }) => url);
+    if (!config.joinsByItself || known === undefined || known.join() === peerUrls.join()) return;
+    // The next change of the leader or the members is another chance.
+    member
+      .changeMember({ change: 'update', id, peerUrls }, OWN_ACCOUNT)
+      .catch((error: unknown) => logger.warn('cannot tell the members a new address', { peerUrls, error }));
+  }
+
+  /**
+   * The data say which members there are. A member that has moved is found where the flags name it, and one that is still to move where
+   * the data do.
+   */
+  #urls(members: readonly MemberInfo[]): PeerUrls {
+    const { identity, config } = this.#parts;
+    const others = members.filter(({ id }) => id !== identity.memberId);
+    return new Map(others.map((member) => [member.id, urlsOf(member, config.initialCluster)]));
+  }
+}
+
+/** Where a member may be: where the flags name it, and where the data do. */
+export function urlsOf({ name, peerUrls }: MemberInfo, listed: readonly InitialMember[]): readonly string[] {
+  return [...new Set([...(listed.find((member) => member.name === name)?.peerUrls ?? []), ...peerUrls])];
+}

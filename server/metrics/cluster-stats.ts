@@ -1,0 +1,123 @@
+/**
+ * Counts what is applied. All members apply the same, so what belongs to the cluster and not to a member is counted by its leader
+ * alone: sums over the members are right then.
+ */
+import type { Clock } from '../lib/clock.js';
+import { Distribution, growingBounds } from '../stats/histogram.js';
+import type { NodeObserver } from '../node/observer.js';
+import type { Command, Stamp } from '../state/model/command.js';
+import type { Applied } from '../state/model/result.js';
+import { WINDOW_REPLIES } from '../state/session/session-limits.js';
+import type { GrantMeasures } from './grant-stats.js';
+
+/** As etcd has it. */
+const SLOW_MS = 100;
+const SHARES = [0.05, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.8, 0.9, 0.95];
+
+/** The commands that etcd knows, in its words. */
+const ETCD_OPS: Partial<Readonly<Record<Command['kind'], string>>> = {
+  put: 'Put',
+  deleteRange: 'DeleteRange',
+  txn: 'Txn',
+  compact: 'Compaction',
+  leaseGrant: 'LeaseGrant',
+  leaseRevoke: 'LeaseRevoke',
+};
+
+export interface AppliedOp {
+  readonly op: string;
+  readonly success: boolean;
+  readonly durations: Distribution;
+}
+
+export class ClusterMeasures implements NodeObserver {
+  /** By every member for itself. */
+  readonly ops = new Map<string, AppliedOp>();
+  slowApplies = 0;
+  events = 0;
+  readonly leases = { granted: 0, revoked: 0, expired: 0, renewed: 0 };
+
+  /** By the leader. */
+  readonly leaseEnds = { expired: 0, revoked: 0 };
+  readonly leaseMargins = new Distribution(SHARES);
+  readonly fenceRefusals = { guard: 0, proclaim: 0, write: 0 };
+  readonly sessionWindows = new Distribution(SHARES);
+  repeats = 0;
+  promotions = 0;
+
+  readonly #clock: Pick<Clock, 'now'>;
+  readonly #grants: GrantMeasures;
+  readonly #leads: () => boolean;
+  #begunAt = 0;
+
+  constructor(clock: Pick<Clock, 'now'>, grants: GrantMeasures, leads: () => boolean) {
+    this.#clock = clock;
+    this.#grants = grants;
+    this.#leads = leads;
+  }
+
+  applying(): void {
+    this.#begunAt = this.#clock.now();
+  }
+
+  applied(command: Command, applied: Applied, stamp: Stamp | undefined): void {
+    const now = this.#clock.now();
+    const leads = this.#leads();
+    if (stamp !== undefined && leads) this.#countWrite(applied, stamp);
+    if (applied.isReplay === true) return;
+    this.#countTime(command, applied.outcome.ok, now - this.#begunAt);
+    this.events += applied.events.length;
+    this.#countLeases(applied, leads);
+    if (applied.grantNames !== undefined) this.#grants.applied(command, applied.writes, now, leads);
+    if (leads) this.#countRefusal(command, applied);
+    if (leads && command.kind === 'changeMember' && command.change === 'promote') this.promotions += 1;
+  }
+
+  renewed(leftMs: number, ttlMs: number): void {
+    this.leases.renewed += 1;
+    this.leaseMargins.add(Math.max(0, leftMs) / ttlMs);
+  }
+
+  #countTime({ kind }: Command, success: boolean, ms: number): void {
+    if (ms >= SLOW_MS) this.slowApplies += 1;
+    const key = success ? kind : `${kind} refused`;
+    let known = this.ops.get(key);
+    if (known === undefined) {
+      known = { op: ETCD_OPS[kind] ?? kind, success, durations: new Distribution(growingBounds(0.0001, 2, 20)) };
+      this.ops.set(key, known);
+    }
+    known.durations.add(ms / 1000);
+  }
+
+  #countWrite({ isReplay }: Applied, { sequence, settled }: Stamp): void {
+    if (isReplay === true) this.repeats += 1;
+    else this.sessionWindows.add(Math.max(0, sequence - settled) / WINDOW_REPLIES);
+  }
+
+  #countLeases({ outcome }: Applied, leads: boolean): void {
+    if (!outcome.ok) return;
+    const { result } = outcome;
+    if (result.kind === 'leaseGrant') this.leases.granted += 1;
+    const revoked = result.kind === 'leaseRevoke' ? 1 : 0;
+    const expired = result.kind === 'leaseExpire' ? result.expired.length : 0;
+    this.leases.revoked += revoked;
+    this.leases.expired += expired;
+    if (!leads) return;
+    this.leaseEnds.revoked += revoked;
+    this.leaseEnds.expired += expired;
+  }
+
+  /** Somebody acted whose turn was over, and did no harm. */
+  #countRefusal(command: Command, { outcome }: Applied): void {
+    if (command.kind === 'txn') {
+      if (!outcome.ok) {
+        if (outcome.code === 'FENCED') this.fenceRefusals.write += 1;
+        return;
+      }
+      const isGuard = command.compares.length > 0 && command.compares.every(({ target }) => target === 'grant');
+      if (isGuard && outcome.result.kind === 'txn' && !outcome.result.succeeded) this.fenceRefusals.guard += 1;
+    } else if (command.kind === 'grantProclaim' && !outcome.ok && outcome.code === 'GRANT_NOT_FOUND') {
+      this.fenceRefusals.proclaim += 1;
+    }
+  }
+}

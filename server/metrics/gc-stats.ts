@@ -1,0 +1,65 @@
+/** Garbage collections of this process: how long they took, and what they left in memory. */
+import { constants, PerformanceObserver } from 'node:perf_hooks';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import type { HeapRoom } from '../lib/heap-room.js';
+import { Distribution, growingBounds } from '../stats/histogram.js';
+
+const KINDS: ReadonlyMap<unknown, string> = new Map([
+  [constants.NODE_PERFORMANCE_GC_MINOR, 'minor'],
+  [constants.NODE_PERFORMANCE_GC_MAJOR, 'major'],
+  [constants.NODE_PERFORMANCE_GC_INCREMENTAL, 'incremental'],
+  [constants.NODE_PERFORMANCE_GC_WEAKCB, 'weakcb'],
+]);
+/** Part of the heap's limit, and never there for what stays: new objects begin here. With --max-semi-space-size it can be more. */
+const YOUNG_BYTES_MIN = 48 * 1024 * 1024;
+/** Of its three parts the statistics count two. */
+const YOUNG_PARTS = 3 / 2;
+
+export class Collections {
+  /** In seconds, by kind. */
+  readonly durations: ReadonlyMap<string, Distribution> = new Map(
+    [...KINDS.values()].map((kind) => [kind, new Distribution(growingBounds(0.001, 4, 7))]),
+  );
+  #heap: HeapRoom | undefined;
+  /** It grows while there is much to do. */
+  #youngBytes = YOUNG_BYTES_MIN;
+  readonly #observer = new PerformanceObserver((list) => {
+    for (const { detail, duration } of list.getEntries()) this.#add(detail, duration);
+  });
+
+  start(): void {
+    this.#observer.observe({ entryTypes: ['gc'] });
+  }
+
+  stop(): void {
+    this.#observer.disconnect();
+  }
+
+  /** Another object after each full collection. Undefined: there was none yet. */
+  get heap(): HeapRoom | undefined {
+    return this.#heap;
+  }
+
+  /** Collects and measures now, which may stop the process for a moment. */
+  collect(): HeapRoom {
+    setFlagsFromString('--expose-gc');
+    const gc: unknown = runInNewContext('gc');
+    if (typeof gc === 'function') gc();
+    return this.#measure();
+  }
+
+  #add(detail: unknown, durationMs: number): void {
+    const kind = typeof detail === 'object' && detail !== null && 'kind' in detail ? detail.kind : undefined;
+    this.durations.get(KINDS.get(kind) ?? '')?.add(durationMs / 1000);
+    if (kind === constants.NODE_PERFORMANCE_GC_MAJOR) this.#measure();
+  }
+
+  #measure(): HeapRoom {
+    const { used_heap_size: usedBytes, heap_size_limit: limit } = getHeapStatistics();
+    const young = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space');
+    this.#youngBytes = Math.max(this.#youngBytes, (young?.space_size ?? 0) * YOUNG_PARTS);
+    this.#heap = { usedBytes, limitBytes: limit - this.#youngBytes };
+    return this.#heap;
+  }
+}

@@ -1,0 +1,143 @@
+/**
+ * How long clients wait for grants and hold them, by the clock of this member: that of the cluster moves in steps of seconds. Every
+ * member keeps the times, because each may lead next. Names are not kept.
+ */
+import type { Clock } from '../lib/clock.js';
+import { Distribution, growingBounds } from '../stats/histogram.js';
+import type { Command } from '../state/model/command.js';
+import type { GrantEntry } from '../state/model/grant-entry.js';
+import type { StateWrite } from '../state/model/result.js';
+import type { StateMachine } from '../state/state-machine.js';
+
+/** Whoever waits in an election may wait for ever, and nothing is wrong: so it is told apart from locks. */
+export type GrantKind = 'mutex' | 'rw_lock' | 'semaphore' | 'election';
+
+/** What the client of Quorate puts before a name, perhaps after a namespace. */
+const NAMED_KINDS: Readonly<Record<string, GrantKind>> = {
+  mutex: 'mutex',
+  cron: 'mutex',
+  rwLock: 'rw_lock',
+  semaphore: 'semaphore',
+  election: 'election',
+};
+const NAMED_KIND = /(mutex|cron|rwLock|semaphore|election)\//;
+/** A namespace may end like a kind, as in `leader-election/mutex/a`, and one without a mark at its end runs into the kind. */
+const SEPARATE_KIND = new RegExp(`(?:^|[^\\w.-])${NAMED_KIND.source}`);
+
+type GrantEndCause = 'released' | 'expired' | 'forced' | 'gave_up';
+
+/** Of one kind. */
+export interface GrantLoad {
+  held: number;
+  waiting: number;
+  /** 0: nobody does. */
+  oldestHoldMs: number;
+  oldestWaitMs: number;
+}
+
+interface Times {
+  readonly kind: GrantKind;
+  readonly since: number;
+}
+
+const SECONDS = growingBounds(0.001, 4, 12);
+
+export class GrantMeasures {
+  readonly waits = distributions();
+  readonly holds = distributions();
+  readonly ended: Record<GrantEndCause, number> = { released: 0, expired: 0, forced: 0, gave_up: 0 };
+  readonly #clock: Pick<Clock, 'now'>;
+  /** By place, the oldest first. */
+  readonly #waiting = new Map<number, Times>();
+  readonly #held = new Map<number, Times>();
+
+  constructor(clock: Pick<Clock, 'now'>) {
+    this.#clock = clock;
+  }
+
+  /** What was there before this process, or came with the state of another member. */
+  begin({ grants, sessions }: Pick<StateMachine, 'grants' | 'sessions'>): void {
+    this.#waiting.clear();
+    this.#held.clear();
+    const now = this.#clock.now();
+    const entries = new Map<number, GrantEntry>();
+    for (const name of grants.names()) {
+      const queue = grants.queue(name);
+      for (const entry of [...(queue?.granted ?? []), ...(queue?.waiting ?? [])]) entries.set(entry.place, entry);
+    }
+    const alive = [...entries.values()].filter(({ barsUntilMs }) => barsUntilMs === 0);
+    const startOf = ({ token, grantedMs, cameMs }: GrantEntry): number => (token > 0 ? grantedMs : cameMs);
+    for (const entry of alive.sort((a, b) => startOf(a) - startOf(b))) {
+      const since = now - (sessions.timeMs - startOf(entry));
+      (entry.token > 0 ? this.#held : this.#waiting).set(entry.place, { kind: kindOf(entry), since });
+    }
+  }
+
+  /** `isCounted`: by this member and no other. */
+  applied(command: Command, writes: readonly StateWrite[], now: number, isCounted: boolean): void {
+    for (const write of writes) {
+      if (write.kind === 'deleteGrant') this.#ended(write.place, command, now, isCounted);
+      else if (write.kind === 'putGrant') {
+        const { place, token, barsUntilMs } = write.entry;
+        // It is lost, and only keeps others out for a while.
+        if (barsUntilMs > 0) this.#ended(place, command, now, isCounted);
+        else if (token === 0) this.#came(write.entry, now);
+        else if (!this.#held.has(place)) this.#granted(write.entry, now, isCounted);
+      }
+    }
+  }
+
+  load(): Readonly<Record<GrantKind, GrantLoad>> {
+    const none = (): GrantLoad => ({ held: 0, waiting: 0, oldestHoldMs: 0, oldestWaitMs: 0 });
+    const loads = { mutex: none(), rw_lock: none(), semaphore: none(), election: none() };
+    const now = this.#clock.now();
+    for (const { kind, since } of this.#held.values()) {
+      const load = loads[kind];
+      if (load.held === 0) load.oldestHoldMs = now - since;
+      load.held += 1;
+    }
+    for (const { kind, since } of this.#waiting.values()) {
+      const load = loads[kind];
+      if (load.waiting === 0) load.oldestWaitMs = now - since;
+      load.waiting += 1;
+    }
+    return loads;
+  }
+
+  #came(entry: GrantEntry, now: number): void {
+    // Also written when somebody is put before the others.
+    if (!this.#waiting.has(entry.place)) this.#waiting.set(entry.place, { kind: kindOf(entry), since: now });
+  }
+
+  #granted(entry: GrantEntry, now: number, isCounted: boolean): void {
+    const { kind, since } = this.#waiting.get(entry.place) ?? { kind: kindOf(entry), since: now };
+    this.#waiting.delete(entry.place);
+    this.#held.set(entry.place, { kind, since: now });
+    if (isCounted) this.waits[kind].add((now - since) / 1000);
+  }
+
+  #ended(place: number, command: Command, now: number, isCounted: boolean): void {
+    const held = this.#held.get(place);
+    const isKnown = this.#waiting.delete(place) || this.#held.delete(place);
+    if (!isKnown || !isCounted) return;
+    this.ended[held === undefined ? 'gave_up' : causeOf(command)] += 1;
+    if (held !== undefined) this.holds[held.kind].add((now - held.since) / 1000);
+  }
+}
+
+function distributions(): Readonly<Record<GrantKind, Distribution>> {
+  const empty = (): Distribution => new Distribution(SECONDS);
+  return { mutex: empty(), rw_lock: empty(), semaphore: empty(), election: empty() };
+}
+
+function causeOf({ kind }: Command): GrantEndCause {
+  if (kind === 'leaseExpire') return 'expired';
+  return kind === 'grantForce' ? 'forced' : 'released';
+}
+
+function kindOf({ names: [name = ''], mode, capacity }: GrantEntry): GrantKind {
+  const named = NAMED_KINDS[(SEPARATE_KIND.exec(name) ?? NAMED_KIND.exec(name))?.[1] ?? ''];
+  if (named !== undefined) return named;
+  if (mode === 'exclusive') return 'mutex';
+  return capacity === 0 ? 'rw_lock' : 'semaphore';
+}

@@ -1,0 +1,64 @@
+/** Brings the state in memory back from the disk, in slices: reading each one leaves the loop free for the others. */
+import { assertFits, type MeasuredHeap } from '../../lib/heap-room.js';
+import { StateRebuild } from '../../state/state-rebuild.js';
+import type { StateMachine } from '../../state/state-machine.js';
+import type { MemberStore } from '../../storage/member-store.js';
+import { LIMITS } from '../limits.js';
+
+export interface RebuildOptions {
+  /** Where the state comes into. */
+  readonly heap?: MeasuredHeap;
+  /** Larger values stay on the disk until somebody needs them. */
+  readonly valueBytesMax?: number;
+}
+
+/** Rejects with HeapError when the state does not fit into memory. */
+export async function rebuildState(
+  store: MemberStore,
+  { heap, valueBytesMax = LIMITS.rebuiltValueBytesMax }: RebuildOptions = {},
+): Promise<StateMachine> {
+  const records = await store.openState();
+  const inSlices = async <T>(
+    read: (most: number) => Promise<readonly T[]>,
+    add: (slice: readonly T[]) => void,
+  ): Promise<void> => {
+    for (;;) {
+      const slice = await read(LIMITS.rebuildSliceRecords);
+      if (slice.length === 0) return;
+      add(slice);
+      assertFits(heap?.());
+    }
+  };
+  try {
+    const { applied, compactedRevision, members } = records;
+    const { revision, level } = applied;
+    const rebuild = new StateRebuild({ revision, level, compactedRevision, members });
+    await inSlices(
+      (most) => records.nextHeld(most, valueBytesMax),
+      (slice) => rebuild.add(slice),
+    );
+    await inSlices(
+      (most) => records.nextLeases(most),
+      (slice) => rebuild.addLeases(slice),
+    );
+    await inSlices(
+      (most) => records.nextSessions(most),
+      (slice) => rebuild.addSessions(slice),
+    );
+    await inSlices(
+      (most) => records.nextGrants(most),
+      (slice) => rebuild.addGrants(slice),
+    );
+    await inSlices(
+      (most) => records.nextAuth(most),
+      (slice) => rebuild.addAuth(slice),
+    );
+    await inSlices(
+      (most) => records.nextAlarms(most),
+      (slice) => rebuild.addAlarms(slice),
+    );
+    return rebuild.finish();
+  } finally {
+    await records.close();
+  }
+}

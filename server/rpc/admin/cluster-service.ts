@@ -1,0 +1,65 @@
+/** etcdserverpb.Cluster: who the members are, and how they become others. */
+import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
+import { parseEndpointUrl } from '../../lib/endpoint-url.js';
+import { compareBigints } from '../../lib/bytes.js';
+import { QuorateError } from '../../lib/quorate-error.js';
+import type { ListedMember, Member, MemberChange } from '../../member/member.js';
+import { headerToWire } from '../kv/kv-answer.js';
+import { newMemberId } from './member-id.js';
+import type { UnaryCalls } from '../call/unary-calls.js';
+
+export function serveCluster(calls: UnaryCalls, member: Member): void {
+  const { memberList, memberAdd, memberRemove, memberUpdate, memberPromote } = ClusterDefinition.methods;
+  const answer = async (members: readonly ListedMember[]) => {
+    const { header } = await member.status();
+    // A list of members has no revision.
+    return { header: headerToWire({ ...header, revision: 0 }), members: listed(members) };
+  };
+
+  calls.serve(ClusterDefinition, memberList, async ({ linearizable }, { options }) =>
+    answer(await member.members(linearizable, options)),
+  );
+
+  calls.serve(ClusterDefinition, memberAdd, async ({ peerURLs, isLearner }, { options }) => {
+    const id = newMemberId();
+    const change: MemberChange = { change: isLearner ? 'addLearner' : 'add', id, peerUrls: checkedUrls(peerURLs) };
+    const answered = await answer(await member.changeMember(change, options));
+    return { ...answered, member: answered.members.find(({ ID }) => ID === id) };
+  });
+
+  calls.serve(ClusterDefinition, memberRemove, async ({ ID: id }, { options }) =>
+    answer(await member.changeMember({ change: 'remove', id, peerUrls: [] }, options)),
+  );
+
+  calls.serve(ClusterDefinition, memberUpdate, async ({ ID: id, peerURLs }, { options }) =>
+    answer(await member.changeMember({ change: 'update', id, peerUrls: checkedUrls(peerURLs) }, options)),
+  );
+
+  calls.serve(ClusterDefinition, memberPromote, async ({ ID: id }, { options }) =>
+    answer(await member.changeMember({ change: 'promote', id, peerUrls: [] }, options)),
+  );
+}
+
+function listed(members: readonly ListedMember[]) {
+  return members
+    .map(({ id, name, peerUrls, clientUrls, isLearner }) => ({
+      ID: id,
+      name,
+      peerURLs: [...peerUrls],
+      clientURLs: [...clientUrls],
+      isLearner,
+    }))
+    .sort((a, b) => compareBigints(a.ID, b.ID));
+}
+
+/** In the one spelling in which members compare them. */
+function checkedUrls(urls: readonly string[]): readonly string[] {
+  if (urls.length === 0) throw new QuorateError('MEMBER_BAD_URLS', 'a member needs a peer URL');
+  return urls.map((text) => {
+    try {
+      return parseEndpointUrl(text).url;
+    } catch (error) {
+      throw new QuorateError('MEMBER_BAD_URLS', error instanceof Error ? error.message : String(error));
+    }
+  });
+}

@@ -1,0 +1,137 @@
+/** etcdserverpb.Maintenance: the state of this member, the alarms of the cluster, and hashes that prove members equal. */
+import {
+  type AlarmRequest,
+  AlarmRequest_AlarmAction as AlarmAction,
+  AlarmType,
+  MaintenanceDefinition,
+} from '@quorate/proto/etcd/maintenance.js';
+import { clampedInteger } from '../../lib/integers.js';
+import type { Logger } from '../../lib/logger.js';
+import { QuorateError } from '../../lib/quorate-error.js';
+import type { AuthMember } from '../../member/auth/auth-member.js';
+import { etcdApiVersion } from '../../member/etcd-version.js';
+import { alarmNames } from '../../member/health.js';
+import type { AlarmsAnswer, Member, MemberStatus, RequestOptions } from '../../member/member.js';
+import type { Alarm } from '../../state/model/command.js';
+import { checkDowngrade } from './downgrade.js';
+import { wireErrors } from '../call/errors.js';
+import { headerToWire } from '../kv/kv-answer.js';
+import type { UnaryCalls } from '../call/unary-calls.js';
+
+/** As clusters of etcd agree on it. */
+const clusterVersion = '3.5.0';
+
+export interface MaintenancePorts {
+  readonly auth: Pick<AuthMember, 'allow'>;
+  /** What an operator should know of this member, though it works. */
+  readonly warnings: () => readonly string[];
+  /** 0: none. */
+  readonly quotaBytes: number;
+  readonly logger: Logger;
+}
+
+export function serveMaintenance(
+  calls: UnaryCalls,
+  member: Member,
+  { auth, warnings, quotaBytes, logger }: MaintenancePorts,
+): void {
+  const { alarm, defragment, downgrade, status, hash, hashKV, moveLeader } = MaintenanceDefinition.methods;
+
+  calls.serve(MaintenanceDefinition, status, async () => statusToWire(await member.status(), warnings(), quotaBytes), {
+    isForLearners: () => true,
+  });
+
+  calls.serve(MaintenanceDefinition, alarm, async (request, { options }) => {
+    await auth.allow({ kind: request.action === AlarmAction.GET ? 'look' : 'administer' }, options);
+    const { header, alarms } = await answerAlarm(member, request, options);
+    return { header: headerToWire(header), alarms: alarms.map(alarmToWire) };
+  });
+
+  // etcd blocks its member meanwhile. Here it takes as long, and nobody waits for it.
+  calls.serve(MaintenanceDefinition, defragment, async () => {
+    member.defragment().then(
+      () => logger.info('defragmented'),
+      (error: unknown) => logger.warn('defragmenting has failed', { error }),
+    );
+    return { header: undefined };
+  });
+
+  calls.serve(MaintenanceDefinition, moveLeader, async ({ targetID }, { options }) => {
+    await member.moveLeader(targetID, options);
+    const { header } = await member.status();
+    return { header: headerToWire(header) };
+  });
+
+  calls.serve(MaintenanceDefinition, downgrade, async (request) => {
+    const { header, featureLevel } = await member.status();
+    checkDowngrade(request, featureLevel);
+    return { header: headerToWire(header), version: clusterVersion };
+  });
+
+  calls.serve(MaintenanceDefinition, hash, async (_, context) => {
+    const answer = await member.hash(context.abortable());
+    return { header: headerToWire(answer.header), hash: answer.hash };
+  });
+
+  calls.serve(MaintenanceDefinition, hashKV, async (request, context) => {
+    const revision = clampedInteger(request.revision);
+    if (revision < 0) throw new QuorateError('INVALID_REVISION', `${request.revision} is below 0`);
+    const answer = await member.hashKv(revision, context.abortable());
+    return {
+      header: headerToWire(answer.header),
+      hash: answer.hash,
+      compactRevision: BigInt(answer.compactRevision),
+      hashRevision: BigInt(answer.hashRevision),
+    };
+  });
+}
+
+const alarmTypes = { noSpace: AlarmType.NOSPACE, corrupt: AlarmType.CORRUPT } as const;
+
+function alarmToWire({ member, type }: Alarm): { memberID: bigint; alarm: AlarmType } {
+  return { memberID: member, alarm: alarmTypes[type] };
+}
+
+async function answerAlarm(
+  member: Member,
+  { action, memberID, alarm }: AlarmRequest,
+  options: RequestOptions,
+): Promise<AlarmsAnswer> {
+  if (action === AlarmAction.GET) {
+    const { header, alarms } = await member.alarms(options);
+    return { header, alarms: alarms.filter(({ type }) => alarm === AlarmType.NONE || alarm === alarmTypes[type]) };
+  }
+  if (action !== AlarmAction.ACTIVATE && action !== AlarmAction.DEACTIVATE) {
+    throw new QuorateError('UNIMPLEMENTED', `/etcdserverpb.Maintenance/Alarm: action ${action}`);
+  }
+  // As in etcd: nothing is raised or cleared.
+  if (alarm === AlarmType.NONE) return { ...(await member.alarms(options)), alarms: [] };
+  const type = (['noSpace', 'corrupt'] as const).find((one) => alarmTypes[one] === alarm);
+  if (type === undefined) throw new QuorateError('UNIMPLEMENTED', `/etcdserverpb.Maintenance/Alarm: alarm ${alarm}`);
+  const change = action === AlarmAction.ACTIVATE ? 'raise' : 'clear';
+  return member.changeAlarm({ change, alarm: { member: memberID, type, isOwn: false } }, options);
+}
+
+/** The text of etcd 3.5, with the space at its end. */
+function alarmText({ member, type }: Alarm): string {
+  return `${member === 0n ? '' : `memberID:${member} `}alarm:${alarmNames[type]} `;
+}
+
+function statusToWire(status: MemberStatus, warnings: readonly string[], quotaBytes: number) {
+  return {
+    header: headerToWire(status.header),
+    version: etcdApiVersion,
+    dbSize: BigInt(status.allocatedBytes),
+    leader: status.leader,
+    raftIndex: BigInt(status.commitIndex),
+    raftTerm: BigInt(status.header.raftTerm),
+    raftAppliedIndex: BigInt(status.appliedIndex),
+    errors: [...(status.leader === 0n ? [wireErrors.NO_LEADER.text] : []), ...status.alarms.map(alarmText)],
+    dbSizeInUse: BigInt(status.liveBytes),
+    isLearner: status.isLearner,
+    storageVersion: '',
+    dbSizeQuota: BigInt(quotaBytes),
+    downgradeInfo: undefined,
+    warnings: [...warnings],
+  };
+}

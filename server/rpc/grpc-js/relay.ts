@@ -1,0 +1,197 @@
+/**
+ * What is asked seldom, and what does not speak gRPC: each such request goes on to an HTTP/2 server of Node.js in this process, over a
+ * connection that never leaves it.
+ */
+import {
+  type ClientHttp2Session,
+  type ClientHttp2Stream,
+  connect,
+  constants,
+  type IncomingHttpHeaders,
+  type ServerHttp2Stream,
+} from 'node:http2';
+import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import type { ConnectionInjector, Server } from '@grpc/grpc-js';
+import type { Timer } from '../../lib/clock.js';
+import { encodeHeaders } from '../http2/hpack-encoder.js';
+import type { RequestHeaders } from '../http2/hpack-decoder.js';
+import { joinedEnds } from './duplex-pair.js';
+import type { RoundTrips } from '../http2/round-trips.js';
+import type { DataReader, Http2Stream } from '../http2/stream.js';
+import { http2ServersOf } from './http2-servers.js';
+import { speaksGrpc } from '../framing/headers.js';
+
+/**
+ * The nghttp2 library in Node.js closes a server session after a burst of 1,000 stream resets, and Node.js 20 cannot raise that limit.
+ * Each inner session therefore carries fewer streams than that, not counting those that completed without a reset.
+ */
+const SESSION_RESETS_MAX = 500;
+
+export class Relay {
+  readonly #serve: (connection: Duplex) => void;
+  readonly #sessions = new Set<InnerSession>();
+  /** Takes new requests. The other sessions only finish the requests that they have. */
+  #current: InnerSession | undefined;
+
+  /** `serve`: has the server take a connection. */
+  constructor(serve: (connection: Duplex) => void) {
+    this.#serve = serve;
+  }
+
+  take(stream: Http2Stream, headers: RequestHeaders, roundTrips: RoundTrips): DataReader | undefined {
+    try {
+      return this.#session().forward(stream, headers, roundTrips);
+    } catch {
+      // Node.js validates headers more strictly than RFC 9113 requires.
+      stream.reset(constants.NGHTTP2_PROTOCOL_ERROR);
+      return undefined;
+    }
+  }
+
+  close(): void {
+    for (const session of this.#sessions) session.destroy();
+  }
+
+  #session(): InnerSession {
+    if (this.#current?.hasCapacity === true) return this.#current;
+    this.#current?.retire();
+    const [near, far] = joinedEnds();
+    this.#serve(far);
+    const session = new InnerSession(near, () => this.#sessions.delete(session));
+    this.#sessions.add(session);
+    this.#current = session;
+    return session;
+  }
+}
+
+/** The client side of one in-process connection to the HTTP/2 server of Node.js. */
+class InnerSession {
+  readonly #session: ClientHttp2Session;
+  #openStreams = 0;
+  #resets = 0;
+  #isRetired = false;
+
+  constructor(connection: Duplex, onClose: () => void) {
+    // As for grpc-js: what many callers send at once is bounded elsewhere.
+    const maxSessionMemory = Number.MAX_SAFE_INTEGER;
+    this.#session = connect('http://localhost', { createConnection: () => connection, maxSessionMemory });
+    // Each request learns of it by itself.
+    this.#session.on('error', () => undefined);
+    this.#session.once('close', onClose);
+  }
+
+  get hasCapacity(): boolean {
+    const { closed, destroyed } = this.#session;
+    return !closed && !destroyed && this.#openStreams + this.#resets < SESSION_RESETS_MAX;
+  }
+
+  /** Throws if Node.js rejects the headers. */
+  forward(stream: Http2Stream, headers: RequestHeaders, roundTrips: RoundTrips): DataReader {
+    const cancellation = new AbortController();
+    const request = this.#session.request({ ...headers }, { endStream: false, signal: cancellation.signal });
+    this.#openStreams += 1;
+    request.once('close', () => {
+      this.#openStreams -= 1;
+      if (request.rstCode !== constants.NGHTTP2_NO_ERROR) this.#resets += 1;
+      if (this.#isRetired) this.retire();
+    });
+    const hasKnownLength = speaksGrpc(headers) || headers['content-length'] !== undefined;
+    return new RelayedStream(stream, request, cancellation, hasKnownLength ? undefined : roundTrips);
+  }
+
+  /** Destroys the session as soon as it has no open stream. */
+  retire(): void {
+    this.#isRetired = true;
+    if (this.#openStreams === 0) this.destroy();
+  }
+
+  destroy(): void {
+    this.#session.destroy();
+  }
+}
+
+class RelayedStream implements DataReader {
+  readonly #stream: Http2Stream;
+  readonly #request: ClientHttp2Stream;
+  readonly #cancellation: AbortController;
+  /** Undefined if a truncated body can be recognized by its length. */
+  readonly #roundTrips: RoundTrips | undefined;
+  #pendingEnd: Timer | undefined;
+  #hasBody = false;
+  #trailers: IncomingHttpHeaders = {};
+
+  constructor(
+    stream: Http2Stream,
+    request: ClientHttp2Stream,
+    cancellation: AbortController,
+    roundTrips: RoundTrips | undefined,
+  ) {
+    this.#stream = stream;
+    this.#request = request;
+    this.#cancellation = cancellation;
+    this.#roundTrips = roundTrips;
+    request.on('trailers', (trailers) => {
+      this.#trailers = trailers;
+    });
+    // Before the response: that the caller may go on, or what it will need.
+    request.on('headers', (headers) => stream.respond(encodeHeaders(headers)));
+    request.on('response', (headers, flags) => {
+      stream.respond(encodeHeaders(headers), (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0);
+      // Not before: data would overtake the headers.
+      request.on('data', (bytes: Buffer) => {
+        if (!stream.write(bytes)) request.pause();
+      });
+      request.on('end', () => {
+        // Node.js also emits 'end' for a response that was cut off.
+        if (request.rstCode > constants.NGHTTP2_NO_ERROR) stream.reset(request.rstCode);
+        else stream.end(encodeHeaders(this.#trailers));
+      });
+    });
+    request.on('drain', () => stream.resume());
+    request.on('error', () => undefined);
+    request.on('close', () => {
+      // Else the end of the answer may still wait for the caller.
+      if (!request.readableEnded) stream.reset(request.rstCode);
+    });
+  }
+
+  data(bytes: Buffer): void {
+    this.#hasBody = true;
+    if (!this.#request.write(bytes)) this.#stream.pause();
+  }
+
+  ended(): void {
+    // A Node.js client that cancels with close() sends an empty DATA frame with END_STREAM, and only then RST_STREAM.
+    if (this.#roundTrips !== undefined && this.#hasBody && this.#stream.wasLastDataEmpty) {
+      this.#pendingEnd = this.#roundTrips.start(() => this.#request.end());
+    } else this.#request.end();
+  }
+
+  drained(): void {
+    this.#request.resume();
+  }
+
+  closed(): void {
+    this.#pendingEnd?.cancel();
+    // Not request.close(): it sends END_STREAM before RST_STREAM, so the server would take a truncated body for a complete one.
+    if (this.#request.closed) this.#request.destroy();
+    else this.#cancellation.abort();
+  }
+}
+
+/** Has `server` take a connection within this process, and know it for that of `caller`. */
+export function relayTo(server: Server, injector: ConnectionInjector, connection: Duplex, caller: Socket): void {
+  for (const http2Server of http2ServersOf(server)) {
+    http2Server.once('session', (session) => {
+      Object.defineProperty(session, 'socket', { value: caller });
+      session.on('stream', suppressEndAfterAbort);
+    });
+  }
+  injector.injectConnection(connection);
+}
+
+/** Node.js emits 'end' on a stream that was reset or lost its connection, and grpc-js would then execute the unfinished call. */
+function suppressEndAfterAbort(stream: ServerHttp2Stream): void {
+  stream.once('aborted', () => stream.removeAllListeners('end'));
+}

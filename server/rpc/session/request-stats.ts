@@ -1,0 +1,53 @@
+/** Where the requests of sessions are counted, by their kind. */
+import type { CallMeasure, CallMeasures } from '../../stats/call-stats.js';
+import type { SizedRequest } from './session-frames.js';
+
+type RequestCase = NonNullable<SizedRequest['request']['request']>['$case'];
+
+/** As in session.proto. */
+const KINDS: Readonly<Record<Exclude<RequestCase, 'cancel'>, string>> = {
+  read: 'read',
+  put: 'put',
+  plainPut: 'put',
+  deleteRange: 'delete_range',
+  txn: 'txn',
+  compact: 'compact',
+  leaseGrant: 'lease_grant',
+  leaseRevoke: 'lease_revoke',
+  leaseKeepAlive: 'lease_keep_alive',
+  leaseTimeToLive: 'lease_time_to_live',
+  void: 'void',
+  keepSession: 'keep_session',
+  grantAcquire: 'grant_acquire',
+  grantRelease: 'grant_release',
+  grantProclaim: 'grant_proclaim',
+  grantAwait: 'grant_await',
+};
+
+export class RequestMeasures {
+  readonly #measures: CallMeasures;
+  readonly #byCase: Readonly<Record<string, CallMeasure>>;
+  readonly #unknown: CallMeasure;
+  readonly #waits: CallMeasure;
+
+  constructor(measures: CallMeasures) {
+    this.#measures = measures;
+    this.#byCase = Object.fromEntries(Object.entries(KINDS).map(([name, kind]) => [name, measures.request(kind)]));
+    this.#unknown = measures.request('unknown');
+    this.#waits = measures.request(KINDS.grantAwait);
+  }
+
+  /** Undefined: of a kind that this release does not know. */
+  of(name: RequestCase | undefined): CallMeasure {
+    return (name === undefined ? undefined : this.#byCase[name]) ?? this.#unknown;
+  }
+
+  /** It waits until somebody else makes way. */
+  isPatient(measure: CallMeasure): boolean {
+    return measure === this.#waits;
+  }
+
+  refused(code: string): void {
+    this.#measures.refused(code);
+  }
+}

@@ -1,0 +1,76 @@
+/** What can be said against a wish by reading it alone. The doors ask before they propose, apply asks again. */
+import type { ByteString } from '../../lib/bytes.js';
+import { type Refusal, refuse } from '../model/refusal.js';
+import type { GrantWish } from '../model/grant-entry.js';
+import {
+  ATTEMPT_LENGTH_MAX,
+  GRANT_CAPACITY_MAX,
+  GRANT_METADATA_BYTES_MAX,
+  GRANT_NAME_BYTES_MAX,
+  GRANT_PRIORITY_MAX,
+  LOCK_DELAY_MS_MAX,
+  NAMES_PER_ENTRY_MAX,
+  OWNER_LENGTH_MAX,
+  TOKENS_PER_GRANT_MAX,
+} from './grant-limits.js';
+
+export function checkWish(wish: GrantWish): Refusal | undefined {
+  return checkNames(wish) ?? checkTexts(wish) ?? checkNumbers(wish);
+}
+
+function checkNames({ names, mode }: GrantWish): Refusal | undefined {
+  if (names.length === 0) return invalid('no name');
+  if (names.length > NAMES_PER_ENTRY_MAX) return invalid(`${names.length} names, at most ${NAMES_PER_ENTRY_MAX}`);
+  for (const [place, name] of names.entries()) {
+    if (name === '') return invalid('an empty name');
+    const refusal = checkGrantName(name);
+    if (refusal !== undefined) return refusal;
+    const before = names[place - 1];
+    if (before !== undefined && before >= name) return invalid('names that do not rise');
+  }
+  return names.length === 1 || mode === 'exclusive' ? undefined : invalid('several names that are not exclusive');
+}
+
+function checkTexts({ attempt, owner, metadata, value }: GrantWish): Refusal | undefined {
+  if (attempt === '') return invalid('no attempt id');
+  return (
+    checkAttemptId(attempt) ??
+    tooLong('an owner', owner, OWNER_LENGTH_MAX) ??
+    tooLong('metadata', metadata, GRANT_METADATA_BYTES_MAX) ??
+    tooLong('a value', value, GRANT_METADATA_BYTES_MAX)
+  );
+}
+
+/** No grant has a longer one, so a request that names one is at fault. */
+export function checkAttemptId(attempt: string): Refusal | undefined {
+  return tooLong('an attempt id', attempt, ATTEMPT_LENGTH_MAX);
+}
+
+export function checkGrantName(name: ByteString): Refusal | undefined {
+  return tooLong('a name', name, GRANT_NAME_BYTES_MAX);
+}
+
+function tooLong(what: string, text: string, max: number): Refusal | undefined {
+  return text.length <= max ? undefined : invalid(`${what} of ${text.length} bytes, at most ${max}`);
+}
+
+function checkNumbers({ mode, weight, capacity, priority, lockDelayMs, tokens }: GrantWish): Refusal | undefined {
+  if (mode !== 'exclusive' && mode !== 'shared') return invalid(`mode ${String(mode)}`);
+  const isExclusive = mode === 'exclusive';
+  return (
+    outOf('a capacity', capacity, 0, isExclusive ? 0 : GRANT_CAPACITY_MAX) ??
+    outOf('a weight', weight, 1, isExclusive || capacity === 0 ? 1 : capacity) ??
+    outOf('a priority', priority, -GRANT_PRIORITY_MAX, GRANT_PRIORITY_MAX) ??
+    outOf('a lock-delay in ms', lockDelayMs, 0, LOCK_DELAY_MS_MAX) ??
+    outOf('a number of tokens', tokens, 1, isExclusive ? TOKENS_PER_GRANT_MAX : 1)
+  );
+}
+
+function outOf(what: string, value: number, min: number, max: number): Refusal | undefined {
+  if (Number.isSafeInteger(value) && value >= min && value <= max) return undefined;
+  return invalid(`${what} of ${value}, from ${min} to ${max}`);
+}
+
+function invalid(detail: string): Refusal {
+  return refuse('INVALID_GRANT', detail);
+}

@@ -1,0 +1,123 @@
+/**
+ * What stands in the logs of an engine, as a table would hold it: each write is a run of puts and deletions, which the engines number one
+ * after the other. Hundreds of thousands of them may wait there, so each is a few numbers that say where it stands.
+ */
+import { WireReader } from '../../../lib/wire-reader.js';
+import type { KeyRange } from '../engine.js';
+import { damagedFile } from './corruption.js';
+import { HEADER_BYTES, readHeader } from './wal-sequence.js';
+import { readLogRecords } from './wal-records.js';
+import type { EntrySource } from './table-merge.js';
+import { PUT, type TableEntry } from './table-entries.js';
+
+const DELETE = 0;
+/** Of one answer. */
+const SLICE_ENTRIES = 1_000;
+
+/** Of each key the newest entry, ascending. Rejects with EngineError CORRUPTION where a write does not read back. */
+export async function readLogEntries(logs: readonly string[], range: KeyRange): Promise<LoggedEntries> {
+  const found = new LoggedEntries();
+  let next: number | undefined;
+  for (const log of logs) {
+    await readLogRecords(log, Infinity, (record) => {
+      // The engine has not ended its last write yet. Anywhere else the numbers tell that one is missing.
+      if (record.isGap && record.isTorn) return;
+      if (record.isGap) throw damagedFile(log, record.at);
+      const { at, payload } = record;
+      const header = readHeader(payload);
+      if (header === undefined || header.first !== (next ?? header.first)) throw damagedFile(log, at);
+      next = header.first + header.operations;
+      if (!found.takeWrite(payload, header.first, next, range)) throw damagedFile(log, at);
+    });
+  }
+  found.end();
+  return found;
+}
+
+/** Where the fields of an entry stand: in which write, its key, its value, and the number of its operation. */
+const FIELDS = 6;
+const [WRITE, KEY, KEY_END, VALUE, VALUE_END, OPERATION] = [0, 1, 2, 3, 4, 5];
+/** In the place of a value: the key was deleted. */
+const NOWHERE = -1;
+
+export class LoggedEntries {
+  readonly #writes: Buffer[] = [];
+  /** FIELDS numbers for each entry, in the order of the logs. */
+  readonly #fields: number[] = [];
+  /** Places of entries, in the order of their keys. */
+  #order: readonly number[] = [];
+
+  /** The operations from `first` on, up to `end`. False when they do not read back. */
+  takeWrite(payload: Buffer, first: number, end: number, { gte, lt }: KeyRange): boolean {
+    const before = this.#fields.length;
+    const reader = new WireReader(payload);
+    reader.skip(HEADER_BYTES);
+    for (let operation = first; operation < end && !reader.isLost; operation += 1) {
+      const isPut = reader.has(PUT);
+      if (!isPut) reader.expect(DELETE);
+      const key = reader.bytes();
+      const keyEnd = reader.position;
+      const valueBytes = isPut ? reader.bytes().length : 0;
+      if (key.compare(gte) < 0 || key.compare(lt) >= 0) continue;
+      const value = isPut ? reader.position - valueBytes : NOWHERE;
+      this.#fields.push(this.#writes.length, keyEnd - key.length, keyEnd, value, reader.position, operation);
+    }
+    // The next record may take the place of this one in memory.
+    if (this.#fields.length > before) this.#writes.push(Buffer.from(payload));
+    return reader.isAt(payload.length);
+  }
+
+  /** After the last write. */
+  end(): void {
+    const places = Array.from({ length: this.#fields.length / FIELDS }, (_, entry) => entry * FIELDS);
+    places.sort((a, b) => this.#compareKeys(a, b) || this.#field(b, OPERATION) - this.#field(a, OPERATION));
+    this.#order = places.filter((place, at) => at === 0 || this.#compareKeys(places[at - 1] ?? 0, place) !== 0);
+  }
+
+  /** From the first key on. */
+  slice(from: number, to: number): readonly TableEntry[] {
+    return this.#order.slice(from, to).map((place) => {
+      const write = this.#writeOf(place);
+      const value = this.#field(place, VALUE);
+      return {
+        key: write.subarray(this.#field(place, KEY), this.#field(place, KEY_END)),
+        value: value === NOWHERE ? undefined : write.subarray(value, this.#field(place, VALUE_END)),
+        operation: this.#field(place, OPERATION),
+      };
+    });
+  }
+
+  #compareKeys(a: number, b: number): number {
+    const [start, end] = [this.#field(b, KEY), this.#field(b, KEY_END)];
+    return this.#writeOf(a).compare(this.#writeOf(b), start, end, this.#field(a, KEY), this.#field(a, KEY_END));
+  }
+
+  #writeOf(place: number): Buffer {
+    return this.#writes[this.#field(place, WRITE)] as Buffer;
+  }
+
+  #field(place: number, field: number): number {
+    return this.#fields[place + field] ?? 0;
+  }
+}
+
+export class LogEntries implements EntrySource {
+  readonly firstKey: Buffer;
+  readonly #entries: LoggedEntries;
+  #next = 0;
+
+  constructor(entries: LoggedEntries) {
+    this.#entries = entries;
+    this.firstKey = entries.slice(0, 1)[0]?.key ?? Buffer.alloc(0);
+  }
+
+  next(): Promise<readonly TableEntry[]> {
+    const slice = this.#entries.slice(this.#next, this.#next + SLICE_ENTRIES);
+    this.#next += slice.length;
+    return Promise.resolve(slice);
+  }
+
+  close(): Promise<void> {
+    return Promise.resolve();
+  }
+}

@@ -1,0 +1,65 @@
+/** Where clients are served: every service of a member behind one port. */
+import { randomInt } from 'node:crypto';
+import type { ServerConfig } from '../config/config.js';
+import type { HttpDoor } from '../http/probe-server.js';
+import type { Measures } from '../stats/stats.js';
+import { NodeAuthMember } from '../member/auth/auth-member.js';
+import type { NodeDiagnosis } from '../member/diagnosis/node-diagnosis.js';
+import { NodeGrantMember } from '../member/grant-member.js';
+import type { KvMember } from '../member/kv-member.js';
+import { NodeLeaseMember } from '../member/lease-member.js';
+import { NodeSessionMember } from '../member/session-member.js';
+import type { TokenScheme } from '../member/auth/tokens.js';
+import type { MetricsPage } from '../metrics/metrics-page.js';
+import type { NodeParts } from '../node/node-parts.js';
+import type { RaftNode } from '../node/raft-node.js';
+import { plainHttpOf } from './http.js';
+import type { PortCertificates } from './certificates.js';
+import { type ClientServer, startClientServer } from '../rpc/client-server.js';
+import { nodeSecrets } from '../secrets/node-secrets.js';
+
+export interface ClientDoorParts extends Pick<NodeParts, 'clock' | 'random' | 'logger'>, Pick<MetricsPage, 'heap'> {
+  readonly node: RaftNode;
+  readonly clusterId: bigint;
+  readonly member: KvMember;
+  readonly diagnosis: NodeDiagnosis;
+  readonly measures: Measures;
+  readonly tokens: TokenScheme;
+  readonly certificates: PortCertificates;
+  readonly probes: HttpDoor;
+}
+
+export function openClientDoor(parts: ClientDoorParts, config: ServerConfig): Promise<ClientServer> {
+  const { node, clusterId, member, measures, clock, random, logger, heap } = parts;
+  const { electionTimeoutMs: electionMs } = config;
+  // Not the one that draws timeouts: with its 32 bits the members would choose the same ids too often.
+  const ids = { below: (bound: number) => randomInt(bound) };
+  const leases = new NodeLeaseMember({ node, clock, random: ids, clusterId, electionMs, heap });
+  return startClientServer({
+    member,
+    watches: member,
+    leases,
+    sessions: new NodeSessionMember({ node, clock, clusterId, kv: member, leases }),
+    grants: new NodeGrantMember({ node, clock, clusterId }),
+    auth: new NodeAuthMember({ node, clock, clusterId, secrets: nodeSecrets, tokens: parts.tokens, logger }),
+    electionMs,
+    clock,
+    random,
+    logger,
+    listen: config.listenClientUrls,
+    certificates: parts.certificates.client,
+    plainHttp: (door) => plainHttpOf(config, { routes: parts.probes.routes, door, leases, clock, logger }),
+    maxRequestBytes: config.maxRequestBytes,
+    maxTxnOps: config.maxTxnOps,
+    enableReflection: config.enableReflection,
+    watchProgressIntervalMs: config.watchProgressIntervalMs,
+    diagnosis: parts.diagnosis,
+    quotaBytes: config.quotaBackendBytes,
+    measures: measures.calls,
+    backlog: () => {
+      const { proposals, reads } = node.queues();
+      return proposals + reads;
+    },
+    traffic: measures.traffic,
+  });
+}

@@ -1,0 +1,43 @@
+/** Tells the diagnosis of a member where each part of it is known. */
+import type { ServerConfig } from '../config/config.js';
+import { exposuresOf } from './security-warnings.js';
+import { NodeDiagnosis, type NodeDiagnosisParts } from '../member/diagnosis/node-diagnosis.js';
+import type { KvMember } from '../member/kv-member.js';
+import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
+import type { PortCertificates } from './certificates.js';
+import type { GrpcPeerTransport } from '../rpc/peer/peer-transport.js';
+import { ownVersion } from '../host/version.js';
+
+type Known = 'node' | 'store' | 'transport' | 'measures' | 'clock' | 'logger' | 'clusterId' | 'diskCallMs';
+
+export interface DiagnosisSources extends Pick<NodeDiagnosisParts, Known> {
+  readonly config: ServerConfig;
+  /** What stores the data. */
+  readonly engine: string;
+  readonly member: KvMember;
+  readonly space: SpaceAlarm;
+  readonly links: GrpcPeerTransport;
+  readonly certificates: PortCertificates;
+}
+
+export function diagnosisOf(sources: DiagnosisSources): NodeDiagnosis {
+  const { config, node, engine, member, space, links, certificates } = sources;
+  return new NodeDiagnosis({
+    ...sources,
+    electionMs: config.electionTimeoutMs,
+    facts: { name: config.name, version: ownVersion(), runtime: process.version, engine },
+    quotaBytes: config.quotaBackendBytes,
+    disk: () => space.disk,
+    certificateEndsMs: () => firstEndOf(certificates),
+    watchersBehind: () => member.watchersBehind,
+    busyFolders: () => member.busyFolders,
+    problemOf: (peer) => links.problemOf(peer),
+    warnings: () => [...exposuresOf(config, node.machine.auth.isEnabled), ...space.warnings()],
+  });
+}
+
+/** 0: this member shows no certificate. */
+function firstEndOf({ client, peer }: PortCertificates): number {
+  const ends = [client, peer].flatMap((one) => one?.endsAt ?? []);
+  return ends.length === 0 ? 0 : Math.min(...ends);
+}

@@ -1,0 +1,21 @@
+/** HTTP on the port for clients, as it is configured. */
+import { hostname } from 'node:os';
+import type { ServerConfig } from '../config/config.js';
+import { ClientHttp, type ClientHttpParts } from '../http/client-http.js';
+import { ForeignPages } from '../http/origin-check.js';
+import type { PlainHttp } from '../rpc/client-server.js';
+import { receiveOverheadBytes } from '../rpc/client-services.js';
+
+type Configured = Pick<
+  ServerConfig,
+  'advertiseClientUrls' | 'corsOrigins' | 'hostWhitelist' | 'listenClientUrls' | 'maxRequestBytes'
+>;
+
+export function plainHttpOf(
+  { advertiseClientUrls, corsOrigins, hostWhitelist, listenClientUrls, maxRequestBytes }: Configured,
+  parts: Omit<ClientHttpParts, 'pages' | 'messageBytesMax'>,
+): PlainHttp {
+  const named = [...listenClientUrls, ...advertiseClientUrls].map(({ host }) => host);
+  const pages = new ForeignPages({ origins: corsOrigins, hosts: [...hostWhitelist, ...named, hostname()] });
+  return new ClientHttp({ ...parts, pages, messageBytesMax: maxRequestBytes + receiveOverheadBytes });
+}

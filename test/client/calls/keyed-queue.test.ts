@@ -1,0 +1,106 @@
+import { getEventListeners } from 'node:events';
+import { describe, expect, it } from 'vitest';
+import { Turns } from '../../../client/calls/keyed-queue.js';
+import { VirtualClock } from '../../server/node/virtual-clock.js';
+
+const patient = { timeout: Infinity };
+
+class Setup {
+  readonly clock = new VirtualClock();
+  readonly turns: Turns;
+  readonly told: string[] = [];
+  readonly #ends = new Map<string, () => void>();
+
+  constructor(waitingMax = 10) {
+    this.turns = new Turns(this.clock, waitingMax);
+  }
+
+  /** Work that lasts until `end`. */
+  run(text: string, options: Parameters<Turns['run']>[2] = patient, name = 'name'): Promise<void> {
+    const work = async (): Promise<void> => {
+      this.told.push(text);
+      await new Promise<void>((done) => this.#ends.set(text, done));
+    };
+    const run = this.turns.run(name, work, options);
+    run.catch(() => this.told.push(`${text} left`));
+    return run;
+  }
+
+  async end(text: string): Promise<void> {
+    this.#ends.get(text)?.();
+    await this.clock.settle();
+  }
+}
+
+describe('turns', () => {
+  it('come in the order in which they were asked for, and for each name alone', async () => {
+    const setup = new Setup();
+    for (const text of ['a', 'b', 'c']) void setup.run(text);
+    void setup.run('other', patient, 'other name');
+    await setup.clock.settle();
+    expect(setup.told).toEqual(['a', 'other']);
+    await setup.end('a');
+    await setup.end('b');
+    expect(setup.told).toEqual(['a', 'other', 'b', 'c']);
+  });
+
+  it('are passed on by work that fails', async () => {
+    const { turns } = new Setup();
+    const failed = turns.run('name', () => Promise.reject(new Error('failed')), patient);
+    const next = turns.run('name', async () => 'done', patient);
+    await expect(failed).rejects.toThrow('failed');
+    expect(await next).toBe('done');
+  });
+
+  it('are for those that still wait', async () => {
+    const setup = new Setup();
+    const abort = new AbortController();
+    void setup.run('a');
+    const late = setup.run('late', { timeout: 100 });
+    const aborted = setup.run('aborted', { timeout: Infinity, signal: abort.signal });
+    void setup.run('b');
+    await setup.clock.advance(100);
+    abort.abort('enough');
+    await expect(late).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'notApplied' });
+    await expect(aborted).rejects.toMatchObject({ code: 'CANCELED', outcome: 'notApplied', cause: 'enough' });
+    await setup.end('a');
+    expect(setup.told).toEqual(['a', 'late left', 'aborted left', 'b']);
+  });
+
+  it('leave nothing behind at the clock or the signal of one that has left', async () => {
+    const setup = new Setup();
+    const { signal } = new AbortController();
+    const abort = new AbortController();
+    void setup.run('a');
+    const late = setup.run('late', { timeout: 100, signal });
+    const aborted = setup.run('aborted', { timeout: 3_600_000, signal: abort.signal });
+    await setup.clock.advance(100);
+    abort.abort();
+    await Promise.allSettled([late, aborted]);
+    expect([setup.clock.pendingTimers, getEventListeners(signal, 'abort')]).toEqual([0, []]);
+  });
+
+  it('are not lost with one that leaves in the moment in which its turn comes', async () => {
+    const setup = new Setup();
+    const abort = new AbortController();
+    const done = setup.turns.run('name', async () => abort.abort(), patient);
+    const aborted = setup.run('aborted', { timeout: Infinity, signal: abort.signal });
+    void setup.run('b');
+    await done;
+    await expect(aborted).rejects.toMatchObject({ code: 'CANCELED' });
+    await setup.clock.settle();
+    expect(setup.told.toSorted()).toEqual(['aborted left', 'b']);
+  });
+
+  it('are waited for by a limited number', async () => {
+    const setup = new Setup(2);
+    void setup.run('a');
+    for (const text of ['b', 'c']) void setup.run(text, patient);
+    await expect(setup.run('d')).rejects.toMatchObject({ code: 'TOO_MANY_WAITING', outcome: 'notApplied' });
+    await setup.end('a');
+    void setup.run('e');
+    await setup.end('b');
+    await setup.end('c');
+    expect(setup.told).toEqual(['a', 'd left', 'b', 'c', 'e']);
+  });
+});

@@ -1,0 +1,414 @@
+import { Event_EventType } from '@quorate/proto/etcd/mvcc.js';
+import { WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
+import { describe, expect, it } from 'vitest';
+import { noTokens } from '../../../../client/calls/authenticator.js';
+import type { StreamNews, WatchFeed } from '../../../../client/calls/stream/watch-feed.js';
+import { WatchStream } from '../../../../client/calls/stream/watch-stream.js';
+import { History } from '../../../../client/calls/history.js';
+import { OpenStreams } from '../../../../client/calls/stream/open-streams.js';
+import { StreamRotation } from '../../../../client/core/stream-rotation.js';
+import { type Revision, revision } from '../../../../client/core/ids.js';
+import { QuorateError } from '../../../../client/core/quorate-error.js';
+import { createDeferred } from '../../../../client/lib/deferred.js';
+import { namespaceFrom } from '../../../../client/wire/key-range.js';
+import { VirtualClock } from '../../../server/node/virtual-clock.js';
+import { ScriptedMembers } from '../../scripted-streams.js';
+
+class Setup {
+  readonly clock = new VirtualClock();
+  readonly members = new ScriptedMembers();
+  readonly openStreams = new OpenStreams();
+  readonly history = new History({
+    clock: this.clock,
+    random: { below: () => 0 },
+    stats: { seenRevision: 0 },
+    onReplaced: ({ revision }) => this.openStreams.beginAnew(revision),
+  });
+  readonly reconnects: string[] = [];
+  readonly warnings: string[] = [];
+  readonly stream: WatchStream;
+  readonly feed: WatchFeed;
+  refresh = (): Promise<void> => Promise.resolve();
+  below = (_bound: number): number => 0;
+
+  constructor(from?: number) {
+    this.stream = new WatchStream({
+      rotation: new StreamRotation(['a:1', 'b:1'], { below: () => 0 }),
+      connectionTo: (address) => this.members.connectionTo(address),
+      tokens: { ...noTokens, refresh: () => this.refresh() },
+      namespace: namespaceFrom('ns/'),
+      clock: this.clock,
+      random: { below: (bound) => this.below(bound) },
+      openStreams: this.openStreams,
+      history: this.history,
+      logger: { warn: (text) => void this.warnings.push(text) },
+      onReconnect: (member, reason) => this.reconnects.push(`${member} ${reason}`),
+    });
+    this.feed = this.open(from);
+  }
+
+  open(from?: number): WatchFeed {
+    return this.stream.open({ range: { prefix: 'k' }, from, prevKv: false });
+  }
+
+  /** What was asked on the newest stream: `+` and the start revision of a watch, `-` and the id of one that was canceled. */
+  get asked(): string {
+    return this.members.last.sent.map((bytes) => asked(WatchRequest.decode(bytes))).join(' ');
+  }
+
+  say(answer: Parameters<typeof WatchResponse.fromPartial>[0]): void {
+    this.members.last.say(WatchResponse.encode(WatchResponse.fromPartial(answer)).finish());
+  }
+
+  created(revision: number, watchId = 0, clusterId = 0): void {
+    const header = { revision: BigInt(revision), clusterId: BigInt(clusterId) };
+    this.say({ header, created: true, watchId: BigInt(watchId) });
+  }
+
+  /** One put for each revision. */
+  events(...revisions: readonly number[]): void {
+    this.eventsOf(0, ...revisions);
+  }
+
+  eventsOf(watchId: number, ...revisions: readonly number[]): void {
+    this.say({
+      header: { revision: BigInt(revisions.at(-1) ?? 0) },
+      watchId: BigInt(watchId),
+      events: revisions.map((revision) => ({
+        type: Event_EventType.PUT,
+        kv: { key: Buffer.from(`ns/k${revision}`), modRevision: BigInt(revision) },
+      })),
+    });
+  }
+
+  async next(feed = this.feed): Promise<string> {
+    return told(await feed.next());
+  }
+}
+
+function asked({ requestUnion }: WatchRequest): string {
+  if (requestUnion?.$case === 'createRequest') return `+${requestUnion.value.startRevision}`;
+  return requestUnion?.$case === 'cancelRequest' ? `-${requestUnion.value.watchId}` : '?';
+}
+
+function told(news: StreamNews | undefined): string {
+  if (news === undefined) return 'over';
+  if (news.kind !== 'events') return `${news.kind} ${news.revision}`;
+  return news.events.map((event) => (event.kind === 'put' ? event.kv.key : event.key)).join(' ');
+}
+
+/** Its stream has broken, and another cluster answers next. `newest`: the revision that this one tells when it is asked. */
+async function watchOfFormerCluster() {
+  const setup = new Setup();
+  const newest = createDeferred<Revision>();
+  setup.history.begin(() => newest.promise);
+  setup.created(7, 0, 1);
+  setup.members.last.end();
+  await setup.clock.advance(10);
+  return { setup, newest };
+}
+
+describe('a watch stream', () => {
+  it('from now on, tells when it began and what happens', async () => {
+    const setup = new Setup();
+    expect(setup.asked).toBe('+0');
+    expect(setup.members.last.metadata).toEqual({ hasleader: 'true' });
+    setup.created(7);
+    setup.events(8, 8, 9);
+    expect(await setup.next()).toBe('began 7');
+    expect(await setup.next()).toBe('k8 k8 k9');
+    setup.feed.end();
+    expect(await setup.next()).toBe('over');
+    expect(setup.asked).toBe('+0 -0');
+    await setup.clock.advance(1_000);
+    expect(setup.members.last.isOver).toBe(true);
+    expect(setup.clock.pendingTimers).toBe(0);
+  });
+
+  it('goes on where it stood, elsewhere, and tells nothing twice', async () => {
+    const setup = new Setup();
+    setup.created(7);
+    setup.events(8);
+    setup.members.last.end();
+    await setup.clock.advance(10);
+    expect(setup.members.last.member).toBe('b:1');
+    expect(setup.asked).toBe('+9');
+    setup.created(8);
+    setup.events(8, 9);
+    expect([await setup.next(), await setup.next(), await setup.next()]).toEqual(['began 7', 'k8', 'k9']);
+    expect(setup.reconnects).toEqual(['a:1 UNAVAILABLE: Connection dropped']);
+  });
+
+  it('that broke before anything happened goes on from where it began', async () => {
+    const setup = new Setup();
+    setup.created(7);
+    setup.members.last.end();
+    await setup.clock.advance(10);
+    expect(setup.asked).toBe('+8');
+    setup.created(20);
+    setup.events(8, 15);
+    expect([await setup.next(), await setup.next()]).toEqual(['began 7', 'k8 k15']);
+  });
+
+  it('that broke before it began begins anew', async () => {
+    const setup = new Setup();
+    setup.members.last.end();
+    await setup.clock.advance(10);
+    expect(setup.asked).toBe('+0');
+    setup.created(9);
+    expect(await setup.next()).toBe('began 9');
+  });
+
+  it('moves on with the store when nothing happens to its range', async () => {
+    const setup = new Setup(5);
+    expect(setup.asked).toBe('+5');
+    setup.created(7);
+    setup.say({ header: { revision: 1_000n } });
+    setup.members.last.end();
+    await setup.clock.advance(10);
+    expect(setup.asked).toBe('+1001');
+  });
+
+  it('takes nothing from before it was asked for, from a member that is behind', async () => {
+    const setup = new Setup(10);
+    setup.created(3);
+    setup.events(4);
+    setup.events(9, 10);
+    expect([await setup.next(), await setup.next()]).toEqual(['began 3', 'k10']);
+  });
+
+  it('tells of a compaction, and goes on where history begins', async () => {
+    const setup = new Setup(5);
+    setup.say({ header: { revision: 50n }, created: true, canceled: true, compactRevision: 30n });
+    expect(await setup.next()).toBe('compacted 30');
+    expect(setup.asked).toBe('+5 +30');
+    setup.created(50, 1);
+    setup.say({ header: { revision: 90n }, watchId: 1n, canceled: true, compactRevision: 80n });
+    expect([await setup.next(), await setup.next()]).toEqual(['began 50', 'compacted 80']);
+    expect(setup.asked).toBe('+5 +30 +80');
+  });
+
+  it.each([
+    ['no leader', () => ({ name: 'UNAVAILABLE', text: 'etcdserver: no leader', wasSent: true }) as const],
+    [
+      'a member that learns',
+      () =>
+        ({ name: 'FAILED_PRECONDITION', text: 'etcdserver: rpc not supported for learner', wasSent: true }) as const,
+    ],
+    ['an odd status', () => ({ name: 'DATA_LOSS', text: 'boom', wasSent: true }) as const],
+    ['an end without reason', () => ({ name: 'OK', text: '', wasSent: true }) as const],
+  ])('is opened elsewhere after %s', async (_name, status) => {
+    const setup = new Setup();
+    setup.members.last.end(status());
+    await setup.clock.advance(10);
+    expect(setup.members.streams.length).toBe(2);
+  });
+
+  it('leaves a member that does not answer, or answers nonsense', async () => {
+    const setup = new Setup();
+    await setup.clock.advance(3_000);
+    expect(setup.members.streams.map(({ member }) => member)).toEqual(['a:1', 'b:1']);
+    setup.created(7);
+    setup.members.last.say(Uint8Array.of(0xff));
+    await setup.clock.advance(10);
+    expect(setup.members.streams.length).toBe(3);
+  });
+
+  it('waits for an answer behind a large message on a slow line, but not for ever', async () => {
+    const setup = new Setup();
+    setup.created(7);
+    setup.open();
+    const receive = async (seconds: number): Promise<void> => {
+      for (let second = 0; second < seconds; second += 1) {
+        setup.members.bytesReceived += 100_000;
+        await setup.clock.advance(1_000);
+      }
+    };
+    await receive(20);
+    setup.events(8);
+    setup.created(8, 1);
+    expect(setup.reconnects).toEqual([]);
+    setup.open();
+    await receive(5);
+    await setup.clock.advance(3_000);
+    expect(setup.reconnects).toEqual(['a:1 it does not answer']);
+    await receive(200);
+    expect(setup.reconnects).toEqual(['a:1 it does not answer', 'b:1 it does not answer']);
+  });
+
+  it('ends with what no member can mend', async () => {
+    const refused = new Setup();
+    const cancelReason = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied';
+    refused.say({ created: true, canceled: true, cancelReason });
+    await expect(refused.next()).rejects.toMatchObject({ code: 'PERMISSION_DENIED' });
+    const unknown = new Setup();
+    unknown.members.last.end({ name: 'UNIMPLEMENTED', text: 'x', wasSent: true });
+    await expect(unknown.next()).rejects.toMatchObject({ code: 'UNIMPLEMENTED' });
+  });
+
+  it('asks for another token when its own is no good', async () => {
+    const setup = new Setup();
+    const end = { name: 'UNAUTHENTICATED', text: 'etcdserver: invalid auth token', wasSent: true } as const;
+    setup.members.last.end(end);
+    await setup.clock.settle();
+    expect(setup.members.streams.length).toBe(2);
+    setup.refresh = () => Promise.reject(new QuorateError('AUTHENTICATION_FAILED'));
+    setup.members.last.end(end);
+    await expect(setup.next()).rejects.toMatchObject({ code: 'AUTHENTICATION_FAILED' });
+  });
+
+  it('asks for new tokens less and less often when none is good', async () => {
+    const setup = new Setup();
+    const end = { name: 'UNAUTHENTICATED', text: 'etcdserver: invalid auth token', wasSent: true } as const;
+    setup.members.onStream = (stream) => void setup.clock.setTimer(() => stream.end(end), 1);
+    setup.below = (bound) => bound - 1;
+    setup.members.last.end(end);
+    await setup.clock.advance(10_000);
+    expect([setup.members.streams.length > 5, setup.members.streams.length < 25]).toEqual([true, true]);
+  });
+
+  it('goes on with another token when a member refuses a watch because of the old one', async () => {
+    const setup = new Setup();
+    setup.created(7);
+    setup.open();
+    const cancelReason = 'rpc error: code = Unauthenticated desc = etcdserver: invalid auth token';
+    setup.say({ created: true, canceled: true, watchId: -1n, cancelReason });
+    await setup.clock.settle();
+    expect(setup.members.streams.length).toBe(2);
+    expect(setup.asked).toBe('+8 +0');
+  });
+
+  it('carries all watches of a client, and brings each its own events', async () => {
+    const setup = new Setup();
+    const other = setup.open(5);
+    setup.created(7, 0);
+    setup.created(7, 1);
+    setup.eventsOf(1, 5, 8);
+    setup.eventsOf(0, 8);
+    expect([await setup.next(), await setup.next()]).toEqual(['began 7', 'k8']);
+    expect([await setup.next(other), await setup.next(other)]).toEqual(['began 7', 'k5 k8']);
+    setup.members.last.end();
+    await setup.clock.advance(10);
+    expect(setup.members.streams.length).toBe(2);
+    expect(setup.asked).toBe('+9 +9');
+  });
+
+  it('holds up no other watch when a reader is slow, and brings that one the rest later', async () => {
+    const setup = new Setup();
+    const other = setup.open();
+    setup.created(1, 0);
+    setup.created(1, 1);
+    for (let revision = 2; revision <= 80; revision += 1) setup.events(revision);
+    expect(setup.asked).toBe('+0 +0 -0');
+    setup.eventsOf(1, 81);
+    expect([await setup.next(other), await setup.next(other)]).toEqual(['began 1', 'k81']);
+    for (let count = 0; count < 32; count += 1) await setup.next();
+    expect(setup.asked).toBe('+0 +0 -0');
+    expect(await setup.next()).toBe('k33');
+    expect(setup.asked).toBe('+0 +0 -0 +65');
+    setup.created(81, 2);
+    setup.eventsOf(2, 65, 66);
+    for (let revision = 34; revision <= 64; revision += 1) expect(await setup.next()).toBe(`k${revision}`);
+    expect(await setup.next()).toBe('k65 k66');
+  });
+
+  it('leaves nothing of watches that end in the tick in which they began, and opens one stream for all', async () => {
+    const setup = new Setup();
+    setup.created(1);
+    for (let count = 1; count <= 10_000; count += 1) {
+      setup.open().end();
+      setup.created(1, count);
+    }
+    const { sent } = setup.members.last;
+    expect(sent.length).toBe(20_001);
+    setup.feed.end();
+    await setup.clock.advance(1_000);
+    expect(setup.members.streams.map(({ isOver }) => isOver)).toEqual([true]);
+    expect(setup.clock.pendingTimers).toBe(0);
+  });
+
+  it('asks again for a watch that the member refuses for now, and disturbs no other', async () => {
+    const setup = new Setup();
+    const other = setup.open();
+    setup.say({ created: true, canceled: true, cancelReason: 'etcdserver: too many requests' });
+    setup.created(3, 1);
+    await setup.clock.advance(10);
+    expect(setup.asked).toBe('+0 +0 +0');
+    expect(await setup.next(other)).toBe('began 3');
+    expect(setup.members.streams.length).toBe(1);
+  });
+
+  it('begins anew when the history is another one, and believes no single member that is behind', async () => {
+    const setup = new Setup();
+    let newest = revision(20);
+    let questions = 0;
+    setup.history.begin(async () => {
+      questions += 1;
+      return newest;
+    });
+    setup.created(7);
+    setup.events(20);
+    setup.members.last.end();
+    await setup.clock.advance(10);
+    setup.created(15);
+    await setup.clock.advance(10);
+    expect([questions, setup.members.streams.length]).toEqual([1, 2]);
+    newest = revision(3);
+    setup.members.last.end();
+    await setup.clock.advance(10);
+    setup.created(2);
+    await setup.clock.advance(10);
+    expect(setup.members.streams.length).toBe(4);
+    expect(setup.asked).toBe('+4');
+    expect([await setup.next(), await setup.next(), await setup.next()]).toEqual(['began 7', 'k20', 'compacted 4']);
+    setup.created(3);
+    setup.events(4);
+    expect(await setup.next()).toBe('k4');
+  });
+
+  it('that has gone over to a restored cluster already does not begin anew there once more', async () => {
+    const { setup, newest } = await watchOfFormerCluster();
+    setup.created(100, 0, 2);
+    setup.say({ watchId: 0n, canceled: true, compactRevision: 100n });
+    setup.created(100, 1, 2);
+    setup.eventsOf(1, 101, 102);
+    // Asked before the second event, and told after it.
+    newest.resolve(revision(101));
+    await setup.clock.advance(10);
+    expect(setup.asked).toBe('+103');
+    setup.created(102, 0, 2);
+    setup.events(103);
+    const news = [await setup.next(), await setup.next(), await setup.next(), await setup.next()];
+    expect(news).toEqual(['began 7', 'compacted 100', 'k101 k102', 'k103']);
+  });
+
+  it('tells nothing twice where another cluster went on with the revisions of the one before', async () => {
+    const { setup, newest } = await watchOfFormerCluster();
+    setup.created(9, 0, 2);
+    setup.events(8, 9);
+    newest.resolve(revision(8));
+    await setup.clock.advance(10);
+    expect(setup.asked).toBe('+10');
+    expect([await setup.next(), await setup.next(), await setup.next()]).toEqual(['began 7', 'k8 k9', 'compacted 10']);
+  });
+
+  it('wakes its readers when it is closed', async () => {
+    const setup = new Setup();
+    const next = setup.next();
+    setup.openStreams.close();
+    expect(await next).toBe('over');
+    await setup.clock.advance(10_000);
+    expect(setup.members.streams.length).toBe(1);
+    expect(setup.clock.pendingTimers).toBe(0);
+  });
+});
+
+it('a watch does not resync when only its member lags behind its start revision', async () => {
+  const setup = new Setup(21);
+  setup.history.begin(() => Promise.resolve(revision(20)));
+  setup.created(5);
+  await setup.clock.settle();
+  setup.events(21);
+  const kinds = [(await setup.feed.next())?.kind, (await setup.feed.next())?.kind];
+  expect([kinds, setup.warnings, setup.asked]).toEqual([['began', 'events'], [], '+21']);
+});

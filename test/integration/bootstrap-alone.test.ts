@@ -1,0 +1,61 @@
+/** A member that founded its cluster alone and lost its disk: the members that joined it are all who know. */
+import { afterEach, expect, it } from 'vitest';
+import { connect } from '../../client/index.js';
+import { createConfig } from '../../server/config/config.js';
+import { silentLogger } from '../../server/lib/logger.js';
+import type { RunningServer } from '../../server/run.js';
+import { startServer } from '../../server/server.js';
+import { freePort } from '../harness/ports.js';
+import { change, idOf, memberAdd, memberRemove, untilVoting } from './members-client.js';
+
+const running = new Map<string, Promise<RunningServer>>();
+const lines: string[] = [];
+
+afterEach(async () => {
+  await Promise.all([...running.values()].map(async (server) => (await server).stop()));
+  running.clear();
+});
+
+/** Its disk is memory: every start finds it empty. */
+function start(name: string, url: string, others: readonly string[]): Promise<RunningServer> {
+  const config = createConfig({
+    name,
+    'data-dir': ':memory:',
+    'heartbeat-interval': 50,
+    'election-timeout': 500,
+    'listen-client-urls': 'http://127.0.0.1:0',
+    'listen-peer-urls': url,
+    'initial-cluster': [...others, `${name}=${url}`].join(),
+    'initial-cluster-state': others.length > 0 ? 'existing' : 'new',
+  });
+  const log = (text: string): number => lines.push(`${name}: ${text}`);
+  const server = startServer(config, { logger: { ...silentLogger, info: log, warn: log, error: log } });
+  running.set(name, server);
+  return server;
+}
+
+it('founds no second one, and joins as a new member', async () => {
+  const urlOf = async (): Promise<string> => `http://127.0.0.1:${await freePort()}`;
+  const [a, b, c] = [await urlOf(), await urlOf(), await urlOf()];
+  const founder = await start('a', a, []);
+  const join = async (name: string, url: string): Promise<RunningServer> => {
+    await change(founder, memberAdd, { peerURLs: [url], isLearner: false });
+    const member = await start(name, url, [`a=${a}`]);
+    await untilVoting(member, founder);
+    return member;
+  };
+  const second = await join('b', b);
+  await join('c', c);
+  const client = await connect(second, { timeout: 30_000 });
+  await client.kv.put('k', 'kept');
+  await founder.stop();
+  const emptied = start('a', a, []);
+  await expect.poll(() => lines.some((line) => line.startsWith('a: the cluster knows this member'))).toBe(true);
+  expect(await Promise.race([emptied, Promise.resolve('it waits')])).toBe('it waits');
+  // What its log says an operator should do.
+  await change(second, memberRemove, { ID: await idOf(second, a) });
+  await change(second, memberAdd, { peerURLs: [a], isLearner: false });
+  const replaced = await connect(await emptied, { timeout: 30_000 });
+  expect((await replaced.kv.get('k'))?.text()).toBe('kept');
+  await Promise.all([client.close(), replaced.close()]);
+});

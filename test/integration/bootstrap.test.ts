@@ -1,0 +1,238 @@
+/** A member with an empty disk founds a cluster only if all others say that they are about to, and never votes with what it has lost. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { connect } from '../../client/index.js';
+import { beginningOf } from '../../server/bootstrap/bootstrap.js';
+import { createConfig } from '../../server/config/config.js';
+import { type Answers, verdictOf } from '../../server/bootstrap/new-cluster.js';
+import { silentLogger } from '../../server/lib/logger.js';
+import type { RunningServer } from '../../server/run.js';
+import { startServer } from '../../server/server.js';
+import { podAdvice } from '../../server/bootstrap/startup-wait.js';
+import type { Description } from '../../server/storage/codec/description.js';
+import { MemoryIdentityFile, writeIdentity } from '../../server/storage/data-dir/identity.js';
+import { freePort } from '../harness/ports.js';
+import { ask, change, idOf, memberAdd, memberList, memberRemove } from './members-client.js';
+
+const CLUSTER = 9n;
+const member = (id: bigint) => ({ id, name: `m${id}`, peerUrls: [`http://m${id}:1`], clientUrls: [] });
+const question = { ...member(1n), clusterId: CLUSTER, memberId: 1n, disk: 'd1', others: [member(2n), member(3n)] };
+const about = (id: bigint, disk = `d${id}`, clusterId = CLUSTER): Description => ({
+  clusterId,
+  members: [],
+  founders: new Map([[id, disk]]),
+});
+const founded = (founders: readonly (readonly [bigint, string])[], clusterId = CLUSTER): Description => ({
+  clusterId,
+  members: [member(1n), member(2n)],
+  founders: new Map(founders),
+});
+const all = [
+  [1n, 'd1'],
+  [2n, 'd2'],
+  [3n, 'd3'],
+] as const;
+const other = { ...founded(all, 7n), members: [member(8n)] };
+const gone = { ...member(1n), name: '', peerUrls: [], isRemoved: true } as const;
+const letIn = { ...other, members: [member(8n), { ...member(5n), name: '', peerUrls: ['http://m1:1'] }] };
+const restored = { ...other, members: [member(8n), gone] };
+
+describe('what the others say', () => {
+  it.each<[string, Description | string, Description | string, string]>([
+    ['all are about to found it', about(2n), about(3n), 'ready'],
+    ['one is silent', about(2n), 'connection refused', 'wait'],
+    ['all are silent', 'connection refused', 'timeout', 'wait'],
+    ['one has founded it with this disk', founded(all), about(3n), 'found'],
+    ['one has founded it with this disk, and the other one is silent', founded(all), 'timeout', 'found'],
+    ['one knows this member with another disk', founded([[1n, 'older']]), about(3n), 'lost'],
+    ['one does, and the other one does not', founded(all), founded([[1n, 'older']]), 'lost'],
+    ['one comes from a release that did not ask', founded([]), about(3n), 'lost'],
+    ['the cluster has grown since, and knows the name', founded([], 5n), about(3n), 'lost'],
+    ['one belongs to another cluster', other, about(3n), 'wait'],
+    ['one was restored from a backup, without this member', restored, about(3n), 'lost'],
+    ['one belongs to another cluster, which has let this member in', letIn, about(3n), 'lost'],
+    ['one has another list of members', about(2n, 'd2', 5n), about(3n), 'wait'],
+  ])('%s', (_, second, third, kind) => {
+    const answers: Answers = new Map([
+      ['m2', second],
+      ['m3', third],
+    ]);
+    expect(verdictOf(question, answers).kind).toBe(kind);
+  });
+});
+
+it('pods that wait for others that are not there say which option may be missing', () => {
+  const nowhere = ['q-0: 14 UNAVAILABLE: Name resolution failed for target dns:q-0.quorate-headless:2380'];
+  expect(podAdvice(true, nowhere).advice).toContain('--founding-start');
+  // Kubernetes starts them one after the other unless it is told not to.
+  expect(podAdvice(true, nowhere).advice).toContain('podManagementPolicy: Parallel');
+  expect([podAdvice(false, nowhere), podAdvice(true, ['q-0: no answer'])]).toEqual([{}, {}]);
+});
+
+describe('three members', () => {
+  let folder: string;
+  let urls: Readonly<Record<string, string>>;
+  const running = new Map<string, Promise<RunningServer>>();
+  let lines: string[] = [];
+
+  beforeEach(async () => {
+    folder = mkdtempSync(join(tmpdir(), 'quorate-founding-'));
+    const ports = await Promise.all([1, 2, 3].map(() => freePort()));
+    urls = Object.fromEntries(['a', 'b', 'c'].map((name, place) => [name, `http://127.0.0.1:${ports[place]}`]));
+    lines = [];
+  });
+  afterEach(async () => {
+    await Promise.all([...running.keys()].map(stop));
+    rmSync(folder, { recursive: true });
+  });
+
+  function start(name: string, signal?: AbortSignal, more: object = {}): Promise<RunningServer> {
+    const url = urls[name];
+    const config = createConfig({
+      name,
+      'data-dir': join(folder, name),
+      'storage-engine': 'classic-level',
+      'heartbeat-interval': 50,
+      'election-timeout': 500,
+      'listen-client-urls': 'http://127.0.0.1:0',
+      'listen-peer-urls': url,
+      'initial-advertise-peer-urls': url,
+      'initial-cluster': Object.entries(urls)
+        .map(([each, peerUrl]) => `${each}=${peerUrl}`)
+        .join(),
+      ...more,
+    });
+    const log = (text: string): number => lines.push(`${name}: ${text}`);
+    const logger = { ...silentLogger, info: log, warn: log, error: log };
+    const server = startServer(config, signal === undefined ? { logger } : { logger, signal });
+    running.set(name, server);
+    return server;
+  }
+  async function stop(name: string): Promise<void> {
+    const server = running.get(name);
+    running.delete(name);
+    await (await server)?.stop();
+  }
+  const loseDisk = (name: string): void => rmSync(join(folder, name), { recursive: true });
+
+  async function write(name: string, value: string): Promise<void> {
+    const client = await connect((await running.get(name)) as RunningServer, { timeout: 30_000 });
+    await client.kv.put('k', value);
+    await client.close();
+  }
+
+  it('wait for each other, and stop when they are asked to', async () => {
+    const stopping = new AbortController();
+    const first = start('a', stopping.signal);
+    running.delete('a');
+    const late = start('b');
+    await expect
+      .poll(() => lines.filter((line) => line.includes('waiting for the other founding members')).length)
+      .toBe(2);
+    stopping.abort();
+    await expect(first).rejects.toMatchObject({ reason: 'stopped' });
+    // It is known by its disk, whatever happened to its process.
+    await Promise.all([start('a'), start('c'), late]);
+    await write('a', 'v');
+  });
+
+  it('keep a write that two have acknowledged when one of these loses its disk, and the others start first', async () => {
+    await Promise.all(['a', 'b', 'c'].map((name) => start(name)));
+    await write('a', 'first');
+    await stop('c');
+    await write('a', 'acknowledged');
+    await Promise.all([stop('a'), stop('b')]);
+    loseDisk('b');
+    const emptied = start('b');
+    const late = await start('c');
+    await expect.poll(() => lines.some((line) => line.startsWith('b: the cluster knows this member'))).toBe(true);
+    // Together they would be a majority, and would not know of the write.
+    await expect(
+      connect(late, { connectTimeout: 2_000, timeout: 1_000 }).then((client) => client.kv.get('k')),
+    ).rejects.toThrow(/UNAVAILABLE|DEADLINE|NO_LEADER|TIMEOUT/);
+    const back = await start('a');
+    const client = await connect(back, { timeout: 30_000 });
+    expect((await client.kv.get('k'))?.text()).toBe('acknowledged');
+    await client.close();
+    // What its log says an operator should do.
+    const url = urls['b'] ?? '';
+    await change(back, memberRemove, { ID: await idOf(back, url) });
+    await change(back, memberAdd, { peerURLs: [url], isLearner: false });
+    const replaced = await connect(await emptied, { timeout: 30_000, connectTimeout: 30_000 });
+    expect((await replaced.kv.get('k'))?.text()).toBe('acknowledged');
+    await replaced.close();
+  });
+
+  it('stay together when one of them is told to go on alone while the others run', async () => {
+    await Promise.all(['a', 'b', 'c'].map((name) => start(name)));
+    await write('a', 'first');
+    await stop('c');
+    await write('a', 'acknowledged');
+    const late = await start('c', undefined, { 'force-new-cluster': true });
+    const client = await connect(late, { timeout: 30_000 });
+    expect((await client.kv.get('k'))?.text()).toBe('acknowledged');
+    await client.close();
+    expect(lines.find((line) => line.includes('force-new-cluster'))).toMatch(/^c: .* [ab] runs, and may have/);
+    // Nor when it is left in place, and this member is the first to start.
+    await write('a', 'newest');
+    await Promise.all(['a', 'b', 'c'].map(stop));
+    const again = start('c', undefined, { 'force-new-cluster': true });
+    await Promise.all([again, start('a'), start('b')]);
+    const { members } = await ask(await again, memberList, { linearizable: true });
+    expect(members).toHaveLength(3);
+  });
+
+  it('go on with one of them when the others are gone for good, and grow again', async () => {
+    await Promise.all(['a', 'b', 'c'].map((name) => start(name)));
+    await write('a', 'kept');
+    await Promise.all(['a', 'b', 'c'].map(stop));
+    const alone = await start('a', undefined, { 'force-new-cluster': true });
+    const client = await connect(alone, { timeout: 30_000 });
+    expect((await client.kv.get('k'))?.text()).toBe('kept');
+    await client.kv.put('k', 'alone');
+    // Those that were thought to be gone are told, whatever they remember.
+    for (const name of ['b', 'c']) expect(await (await start(name)).done).toBe('removed');
+    running.delete('b');
+    running.delete('c');
+    await client.close();
+    const url = `http://127.0.0.1:${await freePort()}`;
+    await change(alone, memberAdd, { peerURLs: [url], isLearner: false });
+    urls = { ...urls, d: url };
+    // All pods of a StatefulSet are given the same options.
+    await start('d', undefined, { 'initial-cluster-state': 'existing', 'force-new-cluster': true });
+    await expect.poll(async () => (await ask(alone, memberList, { linearizable: true })).members.length).toBe(2);
+    await stop('a');
+    // The option is still there, and must not end the new member's part in the cluster.
+    const again = await start('a', undefined, { 'force-new-cluster': true });
+    const { members } = await ask(again, memberList, { linearizable: true });
+    expect(members).toHaveLength(2);
+    expect(lines.filter((line) => line.includes('the only one of its cluster'))).toHaveLength(1);
+  });
+
+  it('found one cluster, whether or not they are told to go on alone: there is nothing yet to go on with', async () => {
+    const servers = ['a', 'b', 'c'].map((name) => start(name, undefined, { 'force-new-cluster': true }));
+    await write('a', 'v');
+    for (const server of await Promise.all(servers)) {
+      expect((await ask(server, memberList, { linearizable: true })).members).toHaveLength(3);
+    }
+  });
+});
+
+it('a member that joined, and ended before its first state was whole, joins again and founds nothing', async () => {
+  const config = createConfig({
+    'initial-cluster': 'default=http://127.0.0.1:2380,other=http://127.0.0.1:1',
+    'initial-cluster-state': 'existing',
+  });
+  const file = new MemoryIdentityFile();
+  const joined = { clusterId: CLUSTER, memberId: 7n, engine: 'memory', founders: new Map(), isAlone: false } as const;
+  await writeIdentity(file, { ...joined, phase: 'creating' });
+  const beginning = beginningOf(config, 'memory', file, {
+    certificates: undefined,
+    logger: silentLogger,
+    signal: AbortSignal.abort(),
+    resolveSrv: () => Promise.reject(new Error('nobody asks DNS')),
+  });
+  await expect(beginning).rejects.toMatchObject({ reason: 'stopped' });
+});

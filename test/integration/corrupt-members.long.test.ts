@@ -1,0 +1,142 @@
+/**
+ * One bit of any file of one of three members is wrong when it starts, or flips while it runs. What was damaged is never served: the
+ * member notices, and joins again with the data of the others, or says what is wrong. Where the bit meant nothing, it goes on.
+ *
+ * QUORATE_EXPLORE=1: 100 trials, ten minutes. Else a few.
+ */
+import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
+import { afterAll, expect, it } from 'vitest';
+import { type Client, connect } from '../../client/index.js';
+import { createConfig } from '../../server/config/config.js';
+import { FatalError } from '../../server/host/exit-codes.js';
+import { silentLogger } from '../../server/lib/logger.js';
+import type { RunningServer } from '../../server/run.js';
+import { startServer } from '../../server/server.js';
+import { mulberry } from '../client/mulberry.js';
+import { freePort } from '../harness/ports.js';
+import { firstSeed, runs } from '../harness/seed.js';
+import { ask, untilVoting } from './members-client.js';
+
+const TRIALS = runs({ always: 4, exploring: 100 });
+const RUNNING_TRIALS = runs({ always: 1, exploring: 10 });
+const KEYS = 100;
+const folder = await mkdtemp(join(tmpdir(), 'quorate-damaged-'));
+const names = ['a', 'b', 'c'] as const;
+const urls = new Map<string, string>();
+for (const name of names) urls.set(name, `http://127.0.0.1:${await freePort()}`);
+const running = new Map<string, RunningServer>();
+afterAll(async () => {
+  await Promise.all([...running.values()].map((server) => server.stop()));
+  await rm(folder, { recursive: true, force: true });
+});
+
+async function start(name: string): Promise<RunningServer> {
+  const config = createConfig({
+    name,
+    'data-dir': join(folder, name),
+    'heartbeat-interval': 50,
+    'election-timeout': 500,
+    'listen-client-urls': 'http://127.0.0.1:0',
+    'listen-peer-urls': urls.get(name),
+    'initial-cluster': [...urls].map((entry) => entry.join('=')).join(),
+  });
+  const server = await startServer({ ...config, joinsByItself: true }, { logger: silentLogger });
+  running.set(name, server);
+  return server;
+}
+
+/** Answers which one. */
+async function flipBit(directory: string, random: (bound: number) => number, pattern = /./): Promise<string> {
+  const files = [];
+  const all = await readdir(directory, { recursive: true });
+  for (const name of all.filter((one) => pattern.test(one)).toSorted()) {
+    const { size } = await stat(join(directory, name));
+    if (size > 0 && (await stat(join(directory, name))).isFile()) files.push(name);
+  }
+  const name = files[random(files.length)] ?? '';
+  const bytes = await readFile(join(directory, name));
+  const [at, bit] = [random(bytes.length), random(8)];
+  bytes[at] = (bytes[at] ?? 0) ^ (1 << bit);
+  await writeFile(join(directory, name), bytes);
+  return `${name}, bit ${bit} of byte ${at}`;
+}
+
+/** Undefined: it says what is wrong. The others may need a moment to notice that it is gone. */
+async function startedAnyhow(name: string): Promise<RunningServer | undefined> {
+  for (let attempt = 0; attempt < 5; attempt += 1) {
+    try {
+      return await start(name);
+    } catch (error) {
+      expect(error).toBeInstanceOf(FatalError);
+      expect(error).toMatchObject({ reason: 'badDataDir', message: expect.stringMatching(/.{20}/) });
+    }
+  }
+  return undefined;
+}
+
+it(`${TRIALS} flipped bits are never served`, async () => {
+  const seed = firstSeed();
+  const random = mulberry(seed);
+  const [a] = await Promise.all(names.map(start));
+  if (a === undefined) throw new Error('nobody was started');
+  const client = await connect(a);
+  const outcomes = { 'went on or joined again': 0, refused: 0 };
+  for (let trial = 1; trial <= TRIALS; trial += 1) {
+    await write(client, trial);
+    await running.get('c')?.stop();
+    const what = `seed ${seed}, trial ${trial}: ${await flipBit(join(folder, 'c'), random)}`;
+    const c = await startedAnyhow('c');
+    if (c === undefined) {
+      outcomes.refused += 1;
+      await rm(join(folder, 'c'), { recursive: true });
+      await untilVoting(await start('c'), a);
+      continue;
+    }
+    await untilVoting(c, a);
+    outcomes['went on or joined again'] += 1;
+    const [own, others] = await Promise.all([c, a].map(hashOf));
+    expect(own, what).toEqual(others);
+  }
+  console.log(JSON.stringify(outcomes));
+  await client.close();
+}, 1_800_000);
+
+it(`${RUNNING_TRIALS} bits that flip while the member runs are found within a minute, and not served until then`, async () => {
+  const random = mulberry(firstSeed());
+  const [a] = await Promise.all(names.map(async (name) => running.get(name) ?? start(name)));
+  if (a === undefined) throw new Error('nobody was started');
+  const client = await connect(a);
+  for (let trial = 1; trial <= RUNNING_TRIALS; trial += 1) {
+    await write(client, trial);
+    // A start puts what the log holds into tables.
+    await running.get('c')?.stop();
+    const c = await start('c');
+    await untilVoting(c, a);
+    const what = await flipBit(join(folder, 'c'), random, /\.(sst|ldb)$/);
+    const end = c.done;
+    const patience = AbortSignal.timeout(60_000);
+    while (!patience.aborted && (await Promise.race([end, delay(1_000, 'runs')])) === 'runs') {
+      const [own, others] = await Promise.all([hashOf(c).catch(() => undefined), hashOf(a)]);
+      if (own !== undefined) expect(own, what).toEqual(others);
+    }
+    expect(await Promise.race([end, delay(1, 'it runs')]), what).toBe('badDataDir');
+    await untilVoting(await start('c'), a);
+  }
+  await client.close();
+}, 1_800_000);
+
+const { hashKV } = MaintenanceDefinition.methods;
+
+async function hashOf(server: RunningServer): Promise<unknown> {
+  const answer = await ask(server, hashKV, { revision: 0n });
+  return [answer.hash, answer.compactRevision];
+}
+
+async function write(client: Client, trial: number): Promise<void> {
+  const keys = Array.from({ length: KEYS }, (_, key) => key);
+  await Promise.all(keys.map((key) => client.kv.put(`k${key}`, `${trial} ${'v'.repeat(key * 10)}`)));
+}

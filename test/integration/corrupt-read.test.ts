@@ -1,0 +1,70 @@
+/** A disk can lose a bit while a member runs. Whoever reads it first hears of an error, and the member stops, to come back with whole data. */
+import { randomBytes } from 'node:crypto';
+import { mkdtemp, open, readdir, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { type Client, connect } from '../../client/index.js';
+import { createConfig } from '../../server/config/config.js';
+import { silentLogger } from '../../server/lib/logger.js';
+import type { RunningServer } from '../../server/run.js';
+import { startServer } from '../../server/server.js';
+
+let folder: string;
+beforeEach(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'quorate-damaged-read-'));
+});
+afterEach(() => rm(folder, { recursive: true }));
+
+/** Flips a bit of `value`, wherever it is stored: the log has it, too. */
+async function damage(value: Buffer): Promise<void> {
+  const names = await readdir(folder, { recursive: true });
+  let count = 0;
+  for (const file of names.filter((name) => name.endsWith('.sst')).map((name) => join(folder, name))) {
+    const bytes = await readFile(file);
+    // Not written anew: engines have their files in memory.
+    const opened = await open(file, 'r+');
+    const part = value.subarray(0, 100);
+    for (let at = bytes.indexOf(part); at !== -1; at = bytes.indexOf(part, at + 1)) {
+      await opened.write(Buffer.of(bytes.readUInt8(at) ^ 1), 0, 1, at);
+      count += 1;
+    }
+    await opened.close();
+  }
+  expect(count).toBeGreaterThan(0);
+}
+
+it('a read that finds damage stops the member before the next check of all files', async () => {
+  const config = createConfig({
+    'data-dir': folder,
+    'storage-engine': 'rocksdb',
+    'listen-client-urls': 'http://127.0.0.1:0',
+    'listen-peer-urls': 'http://127.0.0.1:0',
+  });
+  const using = async <T>(work: (client: Client, server: RunningServer) => Promise<T>): Promise<T> => {
+    const server = await startServer(config, { logger: silentLogger });
+    const client = await connect(server);
+    try {
+      return await work(client, server);
+    } finally {
+      await client.close();
+      await server.stop();
+    }
+  };
+  const value = randomBytes(2_000);
+  const former = await using(async ({ kv }) => {
+    const { revision } = await kv.put('k', value);
+    await kv.put('k', 'another one');
+    // More than an engine keeps in memory.
+    for (let number = 0; number < 45; number += 1) await kv.put(`other ${number}`, randomBytes(1_000_000));
+    return revision;
+  });
+  // A start puts what the log holds into tables.
+  await using(async ({ kv }, { done }) => {
+    await damage(value);
+    const read = kv.get('k', { consistency: { revision: former }, timeout: 500 });
+    expect(await read.catch((error: unknown) => error)).toBeInstanceOf(Error);
+    expect(await Promise.race([done, delay(10_000, 'it runs')])).toBe('badDataDir');
+  });
+});

@@ -1,0 +1,135 @@
+/** Real members: one that is left alone says who is missing, since when, and why it elects nobody. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Client, credentials } from '@grpc/grpc-js';
+import { LeaseDefinition, LeaseKeepAliveRequest } from '@quorate/proto/etcd/lease.js';
+import { DiagnosisDefinition, type LookResponse, MemberRole } from '@quorate/proto/quorate/v1/diagnosis.js';
+import { afterEach, expect, it, onTestFinished } from 'vitest';
+import { connect as connectSdk } from '../../client/index.js';
+import { createConfig } from '../../server/config/config.js';
+import type { RunningServer } from '../../server/run.js';
+import { startServer } from '../../server/server.js';
+import { freePort } from '../harness/ports.js';
+import { encodeMessage } from '../../server/rpc/framing/codec.js';
+import { callOn, OpenStream } from '../server/rpc/call-on.js';
+
+const { look, events, renewals } = DiagnosisDefinition.methods;
+const running: RunningServer[] = [];
+const clients: Client[] = [];
+
+afterEach(async () => {
+  for (const client of clients.splice(0)) client.close();
+  await Promise.all(running.splice(0).map((server) => server.stop()));
+});
+
+async function startThree(): Promise<void> {
+  const places = await Promise.all(
+    ['a', 'b', 'c'].map(async (name) => ({ name, peerUrl: `http://127.0.0.1:${await freePort()}` })),
+  );
+  const start = ({ name, peerUrl }: { name: string; peerUrl: string }): Promise<RunningServer> =>
+    startServer(
+      createConfig({
+        name,
+        'data-dir': ':memory:',
+        'heartbeat-interval': 50,
+        'election-timeout': 500,
+        'listen-client-urls': 'http://127.0.0.1:0',
+        'listen-peer-urls': peerUrl,
+        'initial-advertise-peer-urls': peerUrl,
+        'initial-cluster': places.map((place) => `${place.name}=${place.peerUrl}`).join(),
+      }),
+    );
+  running.push(...(await Promise.all(places.map(start))));
+}
+
+function connect(server: RunningServer | undefined): Client {
+  const client = new Client(server?.clientUrls[0]?.replace('http://', '') ?? '', credentials.createInsecure());
+  clients.push(client);
+  return client;
+}
+
+it('the last of three members says what keeps it from having a leader', async () => {
+  await startThree();
+  const client = connect(running[2]);
+  const ask = (): Promise<LookResponse> => callOn(client, DiagnosisDefinition, look, {});
+  await expect.poll(async () => (await ask()).leader).not.toBe(0n);
+  await expect.poll(async () => (await ask()).peers.map(({ name }) => name).sort()).toEqual(['a', 'b']);
+  // There may be a leader before all are connected.
+  await expect.poll(async () => (await ask()).peers.every(({ isConnected }) => isConnected)).toBe(true);
+  const well = await ask();
+  expect(well).toMatchObject({ name: 'c', engine: 'memory', warnings: [], diskBytes: 0n });
+
+  await Promise.all(running.splice(0, 2).map((server) => server.stop()));
+  const stoppedAt = Date.now();
+  // While they stopped, each may have led for a moment.
+  let left = well;
+  const isAlone = async (): Promise<boolean> => {
+    left = await ask();
+    return left.warnings.length > 0 && left.peers.every(({ problem }) => problem.includes('ECONNREFUSED'));
+  };
+  await expect.poll(isAlone, { interval: 200 }).toBe(true);
+  expect([MemberRole.FOLLOWER, MemberRole.PRE_CANDIDATE]).toContain(left.role);
+  expect(left.leader).toBe(0n);
+  const [warning = ''] = left.warnings;
+  expect(warning).toMatch(/^there has been no leader for [\d]+ m?s: an election needs 2 of 3 votes, and /);
+  for (const name of ['a', 'b']) {
+    expect(warning).toMatch(new RegExp(`${name} has been silent for \\d+ m?s \\(.*ECONNREFUSED.*\\)`));
+  }
+  for (const { isConnected, silenceMs, problem } of left.peers) {
+    expect({ isConnected, problem }).toEqual({ isConnected: false, problem: expect.stringMatching('ECONNREFUSED') });
+    // A little more than the time since the stop, which took a while itself.
+    expect(Number(silenceMs)).toBeGreaterThan(0);
+    expect(Number(silenceMs)).toBeLessThan(Date.now() - stoppedAt + 10_000);
+  }
+  await expect
+    .poll(async () => (await callOn(client, DiagnosisDefinition, events, { after: 0n, limit: 0 })).events.map(kindOf))
+    .toEqual(expect.arrayContaining(['leader-known', 'leader-lost', 'election-begun', 'election-failed', 'peer-lost']));
+});
+
+it('the leader says who renews a lease, whichever way and through whichever member', async () => {
+  await startThree();
+  const members = running.map(connect);
+  const sdk = await Promise.all(
+    running.map((server) => connectSdk([...server.clientUrls], { timeout: 30_000, connectTimeout: 30_000 })),
+  );
+  const held = await Promise.all(sdk.map((client) => client.lease.grant({ ttl: 9_000 })));
+  const grants = members.map((client) =>
+    callOn(client, LeaseDefinition, LeaseDefinition.methods.leaseGrant, { ID: 0n, TTL: 600n }),
+  );
+  const plain = await Promise.all(grants);
+  const { name } = LeaseDefinition.methods.leaseKeepAlive;
+  const streams = members.map((client, place) =>
+    OpenStream.bidi(client, `/${LeaseDefinition.fullName}/${name}`, [
+      encodeMessage(LeaseKeepAliveRequest, { ID: plain[place]?.ID ?? 0n }),
+    ]),
+  );
+  const leases = [...held.map(({ id }) => BigInt.asIntN(64, BigInt(`0x${id}`))), ...plain.map(({ ID }) => ID)];
+  const told = async () => {
+    const answers = await Promise.all(
+      members.map((client) => callOn(client, DiagnosisDefinition, renewals, { leases })),
+    );
+    return answers.find(({ isLeader }) => isLeader)?.renewals ?? [];
+  };
+  await expect.poll(async () => (await told()).map(({ lease }) => lease)).toEqual(leases);
+  const callers = (await told()).map(({ caller }) => caller);
+  expect(callers).toEqual(leases.map(() => expect.stringMatching(/^127\.0\.0\.1:\d+$/)));
+  // Each of them has a connection of its own.
+  expect(new Set(callers).size).toBe(leases.length);
+  expect(streams.every(({ told: answers }) => answers === 1)).toBe(true);
+  await Promise.all(sdk.map((client) => client.close({ timeout: 1_000 })));
+});
+
+const kindOf = ({ kind }: { readonly kind: string }): string => kind;
+
+it('the certificate for other members counts as well', async () => {
+  const peerUrl = `https://127.0.0.1:${await freePort()}`;
+  const tls = { 'listen-peer-urls': peerUrl, 'initial-advertise-peer-urls': peerUrl, 'peer-auto-tls': true };
+  const dataDir = await mkdtemp(join(tmpdir(), 'quorate-test-'));
+  onTestFinished(() => rm(dataDir, { recursive: true, force: true }));
+  running.push(
+    await startServer(createConfig({ 'data-dir': dataDir, 'listen-client-urls': 'http://127.0.0.1:0', ...tls })),
+  );
+  const { certificateEndsMs } = await callOn(connect(running[0]), DiagnosisDefinition, look, {});
+  expect(Number(certificateEndsMs)).toBeGreaterThan(Date.now());
+});

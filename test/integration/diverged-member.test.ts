@@ -1,0 +1,114 @@
+/** A member that has applied something else than the others, from the planted bug to a state that is right again. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { connect } from '../../client/index.js';
+import { createConfig } from '../../server/config/config.js';
+import type { ExitReason } from '../../server/host/exit-codes.js';
+import { type Logger, silentLogger } from '../../server/lib/logger.js';
+import type { RunningServer } from '../../server/run.js';
+import { startServer } from '../../server/server.js';
+import { StateMachine } from '../../server/state/state-machine.js';
+import { freePort } from '../harness/ports.js';
+
+type Options = Readonly<Record<string, string | number | boolean>>;
+
+const apply = Reflect.get(StateMachine.prototype, 'apply') as StateMachine['apply'];
+let folder: string;
+let running: RunningServer[] = [];
+let lines: string[] = [];
+const log = (text: string): void => void lines.push(text);
+const logger: Logger = { ...silentLogger, info: log, warn: log, error: log };
+
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'quorate-differing-'));
+  lines = [];
+});
+
+afterEach(async () => {
+  StateMachine.prototype.apply = apply;
+  await Promise.all(running.map((server) => server.stop()));
+  running = [];
+  rmSync(folder, { recursive: true });
+});
+
+async function membersOf(names: readonly string[]): Promise<readonly Options[]> {
+  const urls = await Promise.all(names.map(async () => `http://127.0.0.1:${await freePort()}`));
+  return names.map((name, place) => ({
+    name,
+    'data-dir': join(folder, name),
+    'storage-engine': 'classic-level',
+    'heartbeat-interval': 50,
+    'election-timeout': 500,
+    'listen-client-urls': 'http://127.0.0.1:0',
+    'listen-peer-urls': urls[place] ?? '',
+    'initial-cluster': names.map((one, at) => `${one}=${urls[at]}`).join(),
+  }));
+}
+
+async function start(options: Options, signal?: AbortSignal): Promise<RunningServer> {
+  const server = await startServer(createConfig(options), { logger, ...(signal && { signal }) });
+  running.push(server);
+  return server;
+}
+
+/** One of the members takes a value for another. */
+async function misapply(servers: readonly RunningServer[]): Promise<void> {
+  const appliedBy: StateMachine[] = [];
+  StateMachine.prototype.apply = function (command, ...rest) {
+    if (command.kind !== 'put' || command.value !== 'right') return apply.call(this, command, ...rest);
+    appliedBy.push(this);
+    return apply.call(this, this === appliedBy[0] ? { ...command, value: 'wrong' } : command, ...rest);
+  };
+  const client = await connect(servers.flatMap(({ clientUrls }) => clientUrls));
+  try {
+    const { revision } = await client.kv.put('k', 'right');
+    // They compare after it at the latest, and may be gone before they answer.
+    await client.kv.compact(revision, { timeout: 1000 }).catch(() => undefined);
+  } finally {
+    await client.close();
+  }
+}
+
+/** From the state of this member. */
+async function valueAt(server: RunningServer): Promise<string> {
+  const client = await connect(server);
+  try {
+    return Buffer.from((await client.kv.get('k'))?.value ?? []).toString();
+  } finally {
+    await client.close();
+  }
+}
+
+it('it stops, and comes back with the state of the leader', async () => {
+  const members = await membersOf(['a', 'b', 'c']);
+  const servers = await Promise.all(members.map((options) => start(options)));
+  await misapply(servers);
+  const ends = servers.map(async ({ done }, place): Promise<[number, ExitReason]> => [place, await done]);
+  const [place, reason] = await Promise.race(ends);
+  expect(reason).toBe('stateDiffers');
+  StateMachine.prototype.apply = apply;
+  const again = await start(members[place] ?? {});
+  expect(lines).toContain('the state was replaced by that of the leader');
+  expect(await valueAt(again)).toBe('right');
+  for (const [at, server] of servers.entries()) if (at !== place) expect(await valueAt(server)).toBe('right');
+});
+
+it('of two members neither serves until somebody says which one is right', async () => {
+  const members = await membersOf(['a', 'b']);
+  const servers = await Promise.all(members.map((options) => start(options)));
+  await misapply(servers);
+  expect(await Promise.all(servers.map(({ done }) => done))).toEqual(['stateDiffers', 'stateDiffers']);
+  StateMachine.prototype.apply = apply;
+  const stop = new AbortController();
+  const waiting = start(members[0] ?? {}, stop.signal);
+  await expect.poll(() => lines.some((line) => line.startsWith('other members had another state'))).toBe(true);
+  stop.abort();
+  await expect(waiting).rejects.toMatchObject({ reason: 'stopped' });
+  const alone = await start({ ...members[0], 'force-new-cluster': true });
+  expect(['right', 'wrong']).toContain(await valueAt(alone));
+  await alone.stop();
+  // It was vouched for, once and for all.
+  expect(['right', 'wrong']).toContain(await valueAt(await start(members[0] ?? {})));
+}, 30_000);

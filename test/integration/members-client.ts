@@ -1,0 +1,61 @@
+/** Asks a member about the members, as any client of etcd does. */
+import { Client, credentials } from '@grpc/grpc-js';
+import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
+import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
+import { expect } from 'vitest';
+import type { RunningServer } from '../../server/run.js';
+import type { UnaryMethod } from '../../server/rpc/call/unary-calls.js';
+import { settleTimeoutMs, until } from '../harness/cluster.js';
+import { callOn } from '../server/rpc/call-on.js';
+
+export const { memberList, memberAdd, memberRemove, memberPromote, memberUpdate } = ClusterDefinition.methods;
+
+const MISSES_ONE = /unhealthy cluster|is not connected/;
+
+type Asked = Pick<RunningServer, 'clientUrls'>;
+
+export async function ask<Request, Response>(
+  server: Asked,
+  method: UnaryMethod<Request, Response>,
+  request: Request,
+): Promise<Response> {
+  const service = ['Status', 'MoveLeader', 'HashKV'].includes(method.name) ? MaintenanceDefinition : ClusterDefinition;
+  const client = new Client(server.clientUrls[0]?.replace('http://', '') ?? '', credentials.createInsecure());
+  try {
+    return await callOn(client, service, method, request);
+  } finally {
+    client.close();
+  }
+}
+
+/** Asks again as long as the leader does not reach all members: then it refuses a change, and on a busy machine that happens. */
+export function change<Request, Response>(
+  server: Asked,
+  method: UnaryMethod<Request, Response>,
+  request: Request,
+): Promise<Response> {
+  return until('the leader to reach all members', settleTimeoutMs, async () => {
+    try {
+      return await ask(server, method, request);
+    } catch (error: unknown) {
+      if (MISSES_ONE.test(String(error))) return undefined;
+      throw error;
+    }
+  });
+}
+
+export async function idOf(server: Asked, peerUrl: string): Promise<bigint> {
+  const { members } = await ask(server, memberList, { linearizable: true });
+  return members.find(({ peerURLs }) => peerURLs.includes(peerUrl))?.ID ?? 0n;
+}
+
+/** Once it has everything, and votes. */
+export async function untilVoting(server: RunningServer, leader: RunningServer): Promise<void> {
+  const { status } = MaintenanceDefinition.methods;
+  await expect
+    .poll(async () => {
+      const [own, first] = await Promise.all([ask(server, status, {}), ask(leader, status, {})]);
+      return own.raftAppliedIndex === first.raftAppliedIndex && own.leader !== 0n && !own.isLearner;
+    })
+    .toBe(true);
+}

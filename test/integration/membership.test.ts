@@ -1,0 +1,229 @@
+/** Members that join a running cluster, take the place of others, and leave it. */
+import { afterEach, describe, expect, it } from 'vitest';
+import { connect, type Client as Sdk } from '../../client/index.js';
+import { createConfig, type ServerConfig } from '../../server/config/config.js';
+import type { RunningServer } from '../../server/run.js';
+import { startServer } from '../../server/server.js';
+import { freePort } from '../harness/ports.js';
+import {
+  ask,
+  change,
+  idOf,
+  memberAdd,
+  memberList,
+  memberPromote,
+  memberRemove,
+  memberUpdate,
+  untilVoting,
+} from './members-client.js';
+
+interface Place {
+  readonly name: string;
+  readonly peerUrl: string;
+}
+
+const running = new Map<string, RunningServer>();
+const clients: Sdk[] = [];
+
+afterEach(async () => {
+  await Promise.all(clients.splice(0).map((client) => client.close({ timeout: 1_000 })));
+  await Promise.all([...running.values()].map((server) => server.stop()));
+  running.clear();
+});
+
+async function placeOf(name: string): Promise<Place> {
+  return { name, peerUrl: `http://127.0.0.1:${await freePort()}` };
+}
+
+async function start(
+  { name, peerUrl }: Place,
+  cluster: readonly Place[],
+  state = 'existing',
+  change: (config: ServerConfig) => ServerConfig = (config) => config,
+): Promise<RunningServer> {
+  const config = createConfig({
+    name,
+    'data-dir': ':memory:',
+    'heartbeat-interval': 50,
+    'election-timeout': 500,
+    'listen-client-urls': 'http://127.0.0.1:0',
+    'listen-peer-urls': peerUrl,
+    'initial-advertise-peer-urls': peerUrl,
+    'initial-cluster': cluster.map((member) => `${member.name}=${member.peerUrl}`).join(),
+    'initial-cluster-state': state,
+  });
+  const server = await startServer(change(config));
+  running.set(name, server);
+  return server;
+}
+
+async function sdkOf(server: RunningServer): Promise<Sdk> {
+  const client = await connect(server, { timeout: 30_000, connectTimeout: 30_000 });
+  clients.push(client);
+  return client;
+}
+
+async function namesAt(server: RunningServer): Promise<readonly string[]> {
+  const { members } = await ask(server, memberList, { linearizable: true });
+  return members.map(({ name, isLearner }) => `${name}${isLearner ? ' learns' : ''}`).sort();
+}
+
+async function founded(count: number): Promise<readonly [readonly Place[], readonly RunningServer[]]> {
+  const places = await Promise.all(['a', 'b', 'c', 'd', 'e'].slice(0, count).map(placeOf));
+  return [places, await Promise.all(places.map((place) => start(place, places, 'new')))];
+}
+
+const refusalOf = (work: Promise<unknown>): Promise<unknown> =>
+  work.then(
+    () => 'done',
+    (error: { readonly details: string }) => error.details,
+  );
+
+describe('a single member', () => {
+  it('grows to three, of which two go on when the first one is gone', async () => {
+    const [[a], [first]] = (await founded(1)) as [[Place], [RunningServer]];
+    const client = await sdkOf(first);
+    await client.kv.put('k', 'before');
+    const places = [a, await placeOf('b'), await placeOf('c')];
+    const joined: RunningServer[] = [];
+    for (const place of places.slice(1)) {
+      const { member } = await change(first, memberAdd, { peerURLs: [place.peerUrl], isLearner: false });
+      expect(member).toMatchObject({ name: '', isLearner: false, peerURLs: [place.peerUrl] });
+      const server = await start(place, places);
+      await untilVoting(server, first);
+      joined.push(server);
+    }
+    expect(await namesAt(first)).toEqual(['a', 'b', 'c']);
+    await first.stop();
+    running.delete('a');
+    const others = await Promise.all(joined.map(sdkOf));
+    await others[0]?.kv.put('k', 'after');
+    expect((await others[1]?.kv.get('k'))?.text()).toBe('after');
+  });
+});
+
+describe('three members', () => {
+  it('replace one that has died, and the newcomer has all data', async () => {
+    const [places, servers] = await founded(3);
+    const [first, , third] = servers as [RunningServer, RunningServer, RunningServer];
+    await (await sdkOf(first)).kv.put('k', 'v');
+    const [, , dead] = places as [Place, Place, Place];
+    const id = await idOf(first, dead.peerUrl);
+    await third.stop();
+    running.delete('c');
+    await expect.poll(() => refusalOf(ask(first, memberRemove, { ID: id }))).toMatch(/done|member not found/);
+    const place = await placeOf('d');
+    await change(first, memberAdd, { peerURLs: [place.peerUrl], isLearner: false });
+    const newcomer = await start(place, [...places.slice(0, 2), place]);
+    await untilVoting(newcomer, first);
+    expect(await namesAt(first)).toEqual(['a', 'b', 'd']);
+    expect((await (await sdkOf(newcomer)).kv.get('k', { consistency: 'serializable' }))?.text()).toBe('v');
+  });
+
+  it('let those in that come by themselves, also in the place of one that has lost its disk', async () => {
+    const [places, servers] = await founded(3);
+    const [first, second] = servers as [RunningServer, RunningServer];
+    const [, b] = places as [Place, Place];
+    const byItself = (config: ServerConfig): ServerConfig => ({ ...config, joinsByItself: true });
+    const newcomer = await placeOf('d');
+    await untilVoting(await start(newcomer, [...places, newcomer], 'existing', byItself), first);
+    const former = await idOf(first, b.peerUrl);
+    await second.stop();
+    // Its data was in memory.
+    await untilVoting(await start(b, places, 'new', byItself), first);
+    expect(await idOf(first, b.peerUrl)).not.toBe(former);
+    expect(await namesAt(first)).toEqual(['a', 'b', 'c', 'd']);
+  });
+
+  it('move to three other machines one by one, and a client that writes all the while follows them', async () => {
+    const [places, servers] = await founded(3);
+    const endpoints = servers.flatMap(({ clientUrls }) => clientUrls);
+    const client = await connect(endpoints, { timeout: 60_000 });
+    clients.push(client);
+    let isMoving = true;
+    const writes = (async () => {
+      let count = 0;
+      for (; isMoving; count += 1) await client.kv.put('count', String(count));
+      return count;
+    })();
+    let all = [...places];
+    for (const [at, old] of places.entries()) {
+      const place = await placeOf(`new-${at}`);
+      all = [...all, place];
+      const leader = [...running.values()].at(-1) as RunningServer;
+      await change(leader, memberAdd, { peerURLs: [place.peerUrl], isLearner: false });
+      const server = await start(place, all);
+      await untilVoting(server, leader);
+      const left = running.get(old.name) as RunningServer;
+      await change(server, memberRemove, { ID: await idOf(server, old.peerUrl) });
+      expect(await left.done).toBe('removed');
+      running.delete(old.name);
+      all = all.filter((one) => one !== old);
+    }
+    const before = await client.kv.get('count');
+    await client.kv.put('after', 'v');
+    isMoving = false;
+    const count = await writes;
+    expect(count).toBeGreaterThan(10);
+    expect(Number((await client.kv.get('count'))?.text())).toBe(count - 1);
+    expect(Number(before?.text())).toBeGreaterThan(0);
+    const [last] = [...running.values()];
+    expect(await namesAt(last as RunningServer)).toEqual(['new-0', 'new-1', 'new-2']);
+  });
+
+  it('tell one that was removed, which stops and says so', async () => {
+    const [places, servers] = await founded(3);
+    const [first, second, third] = servers as [RunningServer, RunningServer, RunningServer];
+    for (const [server, place] of [
+      [third, places[2]],
+      [first, places[0]],
+    ] as const) {
+      await change(second, memberRemove, { ID: await idOf(second, (place as Place).peerUrl) });
+      expect(await server.done).toBe('removed');
+    }
+    expect(await namesAt(second)).toEqual(['b']);
+    await (await sdkOf(second)).kv.put('k', 'alone');
+  });
+
+  it('answer whoever has asked a member for its own removal', async () => {
+    const [places, servers] = await founded(3);
+    const [first, second] = servers as [RunningServer, RunningServer, RunningServer];
+    for (const [at, server] of [first, second].entries()) {
+      const id = await idOf(server, (places[at] as Place).peerUrl);
+      const { members } = await change(server, memberRemove, { ID: id });
+      expect(members.map(({ name }) => name)).toEqual(expect.not.arrayContaining([(places[at] as Place).name]));
+      expect(members).toHaveLength(2 - at);
+      expect(await server.done).toBe('removed');
+    }
+  });
+
+  it("refuse what makes no sense or would cost the majority, in etcd's words", async () => {
+    const [places, servers] = await founded(3);
+    const [first, , third] = servers as [RunningServer, RunningServer, RunningServer];
+    const [a, b, c] = places as [Place, Place, Place];
+    const add = (urls: readonly string[], isLearner = false): Promise<unknown> =>
+      refusalOf(ask(first, memberAdd, { peerURLs: [...urls], isLearner }));
+    await expect.poll(() => add([a.peerUrl])).toBe('etcdserver: Peer URLs already exists');
+    expect(await add([])).toBe('etcdserver: given member URLs are invalid');
+    expect(await add(['nonsense'])).toBe('etcdserver: given member URLs are invalid');
+    expect(await refusalOf(ask(first, memberRemove, { ID: 1n }))).toBe('etcdserver: member not found');
+    const voter = await idOf(first, b.peerUrl);
+    expect(await refusalOf(ask(first, memberPromote, { ID: voter }))).toBe(
+      'etcdserver: can only promote a learner member',
+    );
+    const taken = { ID: voter, peerURLs: [a.peerUrl] };
+    expect(await refusalOf(ask(first, memberUpdate, taken))).toBe('etcdserver: Peer URLs already exists');
+    expect(await add(['http://127.0.0.1:1'], true)).toBe('done');
+    expect(await add(['http://127.0.0.1:2'], true)).toBe('etcdserver: too many learner members in cluster');
+    const learner = await idOf(first, 'http://127.0.0.1:1');
+    expect(await refusalOf(ask(first, memberPromote, { ID: learner }))).toBe(
+      'etcdserver: can only promote a learner member which is in sync with leader',
+    );
+    expect(await refusalOf(ask(first, memberRemove, { ID: learner }))).toBe('done');
+    await third.stop();
+    running.delete('c');
+    // Two of three are there: the next one to go must be the one that has gone.
+    await expect.poll(() => refusalOf(ask(first, memberRemove, { ID: voter }))).toBe('etcdserver: unhealthy cluster');
+    expect(await refusalOf(ask(first, memberRemove, { ID: await idOf(first, c.peerUrl) }))).toBe('done');
+  });
+});

@@ -1,0 +1,138 @@
+/** What Kubernetes hears of real members: alive from the first moment, ready only while they are of use. */
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { open } from 'node:fs/promises';
+import { connect } from 'node:net';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { createConfig } from '../../server/config/config.js';
+import { parseEndpointUrl } from '../../server/lib/endpoint-url.js';
+import { systemClock } from '../../server/lib/clock.js';
+import type { RunningServer } from '../../server/run.js';
+import { startServer } from '../../server/server.js';
+import { freePort } from '../harness/ports.js';
+
+const names = ['a', 'b', 'c'] as const;
+let folder: string;
+let peerUrls: readonly string[];
+let probeUrls: readonly string[];
+let running: Promise<RunningServer>[];
+
+beforeEach(async () => {
+  folder = mkdtempSync(join(tmpdir(), 'quorate-probes-'));
+  const ports = await Promise.all(Array.from({ length: 6 }, () => freePort()));
+  const urls = ports.map((port) => `http://127.0.0.1:${port}`);
+  peerUrls = urls.slice(0, 3);
+  probeUrls = urls.slice(3);
+  running = [];
+});
+afterEach(async () => {
+  await Promise.all(running.map(async (server) => (await server).stop()));
+  rmSync(folder, { recursive: true });
+});
+
+function start(place: number, members: number = names.length): Promise<RunningServer> {
+  const config = createConfig({
+    name: names[place],
+    'data-dir': join(folder, `${place}`),
+    'storage-engine': 'classic-level',
+    'heartbeat-interval': 50,
+    'election-timeout': 500,
+    'listen-client-urls': 'http://127.0.0.1:0',
+    'listen-peer-urls': peerUrls[place],
+    'listen-metrics-urls': probeUrls[place],
+    'initial-cluster': names
+      .slice(0, members)
+      .map((name, at) => `${name}=${peerUrls[at]}`)
+      .join(),
+  });
+  const server = startServer(config);
+  running.push(server);
+  return server;
+}
+
+/** 0: nobody listens. */
+async function statusOf(place: number, path: string): Promise<number> {
+  return fetch(`${probeUrls[place]}${path}`).then(
+    ({ status }) => status,
+    () => 0,
+  );
+}
+
+it('a member lives while it waits for the others, is ready with them, and lives on without them', async () => {
+  const first = start(0);
+  await expect.poll(() => statusOf(0, '/livez')).toBe(200);
+  expect(await Promise.race([first, Promise.resolve('waits')])).toBe('waits');
+  expect([await statusOf(0, '/readyz'), await statusOf(0, '/health')]).toEqual([503, 503]);
+
+  const others = [start(1), start(2)];
+  for (const place of [0, 1, 2]) await expect.poll(() => statusOf(place, '/readyz')).toBe(200);
+  expect(await statusOf(0, '/health')).toBe(200);
+  expect((await first).metricsUrls).toEqual([probeUrls[0]]);
+
+  for (const other of others) await (await other).stop();
+  expect(await statusOf(1, '/livez')).toBe(0);
+  await expect.poll(() => statusOf(0, '/readyz')).toBe(503);
+  expect([await statusOf(0, '/livez'), await statusOf(0, '/health')]).toEqual([200, 503]);
+  const body = await (await fetch(`${probeUrls[0]}/readyz`)).text();
+  expect(body).toMatch(/\[\+\]voter ok\n[^]*\[-\]quorum failed: no majority for \d+ s/);
+});
+
+it('a member that still waits for the others has no leader, for the alerts of etcd', async () => {
+  void start(0);
+  await expect.poll(() => statusOf(0, '/livez')).toBe(200);
+  const metrics = await (await fetch(`${probeUrls[0]}/metrics`)).text();
+  await Promise.all([start(1), start(2)]);
+  expect(metrics).toContain('\netcd_server_has_leader 0\n');
+});
+
+it('a member is not ready from the moment in which it is asked to stop', async () => {
+  const server = await start(0, 1);
+  await expect.poll(() => statusOf(0, '/readyz')).toBe(200);
+  const { host, port } = parseEndpointUrl(probeUrls[0] ?? '');
+  const socket = connect(port, host);
+  const answer = text(socket);
+  socket.write('GET /readyz HTTP/1.1\r\nHost: a\r\n');
+  // Connected after it and answered: the server has the first half.
+  expect(await statusOf(0, '/livez')).toBe(200);
+  const stopped = server.stop();
+  socket.write('\r\n');
+  expect(await answer).toMatch(/^HTTP\/1\.1 503 [^]*\n\[-\]shutdown failed: /);
+  await stopped;
+});
+
+it('a member whose disk does not finish a write is not alive after a minute', async () => {
+  // Whoever opens a pipe to write waits for a reader.
+  const pipe = join(folder, '0', 'identity.json.tmp');
+  mkdirSync(dirname(pipe));
+  execFileSync('mkfifo', [pipe]);
+  const server = start(0, 1);
+  running = [];
+  await expect.poll(() => statusOf(0, '/livez')).toBe(200);
+  const now = systemClock.now.bind(systemClock);
+  let ahead = 0;
+  const clock = vi.spyOn(systemClock, 'now').mockImplementation(() => now() + ahead);
+  await expect
+    .poll(() => {
+      ahead += 60_000;
+      return statusOf(0, '/livez');
+    })
+    .toBe(503);
+  clock.mockRestore();
+  // A pipe cannot be synced. The start may fail before the pipe is known to be open here.
+  const failure = server.catch((error: unknown) => error);
+  const reader = await open(pipe, 'r');
+  expect(String(await failure)).toContain('EINVAL');
+  await reader.close();
+});
+
+it('a taken port keeps a member from starting, before it touches its disk', async () => {
+  await start(0, 1);
+  probeUrls = [probeUrls[0] ?? '', probeUrls[0] ?? ''];
+  const second = start(1);
+  running = running.slice(0, 1);
+  await expect(second).rejects.toMatchObject({ reason: 'cannotListen' });
+  expect(() => rmSync(join(folder, '1'), { recursive: true })).toThrow('ENOENT');
+});

@@ -1,0 +1,150 @@
+/** A member whose disk has damaged what it stored comes back by itself, but only while the others can do without it. */
+import { existsSync } from 'node:fs';
+import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { connect } from '../../client/index.js';
+import { createConfig } from '../../server/config/config.js';
+import { silentLogger } from '../../server/lib/logger.js';
+import type { RunningServer } from '../../server/run.js';
+import { startServer } from '../../server/server.js';
+import { freePort } from '../harness/ports.js';
+import { idOf, untilVoting } from './members-client.js';
+import { backUp, restored } from './restoring.js';
+
+const NAMES = ['a', 'b', 'c'] as const;
+type Name = (typeof NAMES)[number];
+let folder = '';
+let urls: ReadonlyMap<Name, string>;
+let running = new Map<Name, RunningServer>();
+let lines: string[] = [];
+
+beforeEach(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'quorate-replaced-'));
+  const ports = await Promise.all(NAMES.map(() => freePort()));
+  urls = new Map(NAMES.map((name, place) => [name, `http://127.0.0.1:${ports[place]}`]));
+  lines = [];
+});
+afterEach(async () => {
+  await Promise.all([...running.values()].map((server) => server.stop()));
+  running = new Map();
+  await rm(folder, { recursive: true, force: true });
+});
+
+const initialCluster = (): string => [...urls].map((entry) => entry.join('=')).join();
+
+async function start(name: Name): Promise<RunningServer> {
+  const config = createConfig({
+    name,
+    'data-dir': join(folder, name),
+    'storage-engine': 'classic-level',
+    'heartbeat-interval': 50,
+    'election-timeout': 500,
+    'listen-client-urls': 'http://127.0.0.1:0',
+    'listen-peer-urls': urls.get(name),
+    'initial-cluster': initialCluster(),
+  });
+  const log = (text: string): number => lines.push(text);
+  const logger = { ...silentLogger, warn: log, error: log };
+  const server = await startServer({ ...config, joinsByItself: true }, { logger });
+  running.set(name, server);
+  return server;
+}
+
+async function stop(name: Name): Promise<void> {
+  await running.get(name)?.stop();
+  running.delete(name);
+}
+
+/** One bit of the newest log of the engine, which holds the last entries. */
+async function damage(name: Name): Promise<void> {
+  const engine = join(folder, name, 'classic-level');
+  const file =
+    (await readdir(engine))
+      .filter((each) => each.endsWith('.log'))
+      .toSorted()
+      .at(-1) ?? '';
+  const bytes = await readFile(join(engine, file));
+  const at = Math.floor(bytes.length / 3);
+  bytes[at] = (bytes[at] ?? 0) ^ 4;
+  await writeFile(join(engine, file), bytes);
+}
+
+it('joins again with the data of the others, and keeps what was damaged until it votes', async () => {
+  const [a] = await Promise.all(NAMES.map(start));
+  if (a === undefined) throw new Error('nobody was started');
+  const client = await connect(a);
+  for (let key = 0; key < 50; key += 1) await client.kv.put(`k${key}`, 'v');
+  const url = urls.get('c') ?? '';
+  const former = await idOf(a, url);
+  await stop('c');
+  await damage('c');
+  // The others may not have noticed yet that it is gone.
+  await expect
+    .poll(async () =>
+      start('c').then(
+        () => true,
+        () => false,
+      ),
+    )
+    .toBe(true);
+  expect(lines).toContain('the data is damaged: this member joins its cluster as a new one');
+  const c = running.get('c');
+  if (c === undefined) throw new Error('it does not run');
+  await untilVoting(c, a);
+  expect(await idOf(a, url)).not.toBe(former);
+  const own = await connect(c);
+  expect((await own.kv.get('k49', { consistency: 'serializable' }))?.version).toBe(1);
+  await expect.poll(() => existsSync(join(folder, 'c.removed'))).toBe(false);
+  await Promise.all([client.close(), own.close()]);
+});
+
+it('stays as it is when the others are no majority, or damaged as well', async () => {
+  const [a] = await Promise.all(NAMES.map(start));
+  if (a === undefined) throw new Error('nobody was started');
+  const client = await connect(a);
+  for (let key = 0; key < 50; key += 1) await client.kv.put(`k${key}`, 'v');
+  await client.close();
+  await Promise.all([stop('b'), stop('c')]);
+  await damage('c');
+  await expect(start('c')).rejects.toMatchObject({ reason: 'badDataDir' });
+  await stop('a');
+  await expect(start('c')).rejects.toMatchObject({ reason: 'badDataDir' });
+  expect(existsSync(join(folder, 'c.removed'))).toBe(false);
+  expect(lines).toContain('the data is damaged, and no other member can replace this one now');
+}, 60_000);
+
+it('joins again also as the first member of a restored cluster, which no flag names', async () => {
+  const [first] = await Promise.all(NAMES.map(start));
+  if (first === undefined) throw new Error('nobody was started');
+  const file = join(folder, 'backup.db');
+  await writeFile(file, await backUp(first));
+  await Promise.all(NAMES.map(stop));
+  await Promise.all(NAMES.map((name) => rm(join(folder, name), { recursive: true })));
+  const places = ['--name=a', `--data-dir=${join(folder, 'a')}`, `--initial-advertise-peer-urls=${urls.get('a')}`];
+  const told = await restored(
+    file,
+    ...places,
+    `--initial-cluster=${initialCluster()}`,
+    '--storage-engine=classic-level',
+  );
+  expect(told).toMatchObject({ reason: 'stopped', error: '' });
+  const a = await start('a');
+  const b = await start('b');
+  await untilVoting(b, a);
+  await untilVoting(await start('c'), a);
+  await stop('a');
+  await damage('a');
+  await expect
+    .poll(() =>
+      start('a').then(
+        () => true,
+        () => false,
+      ),
+    )
+    .toBe(true);
+  const again = running.get('a');
+  if (again === undefined) throw new Error('it does not run');
+  await untilVoting(again, b);
+});

@@ -1,0 +1,151 @@
+/** A backup becomes a cluster again: the command as people call it, and what clients of the former cluster see. */
+import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { connect, type PutResult } from '../../client/index.js';
+import { createConfig } from '../../server/config/config.js';
+import type { RunningServer } from '../../server/run.js';
+import { startServer } from '../../server/server.js';
+import { backUp, restored } from './restoring.js';
+
+let folder = '';
+let running: RunningServer[] = [];
+let first: PutResult;
+beforeAll(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'quorate-restore-'));
+});
+afterEach(async () => {
+  await Promise.all(running.map((server) => server.stop()));
+  running = [];
+});
+afterAll(() => rm(folder, { recursive: true, force: true }));
+
+const backupFile = (): string => join(folder, 'backup.db');
+
+async function start(dataDir: string): Promise<RunningServer> {
+  const config = createConfig({
+    'data-dir': join(folder, dataDir),
+    'heartbeat-interval': 50,
+    'election-timeout': 500,
+    'listen-client-urls': 'http://127.0.0.1:0',
+    'listen-peer-urls': 'http://127.0.0.1:0',
+  });
+  const server = await startServer(config);
+  running.push(server);
+  return server;
+}
+
+const text = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? []).toString();
+
+describe('a cluster that is restored', () => {
+  it('has what was saved, and counts on above all that the former one has given out', async () => {
+    const former = await start('former');
+    const client = await connect(former);
+    first = await client.kv.put('k', 'one');
+    const kept = await client.kv.put('k', 'two');
+    const held = await client.mutex('held').acquire();
+    await writeFile(backupFile(), await backUp(former));
+    const last = await client.kv.put('later', 'x');
+    const later = await client.mutex('other').acquire();
+    await client.close();
+    await former.stop();
+
+    const told = await restored(backupFile(), '--data-dir', join(folder, 'restored'));
+    expect(told).toMatchObject({ reason: 'stopped', error: '' });
+    expect(told.out).toContain(`restored revision ${kept.revision}`);
+    expect(told.out).toContain('1 locks');
+
+    const next = await connect(await start('restored'));
+    const found = await next.kv.get('k');
+    expect([text(found?.value), found?.modRevision]).toEqual(['two', kept.revision]);
+    expect(await next.kv.get('later')).toBeNull();
+    expect((await next.kv.put('new', 'x')).revision).toBeGreaterThan(last.revision + 1_000_000_000);
+    await expect(next.kv.get('k', { consistency: { revision: kept.revision } })).rejects.toMatchObject({
+      code: 'COMPACTED',
+    });
+    expect((await next.mutex('other').acquire()).token).toBeGreaterThan(later.token + 1_000_000_000);
+    // Its holder may not know yet that it has lost it.
+    await expect(next.mutex('held').acquire({ timeout: 300 })).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' });
+    expect(held.token).toBeLessThan(later.token);
+    await next.close();
+  });
+
+  it('keeps all history when nothing was written after the backup', async () => {
+    const dataDir = join(folder, 'moved');
+    const told = await restored(backupFile(), `--data-dir=${dataDir}`, '--bump-revision=0');
+    expect(told).toMatchObject({ reason: 'stopped', error: '' });
+    const client = await connect(await start('moved'));
+    expect(text((await client.kv.get('k', { consistency: { revision: first.revision } }))?.value)).toBe('one');
+    expect((await client.kv.put('new', 'x')).revision).toBe(first.revision + 2);
+    await client.close();
+  });
+
+  it('never takes the place of a member', async () => {
+    const told = await restored(backupFile(), '--data-dir', join(folder, 'former'));
+    expect(told.reason).toBe('badDataDir');
+    expect(told.error).toContain('name an empty one');
+  });
+});
+
+describe('a backup that cannot be restored', () => {
+  const target = (): string => join(folder, 'untouched');
+  const cases: readonly (readonly [string, (file: Buffer) => Buffer, string])[] = [
+    ['is damaged', (file) => flipped(file, 20_000), 'it is damaged: its SHA-256 is'],
+    ['was cut short', (file) => file.subarray(0, 12_288), 'it has no checksum at its end'],
+    ['is empty', () => Buffer.alloc(0), 'it has no checksum at its end'],
+    ['is something else', () => signed(Buffer.alloc(8_192, 'x')), 'it is no backup of etcd or Quorate'],
+  ];
+
+  it.each(cases)('because it %s leaves the data directory alone', async (_, change, message) => {
+    const file = join(folder, 'bad.db');
+    await writeFile(file, change(await readFile(backupFile())));
+    const { reason, error } = await restored(file, '--data-dir', target());
+    expect(reason).toBe('badBackup');
+    expect(error).toContain(`"${file}" cannot be restored: ${message}`);
+    expect(existsSync(target())).toBe(false);
+  });
+
+  it('is named, as are wrong options', async () => {
+    expect((await restored(join(folder, 'none.db'), '--data-dir', target())).error).toContain('no such file');
+    expect((await restored('--data-dir', target())).error).toContain('name the backup first');
+    const { reason, error } = await restored(backupFile(), '--bump-revision=-1', '--data-dir', target());
+    expect([reason, error]).toEqual(['badConfig', expect.stringContaining('--bump-revision: "-1": must be')]);
+    expect((await restored(backupFile(), '--data-dri', target())).error).toContain('data-dir');
+    const switched = await restored(backupFile(), '--skip-hash-check=no', '--data-dir', target());
+    expect([switched.reason, switched.error]).toEqual(['badConfig', expect.stringContaining('"no": must be true or')]);
+    expect(existsSync(target())).toBe(false);
+  });
+
+  it('halfway leaves no directory from which a member starts, and the next restore makes one', async () => {
+    const file = join(folder, 'half.db');
+    // Of a lock, which is read after all keys. The checksum of the file is right.
+    const database = (await readFile(backupFile())).subarray(0, -32);
+    const at = database.lastIndexOf('held');
+    expect(at).toBeGreaterThan(0);
+    await writeFile(file, signed(flipped(database, at)));
+    const dataDir = join(folder, 'half');
+    const told = await restored(file, '--data-dir', dataDir);
+    expect([told.reason, told.error]).toEqual(['badBackup', expect.stringContaining('bucket quorate, entry 0a')]);
+    await expect(start('half')).rejects.toMatchObject({
+      reason: 'badDataDir',
+      message: expect.stringContaining('restore'),
+    });
+    expect((await restored(backupFile(), '--data-dir', dataDir)).reason).toBe('stopped');
+    const client = await connect(await start('half'));
+    expect(text((await client.kv.get('k'))?.value)).toBe('two');
+    await client.close();
+  });
+});
+
+function flipped(file: Buffer, at: number): Buffer {
+  const changed = Buffer.from(file);
+  changed[at] = (changed[at] ?? 0) ^ 1;
+  return changed;
+}
+
+function signed(database: Buffer): Buffer {
+  return Buffer.concat([database, createHash('sha256').update(database).digest()]);
+}

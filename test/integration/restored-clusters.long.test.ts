@@ -1,0 +1,152 @@
+/**
+ * Backups at random moments of load, restored after more has happened. Nothing that was ever given out comes again, everything that the
+ * backup covers is there, and a member of the former cluster that turns up is left alone.
+ *
+ * QUORATE_EXPLORE=1: 100 restores, some minutes. Else a few.
+ */
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { afterAll, expect, it } from 'vitest';
+import { type Client, connect } from '../../client/index.js';
+import { createConfig } from '../../server/config/config.js';
+import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
+import type { RunningServer } from '../../server/run.js';
+import { startServer } from '../../server/server.js';
+import { mulberry } from '../client/mulberry.js';
+import { freePort } from '../harness/ports.js';
+import { firstSeed, runs } from '../harness/seed.js';
+import { ask, memberList, untilVoting } from './members-client.js';
+import { backUp, restored } from './restoring.js';
+
+const RESTORES = runs({ always: 3, exploring: 100 });
+const WRITERS = 4;
+const LOCK_USERS = 3;
+const folder = await mkdtemp(join(tmpdir(), 'quorate-restored-'));
+const urls = { a: `http://127.0.0.1:${await freePort()}`, b: `http://127.0.0.1:${await freePort()}` };
+const initialCluster = `a=${urls.a},b=${urls.b}`;
+const started: RunningServer[] = [];
+afterAll(async () => {
+  await Promise.all(started.map((server) => server.stop()));
+  await rm(folder, { recursive: true, force: true });
+});
+
+/** As pods start: always with the same options. */
+async function start(name: 'a' | 'b', dataDir: string): Promise<RunningServer> {
+  const config = createConfig({
+    name,
+    'data-dir': join(folder, dataDir),
+    'heartbeat-interval': 50,
+    'election-timeout': 500,
+    'listen-client-urls': 'http://127.0.0.1:0',
+    'listen-peer-urls': urls[name],
+    'initial-cluster': initialCluster,
+  });
+  const server = await startServer({ ...config, joinsByItself: true });
+  started.push(server);
+  return server;
+}
+
+/** What clients were told, by all clusters one after the other. */
+class Witness {
+  revision = 0;
+  token = 0;
+  /** Of each writer's key, by revision. */
+  puts = new Map<string, Map<number, string>>();
+
+  put(key: string, value: string, revision: number): void {
+    const puts = this.puts.get(key) ?? new Map<number, string>();
+    expect(puts.has(revision)).toBe(false);
+    this.puts.set(key, puts.set(revision, value));
+    this.revision = Math.max(this.revision, revision);
+  }
+}
+
+/** Until the cluster is gone. */
+async function load(client: Client, witness: Witness, signal: AbortSignal): Promise<void> {
+  const untilGone = async (work: (round: number) => Promise<void>): Promise<void> => {
+    for (let round = 0; !signal.aborted; round += 1) await work(round).catch(() => undefined);
+  };
+  const tokens = new Set<number>();
+  const writers = Array.from({ length: WRITERS }, (_, writer) =>
+    untilGone(async (round) => {
+      const [key, value] = [`k${writer}`, `${witness.revision} ${round}`];
+      const { revision } = await client.kv.put(key, value, { signal });
+      witness.put(key, value, revision);
+    }),
+  );
+  const users = Array.from({ length: LOCK_USERS }, (_, user) =>
+    untilGone(() =>
+      client.mutex(`m${user % 2}`).run(
+        async ({ token }) => {
+          expect(tokens.has(token)).toBe(false);
+          tokens.add(token);
+          witness.token = Math.max(witness.token, token);
+        },
+        { signal },
+      ),
+    ),
+  );
+  await Promise.all([...writers, ...users]);
+}
+
+it(`${RESTORES} restores give out nothing twice, and lose nothing that was saved`, async () => {
+  const seed = firstSeed();
+  const random = mulberry(seed);
+  const witness = new Witness();
+  const file = join(folder, 'backup.db');
+  let [a, b] = await Promise.all([start('a', 'a0'), start('b', 'b0')]);
+  for (let trial = 1; trial <= RESTORES; trial += 1) {
+    const label = `seed ${seed}, restore ${trial}`;
+    const stopping = new AbortController();
+    const client = await connect([a, b].flatMap(({ clientUrls }) => clientUrls));
+    const loaded = load(client, witness, stopping.signal);
+    await delay(50 + random(400));
+    await writeFile(file, await backUp(random(2) === 0 ? a : b));
+    await delay(random(300));
+    stopping.abort();
+    await Promise.all([a.stop(), b.stop()]);
+    await Promise.all([loaded, client.close({ timeout: 1_000 })]);
+
+    const flags = ['--name=a', `--initial-cluster=${initialCluster}`, `--initial-advertise-peer-urls=${urls.a}`];
+    const told = await restored(file, `--data-dir=${join(folder, `a${trial}`)}`, ...flags);
+    expect(told, label).toMatchObject({ reason: 'stopped', error: '' });
+    const saved = Number(/restored revision (\d+)/.exec(told.out)?.[1]);
+    a = await start('a', `a${trial}`);
+    // With what it knew of the former cluster.
+    b = await start('b', `b${trial - 1}`);
+    const next = await connect(a);
+    await expectSaved(next, witness, saved, label);
+    const before = witness.revision;
+    const { revision } = await next.kv.put('after', 'x');
+    expect(revision, label).toBeGreaterThan(before);
+    const { token } = await next.mutex('after').acquire();
+    expect(token, label).toBeGreaterThan(witness.token);
+    Object.assign(witness, { revision, token, puts: new Map() });
+    const { members } = await ask(a, memberList, { linearizable: true });
+    expect(
+      members.map(({ name }) => name),
+      label,
+    ).toEqual(['a']);
+    expect((await ask(b, MaintenanceDefinition.methods.status, {})).leader, label).toBe(0n);
+    await Promise.all([next.close(), b.stop()]);
+    b = await start('b', `b${trial}`);
+    await untilVoting(b, a);
+  }
+  await Promise.all([a.stop(), b.stop()]);
+}, 1_200_000);
+
+/** Of each key the newest put that was answered before the backup, or one that was under way then. */
+async function expectSaved(client: Client, { puts }: Witness, saved: number, label: string): Promise<void> {
+  for (const [key, answered] of puts) {
+    const last = Math.max(0, ...[...answered.keys()].filter((revision) => revision <= saved));
+    const found = await client.kv.get(key);
+    const revision = found?.modRevision ?? 0;
+    expect(revision, `${label}, ${key}`).toBeGreaterThanOrEqual(last);
+    expect(revision, `${label}, ${key}`).toBeLessThanOrEqual(saved);
+    if (revision === last && found !== null) {
+      expect(Buffer.from(found.value).toString(), `${label}, ${key}`).toBe(answered.get(last));
+    }
+  }
+}

@@ -1,0 +1,35 @@
+/** Backups and `quorate restore`, as people use them. */
+import { Client, credentials, Metadata } from '@grpc/grpc-js';
+import { SnapshotResponse } from '@quorate/proto/etcd/maintenance.js';
+import { systemClock } from '../../server/lib/clock.js';
+import { restore } from '../../server/restore.js';
+import type { RunningServer } from '../../server/run.js';
+
+export async function backUp(server: Pick<RunningServer, 'clientUrls'>): Promise<Buffer> {
+  const client = new Client(new URL(server.clientUrls[0] ?? '').host, credentials.createInsecure());
+  const passBytes = (bytes: Buffer): Buffer => bytes;
+  const path = '/etcdserverpb.Maintenance/Snapshot';
+  const call = client.makeServerStreamRequest(path, passBytes, passBytes, Buffer.alloc(0), new Metadata());
+  const blobs: Uint8Array[] = [];
+  for await (const message of call) blobs.push(SnapshotResponse.decode(message).blob);
+  client.close();
+  return Buffer.concat(blobs);
+}
+
+export interface Told {
+  readonly reason: string;
+  readonly out: string;
+  readonly error: string;
+}
+
+export async function restored(...args: readonly string[]): Promise<Told> {
+  let [out, error] = ['', ''];
+  const reason = await restore({
+    args,
+    environment: {},
+    clock: systemClock,
+    printOut: (text) => void (out += text),
+    printError: (text) => void (error += text),
+  });
+  return { reason, out, error };
+}

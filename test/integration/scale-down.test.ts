@@ -1,0 +1,112 @@
+/** The pods of a StatefulSet that gets smaller and larger: surplus members leave the cluster, and come back as new ones. */
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { connect } from '../../client/index.js';
+import { createConfig } from '../../server/config/config.js';
+import type { RunningServer } from '../../server/run.js';
+import { startServer } from '../../server/server.js';
+import { freePort } from '../harness/ports.js';
+import { ask, change, memberList, memberRemove } from './members-client.js';
+
+const FOUNDING = 3;
+
+let folder: string;
+let replicas: number;
+let urls: readonly string[];
+const pods = new Map<number, RunningServer>();
+
+beforeEach(async () => {
+  folder = mkdtempSync(join(tmpdir(), 'quorate-scale-'));
+  urls = await Promise.all(Array.from({ length: 4 }, async () => `http://127.0.0.1:${await freePort()}`));
+  replicas = FOUNDING;
+  await scaleTo(FOUNDING);
+});
+
+afterEach(async () => {
+  replicas = 0;
+  await Promise.all([...pods.values()].map((pod) => pod.stop()));
+  pods.clear();
+  rmSync(folder, { recursive: true });
+});
+
+/** As `--peer-service` makes it, with ports in the place of names. */
+async function start(number: number): Promise<void> {
+  const founding = urls.slice(0, FOUNDING).map((url, place) => `q-${place}=${url}`);
+  const isFounding = number < FOUNDING;
+  const config = createConfig({
+    name: `q-${number}`,
+    'data-dir': dataOf(number),
+    'storage-engine': 'classic-level',
+    'heartbeat-interval': 50,
+    'election-timeout': 500,
+    'listen-client-urls': 'http://127.0.0.1:0',
+    'listen-peer-urls': urls[number],
+    'initial-advertise-peer-urls': urls[number],
+    'initial-cluster': [...founding, ...(isFounding ? [] : [`q-${number}=${urls[number]}`])].join(),
+    'initial-cluster-state': isFounding ? 'new' : 'existing',
+  });
+  const readScale = () => Promise.resolve({ firstNumber: 0, replicas, isDeleted: false });
+  pods.set(number, await startServer({ ...config, joinsByItself: true, leavesOnScaleDown: true }, { readScale }));
+}
+
+const dataOf = (number: number): string => join(folder, `volume-${number}`, 'data');
+
+/** All surplus pods stop at once, as with `podManagementPolicy: Parallel`. */
+async function scaleTo(count: number): Promise<void> {
+  replicas = count;
+  const surplus = [...pods.keys()].filter((number) => number >= count);
+  await Promise.all(surplus.map(async (number) => pods.get(number)?.stop()));
+  for (const number of surplus) pods.delete(number);
+  const missing = Array.from({ length: count }, (_, number) => number).filter((number) => !pods.has(number));
+  await Promise.all(missing.map(start));
+}
+
+async function voters(): Promise<readonly string[]> {
+  const { members } = await ask(pods.get(0) as RunningServer, memberList, { linearizable: true });
+  return members.map(({ name, isLearner }) => `${name}${isLearner ? ' learns' : ''}`).sort();
+}
+
+async function value(write?: string): Promise<string | undefined> {
+  const client = await connect(pods.get(0) as RunningServer, { timeout: 30_000 });
+  if (write !== undefined) await client.kv.put('k', write);
+  const found = await client.kv.get('k');
+  await client.close();
+  return found?.text();
+}
+
+it('a set that shrinks to one pod and grows again has the right voters and all data', async () => {
+  await value('before');
+  await scaleTo(1);
+  expect(await voters()).toEqual(['q-0']);
+  // One member is a majority.
+  await value('alone');
+  await scaleTo(4);
+  await expect.poll(voters).toEqual(['q-0', 'q-1', 'q-2', 'q-3']);
+  expect(await value()).toBe('alone');
+  // Their former data is gone once they vote.
+  await expect.poll(() => existsSync(`${dataOf(1)}.removed`)).toBe(false);
+});
+
+it('a set that sleeps keeps its members', async () => {
+  await value('before');
+  await scaleTo(0);
+  await scaleTo(FOUNDING);
+  expect(await voters()).toEqual(['q-0', 'q-1', 'q-2']);
+  expect(await value()).toBe('before');
+});
+
+it('a member that somebody has removed joins anew at its next start', async () => {
+  // Members tell their names some moments after their start.
+  await expect.poll(voters).toEqual(['q-0', 'q-1', 'q-2']);
+  const first = pods.get(0) as RunningServer;
+  const { members } = await ask(first, memberList, { linearizable: true });
+  const former = members.find(({ name }) => name === 'q-1')?.ID ?? 0n;
+  await change(first, memberRemove, { ID: former });
+  expect(await pods.get(1)?.done).toBe('removed');
+  await start(1);
+  await expect.poll(voters).toEqual(['q-0', 'q-1', 'q-2']);
+  const { members: next } = await ask(first, memberList, { linearizable: true });
+  expect(next.some(({ ID }) => ID === former)).toBe(false);
+});

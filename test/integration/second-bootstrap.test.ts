@@ -1,0 +1,184 @@
+/** Members that found their cluster anew by themselves, because all disks were lost: nothing that it numbers comes twice. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Client as EtcdClient, credentials } from '@grpc/grpc-js';
+import { afterEach, expect, it } from 'vitest';
+import { type Client, connect } from '../../client/index.js';
+import { createConfig } from '../../server/config/config.js';
+import { parseEndpointUrl } from '../../server/lib/endpoint-url.js';
+import { silentLogger } from '../../server/lib/logger.js';
+import type { RunningServer } from '../../server/run.js';
+import { startServer } from '../../server/server.js';
+import { freePort } from '../harness/ports.js';
+import { untilVoting } from './members-client.js';
+import { WatchClient } from '../server/rpc/watch-client.js';
+
+const running = new Map<string, Promise<RunningServer>>();
+const clients: Client[] = [];
+let urls: Readonly<Record<string, string>> = {};
+let lines: string[] = [];
+/** Where `late` keeps its data, if it does. */
+let folder: string | undefined;
+
+afterEach(async () => {
+  await Promise.all(clients.splice(0).map((client) => client.close({ timeout: 1_000 })));
+  await stop(...running.keys());
+  if (folder !== undefined) rmSync(folder, { recursive: true });
+  folder = undefined;
+});
+
+async function place(...names: readonly string[]): Promise<void> {
+  const ports = await Promise.all(names.map(() => freePort()));
+  urls = Object.fromEntries(names.map((name, at) => [name, `http://127.0.0.1:${ports[at]}`]));
+  lines = [];
+}
+
+/** Its disk is memory, so every start finds it empty, unless there is a folder for it. */
+function start(
+  name: string,
+  joinsByItself = true,
+  founding = Object.keys(urls).filter((each) => !each.startsWith('late')),
+  signal = new AbortController().signal,
+) {
+  const config = createConfig({
+    name,
+    'data-dir': name === 'late' && folder !== undefined ? folder : ':memory:',
+    'heartbeat-interval': 50,
+    'election-timeout': 500,
+    'listen-client-urls': 'http://127.0.0.1:0',
+    'listen-peer-urls': urls[name],
+    'initial-cluster': [...new Set([...founding, name])].map((each) => `${each}=${urls[each]}`).join(),
+    'initial-cluster-state': founding.includes(name) ? 'new' : 'existing',
+  });
+  const log = (text: string): number => lines.push(`${name}: ${text}`);
+  const logger = { ...silentLogger, info: log, warn: log, error: log };
+  const laterPeerUrls = ['late', 'later'].flatMap((each) => urls[each] ?? []).map(parseEndpointUrl);
+  const server = startServer({ ...config, joinsByItself, laterPeerUrls }, { logger, signal });
+  running.set(name, server);
+  return server;
+}
+
+async function stop(...names: readonly string[]): Promise<void> {
+  const servers = names.map((name) => running.get(name));
+  for (const name of names) running.delete(name);
+  await Promise.all(servers.map(async (server) => (await server)?.stop()));
+}
+
+async function clientOf(server: Promise<RunningServer>): Promise<Client> {
+  const client = await connect(await server, { timeout: 30_000, connectTimeout: 30_000 });
+  clients.push(client);
+  return client;
+}
+
+interface Numbers {
+  readonly revision: number;
+  readonly token: number;
+}
+
+async function numbersOf(client: Client): Promise<Numbers> {
+  const { revision } = await client.kv.put('k', 'v');
+  const token = await client.mutex('m').run(async (lock) => lock.token);
+  return { revision, token };
+}
+
+function expectLater(later: Numbers, earlier: Numbers): void {
+  expect(later.revision).toBeGreaterThan(earlier.revision);
+  expect(later.token).toBeGreaterThan(earlier.token);
+}
+
+it('three count on, a watch of old revisions is told, and a fourth learns it all', async () => {
+  await place('a', 'b', 'c', 'late');
+  await Promise.all([start('a'), start('b'), start('c')]);
+  const earlier = await numbersOf(await clientOf(start('late')));
+  await stop('a', 'b', 'c', 'late');
+  const [first] = [start('a'), start('b'), start('c')];
+  const client = await clientOf(first);
+  const later = await numbersOf(client);
+  expectLater(later, earlier);
+  const connection = new EtcdClient(
+    (await first).clientUrls[0]?.replace('http://', '') ?? '',
+    credentials.createInsecure(),
+  );
+  const watch = new WatchClient(connection);
+  watch.create('k', { startRevision: BigInt(earlier.revision + 1) });
+  await watch.until(() => watch.responses.some(({ canceled }) => canceled));
+  expect(watch.responses.at(-1)).toMatchObject({ compactRevision: BigInt(later.revision - 1) });
+  connection.close();
+  const late = await clientOf(start('late'));
+  expect((await late.kv.get('k'))?.modRevision).toBe(later.revision);
+  expectLater(await numbersOf(late), later);
+});
+
+it('one alone counts on', async () => {
+  await place('a');
+  const earlier = await numbersOf(await clientOf(start('a')));
+  await stop('a');
+  expectLater(await numbersOf(await clientOf(start('a'))), earlier);
+});
+
+it('three found it together, although the first one was told that its data was lost', async () => {
+  await place('a', 'b', 'c');
+  await Promise.all([start('a'), start('b'), start('c')]);
+  await stop('a', 'b');
+  const first = start('a');
+  await expect.poll(() => lines.some((line) => line.startsWith('a: the cluster knows this member'))).toBe(true);
+  await stop('c');
+  await Promise.all([start('b'), start('c')]);
+  await (await clientOf(first)).kv.put('k', 'v');
+});
+
+it('three do not found it anew while one that has joined since still has its data', async () => {
+  await place('a', 'b', 'c', 'late', 'later');
+  const three = await Promise.all([start('a'), start('b'), start('c')]);
+  const [late, later] = [await start('late'), await start('later')];
+  await untilVoting(late, three[0]);
+  await untilVoting(later, three[0]);
+  await stop('a', 'b', 'c');
+  const emptied = ['a', 'b', 'c'].map((name) => start(name));
+  // The first one to hear of it is enough: the others wait for it.
+  await expect.poll(() => lines.some((line) => line.includes('whose disk is empty'))).toBe(true);
+  expect(await Promise.race([...emptied, Promise.resolve('nobody serves')])).toBe('nobody serves');
+  await Promise.all([late.stop(), later.stop()]);
+  running.delete('late');
+  running.delete('later');
+  // Nobody is left who knows anything.
+  await Promise.all(emptied);
+});
+
+it('three wait for one that has joined since and is there, but does not answer yet', async () => {
+  await place('a', 'b', 'c', 'late');
+  // A pod has its name as long as it exists.
+  urls = { ...urls, late: urls['late']?.replace('127.0.0.1', 'localhost') ?? '' };
+  folder = mkdtempSync(join(tmpdir(), 'quorate-refounding-'));
+  const founding = ['a', 'b', 'c'].map((name) => start(name));
+  const isWaitedFor = (): boolean => lines.some((line) => line.includes('waiting for the other founding members'));
+  await expect.poll(isWaitedFor).toBe(true);
+  // It says that it has no data.
+  const late = await start('late');
+  await Promise.all(founding);
+  await untilVoting(late, late);
+  await stop('a', 'b', 'c', 'late');
+  lines = [];
+  const stopping = new AbortController();
+  const emptied = ['a', 'b', 'c'].map((name) => start(name, true, undefined, stopping.signal));
+  for (const name of ['a', 'b', 'c']) running.delete(name);
+  await expect.poll(isWaitedFor).toBe(true);
+  void start('late');
+  await expect.poll(() => lines.some((line) => line.includes('whose disk is empty'))).toBe(true);
+  expect(await Promise.race([...emptied, Promise.resolve('nobody serves')])).toBe('nobody serves');
+  stopping.abort();
+  expect((await Promise.allSettled(emptied)).map(({ status }) => status)).toEqual(Array(3).fill('rejected'));
+});
+
+it('all begin at 1 when one does not tell when its disk was made, as an older release', async () => {
+  await place('a', 'b', 'c');
+  const [first] = await Promise.all([start('a'), start('b', false), start('c')]);
+  expect((await (await clientOf(Promise.resolve(first))).kv.put('k', 'v')).revision).toBe(2);
+});
+
+it('a cluster of listed members begins as those of etcd', async () => {
+  await place('a', 'b');
+  const [first] = await Promise.all([start('a', false), start('b', false)]);
+  expect((await (await clientOf(Promise.resolve(first))).kv.put('k', 'v')).revision).toBe(2);
+});

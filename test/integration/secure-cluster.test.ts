@@ -1,0 +1,161 @@
+/** Members that talk to each other over TLS, each with a certificate of its own. */
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeAll, expect, it } from 'vitest';
+import { connect } from '../../client/index.js';
+import { createConfig } from '../../server/config/config.js';
+import type { OptionName } from '../../server/config/config-options.js';
+import type { Logger } from '../../server/lib/logger.js';
+import type { RunningServer } from '../../server/run.js';
+import { startServer } from '../../server/server.js';
+import { Authority } from '../harness/certificates.js';
+import { freePort } from '../harness/ports.js';
+import { ask, change, idOf, memberAdd, memberList, memberUpdate, untilVoting } from './members-client.js';
+
+/** For a busy machine. */
+const PATIENT = { timeout: 60_000, connectTimeout: 60_000 };
+
+type Options = Partial<Record<OptionName, unknown>>;
+
+const names = ['a', 'b', 'c', 'd'] as const;
+type Name = (typeof names)[number];
+
+let authority: Authority;
+let folder: string;
+let ports: Readonly<Record<Name, number>>;
+const running = new Map<Name, RunningServer>();
+const said: string[] = [];
+
+beforeAll(() => {
+  authority = new Authority();
+  for (const name of names) authority.issue(name);
+});
+afterEach(async () => {
+  await Promise.all([...running.values()].map((server) => server.stop()));
+  running.clear();
+  said.length = 0;
+  rmSync(folder, { recursive: true });
+});
+
+async function begin(): Promise<void> {
+  folder = mkdtempSync(join(tmpdir(), 'quorate-secure-'));
+  const found = await Promise.all(names.map(async (name) => [name, await freePort()] as const));
+  ports = Object.fromEntries(found) as typeof ports;
+}
+
+const urlOf = (name: Name, scheme = 'https'): string => `${scheme}://127.0.0.1:${ports[name]}`;
+
+function certificateOf(name: Name): Options {
+  const [cert, key] = [join(authority.folder, `${name}.pem`), join(authority.folder, `${name}.key`)];
+  return { 'peer-cert-file': cert, 'peer-key-file': key, 'peer-trusted-ca-file': authority.certFile };
+}
+
+async function start(name: Name, options: Options, scheme = 'https'): Promise<RunningServer> {
+  const say = (text: string, facts?: object): void =>
+    void said.push(`${name}: ${text} ${Object.values(facts ?? {}).join(' ')}`);
+  const logger: Logger = { debug: () => undefined, info: say, warn: say, error: say };
+  const config = createConfig({
+    name,
+    'data-dir': join(folder, name),
+    'storage-engine': 'classic-level',
+    'heartbeat-interval': 50,
+    'election-timeout': 500,
+    'listen-client-urls': 'http://127.0.0.1:0',
+    'listen-peer-urls': urlOf(name, scheme),
+    'initial-cluster': (['a', 'b', 'c'] as const).map((other) => `${other}=${urlOf(other, scheme)}`).join(),
+    ...options,
+  });
+  const server = await startServer(config, { logger });
+  running.set(name, server);
+  return server;
+}
+
+async function stop(name: Name): Promise<void> {
+  await running.get(name)?.stop();
+  running.delete(name);
+}
+
+it('found a cluster, go on without one of them, and give a fourth one a snapshot', async () => {
+  await begin();
+  const short = { 'snapshot-count': 10, 'snapshot-catchup-entries': 0 };
+  const founders = ['a', 'b', 'c'] as const;
+  const [first, second] = await Promise.all(founders.map((name) => start(name, { ...certificateOf(name), ...short })));
+  expect(first?.peerUrls).toEqual([urlOf('a')]);
+  const client = await connect(
+    founders.flatMap((name) => running.get(name)?.clientUrls ?? []),
+    PATIENT,
+  );
+  for (let count = 0; count < 50; count += 1) await client.kv.put(`k${count}`, 'v');
+  await stop('a');
+  await client.kv.put('k', 'after');
+  await start('a', { ...certificateOf('a'), ...short });
+  const asked = second as RunningServer;
+  await change(asked, memberAdd, { peerURLs: [urlOf('d')], isLearner: false });
+  const cluster = names.map((name) => `${name}=${urlOf(name)}`).join();
+  const joining = { 'initial-cluster': cluster, 'initial-cluster-state': 'existing' };
+  const fourth = await start('d', { ...certificateOf('d'), ...short, ...joining });
+  await untilVoting(fourth, asked);
+  const own = await connect(fourth, PATIENT);
+  expect((await own.kv.get('k', { consistency: 'serializable' }))?.text()).toBe('after');
+  expect(said.filter((line) => line.includes('caller refused'))).toEqual([]);
+  expect(said.join('\n')).toMatch(/d: .*snapshot/);
+  await Promise.all([own.close(), client.close()]);
+});
+
+it('found a cluster with certificates of their own making, and keep them', async () => {
+  await begin();
+  const founders = ['a', 'b', 'c'] as const;
+  const own = { 'peer-auto-tls': true, 'auto-tls': true, 'listen-client-urls': 'https://127.0.0.1:0' };
+  const [first] = await Promise.all(founders.map((name) => start(name, own)));
+  const client = await connect(first as RunningServer, PATIENT);
+  await client.kv.put('k', 'v');
+  await client.close();
+  await stop('a');
+  const ca = readFileSync(join(folder, 'a/fixtures/client/cert.pem'));
+  const again = await connect((await start('a', own)).clientUrls, { tls: { ca }, ...PATIENT });
+  expect((await again.kv.get('k'))?.text()).toBe('v');
+  await again.close();
+  expect(said.filter((line) => line.includes('made a certificate'))).toHaveLength(2 * founders.length);
+});
+
+it('change from plain text to TLS one by one, and a client that writes all the while sees none of it', async () => {
+  await begin();
+  const founders = ['a', 'b', 'c'] as const;
+  const clientPorts = { a: await freePort(), b: await freePort(), c: await freePort() };
+  const at = (name: 'a' | 'b' | 'c'): Options => ({
+    'listen-client-urls': `http://127.0.0.1:${clientPorts[name]}`,
+    'initial-cluster': founders.map((other) => `${other}=${urlOf(other, 'http')}`).join(),
+  });
+  await Promise.all(founders.map((name) => start(name, at(name), 'http')));
+  const client = await connect(
+    founders.map((name) => `127.0.0.1:${clientPorts[name]}`),
+    PATIENT,
+  );
+  let isOver = false;
+  let writes = 0;
+  const writing = (async () => {
+    for (; !isOver; writes += 1) await client.kv.put('count', String(writes));
+  })();
+  for (const name of founders) {
+    await stop(name);
+    await start(name, { ...at(name), ...certificateOf(name) }, 'http');
+    await client.kv.put('k', name);
+  }
+  for (const name of founders) {
+    const server = running.get(name) as RunningServer;
+    const id = await idOf(server, urlOf(name, 'http'));
+    await change(server, memberUpdate, { ID: id, peerURLs: [urlOf(name)] });
+    await stop(name);
+    await start(name, { ...at(name), ...certificateOf(name) });
+    await client.kv.put('k', name);
+  }
+  isOver = true;
+  await writing;
+  const { members } = await ask(running.get('a') as RunningServer, memberList, { linearizable: true });
+  expect(members.flatMap(({ peerURLs }) => peerURLs).toSorted()).toEqual(
+    founders.map((name) => urlOf(name)).toSorted(),
+  );
+  await client.close();
+  expect(writes).toBeGreaterThan(10);
+});

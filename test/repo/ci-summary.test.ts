@@ -1,0 +1,77 @@
+/** How the gate counts: the summary over reports that a run leaves, with and without a second try. */
+import { execFile } from 'node:child_process';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+
+const ci = resolve(import.meta.dirname, '../../.ci');
+let folder: string;
+
+beforeEach(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'quorate-gate-'));
+});
+afterEach(() => rm(folder, { recursive: true, force: true }));
+
+type Tests = Readonly<Record<string, 'passed' | 'failed' | 'skipped'>>;
+
+/** Writes what vitest would report of these files. */
+async function report(name: string, files: Readonly<Record<string, Tests>>): Promise<void> {
+  const testResults = Object.entries(files).map(([file, tests]) => ({
+    name: resolve(file),
+    status: Object.values(tests).includes('failed') ? 'failed' : 'passed',
+    message: '',
+    assertionResults: Object.entries(tests).map(([fullName, status]) => ({
+      fullName,
+      status,
+      failureMessages: status === 'failed' ? [`${fullName} is broken`] : [],
+    })),
+  }));
+  await writeFile(join(folder, `${name}.json`), JSON.stringify({ testResults }));
+}
+
+function node(
+  script: string,
+  ...args: readonly string[]
+): Promise<{ readonly code: number; readonly lines: string[] }> {
+  return new Promise((done) => {
+    execFile(process.execPath, [join(ci, script), ...args], (error, stdout) => {
+      done({ code: typeof error?.code === 'number' ? error.code : 0, lines: stdout.trim().split('\n') });
+    });
+  });
+}
+
+it('counts what passed, and names what was skipped', async () => {
+  await report('short', { 'test/a.test.ts': { one: 'passed', two: 'skipped' } });
+  const { code, lines } = await node('summary.mjs', folder);
+  expect(code).toBe(0);
+  expect(lines).toContain('skipped: test/a.test.ts > two');
+  expect(lines.at(-1)).toBe('1 passed, 0 failed');
+});
+
+it('reports a suite that passes the second time as flaky, not as a failure', async () => {
+  await report('long', { 'test/a.test.ts': { one: 'failed', two: 'passed' }, 'test/b.test.ts': { three: 'passed' } });
+  expect((await node('failed-files.mjs', join(folder, 'long.json'))).lines).toEqual(['test/a.test.ts']);
+  await report('long-again', { 'test/a.test.ts': { one: 'passed', two: 'passed' } });
+  const { code, lines } = await node('summary.mjs', folder, 'long');
+  expect(code).toBe(0);
+  expect(lines).toContain('flaky: test/a.test.ts > one');
+  expect(lines.at(-1)).toBe('3 passed, 0 failed');
+});
+
+it('fails when a suite fails twice', async () => {
+  await report('long', { 'test/a.test.ts': { one: 'failed' } });
+  await report('long-again', { 'test/a.test.ts': { one: 'failed' } });
+  const { code, lines } = await node('summary.mjs', folder, 'long', 'long-again');
+  expect(code).toBe(1);
+  expect(lines).toContain('failed: test/a.test.ts > one');
+  expect(lines.at(-1)).toBe('0 passed, 1 failed');
+});
+
+it('fails for a step that no report explains', async () => {
+  await report('short', { 'test/a.test.ts': { one: 'passed' } });
+  const { code, lines } = await node('summary.mjs', folder, 'lint', 'short');
+  expect(code).toBe(1);
+  expect(lines).toContain('failed: step lint');
+  expect(lines.at(-1)).toBe('1 passed, 2 failed');
+});

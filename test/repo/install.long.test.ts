@@ -1,0 +1,86 @@
+/**
+ * `npm install` of the package `quorate` into an empty folder, from a packed tarball and from the git repository: the
+ * command starts a member, and the README's programs talk to it. The repository is installed as it was last committed.
+ */
+import { execFile } from 'node:child_process';
+import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { delimiter, join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { memberArguments, planMembers, untilServing } from '../harness/etcd.js';
+import { installNode } from '../harness/node-release.js';
+import { installPackage, pack } from '../harness/package.js';
+import { startProcess } from '../harness/process.js';
+
+const run = promisify(execFile);
+const root = resolve(import.meta.dirname, '../..');
+const installTimeoutMs = 600_000;
+
+const scratch = await mkdtemp(join(tmpdir(), 'quorate-install-'));
+const [node20, node24] = await Promise.all([installNode('20', scratch), installNode('24', scratch)]);
+const ways = [
+  { from: 'a packed tarball', node: node20 ?? '', source: () => pack(scratch), folder: join(scratch, 'tarball') },
+  // A release for which RocksDB has no prebuilt binding: npm must not compile it.
+  { from: 'git', node: node24 ?? '', source: async () => `git+file://${root}`, folder: join(scratch, 'git') },
+];
+
+afterAll(() => rm(scratch, { recursive: true, force: true }));
+
+function environment(node: string): Readonly<Record<string, string>> {
+  return { PATH: `${node}${delimiter}${process.env['PATH']}` };
+}
+
+/** The one that has `word` in it. */
+async function readmeProgram(word: string, endpoint: string): Promise<string> {
+  const readme = await readFile(join(root, 'README.md'), 'utf8');
+  const programs = [...readme.matchAll(/```ts\n([\s\S]*?)```/g)].map(([, program = '']) => program);
+  const program = programs.find((text) => text.includes(word)) ?? '';
+  expect(program).toContain("from 'quorate'");
+  return program.replaceAll('127.0.0.1:2379', endpoint);
+}
+
+async function install({ node, source, folder }: (typeof ways)[number]): Promise<void> {
+  await installPackage(await source(), folder, environment(node));
+}
+
+describe.skipIf(node20 === undefined || node24 === undefined)('the package quorate', () => {
+  beforeAll(async () => {
+    await Promise.all(ways.map(install));
+  }, installTimeoutMs);
+
+  describe.each(ways)('installed from $from', ({ folder }) => {
+    it.each([
+      { release: 20, node: node20 ?? '' },
+      { release: 24, node: node24 ?? '' },
+    ])('runs a member and the programs of the README on Node.js $release', async ({ release, node }) => {
+      const [spec] = await planMembers(1, join(folder, String(release)));
+      if (spec === undefined) throw new Error('one member was planned');
+      await mkdir(spec.dataDir, { recursive: true });
+      const command = join(folder, 'node_modules/.bin/quorate');
+      const { logFile } = spec;
+      const member = await startProcess({ command, args: memberArguments(spec), logFile, env: environment(node) });
+      try {
+        await untilServing(member, spec.endpoint);
+        // The 16 of libuv's pool, beside those of V8.
+        expect((await readdir(`/proc/${member.pid}/task`)).length).toBeGreaterThan(16);
+        const output = async (word: string): Promise<string> => {
+          await writeFile(join(folder, 'readme.js'), await readmeProgram(word, spec.endpoint));
+          const { stdout } = await run(join(node, 'node'), ['readme.js'], { cwd: folder });
+          return stdout;
+        };
+        expect(await output('greeting')).toBe('hello\n');
+        const ctl = join(folder, 'node_modules/.bin/quoratectl');
+        const looked = await run(ctl, ['get', 'greeting', '--endpoints', spec.endpoint], { env: environment(node) });
+        expect(looked.stdout).toBe('hello\n');
+        const nodeCron = join(folder, 'node_modules/node-cron');
+        await rename(nodeCron, `${nodeCron}-away`);
+        await expect(output('client.cron')).rejects.toThrow('npm install node-cron@4');
+        await rename(`${nodeCron}-away`, nodeCron);
+        expect(await output('client.cron')).toMatch(/^the report of \S+Z\n$/);
+      } finally {
+        await member.stop();
+      }
+    });
+  });
+});

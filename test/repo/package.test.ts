@@ -1,0 +1,32 @@
+/** package.json of the package `quorate`, which is also the root of the repository. */
+import { readFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { expect, test } from 'vitest';
+
+interface Manifest {
+  readonly version: string;
+  readonly dependencies: Readonly<Record<string, string>>;
+  readonly engines: Readonly<Record<string, string>>;
+}
+
+async function manifestOf(folder: string): Promise<Manifest> {
+  return JSON.parse(await readFile(join(resolve(import.meta.dirname, '../..'), folder, 'package.json'), 'utf8'));
+}
+
+const workspaces = await Promise.all(['proto', 'server', 'client', 'ctl'].map(manifestOf));
+
+test('quorate depends on what its parts depend on, in the same versions', async () => {
+  const { version, dependencies } = await manifestOf('.');
+  const ofParts = workspaces.flatMap((workspace) => Object.entries(workspace.dependencies));
+  expect(dependencies).toEqual(Object.fromEntries(ofParts.filter(([name]) => !name.startsWith('@quorate/'))));
+  expect(workspaces.map((workspace) => workspace.version)).toEqual(workspaces.map(() => version));
+});
+
+/**
+ * On other releases npm would compile RocksDB for minutes, also for each installation from git. npm reads the range from
+ * package-lock.json and keeps it there; after an update of the package it has to be written again.
+ */
+test('npm installs RocksDB only where its prebuilt binding loads', async () => {
+  const lock = JSON.parse(await readFile(resolve(import.meta.dirname, '../../package-lock.json'), 'utf8'));
+  expect(lock.packages['node_modules/rocksdb']).toMatchObject({ optional: true, engines: { node: '>=20.15 <21' } });
+});

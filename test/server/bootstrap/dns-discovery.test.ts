@@ -1,0 +1,120 @@
+/** Members that find each other in DNS, as those of etcd do. */
+import { Resolver } from 'node:dns/promises';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { inspect } from 'node:util';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { connect } from '../../../client/index.js';
+import { createConfig } from '../../../server/config/config.js';
+import { silentLogger } from '../../../server/lib/logger.js';
+import type { RunningServer } from '../../../server/run.js';
+import { startServer } from '../../../server/server.js';
+import { DnsServer } from '../../harness/dns-server.js';
+import { freePort } from '../../harness/ports.js';
+import { ask, change, memberAdd, memberList } from '../../integration/members-client.js';
+
+const NAME = '_etcd-server._tcp.example.test';
+const SECURE = '_etcd-server-ssl._tcp.example.test';
+let folder: string;
+let dns: DnsServer;
+/** Asks that server and no other. */
+let resolver: Resolver;
+let ports: readonly number[];
+let lines: string[];
+const running = new Map<number, Promise<RunningServer>>();
+
+beforeEach(async () => {
+  folder = mkdtempSync(join(tmpdir(), 'quorate-discovery-'));
+  dns = new DnsServer();
+  resolver = new Resolver();
+  resolver.setServers([await dns.listen()]);
+  ports = await Promise.all([1, 2, 3].map(() => freePort()));
+  lines = [];
+});
+afterEach(async () => {
+  await Promise.all([...running.keys()].map(stop));
+  await dns.close();
+  rmSync(folder, { recursive: true });
+});
+
+const record = (place: number): string => `localhost:${ports[place]}`;
+
+function start(place: number, more: object = {}, signal?: AbortSignal): Promise<RunningServer> {
+  const config = createConfig({
+    name: `m${place}`,
+    'data-dir': join(folder, `${place}`),
+    'storage-engine': 'classic-level',
+    'heartbeat-interval': 50,
+    'election-timeout': 500,
+    'listen-client-urls': 'http://127.0.0.1:0',
+    'listen-peer-urls': `http://127.0.0.1:${ports[place]}`,
+    'discovery-srv': 'example.test',
+    ...more,
+  });
+  const log = (text: string, fields?: object): number =>
+    lines.push(`m${place}: ${text} ${inspect(fields, { breakLength: Infinity })}`);
+  const logger = { ...silentLogger, info: log, warn: log };
+  const server = startServer(config, {
+    logger,
+    resolveSrv: (name) => resolver.resolveSrv(name),
+    ...(signal !== undefined && { signal }),
+  });
+  running.set(place, server);
+  return server;
+}
+
+async function stop(place: number): Promise<void> {
+  const server = running.get(place);
+  running.delete(place);
+  await (await server)?.stop();
+}
+
+const untilSaid = (text: string): Promise<void> =>
+  expect.poll(() => lines.some((line) => line.includes(text)), { timeout: 10_000 }).toBe(true);
+
+it('wait for their records, also for those that come late, and need none once they have data', async () => {
+  dns.records.set(NAME, [record(1)]);
+  const first = start(0);
+  await untilSaid(`${NAME} does not name this member, at http://127.0.0.1:${ports[0]}`);
+  dns.records.set(NAME, [record(1), record(0)]);
+  await untilSaid('members found in DNS');
+  // Now it waits for the second one, who will hear of a third.
+  dns.records.set(NAME, [record(2), record(1), record(0)]);
+  const others = [start(1), start(2)];
+  const client = await connect(await first, { timeout: 30_000, connectTimeout: 30_000 });
+  await client.kv.put('k', 'v');
+  const namesAt = async (server: RunningServer): Promise<readonly string[]> =>
+    (await ask(server, memberList, { linearizable: true })).members.map(({ name }) => name).sort();
+  await expect.poll(async () => namesAt(await first)).toEqual(['m0', 'm1', 'm2']);
+  await client.close();
+
+  await Promise.all(others);
+  await stop(0);
+  dns.records.clear();
+  expect(await namesAt(await start(0))).toEqual(['m0', 'm1', 'm2']);
+}, 30_000);
+
+it('find a cluster to join, which need not name them', async () => {
+  dns.records.set('_etcd-server-blue._tcp.example.test', [record(0)]);
+  const blue = { 'discovery-srv-name': 'blue' };
+  const first = await start(0, blue);
+  await change(first, memberAdd, { peerURLs: [`http://127.0.0.1:${ports[1]}`], isLearner: false });
+  await start(1, { ...blue, 'initial-cluster-state': 'existing' });
+  const { members } = await ask(first, memberList, { linearizable: true });
+  expect(members).toHaveLength(2);
+});
+
+it.each<[string, string, () => readonly string[], string]>([
+  ['are not there', 'other.test', () => [record(0)], `${NAME} has no SRV record`],
+  ['speak TLS, and it does not', SECURE, () => [record(0)], `${NAME} does not name this member`],
+  ['are this one twice', NAME, () => [record(0), `127.0.0.1:${ports[0]}`], 'more than once'],
+])('say why they wait when the records %s, and stop when they are asked to', async (_, name, records, reason) => {
+  dns.records.set(name, records());
+  const stopping = new AbortController();
+  const server = start(0, {}, stopping.signal);
+  running.clear();
+  await untilSaid(reason.replace('PORT', String(ports[0])));
+  stopping.abort();
+  await expect(server).rejects.toMatchObject({ reason: 'stopped' });
+});

@@ -1,0 +1,64 @@
+/** A member that is started in etcd's data directory. */
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { afterAll, expect, it } from 'vitest';
+import { connect } from '../../../client/index.js';
+import { createConfig } from '../../../server/config/config.js';
+import { silentLogger } from '../../../server/lib/logger.js';
+import { startServer } from '../../../server/server.js';
+import { backUp, restored } from '../../integration/restoring.js';
+
+const WAL = 'member/wal/0000000000000000-0000000000000000.wal';
+const root = mkdtempSync(join(tmpdir(), 'quorate-etcd-data-'));
+afterAll(() => rmSync(root, { recursive: true }));
+
+function directoryWith(file: string, content: Buffer | string = ''): string {
+  const directory = mkdtempSync(join(root, "etcd's data "));
+  mkdirSync(dirname(join(directory, file)), { recursive: true });
+  writeFileSync(join(directory, file), content);
+  return directory;
+}
+
+function start(dataDir: string, logger = silentLogger) {
+  const urls = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
+  return startServer(createConfig({ 'data-dir': dataDir, ...urls }), { logger });
+}
+
+it.each([
+  ['member/snap/db', '.'],
+  ['member/snap/db', 'member'],
+  [WAL, '.'],
+  [WAL, 'member'],
+  [WAL, 'member/wal'],
+])('a member refuses to start and changes nothing if %s exists and --data-dir is %s', async (file, folder) => {
+  const dataDir = join(directoryWith(file), folder);
+  const contents = (): unknown => [readdirSync(dataDir, { recursive: true }), statSync(dataDir).mode];
+  const before = contents();
+  const message = expect.stringContaining('quorate restore etcd-snapshot.db');
+  await expect(start(dataDir)).rejects.toMatchObject({ reason: 'badDataDir', message });
+  expect(contents()).toEqual(before);
+});
+
+it('the printed command restores the keys, and the member then starts with a warning', async () => {
+  const source = await start(join(root, 'source'));
+  const writer = await connect(source);
+  const { revision } = await writer.kv.put('old', 'data');
+  await writer.close();
+  const dataDir = directoryWith('member/snap/db', (await backUp(source)).subarray(0, -32));
+  await source.stop();
+
+  const refusal = await start(dataDir).then(String, String);
+  const [, words] = /quorate restore (.*--skip-hash-check.*)/.exec(refusal) ?? [];
+  const args = execFileSync('sh', ['-c', `printf '%s\\n' ${words}`], { encoding: 'utf8' });
+  expect(await restored(...args.trimEnd().split('\n'))).toMatchObject({ reason: 'stopped' });
+
+  const warnings: string[] = [];
+  const server = await start(dataDir, { ...silentLogger, warn: (text) => void warnings.push(text) });
+  const reader = await connect(server);
+  expect((await reader.kv.get('old'))?.modRevision).toBe(revision);
+  expect(warnings).toContainEqual(expect.stringContaining('also holds files of etcd'));
+  await reader.close();
+  await server.stop();
+});

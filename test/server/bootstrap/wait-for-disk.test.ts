@@ -1,0 +1,93 @@
+/** A start on a full disk waits, and goes on when there is space again. */
+import { expect, test } from 'vitest';
+import { DiskSpace, spaceOf as spaceIn } from '../../../server/bootstrap/wait-for-disk.js';
+import { silentLogger } from '../../../server/lib/logger.js';
+import { EngineError } from '../../../server/storage/engine/engine.js';
+
+const MIB = 1024 * 1024;
+
+function spaceOf(frees: readonly number[], size = 10_000 * MIB) {
+  const said: unknown[] = [];
+  const stop = new AbortController();
+  const looks = frees.map((free) => ({ free, size }));
+  const look = async () => looks.shift() ?? { free: size, size };
+  const logger = { ...silentLogger, error: (text: string, fields?: object) => said.push(text, fields) };
+  return { space: new DiskSpace('/data', { logger, signal: stop.signal }, 1, look), said, stop, looks };
+}
+
+test('an engine that finds no space is opened again until it does', async () => {
+  const full = [
+    new EngineError('NO_SPACE', 'rocksdb: No space left on device'),
+    Object.assign(new Error('write'), { code: 'ENOSPC' }),
+    Object.assign(new Error('write'), { code: 'EDQUOT' }),
+  ];
+  const { space, said } = spaceOf([]);
+  const opened = await space.opening(async () => {
+    const failure = full.shift();
+    if (failure !== undefined) throw failure;
+    return 'open';
+  });
+  expect(opened).toBe('open');
+  const reason = 'rocksdb: No space left on device';
+  expect(said).toEqual(['the disk is full: waiting for space', { dataDir: '/data', reason }]);
+});
+
+test('an engine is not opened again before there is more space', async () => {
+  const { space, looks } = spaceOf([5 * MIB, 5 * MIB, 4 * MIB, 5 * MIB, 6 * MIB, 0]);
+  const looksLeft: number[] = [];
+  await space.opening(async () => {
+    looksLeft.push(looks.length);
+    if (looksLeft.length === 1) throw new EngineError('NO_SPACE', 'rocksdb: No space left on device');
+  });
+  expect(looksLeft).toEqual([6, 1]);
+});
+
+test('any other failure ends the start', async () => {
+  const { space } = spaceOf([]);
+  const failure = new EngineError('CORRUPTION', 'damaged');
+  await expect(space.opening(() => Promise.reject(failure))).rejects.toBe(failure);
+});
+
+test('a member begins with some space: 16 MiB, or a hundredth of a small disk', async () => {
+  const large = spaceOf([0, 15 * MIB, 16 * MIB, 0]);
+  await large.space.enough();
+  expect(large.looks.length).toBe(1);
+  expect(large.said[1]).toEqual({ dataDir: '/data', freeBytes: 0, neededBytes: 16 * MIB });
+  const small = spaceOf([0.5 * MIB, MIB, 0], 100 * MIB);
+  await small.space.enough();
+  expect(small.looks.length).toBe(1);
+});
+
+test('a disk that takes no more files is full', () => {
+  const disk = { type: 0, bsize: 4_096, blocks: 1_000, bfree: 900, bavail: 800, files: 100, ffree: 32 };
+  const space = { free: 800 * 4_096, size: 1_000 * 4_096 };
+  expect(spaceIn(disk)).toEqual(space);
+  expect(spaceIn({ ...disk, ffree: 31 })).toEqual({ ...space, free: 0, freeFiles: 31 });
+  expect(spaceIn({ ...disk, files: 0, ffree: 0 })).toEqual(space);
+});
+
+test('a member that is asked to stop waits no longer', async () => {
+  const { space, stop } = spaceOf(Array.from({ length: 1_000_000 }, () => 0));
+  const waiting = space.enough();
+  stop.abort();
+  await expect(waiting).rejects.toMatchObject({ reason: 'stopped' });
+});
+
+test('a state of another member is taken as long as the engine has room to write it once more', async () => {
+  const { space, said, looks } = spaceOf([500 * MIB, 30 * MIB, 29 * MIB, 31 * MIB, 63 * MIB, 64 * MIB, 0]);
+  await space.enoughForState(0);
+  await space.enoughForState(30 * MIB);
+  await space.enoughForState(30 * MIB);
+  expect(said[1]).toEqual({ dataDir: '/data', freeBytes: 29 * MIB, neededBytes: 30 * MIB });
+  await space.enoughForState(5_000 * MIB);
+  expect(looks.length).toBe(1);
+});
+
+test('a state that did not fit is refused, and the next one waits for more space than there was', async () => {
+  const full = Array.from({ length: 10 }, () => 20 * MIB);
+  const { space, looks } = spaceOf([60 * MIB, ...full, 60 * MIB, 75 * MIB, 76 * MIB, 0]);
+  await space.enoughForState(0);
+  await expect(space.enoughForState(40 * MIB)).rejects.toMatchObject({ name: 'SnapshotError', code: 'NO_SPACE' });
+  await space.enoughForState(0);
+  expect(looks.length).toBe(1);
+});

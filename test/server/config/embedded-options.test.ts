@@ -1,0 +1,73 @@
+/** What programs in JavaScript may pass to createConfig and startServer without a compiler that objects. */
+import { expect, it } from 'vitest';
+import { ConfigError, createConfig, startServer, TestClock } from '../../../server/index.js';
+
+type Anything = Parameters<typeof startServer>[0];
+
+async function problemsOf(...args: readonly unknown[]): Promise<readonly string[]> {
+  const error: unknown = await startServer(...(args as [Anything])).then(
+    (server) => server.stop(),
+    (refusal: unknown) => refusal,
+  );
+  expect(error).toBeInstanceOf(ConfigError);
+  return error instanceof ConfigError ? error.problems : [];
+}
+
+it.each([
+  [{ dataDir: './mine' }, './mine'],
+  [{ 'data-dir': '/srv/mine' }, '/srv/mine'],
+  [{ dataDir: ':memory:', name: 'm1' }, ':memory:'],
+  [{}, './data'],
+  ['./mine', './data'],
+  [undefined, './data'],
+  [null, './data'],
+])('startServer(%j) starts nothing in memory, and says what to call', async (given, directory) => {
+  expect(await problemsOf(given)).toEqual([
+    `startServer takes what createConfig returns: startServer(createConfig({ 'data-dir': '${directory}' })). ` +
+      "For a member in memory that listens nowhere, pass { dataDir: ':memory:' } alone",
+  ]);
+});
+
+it('a configuration that was changed is checked again', async () => {
+  const config = createConfig({ 'data-dir': ':memory:' });
+  expect(await problemsOf({ ...config, maxTxnOp: 7, heartbeatMs: '100', logLevel: undefined })).toEqual([
+    'maxTxnOp is no field of a configuration (did you mean "maxTxnOps"?)',
+    "heartbeatMs: '100': must be of type number",
+    'logLevel: undefined: must be of type string',
+  ]);
+});
+
+it('a logger needs its methods', async () => {
+  const memory = { dataDir: ':memory:' };
+  expect(await problemsOf(memory, { loger: console })).toEqual([
+    'loger is no dependency of a member (did you mean "logger"?)',
+  ]);
+  expect(await problemsOf(memory, { logger: { info: () => undefined } })).toEqual([
+    'logger: has no method debug, warn, error',
+  ]);
+  expect(await problemsOf(memory, { clock: { now: () => 0 } })).toEqual([
+    'clock: has no method wallTime, setTimer, defer',
+  ]);
+  expect(await problemsOf(createConfig(), { clock: new TestClock() })).toEqual([
+    "clock: only a member in memory takes one, with the data directory ':memory:'",
+  ]);
+  expect(await problemsOf(memory, 'console')).toEqual([
+    "the second argument of startServer must be an object, not 'console'",
+  ]);
+});
+
+it.each<[options: unknown, problem: string]>([
+  [{ dataDir: './mine' }, 'dataDir is unknown (did you mean "data-dir"?)'],
+  [{ heartbeat: 5 }, 'heartbeat is unknown'],
+  [{ 'max-txn-ops': 5n }, 'max-txn-ops: 5n: must be an integer from 1 to 65536'],
+  [{ 'max-txn-ops': Number.NaN }, 'max-txn-ops: NaN: must be an integer from 1 to 65536'],
+  [{ 'data-dir': null }, 'data-dir: null: must be a path'],
+  [
+    { 'initial-cluster': { m1: 'http://a:1' } },
+    "initial-cluster: { m1: 'http://a:1' }: must be a list of URLs separated by commas",
+  ],
+  [{ 'enable-reflection': 1 }, 'enable-reflection: 1: must be true or false'],
+  ['./mine', 'createConfig takes an object of options, not "./mine"'],
+])('createConfig(%o)', (options, problem) => {
+  expect(() => createConfig(options as object)).toThrow(new ConfigError([problem]));
+});

@@ -1,0 +1,83 @@
+/** What the pods of a StatefulSet find out from their names. */
+import { describe, expect, it } from 'vitest';
+import { createConfig } from '../../../server/config/config.js';
+
+const pod = (name: string, more: object = {}) =>
+  createConfig({
+    name,
+    'data-dir': ':memory:',
+    'peer-service': 'quorate-headless',
+    'listen-client-urls': 'http://0.0.0.0:2379',
+    'listen-peer-urls': 'http://0.0.0.0:2380',
+    ...more,
+  });
+
+describe('a member of a service', () => {
+  it('founds the cluster with the first ones, and is reached by its own name', () => {
+    const { initialCluster, initialClusterState, initialAdvertisePeerUrls, advertiseClientUrls } = pod('q-1');
+    expect(initialCluster.map(({ name, peerUrls }) => `${name}=${peerUrls.join()}`).sort()).toEqual([
+      'q-0=http://q-0.quorate-headless:2380',
+      'q-1=http://q-1.quorate-headless:2380',
+      'q-2=http://q-2.quorate-headless:2380',
+    ]);
+    expect(initialClusterState).toBe('new');
+    expect(initialAdvertisePeerUrls.map(({ url }) => url)).toEqual(['http://q-1.quorate-headless:2380']);
+    expect(advertiseClientUrls.map(({ url }) => url)).toEqual(['http://q-1.quorate-headless:2379']);
+  });
+
+  it('is reached over TLS where it speaks TLS', () => {
+    const secure = pod('q-1', { 'listen-peer-urls': 'https://0.0.0.0:2380', 'peer-auto-tls': true, 'data-dir': 'd' });
+    const urls = [...secure.initialAdvertisePeerUrls, ...secure.advertiseClientUrls].map(({ url }) => url);
+    expect(urls).toEqual(['https://q-1.quorate-headless:2380', 'http://q-1.quorate-headless:2379']);
+    expect(secure.initialCluster.flatMap(({ peerUrls }) => peerUrls)).toContain('https://q-2.quorate-headless:2380');
+  });
+
+  it('tells clients the address that it is given: they may be outside', () => {
+    const urls = { 'advertise-client-urls': 'https://q-1.example.com:443' };
+    expect(pod('q-1', urls).advertiseClientUrls.map(({ url }) => url)).toEqual(['https://q-1.example.com:443']);
+  });
+
+  it('founds nothing when it is told that the cluster exists', () => {
+    expect(pod('q-1', { 'initial-cluster-state': 'existing' }).initialClusterState).toBe('existing');
+    expect(pod('q-3', { 'initial-cluster-state': 'new' }).initialClusterState).toBe('existing');
+  });
+
+  it('joins when it comes later', () => {
+    expect(pod('q-3')).toMatchObject({ initialClusterState: 'existing', joinsByItself: true });
+    expect(pod('q-3').initialCluster).toHaveLength(4);
+    expect(pod('q-0', { 'founding-size': 1 }).initialCluster).toHaveLength(1);
+  });
+
+  it('knows where those are that came later, if it is a founding one', () => {
+    const later = (name: string, more: object = {}) => pod(name, more).laterPeerUrls.map(({ url }) => url);
+    expect(later('q-0', { 'founding-size': 7 })).toEqual([
+      'http://q-7.quorate-headless:2380',
+      'http://q-8.quorate-headless:2380',
+    ]);
+    expect([later('q-3'), later('q-8', { 'founding-size': 9 })]).toEqual([[], []]);
+  });
+
+  it('founds the cluster where the numbers begin elsewhere', () => {
+    const start = { 'founding-start': 5 };
+    const founding = pod('q-5', start);
+    expect(founding.initialCluster.map(({ name }) => name).sort()).toEqual(['q-5', 'q-6', 'q-7']);
+    expect(founding.laterPeerUrls.map(({ url }) => url)).toContain('http://q-8.quorate-headless:2380');
+    expect(['q-4', 'q-5', 'q-7', 'q-8'].map((name) => pod(name, start).initialClusterState)).toEqual([
+      'existing',
+      'new',
+      'new',
+      'existing',
+    ]);
+  });
+
+  it('has the same ids whoever computes them', () => {
+    const [first, second] = [pod('q-0'), pod('q-2')];
+    expect(first.clusterId).toBe(second.clusterId);
+    expect(first.initialCluster).toEqual(second.initialCluster);
+    expect(first.memberId).not.toBe(second.memberId);
+  });
+
+  it('needs a number in its name', () => {
+    expect(() => pod('quorate')).toThrow('needs a name that ends in a number, such as quorate-0, not "quorate"');
+  });
+});

@@ -1,0 +1,122 @@
+/** What a start says about files for TLS that cannot work, and about those that do nothing. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { ConfigError, loadConfig } from '../../../server/config/config.js';
+import { Authority, type Issued } from '../../harness/certificates.js';
+
+let authority: Authority;
+let one: Issued;
+let two: Issued;
+beforeAll(() => {
+  authority = new Authority();
+  [one, two] = [authority.issue('one'), authority.issue('two')];
+  writeFileSync(join(authority.folder, 'text'), 'no certificate');
+});
+
+const SECURE = ['--listen-client-urls=https://127.0.0.1:1', '--listen-peer-urls=https://127.0.0.1:2'];
+const inFolder = (file: string): string => join(authority.folder, file);
+
+function problemsOf(...args: readonly string[]): readonly string[] {
+  try {
+    loadConfig(args, {});
+    return [];
+  } catch (error) {
+    if (error instanceof ConfigError) return error.problems;
+    throw error;
+  }
+}
+
+function flags(files: Readonly<Record<string, string>>): readonly string[] {
+  return Object.entries(files).map(([flag, file]) => `--${flag}=${file}`);
+}
+
+describe('files that cannot be used stop the start, by flag and path', () => {
+  it.each<[name: string, cert: () => string, key: () => string, flag: string, reason: string]>([
+    ['no file', () => inFolder('none'), () => one.keyFile, 'cert-file', 'there is no such file'],
+    ['a folder', () => authority.folder, () => one.keyFile, 'cert-file', 'EISDIR'],
+    ['a text', () => inFolder('text'), () => one.keyFile, 'cert-file', 'holds no certificate in PEM'],
+    ['a text as key', () => one.certFile, () => inFolder('text'), 'key-file', 'holds no private key in PEM'],
+    ['the key of another one', () => one.certFile, () => two.keyFile, 'key-file', 'is not the key of the certificate'],
+  ])('%s', (_, cert, key, flag, reason) => {
+    const peer = { 'peer-cert-file': cert(), 'peer-key-file': key() };
+    const problems = problemsOf(...SECURE, ...flags({ 'cert-file': cert(), 'key-file': key(), ...peer }));
+    const path = flag === 'cert-file' ? cert() : key();
+    expect(problems).toEqual([
+      expect.stringContaining(`--${flag}: ${path}: ${reason}`),
+      expect.stringContaining(`--peer-${flag}: ${path}: ${reason}`),
+    ]);
+  });
+
+  it('authorities and lists of revoked certificates, too', () => {
+    const own = { 'peer-cert-file': one.certFile, 'peer-key-file': one.keyFile };
+    expect(problemsOf(...flags({ ...own, 'peer-trusted-ca-file': inFolder('text') }))).toEqual([
+      `--peer-trusted-ca-file: ${inFolder('text')}: holds no certificate in PEM`,
+    ]);
+    expect(problemsOf(...flags({ ...own, 'peer-crl-file': authority.certFile }))).toEqual([
+      `--peer-crl-file: ${authority.certFile}: no revocation list`,
+    ]);
+    expect(problemsOf(...flags({ ...own, 'peer-crl-file': authority.crlFile }))).toEqual([]);
+  });
+});
+
+it('options that contradict each other stop it as well', () => {
+  expect(problemsOf('--tls-min-version=TLS1.3', '--tls-max-version=TLS1.2')).toEqual([
+    '--tls-max-version: is older than tls-min-version',
+  ]);
+  expect(problemsOf('--peer-cert-allowed-cn=a', '--peer-cert-allowed-hostname=b')).toEqual([
+    '--peer-cert-allowed-hostname: cannot be combined with peer-cert-allowed-cn',
+  ]);
+  expect(problemsOf('--auto-tls', '--data-dir=:memory:')).toEqual(['--auto-tls: needs a data directory on a disk']);
+});
+
+it('whose certificates are allowed means nothing where nobody has to show one, and a warning says so', () => {
+  const own = flags({ 'cert-file': one.certFile, 'key-file': one.keyFile });
+  const secure = ['--listen-client-urls=https://127.0.0.1:1', ...own];
+  const rule = 'nobody has to show a certificate there, because no authority is trusted';
+  const warnings = [`allowed names and revoked certificates keep nobody out in calls of clients: ${rule}`];
+  for (const option of [
+    'client-cert-allowed-cn=a',
+    'client-cert-allowed-hostname=a',
+    `client-crl-file=${authority.crlFile}`,
+  ]) {
+    expect(loadConfig([...secure, `--${option}`], {})).toMatchObject({ warnings });
+    expect(loadConfig([...secure, `--${option}`, `--trusted-ca-file=${authority.certFile}`], {})).toMatchObject({
+      warnings: [],
+    });
+    expect(loadConfig([...secure, `--${option}`, '--client-cert-auth'], {})).toMatchObject({ warnings: [] });
+  }
+});
+
+it('certificates that nobody is asked for in plain text give a warning', () => {
+  const rule = 'none of the addresses that this member listens on begins with https';
+  for (const option of ['client-cert-auth', 'client-cert-allowed-cn=a', `trusted-ca-file=${authority.certFile}`]) {
+    const warnings = [`no certificate is asked for in calls of clients: ${rule}`];
+    expect(loadConfig([`--${option}`], {})).toMatchObject({ warnings });
+    expect(loadConfig([`--peer-${option.replace('client-cert-allowed', 'cert-allowed')}`], {})).toMatchObject({
+      warnings: [`no certificate is asked for in calls of other members: ${rule}`],
+    });
+  }
+});
+
+it('a certificate that protects nothing gives a warning', () => {
+  const files = { 'cert-file': one.certFile, 'key-file': one.keyFile };
+  const peerFiles = { 'peer-cert-file': one.certFile, 'peer-key-file': one.keyFile };
+  const rule = 'none of the addresses that this member listens on begins with https';
+  expect(loadConfig(flags({ ...files, ...peerFiles }), {})).toMatchObject({
+    warnings: [
+      `${one.certFile} is not used for calls of clients: ${rule}`,
+      `${one.certFile} is not used for calls of other members: ${rule}`,
+    ],
+  });
+  expect(loadConfig([...SECURE, ...flags({ ...files, ...peerFiles })], {})).toMatchObject({ warnings: [] });
+});
+
+it('members that believe everybody give a warning, unless only this machine reaches them', () => {
+  const files = flags({ 'peer-cert-file': one.certFile, 'peer-key-file': one.keyFile });
+  const listening = ['--listen-peer-urls=https://0.0.0.0:2', '--initial-advertise-peer-urls=https://m1:2'];
+  const warnings = ['https://0.0.0.0:2 lets everybody speak as a member: set peer-trusted-ca-file'];
+  expect(loadConfig([...listening, ...files], {})).toMatchObject({ warnings });
+  const trusting = `--peer-trusted-ca-file=${authority.certFile}`;
+  expect(loadConfig([...listening, ...files, trusting], {})).toMatchObject({ warnings: [] });
+});

@@ -1,0 +1,29 @@
+import { execFile } from 'node:child_process';
+import { getPriority } from 'node:os';
+import { promisify } from 'node:util';
+import { expect, it } from 'vitest';
+import { mayRaisePriority } from '../../harness/priority.js';
+
+const MODULE = new URL('../../../server/host/thread-priority.ts', import.meta.url).href;
+
+/** The priority of a process of its own, after it was started with one and has called a function. */
+async function after(call: string, started = 0): Promise<number> {
+  const code = `
+    import { getPriority, setPriority } from 'node:os';
+    import * as priority from '${MODULE}';
+    if (${started} !== 0) setPriority(${started});
+    priority.${call}();
+    console.log(getPriority());`;
+  const node = ['--conditions=quorate-source', '--import', 'tsx', '--input-type=module', '--eval', code];
+  return Number((await promisify(execFile)(process.execPath, node)).stdout);
+}
+
+it.runIf(process.platform === 'linux' && getPriority() === 0)(
+  'whoever answers requests goes first where the system lets it, unless it was started with another priority',
+  async () => {
+    expect(await after('answerFirst')).toBe(mayRaisePriority() ? -10 : 0);
+    expect(await after('answerFirst', 7)).toBe(7);
+    expect(await after('letOthersGoFirst')).toBe(3);
+    if (mayRaisePriority()) expect(await after('letOthersGoFirst', -10)).toBe(0);
+  },
+);

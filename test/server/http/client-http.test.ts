@@ -1,0 +1,258 @@
+/** The port for clients, asked in HTTP: whoever speaks it, in whichever version, beside those who speak gRPC. */
+import { once } from 'node:events';
+import { Agent, get, type IncomingMessage } from 'node:http';
+import { connect as connectHttp2 } from 'node:http2';
+import { get as getSecurely, request as requestSecurely } from 'node:https';
+import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { createConfig } from '../../../server/config/config.js';
+import { systemClock } from '../../../server/lib/clock.js';
+import { endpointUrl } from '../../../server/lib/endpoint-url.js';
+import { silentLogger } from '../../../server/lib/logger.js';
+import { QuorateError } from '../../../server/lib/quorate-error.js';
+import { Certificates } from '../../../server/tls/certificates.js';
+import { Authority } from '../../harness/certificates.js';
+import { RawClient } from '../../harness/raw-client.js';
+import { type ClientPort, openPort } from './client-port.js';
+
+let port: ClientPort;
+
+beforeEach(async () => {
+  port = await openPort();
+});
+afterEach(() => port.close());
+
+describe('the port for clients', () => {
+  it('tells a person what there is, and a program which etcd it is like', async () => {
+    const { status, headers, body } = await port.ask('/');
+    expect([status, headers['content-type'], headers['x-content-type-options']]).toEqual([
+      200,
+      'text/plain; charset=utf-8',
+      'nosniff',
+    ]);
+    expect(body).toContain('/version');
+    expect(JSON.parse((await port.ask('/version')).body)).toHaveProperty('etcdcluster');
+    expect((await port.ask('/livez')).status).toBe(200);
+    expect((await port.ask('/nothing')).status).toBe(404);
+    expect((await port.ask('/version', { method: 'POST' })).status).toBe(405);
+  });
+
+  it('answers however slowly a request comes', async () => {
+    const request = 'GET /livez HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n';
+    expect(await port.raw(...request.split(''))).toMatch(/^HTTP\/1\.1 200 [^]*livez check passed\n$/);
+    // The first letters are those of HTTP/2.
+    expect(await port.raw('P', 'R', 'OPFIND / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n')).toMatch(
+      /^HTTP\/1\.1 405 /,
+    );
+  });
+
+  it('serves gRPC as before, also to who sends its first bytes one by one', async () => {
+    const client = new RawClient(`127.0.0.1:${port.port}`);
+    await client.call('/etcdserverpb.KV/Range', Buffer.from('\x0a\x01k', 'latin1'));
+    client.close();
+    const socket = connect(port.port, '127.0.0.1').setNoDelay(true);
+    for (const letter of 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0') {
+      await new Promise((resolve) => socket.write(Buffer.from(letter, 'latin1'), resolve));
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    const [settings] = (await once(socket, 'data')) as [Buffer];
+    expect(settings[3]).toBe(4);
+    socket.destroy();
+  });
+
+  it('answers in HTTP/2 as well', async () => {
+    const session = connectHttp2(port.url);
+    const ask = async (headers: Record<string, string>): Promise<readonly [unknown, string]> => {
+      const stream = session.request(headers);
+      stream.end();
+      const [answer] = (await once(stream, 'response')) as [Record<string, unknown>];
+      return [answer[':status'], await text(stream)];
+    };
+    expect(await ask({ ':path': '/livez' })).toEqual([200, expect.stringContaining('passed')]);
+    expect(await ask({ ':path': '/livez', ':method': 'HEAD' })).toEqual([200, '']);
+    expect(await ask({ ':path': '/', origin: 'http://elsewhere.example' })).toEqual([403, expect.anything()]);
+    expect(await ask({ ':path': '/', ':authority': 'elsewhere.example' })).toEqual([421, expect.anything()]);
+    session.close();
+  });
+
+  it('refuses headers that are too long', async () => {
+    expect((await port.ask('/livez', { headers: { x: 'x'.repeat(60_000) } })).status).toBe(200);
+    expect((await port.ask('/livez', { headers: { x: 'x'.repeat(66_000) } })).status).toBe(431);
+  });
+
+  it('closes connections that nobody uses when the member stops', async () => {
+    const agent = new Agent({ keepAlive: true });
+    const idle = await new Promise<{ readonly destroyed: boolean }>((resolve, reject) => {
+      get(`${port.url}/livez`, { agent }, (answer) => {
+        const { socket } = answer;
+        answer.resume();
+        answer.on('end', () => resolve(socket));
+      }).on('error', reject);
+    });
+    expect(idle.destroyed).toBe(false);
+    const begun = performance.now();
+    await port.server.stop(60_000);
+    await expect.poll(() => idle.destroyed).toBe(true);
+    expect(performance.now() - begun).toBeLessThan(30_000);
+    agent.destroy();
+  });
+});
+
+describe('pages of other sites', () => {
+  const origin = 'https://elsewhere.example';
+
+  it('are refused, whatever they ask for', async () => {
+    for (const method of ['GET', 'POST', 'OPTIONS'])
+      for (const path of ['/', '/version', '/v3/kv/put'])
+        expect((await port.ask(path, { method, headers: { origin } })).status).toBe(403);
+    expect((await port.ask('/', { headers: { origin: 'null' } })).status).toBe(403);
+    expect((await port.ask('/', { headers: { origin: port.url } })).status).toBe(200);
+  });
+
+  it('are refused under a name of their own that leads here', async () => {
+    const host = 'elsewhere.example:2379';
+    const refused = await port.ask('/', { headers: { host, origin: `http://${host}` } });
+    expect([refused.status, refused.body]).toEqual([
+      421,
+      expect.stringContaining('--host-whitelist=elsewhere.example'),
+    ]);
+    // Nothing that is worth keeping to oneself.
+    expect((await port.ask('/livez', { headers: { host } })).status).toBe(200);
+  });
+
+  it.each([
+    'localhost:1',
+    '127.0.0.1',
+    '[::1]:2379',
+    '[::1]',
+    'etcd:2379',
+    'q-0.q.default.svc.cluster.local.',
+    'Q.svc',
+  ])('cannot be behind the name %s', async (host) => {
+    expect((await port.ask('/', { headers: { host } })).status).toBe(200);
+  });
+
+  it('may ask, and programs may use other names, when they are listed', async () => {
+    const open = await openPort({ pages: { origins: [origin], hosts: ['Etcd.Example'] } });
+    const { status, headers } = await open.ask('/v3/kv/put', { method: 'OPTIONS', headers: { origin } });
+    expect(status).toBe(200);
+    expect(headers).toMatchObject({
+      'access-control-allow-origin': origin,
+      'access-control-allow-methods': 'POST, GET, OPTIONS, PUT, DELETE',
+      vary: 'origin',
+    });
+    expect((await open.ask('/', { headers: { origin: 'https://third.example' } })).status).toBe(403);
+    expect((await open.ask('/', { headers: { host: 'etcd.example:2379' } })).status).toBe(200);
+    expect((await open.ask('/')).headers).not.toHaveProperty('access-control-allow-origin');
+    await open.close();
+  });
+
+  it('may ask from everywhere with *', async () => {
+    const open = await openPort({ pages: { origins: ['*'], hosts: ['*'] } });
+    const { status, headers } = await open.ask('/', { headers: { origin, host: 'elsewhere.example' } });
+    expect([status, headers['access-control-allow-origin']]).toEqual([200, '*']);
+    await open.close();
+  });
+
+  it('cannot put words into the mouth of a member', async () => {
+    const refused = await port.ask('/', { headers: { origin: 'http://a;reboot' } });
+    expect([refused.status, refused.body]).toEqual([403, expect.not.stringContaining('reboot')]);
+    expect(refused.headers['x-content-type-options']).toBe('nosniff');
+  });
+
+  it('are named in the log', async () => {
+    const said: unknown[] = [];
+    const ignore = (): void => undefined;
+    const warn = (message: string, fields?: object): void => void said.push({ message, ...fields });
+    const open = await openPort({ logger: { debug: ignore, info: ignore, error: ignore, warn } });
+    for (let time = 0; time < 3; time += 1) await open.ask('/', { headers: { origin } });
+    expect(said).toEqual([
+      { message: 'caller refused', caller: '127.0.0.1', reason: expect.stringContaining(`--cors=${origin}`) },
+    ]);
+    await open.close();
+  });
+});
+
+describe('over TLS', () => {
+  async function open(options: object, hasUsers = false): Promise<ClientPort> {
+    const own = authority.issue('own');
+    const { clientTls: settings } = createConfig({
+      'listen-client-urls': 'https://127.0.0.1:0',
+      'cert-file': own.certFile,
+      'key-file': own.keyFile,
+      ...options,
+    });
+    const certificates = new Certificates({ settings, clock: systemClock, logger: silentLogger });
+    const secure = await openPort({ hasUsers, certificates, listen: [endpointUrl('127.0.0.1', 0, 'https')] });
+    return {
+      ...secure,
+      close: async () => {
+        certificates.close();
+        await secure.close();
+      },
+    };
+  }
+
+  /** What a client hears that speaks the one version or the other. */
+  async function heard(port: number, version: 'h2' | 'http/1.1'): Promise<readonly [unknown, string]> {
+    const url = `https://127.0.0.1:${port}`;
+    if (version === 'http/1.1') {
+      const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+        getSecurely(`${url}/livez`, { ca: authority.cert, agent: false }, resolve).on('error', reject);
+      });
+      return [answer.statusCode, await text(answer)];
+    }
+    const session = connectHttp2(url, { ca: authority.cert });
+    const stream = session.request({ ':path': '/livez' });
+    const [answer] = (await once(stream, 'response')) as [Record<string, unknown>];
+    const body = await text(stream);
+    session.destroy();
+    return [answer[':status'], body];
+  }
+
+  const authority = new Authority();
+
+  it('both versions are spoken', async () => {
+    const secure = await open({});
+    for (const version of ['http/1.1', 'h2'] as const)
+      expect(await heard(secure.port, version)).toEqual([200, expect.stringContaining('passed')]);
+    await secure.close();
+  });
+
+  it('who shows no certificate where one is wanted is told so', async () => {
+    const secure = await open({ 'trusted-ca-file': authority.certFile });
+    const refusal = expect.stringContaining('the client certificate is missing');
+    expect(await heard(secure.port, 'http/1.1')).toEqual([400, refusal]);
+    expect(await heard(secure.port, 'h2')).toEqual([403, refusal]);
+    await secure.close();
+  });
+
+  it('the name in a certificate says who asks', async () => {
+    const secure = await open({ 'trusted-ca-file': authority.certFile }, true);
+    const ask = async (name: string, path: string, body: object): Promise<readonly [unknown, string]> => {
+      const { cert, key } = authority.issue(name);
+      const asking = requestSecurely(`https://127.0.0.1:${secure.port}${path}`, {
+        ...{ method: 'POST', agent: false, ca: authority.cert, cert, key },
+      });
+      asking.end(JSON.stringify(body));
+      const [answer] = (await once(asking, 'response')) as [IncomingMessage];
+      return [answer.statusCode, await text(answer)];
+    };
+    await ask('root', '/v3/auth/user/add', { name: 'root', password: 'r' });
+    await ask('root', '/v3/auth/role/add', { name: 'root' });
+    await ask('root', '/v3/auth/user/grant', { user: 'root', role: 'root' });
+    expect(await ask('root', '/v3/auth/enable', {})).toEqual([200, expect.any(String)]);
+    expect((await ask('root', '/v3/auth/user/list', {}))[0]).toBe(200);
+    expect(await ask('alice', '/v3/auth/user/list', {})).toEqual([400, expect.stringContaining('user name is empty')]);
+    await secure.close();
+  });
+});
+
+it('does not call a write refused that may have happened, except where etcd does', async () => {
+  port.kv.put = () => Promise.reject(new QuorateError('OUTCOME_UNKNOWN', 'not decided in time'));
+  const gateway = await port.ask('/v3/kv/put', { method: 'POST', body: '{"key": "YQ=="}' });
+  const plain = await port.ask('/kv/a', { method: 'PUT', body: 'x' });
+  expect([gateway.status, plain.status]).toEqual([503, 504]);
+  expect(JSON.parse(gateway.body)).toMatchObject({ error: 'etcdserver: request timed out', code: 14 });
+});

@@ -1,0 +1,76 @@
+/** A real member in memory whose port for clients also speaks HTTP, and what asks it. */
+import { type IncomingHttpHeaders, request } from 'node:http';
+import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { systemClock } from '../../../server/lib/clock.js';
+import { type Logger, silentLogger } from '../../../server/lib/logger.js';
+import { ClientHttp } from '../../../server/http/client-http.js';
+import { ForeignPages, type ForeignPagesOptions } from '../../../server/http/origin-check.js';
+import { HttpDoor } from '../../../server/http/probe-server.js';
+import { type ServedMember, type ServedOptions, serveMember } from '../rpc/served-member.js';
+
+export interface Answered {
+  readonly status: number;
+  readonly headers: IncomingHttpHeaders;
+  readonly body: string;
+}
+
+export interface Asked {
+  readonly method?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string | Buffer;
+}
+
+export interface ClientPort extends ServedMember {
+  /** http://host:port */
+  readonly url: string;
+  ask(path: string, asked?: Asked): Promise<Answered>;
+  /** Bytes as they are, and all that comes back. */
+  raw(...pieces: readonly string[]): Promise<string>;
+}
+
+export interface PortOptions extends ServedOptions {
+  readonly pages?: Partial<ForeignPagesOptions>;
+  readonly logger?: Logger;
+}
+
+export async function openPort({ pages, logger = silentLogger, ...options }: PortOptions = {}): Promise<ClientPort> {
+  const { routes } = new HttpDoor(() => 0);
+  const rules = new ForeignPages({ origins: [], hosts: [], ...pages });
+  const served = await serveMember({
+    logger,
+    plainHttp: (door, leases) =>
+      new ClientHttp({ routes, pages: rules, door, leases, messageBytesMax: 2_097_152, clock: systemClock, logger }),
+    ...options,
+  });
+  const url = `http://127.0.0.1:${served.port}`;
+  return {
+    ...served,
+    url,
+    ask: (path, asked) => askOf(url + path, asked),
+    raw: async (...pieces) => {
+      const socket = connect(served.port, '127.0.0.1').setNoDelay(true);
+      const answer = text(socket);
+      for (const piece of pieces) {
+        await new Promise((resolve) => socket.write(piece, resolve));
+        // So that they arrive one by one.
+        await new Promise((resolve) => setImmediate(resolve));
+      }
+      return answer;
+    },
+  };
+}
+
+/** fetch() would not send every header. */
+function askOf(url: string, { method = 'GET', headers = {}, body }: Asked = {}): Promise<Answered> {
+  return new Promise((resolve, reject) => {
+    const asking = request(url, { method, headers, agent: false }, (answer) => {
+      text(answer).then(
+        (said) => resolve({ status: answer.statusCode ?? 0, headers: answer.headers, body: said }),
+        reject,
+      );
+    });
+    asking.on('error', reject);
+    asking.end(body);
+  });
+}

@@ -1,0 +1,188 @@
+/** JSON of etcd's gateway, compared with what the protobuf library makes of the same messages. */
+import { create, type DescField, type DescMessage, fromBinary, ScalarType, toBinary, toJson } from '@bufbuild/protobuf';
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { BadJson, messageFromJson } from '../../../server/http/gateway/json-request.js';
+import { JsonSplitter } from '../../../server/http/gateway/json-splitter.js';
+import { JsonText, jsonOf } from '../../../server/http/gateway/json-text.js';
+import { servedServices } from '../../../server/rpc/client-services.js';
+import { gatewayMethods } from '../../../server/http/gateway/methods.js';
+
+const methods = gatewayMethods();
+
+function typeOf(path: string, side: 'request' | 'response' = 'request'): DescMessage {
+  const type = methods.get(path)?.[side];
+  if (type === undefined) throw new Error(`no ${path}`);
+  return type;
+}
+
+function read(path: string, json: unknown): unknown {
+  const type = typeOf(path);
+  const bytes = messageFromJson(type, typeof json === 'string' ? json : JSON.stringify(json));
+  return toJson(type, fromBinary(type, bytes), { useProtoFieldName: true });
+}
+
+it('every call of etcd has a path, but for the one that etcd gives none', () => {
+  const called = new Set([...methods.values()].map(({ path }) => path));
+  const missing = servedServices
+    .filter(({ fullName }) => !fullName.startsWith('quorate.'))
+    .flatMap(({ fullName, methods: ours }) => Object.values(ours).map(({ name }) => `/${fullName}/${name}`))
+    .filter((path) => !called.has(path));
+  expect(missing).toEqual(['/etcdserverpb.KV/RangeStream']);
+});
+
+describe('a request', () => {
+  it('may use the names of the .proto files or camelCase, and has what it does not know left out', () => {
+    const asked = { key: 'Zm9v', range_end: 'Zm9w', keysOnly: true, nonsense: { a: [1] }, sort_order: 1, limit: null };
+    expect(read('/v3/kv/range', asked)).toEqual({
+      key: 'Zm9v',
+      range_end: 'Zm9w',
+      keys_only: true,
+      sort_order: 'ASCEND',
+    });
+    expect(read('/v3/kv/range', '')).toEqual({});
+  });
+
+  it('keeps every digit of a number', () => {
+    const id = '7587862094584023171';
+    expect(read('/v3/lease/revoke', `{"ID": ${id}}`)).toEqual({ ID: id });
+    expect(read('/v3/lease/revoke', { ID: id })).toEqual({ ID: id });
+    expect(read('/v3/lease/grant', '{"TTL":-5,"ID":-9223372036854775808}')).toEqual({
+      TTL: '-5',
+      ID: '-9223372036854775808',
+    });
+    // Not in texts.
+    const name = `a \\": ${id}, b \\\\`;
+    expect(read('/v3/auth/user/add', `{"name": "${name}", "password": "${id}"}`)).toEqual({
+      name: `a ": ${id}, b \\`,
+      password: id,
+    });
+  });
+
+  it('holds other messages', () => {
+    const txn = {
+      compare: [{ key: 'YQ==', target: 'MOD', result: 'EQUAL', mod_revision: 0 }],
+      success: [{ requestPut: { key: 'YQ==', value: 'Yg==', what: 1 } }, { request_txn: { failure: [] } }],
+    };
+    expect(read('/v3/kv/txn', txn)).toEqual({
+      compare: [{ key: 'YQ==', target: 'MOD', mod_revision: '0' }],
+      success: [{ request_put: { key: 'YQ==', value: 'Yg==' } }, { request_txn: {} }],
+    });
+  });
+
+  it.each([
+    ['{"key":"Zm9v"', 'JSON'],
+    ['hello', 'JSON'],
+    ['[]', 'RangeRequest'],
+    ['7', 'RangeRequest'],
+    ['{"key":12}', 'key'],
+    ['{"key":1700000000000000000}', 'key: 1700000000000000000 must be a string'],
+    ['{"key":"!"}', 'base64'],
+    ['{"limit":"x"}', 'limit'],
+    ['{"limit":1.5}', 'limit'],
+    ['{"limit":99999999999999999999}', 'limit'],
+    ['{"sort_order":"UP"}', 'sort_order: "UP" is none of NONE, ASCEND, DESCEND'],
+    ['{"serializable":"true"}', 'serializable'],
+    ['{"key":["YQ=="]}', 'key'],
+    [`{"key":${'{"a":'.repeat(100_000)}1${'}'.repeat(100_000)}}`, 'key'],
+  ])('%.60s is refused, and says why', (text, why) => {
+    const convert = (): unknown => messageFromJson(typeOf('/v3/kv/range'), text);
+    expect(convert).toThrow(BadJson);
+    expect(convert).toThrow(why);
+  });
+
+  it('that is nested too deeply stays so: the service says what its limit is', () => {
+    const depth = 50_000;
+    const deep = `${'{"success":[{"request_txn":'.repeat(depth)}{}${'}]}'.repeat(depth)}`;
+    expect(JSON.stringify(read('/v3/kv/txn', deep)).match(/request_txn/g)?.length).toBe(25);
+  });
+});
+
+describe('requests that follow each other', () => {
+  it('are found, wherever the bytes are cut', () => {
+    const one = fc.dictionary(fc.string(), fc.oneof(fc.string({ unit: 'grapheme' }), fc.constant({ '}"': ['{\\'] })));
+    fc.assert(
+      fc.property(fc.array(one), fc.integer({ min: 1, max: 9 }), (objects, size) => {
+        const bytes = Buffer.from(objects.map((object) => JSON.stringify(object)).join(' \n'));
+        const splitter = new JsonSplitter(1_000);
+        const found: string[] = [];
+        for (let at = 0; at < bytes.length; at += size) found.push(...splitter.add(bytes.subarray(at, at + size)));
+        splitter.end();
+        expect(found.map((text) => JSON.parse(text) as unknown)).toEqual(objects.map((object) => ({ ...object })));
+      }),
+    );
+  });
+
+  it('are objects of a bounded length, and whole', () => {
+    expect(() => new JsonSplitter(9).add(Buffer.from('{} 7'))).toThrow('cannot begin with "7"');
+    expect(() => new JsonSplitter(9).add(Buffer.from('{"a":"bcde'))).toThrow('at most 9 bytes');
+    const splitter = new JsonSplitter(9);
+    expect(splitter.add(Buffer.from('{}{"a"'))).toEqual(['{}']);
+    expect(() => splitter.end()).toThrow('unexpected end');
+  });
+});
+
+describe('an answer', () => {
+  const scalars: Partial<Record<ScalarType, fc.Arbitrary<unknown>>> = {
+    [ScalarType.INT64]: fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
+    [ScalarType.UINT64]: fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }),
+    [ScalarType.UINT32]: fc.nat(),
+    [ScalarType.BOOL]: fc.boolean(),
+    [ScalarType.STRING]: fc.string({ unit: 'grapheme' }),
+    [ScalarType.BYTES]: fc.uint8Array({ maxLength: 20 }),
+  };
+
+  function value(field: DescField, depth: number): fc.Arbitrary<unknown> {
+    if (field.message !== undefined) return message(field.message, depth + 1);
+    if (field.enum !== undefined) return fc.constantFrom(...field.enum.values.map(({ number }) => number), 77);
+    const any = scalars[field.scalar ?? ScalarType.DOUBLE];
+    if (any === undefined) throw new Error(`no values for ${field.name}`);
+    return fc.oneof(any, fc.constant(field.scalar === ScalarType.INT64 ? 0n : undefined));
+  }
+
+  function message(type: DescMessage, depth = 0): fc.Arbitrary<unknown> {
+    const fields = type.members.flatMap((member): [string, fc.Arbitrary<unknown>][] => {
+      if (member.kind === 'oneof') {
+        const kinds = member.fields.filter((field) => depth < 3 || field.message === undefined);
+        if (kinds.length === 0) return [];
+        const one = kinds.map((field) =>
+          value(field, depth).map((is) => (is === undefined ? undefined : { case: field.localName, value: is })),
+        );
+        return [[member.localName, fc.oneof(...one)]];
+      }
+      if (member.message !== undefined && depth >= 3) return [];
+      const one = value(member, depth);
+      const list = fc.array(
+        one.filter((is) => is !== undefined),
+        { maxLength: 3 },
+      );
+      return [[member.localName, member.fieldKind === 'list' ? list : one]];
+    });
+    return fc.record(Object.fromEntries(fields), { requiredKeys: [] }).map((init) => create(type, init as never));
+  }
+
+  it.each([...methods.keys()])('of %s is what the library writes, in pieces of any size', (path) => {
+    const type = typeOf(path, 'response');
+    fc.assert(
+      fc.property(message(type), fc.integer({ min: 1, max: 50 }), (any, length) => {
+        const bytes = toBinary(type, any as never);
+        const text = new JsonText(type, bytes);
+        const pieces: string[] = [];
+        for (let piece = text.next(length); piece !== undefined; piece = text.next(length)) pieces.push(piece);
+        expect(JSON.parse(pieces.join(''))).toEqual(toJson(type, any as never, { useProtoFieldName: true }));
+        expect(jsonOf(type, bytes)).toBe(pieces.join(''));
+      }),
+      { numRuns: 30 },
+    );
+  });
+
+  it('is written in pieces, however many keys it has', () => {
+    const type = typeOf('/v3/kv/range', 'response');
+    const kvs = Array.from({ length: 5_000 }, () => ({ key: Buffer.alloc(30), value: Buffer.alloc(99) }));
+    const text = new JsonText(type, toBinary(type, create(type, { kvs } as never)));
+    const lengths: number[] = [];
+    for (let piece = text.next(1_000); piece !== undefined; piece = text.next(1_000)) lengths.push(piece.length);
+    expect(Math.max(...lengths)).toBeLessThan(1_200);
+    expect(lengths.length).toBeGreaterThan(800);
+  });
+});

@@ -1,0 +1,320 @@
+/** etcd's JSON gateway on a real member: calls, streams, their failures and their ends. */
+import { once } from 'node:events';
+import { type ClientRequest, type IncomingMessage, request } from 'node:http';
+import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { WebSocket } from 'ws';
+import { CallMeasures } from '../../../server/stats/call-stats.js';
+import { type Answered, type ClientPort, openPort } from './client-port.js';
+
+let port: ClientPort;
+
+beforeEach(async () => {
+  port = await openPort({ hasUsers: true });
+});
+afterEach(() => port.close());
+
+const base64 = (plain: string): string => Buffer.from(plain).toString('base64');
+
+async function call(path: string, body: unknown = {}, headers = {}): Promise<Answered & { readonly json: unknown }> {
+  const answer = await port.ask(path, { method: 'POST', body: JSON.stringify(body), headers });
+  return { ...answer, json: JSON.parse(answer.body) };
+}
+
+function put(key: string, value: string): Promise<{ readonly json: unknown }> {
+  return call('/v3/kv/put', { key: base64(key), value: base64(value) });
+}
+
+/** A request whose answer goes on: its chunks as they come. */
+class Streamed {
+  readonly chunks: string[] = [];
+  readonly #asking: ClientRequest;
+  readonly answer: Promise<IncomingMessage>;
+
+  constructor(path: string, headers = {}) {
+    this.#asking = request(port.url + path, { method: 'POST', agent: false, headers });
+    this.#asking.on('error', () => undefined);
+    this.answer = once(this.#asking, 'response').then(([answer]: unknown[]) => {
+      const incoming = answer as IncomingMessage;
+      incoming.on('data', (chunk: Buffer) => this.chunks.push(chunk.toString()));
+      incoming.on('error', () => undefined);
+      return incoming;
+    });
+    // Some hang up before there is one.
+    this.answer.catch(() => undefined);
+  }
+
+  say(body: unknown): this {
+    this.#asking.write(typeof body === 'string' ? body : JSON.stringify(body));
+    return this;
+  }
+
+  end(): this {
+    this.#asking.end();
+    return this;
+  }
+
+  hangUp(): void {
+    this.#asking.destroy();
+  }
+
+  get results(): readonly unknown[] {
+    return this.chunks.map((chunk) => JSON.parse(chunk) as unknown);
+  }
+}
+
+describe('a call', () => {
+  it('is answered as gRPC answers it, in JSON', async () => {
+    expect((await put('a', '1')).json).toEqual({
+      header: { cluster_id: '193', member_id: '1', revision: '2', raft_term: expect.any(String) },
+    });
+    const { status, headers, json } = await call('/v3beta/kv/range', { key: base64('a') });
+    expect([status, headers['content-type'], headers['grpc-metadata-content-type']]).toEqual([
+      200,
+      'application/json',
+      'application/grpc',
+    ]);
+    expect(json).toMatchObject({
+      kvs: [{ key: base64('a'), create_revision: '2', mod_revision: '2', version: '1', value: base64('1') }],
+      count: '1',
+    });
+  });
+
+  it('names its trace in the header that browsers and libraries send', async () => {
+    const measures = new CallMeasures();
+    const traces: unknown[] = [];
+    measures.onSlow(0, ({ name, origin }) => traces.push([name, origin.traceparent?.()]));
+    const traced = await openPort({ measures });
+    const traceparent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
+    await traced.ask('/v3/kv/range', { method: 'POST', headers: { traceparent }, body: '{"key":"aw=="}' });
+    await traced.close();
+    expect(traces).toContainEqual(['/etcdserverpb.KV/Range', traceparent]);
+  });
+
+  it('that fails has the text of etcd, the number of gRPC and the status of HTTP', async () => {
+    const missing = await call('/v3/lease/revoke', { ID: 5 });
+    const error = 'etcdserver: requested lease not found';
+    expect([missing.status, missing.json]).toEqual([404, { error, message: error, code: 5 }]);
+    expect(missing.headers['grpc-metadata-quorate-code']).toBe('LEASE_NOT_FOUND');
+    expect((await call('/v3/kv/range')).status).toBe(400);
+    expect((await call('/v3/auth/authenticate', { name: 'a', password: 'b' })).status).toBe(412);
+    expect((await call('/v3/kv/range', { key: 7 })).json).toMatchObject({ code: 3 });
+  });
+
+  it.each([16, 100, 1_000, 50_000])('with transactions nested %i deep is told the limit', async (depth) => {
+    const body = `${'{"success":[{"request_txn":'.repeat(depth)}{}${'}]}'.repeat(depth)}`;
+    const refused = await port.ask('/v3/kv/txn', { method: 'POST', body });
+    expect(refused.headers['grpc-metadata-quorate-code']).toBe('TXN_TOO_DEEP');
+    expect(refused.body).toContain('deeper than 16 levels');
+  });
+
+  it('takes POST, known paths and bodies of a bounded length', async () => {
+    expect((await port.ask('/v3/kv/range')).status).toBe(405);
+    expect((await port.ask('/v3/kv/ranges', { method: 'POST' })).status).toBe(404);
+    const long = await port.ask('/v3/kv/put', { method: 'POST', body: `{"value":"${'A'.repeat(5_000_000)}"}` });
+    expect([long.status, long.body]).toEqual([429, expect.stringContaining('4194304')]);
+  });
+
+  it('has at most as many bytes as over gRPC', async () => {
+    const put = (bytes: number): Promise<unknown> =>
+      call('/v3/kv/put', { key: base64('a'), value: base64('x'.repeat(bytes - 7)) }).then(({ status, json }) => [
+        status,
+        (json as { readonly message: string }).message,
+      ]);
+    expect(await put(2_097_152)).toEqual([400, 'etcdserver: request is too large']);
+    expect(await put(2_097_153)).toEqual([429, 'Received message larger than max (2097153 vs 2097152)']);
+  });
+
+  it('may have a time limit', async () => {
+    await call('/v3/lock/lock', { name: base64('l') });
+    const late = await call('/v3/lock/lock', { name: base64('l') }, { 'grpc-timeout': '50m' });
+    expect([late.status, late.json]).toMatchObject([504, { code: 4 }]);
+    expect((await call('/v3/kv/range', { key: base64('a') }, { 'grpc-timeout': 'soon' })).status).toBe(400);
+  });
+
+  it('may come from a client that would like HTTP/2', async () => {
+    const body = JSON.stringify({ key: base64('a') });
+    const headers = `Host: a\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABkAAQAAP__\r\n`;
+    const socket = connect(port.port, '127.0.0.1');
+    socket.write(`POST /v3/kv/range HTTP/1.1\r\n${headers}Content-Length: ${body.length}\r\n\r\n${body.slice(0, 5)}`);
+    socket.write(body.slice(5));
+    const [answer] = (await once(socket, 'data')) as [Buffer];
+    expect(answer.toString()).toMatch(/^HTTP\/1\.1 200 [^]*"revision":"1"/);
+    socket.destroy();
+  });
+
+  it('answers much in many pieces', async () => {
+    const value = 'x'.repeat(100_000);
+    for (let key = 0; key < 20; key += 1) await put(`big${key}`, value);
+    const { json, headers } = await call('/v3/kv/range', { key: base64('big'), range_end: base64('bih') });
+    expect(headers['transfer-encoding']).toBe('chunked');
+    const { kvs } = json as { readonly kvs: readonly { readonly value: string }[] };
+    expect(kvs).toHaveLength(20);
+    expect(kvs.every((kv) => kv.value === base64(value))).toBe(true);
+  });
+
+  it('has the rights of its token, however it is sent', async () => {
+    await call('/v3/auth/user/add', { name: 'root', password: 'r' });
+    await call('/v3/auth/role/add', { name: 'root' });
+    await call('/v3/auth/user/grant', { user: 'root', role: 'root' });
+    await call('/v3/auth/enable');
+    const refused = await call('/v3/kv/range', { key: base64('a') });
+    expect([refused.status, refused.json]).toMatchObject([400, { error: 'etcdserver: user name is empty' }]);
+    const { token } = (await call('/v3/auth/authenticate', { name: 'root', password: 'r' })).json as { token: string };
+    for (const authorization of [token, `Bearer ${token}`])
+      expect((await call('/v3/kv/range', { key: base64('a') }, { authorization })).status).toBe(200);
+    expect((await call('/v3/kv/range', { key: base64('a') }, { authorization: 'wrong' })).status).toBe(401);
+  });
+});
+
+describe('a stream', () => {
+  it('tells each message in a chunk of its own, and goes on when the request has ended', async () => {
+    const watch = new Streamed('/v3/watch').say({ create_request: { key: base64('a') } }).end();
+    await watch.answer;
+    await put('a', '1');
+    await put('a', '2');
+    await expect.poll(() => watch.chunks.length).toBe(3);
+    expect(watch.chunks.every((chunk) => chunk.endsWith('}\n'))).toBe(true);
+    expect(watch.results).toMatchObject([
+      { result: { created: true } },
+      { result: { events: [{ kv: { value: base64('1') } }] } },
+      { result: { events: [{ kv: { value: base64('2') } }] } },
+    ]);
+    watch.hangUp();
+  });
+
+  it('takes further requests while it answers', async () => {
+    const watch = new Streamed('/v3/watch').say({ create_request: { key: base64('a') } });
+    await watch.answer;
+    watch.say('{"create_request":{"key":"').say('Yg=="}} {"cancel_request":{"watch_id":0}}');
+    await expect
+      .poll(() => watch.results)
+      .toMatchObject([
+        { result: { created: true } },
+        { result: { created: true, watch_id: '1' } },
+        { result: { canceled: true } },
+      ]);
+    watch.hangUp();
+  });
+
+  it('of renewals ends after the last answer', async () => {
+    await call('/v3/lease/grant', { ID: 5, TTL: 60 });
+    const { status, body } = await port.ask('/v3/lease/keepalive', { method: 'POST', body: '{"ID":5}{"ID":"6"}' });
+    expect(status).toBe(200);
+    const [held, lost] = body
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line) as { readonly result: unknown });
+    expect(held?.result).toMatchObject({ ID: '5', TTL: '60' });
+    expect(lost?.result).toMatchObject({ ID: '6' });
+    expect(lost?.result).not.toHaveProperty('TTL');
+  });
+
+  it('with one request has one answer or many', async () => {
+    const backup = await port.ask('/v3/maintenance/snapshot', { method: 'POST', body: '' });
+    const blobs = backup.body
+      .trim()
+      .split('\n')
+      .map((line) => (JSON.parse(line) as { result: { blob: string } }).result.blob);
+    expect(Buffer.concat(blobs.map((blob) => Buffer.from(blob, 'base64'))).length).toBeGreaterThan(4_096);
+    const observer = new Streamed('/v3/election/observe').say({ name: base64('e') }).end();
+    await call('/v3/election/campaign', { name: base64('e'), value: base64('me') });
+    await observer.answer;
+    await expect.poll(() => observer.results).toMatchObject([{ result: { kv: { value: base64('me') } } }]);
+    observer.hangUp();
+  });
+
+  it('that cannot begin, or not go on, says why', async () => {
+    expect((await port.ask('/v3/watch', { method: 'POST', body: 'x' })).status).toBe(400);
+    expect((await port.ask('/v3/watch', { method: 'POST', body: '{"create_request":' })).status).toBe(400);
+    const watch = new Streamed('/v3/watch').say({ create_request: { key: base64('a') } });
+    await watch.answer;
+    watch.say('nonsense');
+    await expect
+      .poll(() => watch.results.at(-1))
+      .toEqual({
+        error: { grpc_code: 3, code: 3, http_code: 400, http_status: 'Bad Request', message: expect.any(String) },
+      });
+    const alone = await openPort({ voters: 3 });
+    const headers = { 'grpc-metadata-hasleader': 'true' };
+    const { status, body } = await alone.ask('/v3/watch', { method: 'POST', body: '{}', headers });
+    expect([status, JSON.parse(body)]).toMatchObject([503, { error: { code: 14, message: 'etcdserver: no leader' } }]);
+    await alone.close();
+  });
+
+  it('is over for the member when its client has gone', async () => {
+    const lock = { name: base64('l') };
+    await call('/v3/lock/lock', lock);
+    const waiting = new Streamed('/v3/lock/lock').say(lock).end();
+    const keys = async (): Promise<unknown> =>
+      ((await call('/v3/kv/range', { key: base64('l/'), range_end: base64('l0') })).json as { count: string }).count;
+    await expect.poll(keys).toBe('2');
+    waiting.hangUp();
+    await expect.poll(keys).toBe('1');
+  });
+
+  it('ends with the member, and says so', async () => {
+    const watch = new Streamed('/v3/watch').say({ create_request: { key: base64('a') } }).end();
+    await watch.answer;
+    await port.server.stop(5_000);
+    expect(watch.results.at(-1)).toMatchObject({ error: { code: 14, http_code: 503 } });
+  });
+});
+
+describe('a WebSocket', () => {
+  const opened: WebSocket[] = [];
+  afterEach(() => {
+    for (const socket of opened.splice(0)) socket.terminate();
+  });
+
+  function open(path: string, protocols: string[] = [], options = {}): { socket: WebSocket; heard: unknown[] } {
+    const socket = new WebSocket(`ws://127.0.0.1:${port.port}${path}`, protocols, options);
+    opened.push(socket);
+    const heard: unknown[] = [];
+    socket.on('message', (data: Buffer) => heard.push(JSON.parse(data.toString())));
+    socket.on('error', (error) => heard.push(error.message));
+    return { socket, heard };
+  }
+
+  it('carries a stream, an object in each frame', async () => {
+    const { socket, heard } = open('/v3/watch');
+    await once(socket, 'open');
+    socket.send(JSON.stringify({ create_request: { key: base64('a') } }));
+    await expect.poll(() => heard.length).toBe(1);
+    await put('a', '1');
+    await expect.poll(() => heard[1]).toMatchObject({ result: { events: [{ kv: { value: base64('1') } }] } });
+    socket.send('nonsense');
+    const [code] = (await once(socket, 'close')) as [number];
+    expect(code).toBe(1_007);
+    expect(heard.at(-1)).toMatchObject({ error: { code: 3 } });
+  });
+
+  it('may name its token as a protocol', async () => {
+    const { socket } = open('/v3/lease/keepalive', ['Bearer', 'abc.1']);
+    await once(socket, 'open');
+    expect(socket.protocol).toBe('Bearer');
+  });
+
+  it('is for streams, and not for pages of other sites', async () => {
+    for (const [path, options, status] of [
+      ['/v3/kv/put', {}, 404],
+      ['/', {}, 404],
+      ['/v3/watch', { origin: 'https://elsewhere.example' }, 403],
+      ['/v3/watch', { headers: { host: 'elsewhere.example' } }, 421],
+    ] as const) {
+      const { heard } = open(path, [], options);
+      await expect.poll(() => heard).toEqual([`Unexpected server response: ${status}`]);
+    }
+  });
+});
+
+it('a client that has not read its answer holds what it may hold', async () => {
+  const socket = connect(port.port, '127.0.0.1');
+  await put('a', 'x'.repeat(1_000_000));
+  const body = JSON.stringify({ key: base64('a') });
+  socket.write(
+    `POST /v3/kv/range HTTP/1.1\r\nHost: a\r\nConnection: close\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
+  );
+  expect(await text(socket)).toContain('"count":"1"');
+});

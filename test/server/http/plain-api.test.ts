@@ -1,0 +1,498 @@
+/** Keys, watches and locks for people with curl, on a real member. */
+import { once } from 'node:events';
+import { type ClientRequest, get, type IncomingMessage, request } from 'node:http';
+import { connect } from 'node:net';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { connect as connectClient } from '../../../client/index.js';
+import { systemClock } from '../../../server/lib/clock.js';
+import { QuorateError } from '../../../server/lib/quorate-error.js';
+import { NodeGrantMember } from '../../../server/member/grant-member.js';
+import { CLUSTER_TIME_PERIOD_MS } from '../../../server/state/session/session-limits.js';
+import { acquire } from '../state/grant-wishes.js';
+import { type Answered, type ClientPort, openPort } from './client-port.js';
+
+let port: ClientPort;
+
+beforeEach(async () => {
+  port = await openPort({ hasUsers: true });
+});
+afterEach(() => port.close());
+
+function put(path: string, body: string | Buffer, headers = {}): Promise<Answered> {
+  return port.ask(path, { method: 'PUT', body, headers });
+}
+
+const JSON_WANTED = { accept: 'application/json' };
+
+async function json(path: string, method = 'GET'): Promise<unknown> {
+  const { status, body } = await port.ask(path, { method, headers: JSON_WANTED });
+  expect([status, body]).toEqual([200, expect.any(String)]);
+  return JSON.parse(body);
+}
+
+describe('a key', () => {
+  it('is written, read and deleted as it is', async () => {
+    const written = await put('/kv/app%2Fname', 'a value\n');
+    expect([written.status, written.headers.etag]).toEqual([204, '"2"']);
+    const { status, headers, body } = await port.ask('/kv/app/name');
+    expect([status, body, headers.etag, headers['quorate-revision']]).toEqual([200, 'a value\n', '"2"', '2']);
+    expect([headers['content-type'], headers['x-content-type-options']]).toEqual([
+      'application/octet-stream',
+      'nosniff',
+    ]);
+    expect((await port.ask('/kv/app/name', { headers: { 'if-none-match': '"2"' } })).status).toBe(304);
+    expect((await port.ask('/kv/app/name', { method: 'HEAD' })).headers['content-length']).toBe('8');
+    expect((await port.ask('/kv/app/name', { method: 'DELETE' })).status).toBe(204);
+    expect((await port.ask('/kv/app/name', { method: 'DELETE' })).status).toBe(404);
+    expect((await port.ask('/kv/app/name')).status).toBe(404);
+    expect((await port.ask('/kv/app/name?rev=2')).body).toBe('a value\n');
+  });
+
+  it('that is too large is refused, also to a caller that sends all of it before it listens', async () => {
+    const socket = connect(port.port, '127.0.0.1').pause();
+    const half = Buffer.alloc(2_500_000);
+    const write = (bytes: string | Buffer): Promise<unknown> => new Promise((done) => socket.write(bytes, done));
+    await write(`PUT /kv/a HTTP/1.1\r\nhost: ${new URL(port.url).host}\r\ncontent-length: ${2 * half.length}\r\n\r\n`);
+    await write(half);
+    await new Promise((done) => setTimeout(done, 200));
+    await write(half);
+    const [answer] = await once(socket.resume(), 'data');
+    expect(String(answer)).toMatch(/^HTTP\/1.1 413 /);
+    socket.destroy();
+  });
+
+  it('beyond the limit of a write is told how large it was, and what the limit is', async () => {
+    const { status, body } = await port.ask('/kv/a', { method: 'PUT', body: Buffer.alloc(1_600_000) });
+    expect(status).toBe(400);
+    expect(body).toMatch(/^etcdserver: request is too large: 16\d{5} bytes, at most 1572864\n$/);
+  });
+
+  it('is not replaced by a part of a value', async () => {
+    await put('/kv/a', 'whole');
+    const { status, body } = await put('/kv/a', 'le', { 'content-range': 'bytes 3-4/5' });
+    expect([status, body]).toEqual([400, 'Content-Range: a value is written as a whole, not in parts\n']);
+    expect((await port.ask('/kv/a')).body).toBe('whole');
+  });
+
+  it('may be any bytes, and says so in JSON', async () => {
+    await put('/kv/%2F%2fslash%00%ff', Buffer.of(0xff, 0));
+    expect(await json('/kv///slash%00%FF')).toEqual({
+      key_base64: Buffer.from('//slash\0\xff', 'latin1').toString('base64'),
+      value_base64: '/wA=',
+      create_revision: 2,
+      mod_revision: 2,
+      version: 1,
+    });
+    await put('/kv/grün?ttl=60', 'ä');
+    expect(await json('/kv/gr%C3%BCn')).toMatchObject({
+      key: 'grün',
+      value: 'ä',
+      lease: expect.stringMatching(/^[0-9a-f]+$/),
+    });
+  });
+
+  it('is changed only where its tag is the expected one', async () => {
+    const absent = { 'if-none-match': '*' };
+    expect((await put('/kv/a', '1', absent)).headers.etag).toBe('"2"');
+    const refused = await put('/kv/a', '2', absent);
+    expect([refused.status, refused.headers.etag]).toEqual([412, '"2"']);
+    expect((await put('/kv/a', '2', { 'if-match': '"2"' })).headers.etag).toBe('"3"');
+    for (const tag of ['"2"', 'W/"2"', '2']) expect((await put('/kv/a', '3', { 'if-match': tag })).status).toBe(412);
+    expect((await put('/kv/b', '3', { 'if-match': '*' })).status).toBe(412);
+    expect((await port.ask('/kv/a', { method: 'DELETE', headers: { 'if-match': '"2"' } })).status).toBe(412);
+    expect((await port.ask('/kv/a', { method: 'DELETE', headers: { 'if-match': 'W/"3"' } })).status).toBe(204);
+  });
+
+  it('is read as the requests before on the same connection have left it', async () => {
+    const head = `HTTP/1.1\r\nhost: ${new URL(port.url).host}\r\n`;
+    const puts = Array.from({ length: 300 }, (_, at) => `PUT /kv/a?ttl=60 ${head}content-length: 3\r\n\r\n${100 + at}`);
+    const answers = await port.raw(`${puts.join('')}GET /kv/a ${head}connection: close\r\n\r\n`);
+    expect(answers.match(/^HTTP\/1.1 204/gm)).toHaveLength(300);
+    expect(answers).toMatch(/\r\n\r\n399$/);
+  });
+
+  it('leaves no lease behind where it was not written', async () => {
+    await put('/kv/a', '1');
+    expect((await put('/kv/a?ttl=60', '1', { 'if-none-match': '*' })).status).toBe(412);
+    expect((await put('/kv/a?ttl=3600', 'x'.repeat(1_600_000))).status).toBe(400);
+    await expect.poll(async () => (await port.leases.leases()).ids).toEqual([]);
+  });
+
+  it.each([
+    ['GET', '/kv/', 'name a key'],
+    ['GET', '/kv/a?revision=5', 'the parameter "revision" is unknown: there are rev'],
+    ['GET', '/kv/a?rev=x', 'rev: "x" is no integer from 1 to'],
+    ['GET', '/kv/a%2', 'no percent-encoding'],
+    ['PUT', '/kv/a?ttl=0', 'ttl: "0" is no integer'],
+    ['PUT', '/kv/a?lease=xyz', 'is no id in hexadecimal'],
+    ['PUT', '/kv/a?lease=5&ttl=5', 'not both'],
+    ['GET', '/watch/', 'name a key'],
+    ['GET', '/kv/a?list&delimiter=', 'delimiter: must not be empty'],
+    ['GET', '/kv/a?list&after=b', 'after: must begin with the prefix'],
+    ['DELETE', '/locks/a', 'lease: is needed'],
+    ['POST', '/locks/a?wait=-1', 'wait: "-1" is no integer'],
+  ])('%s %s is refused, and says why', async (method, path, why) => {
+    const { status, body } = await port.ask(path, { method });
+    expect([status, body]).toEqual([400, expect.stringContaining(why)]);
+  });
+
+  it('is refused with the errors of the member', async () => {
+    expect((await put('/kv/a?lease=5', '1')).status).toBe(404);
+    const future = await port.ask('/kv/a?rev=99');
+    expect([future.status, future.headers['quorate-code']]).toEqual([400, 'FUTURE_REVISION']);
+    expect((await port.ask('/kv/a', { method: 'POST' })).headers.allow).toBe('GET, HEAD, PUT, DELETE');
+    expect((await put('/kv/a', 'x'.repeat(1_600_000))).status).toBe(400);
+  });
+});
+
+describe('a list', () => {
+  beforeEach(async () => {
+    for (const key of ['a', 'b/1', 'b/2', 'b/3/x', 'c/1', 'd']) await put(`/kv/${key}`, `of ${key}`);
+  });
+
+  it('has the keys that begin with a prefix, a line each', async () => {
+    const { body } = await port.ask('/kv/b/?list&keys=only');
+    expect(body.split('\n')).toEqual([
+      '{"revision":7,"entries":[',
+      '{"key":"b/1","create_revision":3,"mod_revision":3,"version":1},',
+      '{"key":"b/2","create_revision":4,"mod_revision":4,"version":1},',
+      '{"key":"b/3/x","create_revision":5,"mod_revision":5,"version":1}',
+      ']}',
+      '',
+    ]);
+    expect(await json('/kv/none?list')).toEqual({ revision: 7, entries: [] });
+  });
+
+  it.each(['', '&delimiter=/'])('goes on where it ended%s', async (more) => {
+    const whole = (await json(`/kv/?list${more}`)) as { readonly entries: unknown[] };
+    const entries: unknown[] = [];
+    let after = '';
+    for (let pages = 0; pages < 10; pages += 1) {
+      const page = (await json(`/kv/?list&limit=1${more}${after}`)) as { entries: unknown[]; next?: string };
+      entries.push(...page.entries);
+      if (page.next === undefined) break;
+      after = `&after=${page.next}`;
+    }
+    expect(entries).toEqual(whole.entries);
+    expect(entries).toHaveLength(more === '' ? 6 : 4);
+  });
+
+  it('counts what is in folders', async () => {
+    expect(await json('/kv/?list&delimiter=/')).toMatchObject({
+      entries: [{ key: 'a', value: 'of a' }, { folder: 'b/', count: 3 }, { folder: 'c/', count: 1 }, { key: 'd' }],
+    });
+    // More than is read at once.
+    for (let first = 0; first < 1_200; first += 100) {
+      const success = Array.from({ length: 100 }, (_, at) => ({
+        request_put: { key: Buffer.from(`b/3/${first + at}`).toString('base64') },
+      }));
+      await port.ask('/v3/kv/txn', { method: 'POST', body: JSON.stringify({ success }) });
+    }
+    expect(await json('/kv/b/?list&delimiter=/&limit=3&keys=only')).toMatchObject({
+      entries: [{ key: 'b/1' }, { key: 'b/2' }, { folder: 'b/3/', count: 1_201 }],
+    });
+  });
+});
+
+/** Server-sent events as they come. */
+class Events {
+  readonly answer: Promise<IncomingMessage>;
+  readonly #asking: ClientRequest;
+  #text = '';
+
+  constructor(path: string, headers = {}) {
+    this.#asking = get(port.url + path, { headers, agent: false });
+    this.#asking.on('error', () => undefined);
+    this.answer = once(this.#asking, 'response').then(([answer]: unknown[]) => {
+      const incoming = answer as IncomingMessage;
+      incoming.on('data', (chunk: Buffer) => {
+        this.#text += chunk.toString();
+      });
+      incoming.on('error', () => undefined);
+      return incoming;
+    });
+  }
+
+  /** What stands before the data, and of the data the key and the value. */
+  get told(): readonly string[] {
+    return this.#text
+      .split('\n\n')
+      .slice(0, -1)
+      .map((block) => {
+        const [, data = '{}'] = /^data: (.*)$/m.exec(block) ?? [];
+        const { key, value, compact_revision: compacted } = JSON.parse(data) as Record<string, string | undefined>;
+        return [
+          ...block
+            .replace(/^data: .*$/m, '')
+            .trim()
+            .split('\n'),
+          key,
+          value,
+          compacted,
+        ]
+          .filter((part) => part !== undefined)
+          .join(' ');
+      });
+  }
+
+  end(): void {
+    this.#asking.destroy();
+  }
+}
+
+describe('a watch', () => {
+  it('tells each change, and where to go on', async () => {
+    await put('/kv/a', '1');
+    const events = new Events('/watch/a?prefix');
+    expect((await events.answer).headers['content-type']).toBe('text/event-stream');
+    await put('/kv/a', '2');
+    await put('/kv/ab', '3');
+    await port.ask('/kv/a', { method: 'DELETE' });
+    await expect
+      .poll(() => events.told)
+      .toEqual(['id: 2', 'event: put id: 3 a 2', 'event: put id: 4 ab 3', 'event: delete id: 5 a']);
+    events.end();
+    const again = new Events('/watch/a', { 'last-event-id': '2' });
+    await expect.poll(() => again.told).toEqual(['id: 2', 'event: put id: 3 a 2', 'event: delete id: 5 a']);
+    again.end();
+  });
+
+  it('names a revision after the last change of it only', async () => {
+    const puts = ['x', 'y'].map((key) => ({ request_put: { key: Buffer.from(key).toString('base64') } }));
+    await port.ask('/v3/kv/txn', { method: 'POST', body: JSON.stringify({ success: puts }) });
+    const events = new Events('/watch/?prefix&rev=1');
+    await expect.poll(() => events.told).toEqual(['id: 0', 'event: put x ', 'event: put id: 2 y ']);
+    events.end();
+  });
+
+  it('says what it has missed, and goes on', async () => {
+    for (const value of ['1', '2', '3']) await put('/kv/a', value);
+    await port.ask('/v3/kv/compaction', { method: 'POST', body: '{"revision":4}' });
+    const events = new Events('/watch/a', { 'last-event-id': '1' });
+    await expect.poll(() => events.told.slice(-2)).toEqual(['event: compacted id: 3 4', 'event: put id: 4 a 3']);
+    events.end();
+  });
+
+  it('reports a start beyond the next revision as compacted, unless ?future is set', async () => {
+    const watches = ['rev=3', 'rev=3&future', 'rev=2'].map((query) => new Events(`/watch/a?${query}`));
+    for (const { answer } of watches) await answer;
+    for (const value of ['1', '2']) await put('/kv/a', value);
+    const [first, second] = ['event: put id: 2 a 1', 'event: put id: 3 a 2'];
+    const expected = [
+      ['event: compacted id: 1 2', first, second],
+      ['id: 2', second],
+      ['id: 1', first, second],
+    ];
+    await expect.poll(() => watches.map(({ told }) => told)).toEqual(expected);
+    for (const watch of watches) watch.end();
+  });
+});
+
+describe('a lock', () => {
+  interface Lock {
+    readonly token: number;
+    readonly lease: string;
+  }
+  const take = async (path: string): Promise<Lock> => (await json(path, 'POST')) as Lock;
+  const ask = (path: string, method: string): Promise<Answered> => port.ask(path, { method });
+
+  it('is held by one at a time, with a token that rises', async () => {
+    const first = await take('/locks/a%2Fjob?ttl=60');
+    expect(first).toMatchObject({ name: 'a/job', ttl: 60 });
+    expect((await ask('/locks/a/job', 'POST')).status).toBe(409);
+    expect(await json('/locks/a/job')).toMatchObject({
+      holders: [{ token: first.token, lease: first.lease }],
+      waiting: 0,
+    });
+    expect(await json(`/locks/a/job/renew?lease=${first.lease}`, 'PUT')).toEqual(first);
+    const waiting = take('/locks/a/job?wait=60&ttl=5');
+    await expect.poll(() => json('/locks/a/job')).toMatchObject({ waiting: 1 });
+    expect((await ask(`/locks/a/job?lease=${first.lease}`, 'DELETE')).status).toBe(204);
+    expect((await waiting).token).toBeGreaterThan(first.token);
+    for (const [method, path] of [
+      ['DELETE', '/locks/a/job'],
+      ['PUT', '/locks/a/job/renew'],
+    ] as const)
+      expect((await ask(`${path}?lease=${first.lease}`, method)).status).toBe(404);
+  });
+
+  it('is that of the client, whoever takes it first', async () => {
+    const client = await connectClient(port.url);
+    const mutex = client.mutex('a/job');
+    const { token, lease } = await take('/locks/a/job');
+    expect(await mutex.tryAcquire()).toBeNull();
+    await ask(`/locks/a/job?lease=${lease}`, 'DELETE');
+    const grant = await mutex.acquire();
+    expect(grant.token).toBeGreaterThan(token);
+    expect((await ask('/locks/a/job', 'POST')).status).toBe(409);
+    expect(await json('/locks/a/job')).toMatchObject({ holders: [{ token: grant.token }] });
+    await client.close();
+  });
+
+  it('that a member of an earlier release has given is kept, renewed and given back', async () => {
+    const { id } = await port.leases.grant({ id: 0n, ttl: 60n });
+    const grants = new NodeGrantMember({ node: port.node, clock: systemClock, clusterId: 0xc1n });
+    await grants.acquire(acquire('former', id, { names: ['a'] }));
+    const lease = id.toString(16);
+    expect((await ask('/locks/a', 'POST')).status).toBe(409);
+    expect(await json('/locks/a')).toMatchObject({ holders: [{ lease }] });
+    expect(await json(`/locks/a/renew?lease=${lease}`, 'PUT')).toMatchObject({ lease });
+    expect((await ask(`/locks/a?lease=${lease}`, 'DELETE')).status).toBe(204);
+    expect((await ask('/locks/a', 'POST')).status).toBe(200);
+  });
+
+  it('is renewed under its own path alone', async () => {
+    const { status, headers } = await port.ask('/locks/a', { method: 'PUT' });
+    expect([status, headers.allow]).toEqual([405, 'GET, HEAD, POST, DELETE']);
+  });
+
+  it('is not taken with parameters that stand in the wrong place', async () => {
+    const headers = { 'content-type': 'application/x-www-form-urlencoded' };
+    const { status, body } = await port.ask('/locks/a', { method: 'POST', headers, body: 'ttl=5' });
+    expect([status, body]).toEqual([400, expect.stringContaining('?ttl=60')]);
+    expect(await json('/locks/a')).toMatchObject({ holders: [] });
+    expect((await port.ask('/locks/a', { method: 'POST', headers, body: '' })).status).toBe(200);
+  });
+
+  it('may be waited for by so many requests on a connection, and not by more', async () => {
+    await take('/locks/a');
+    const head = `HTTP/1.1\r\nhost: ${new URL(port.url).host}\r\n\r\n`;
+    const answers = await port.raw(`POST /locks/a?wait=1 ${head}${`GET /livez ${head}`.repeat(1_100)}`);
+    const statuses = Array.from(answers.matchAll(/^HTTP\/1.1 (\d+)/gm), ([, status]) => status);
+    expect(statuses).toEqual(['409', ...Array<string>(1_024).fill('200'), '503']);
+    expect(answers).toMatch(/1024 requests wait on this connection, which is the most\n$/);
+  });
+
+  it('leaves nothing behind when it is not got', async () => {
+    const { lease } = await take('/locks/a');
+    expect((await ask('/locks/a', 'POST')).status).toBe(409);
+    expect((await ask('/locks/a?wait=1', 'POST')).status).toBe(409);
+    const gone = request(`${port.url}/locks/a?wait=60`, { method: 'POST', agent: false });
+    gone.on('error', () => undefined);
+    gone.end();
+    await expect.poll(() => json('/locks/a')).toMatchObject({ waiting: 1 });
+    gone.destroy();
+    await expect.poll(() => json('/locks/a')).toMatchObject({ waiting: 0 });
+    await expect.poll(async () => (await port.leases.leases()).ids.map((id) => id.toString(16))).toEqual([lease]);
+  });
+
+  /** Somebody holds it, and somebody else waits for it. */
+  async function waitFor(name: string): Promise<ClientRequest> {
+    await take(`/locks/${name}`);
+    const waiting = request(`${port.url}/locks/${name}?wait=60&ttl=3600`, { method: 'POST', agent: false });
+    waiting.on('error', () => undefined);
+    waiting.end();
+    await expect.poll(() => waitingFor(name)).toBe(1);
+    return waiting;
+  }
+  const waitingFor = (name: string): number => port.node.machine.grants.queue(name)?.waiting.length ?? 0;
+
+  it('is not waited for any more when the member stops', async () => {
+    await waitFor('a');
+    await port.server.stop(1_000);
+    await expect.poll(() => waitingFor('a')).toBe(0);
+  });
+
+  it('is not waited for any more when there is a leader again', async () => {
+    const waiting = await waitFor('a');
+    const revoke = port.leases.revoke.bind(port.leases);
+    let refusals = 2;
+    port.leases.revoke = (...asked) => {
+      refusals -= 1;
+      return refusals < 0 ? revoke(...asked) : Promise.reject(new QuorateError('DEADLINE_EXCEEDED'));
+    };
+    waiting.destroy();
+    await expect.poll(() => waitingFor('a'), { timeout: 10_000 }).toBe(0);
+  });
+});
+
+describe('with users', () => {
+  beforeEach(async () => {
+    for (const [path, body] of [
+      ['user/add', { name: 'root', password: 'r' }],
+      ['role/add', { name: 'root' }],
+      ['user/grant', { user: 'root', role: 'root' }],
+      ['enable', {}],
+    ] as const)
+      await port.ask(`/v3/auth/${path}`, { method: 'POST', body: JSON.stringify(body) });
+  });
+
+  async function login(): Promise<{ readonly authorization: string }> {
+    const { body } = await port.ask('/v3/auth/authenticate', {
+      method: 'POST',
+      body: '{"name":"root","password":"r"}',
+    });
+    return { authorization: (JSON.parse(body) as { readonly token: string }).token };
+  }
+
+  /** In the cluster's time: as long as a token lives that nobody uses, and a little more. */
+  async function passTokenTtl(): Promise<void> {
+    const { node } = port;
+    for (let told = 0; told <= 300_000; told += CLUSTER_TIME_PERIOD_MS) {
+      const ms = node.machine.sessions.timeMs + CLUSTER_TIME_PERIOD_MS;
+      await new Promise((applied, failed) => {
+        node.propose({ kind: 'clusterTime', term: node.core.term, ms }, Infinity, { applied, failed });
+      });
+    }
+  }
+
+  it('asks for a token', async () => {
+    const refused = await port.ask('/kv/a');
+    expect([refused.status, refused.body]).toEqual([401, expect.stringContaining('/v3/auth/authenticate')]);
+    const watch = await port.ask('/watch/a');
+    expect([watch.status, watch.body]).toEqual([401, expect.any(String)]);
+    expect((await port.ask('/kv/a', { headers: await login() })).status).toBe(404);
+  });
+
+  it.each(['/kv/a', '/watch/a', '/locks/a'])('says at %s that a user may not do that', async (path) => {
+    const body = '{"name":"bob","password":"b"}';
+    await port.ask('/v3/auth/user/add', { method: 'POST', headers: await login(), body });
+    const { token } = JSON.parse((await port.ask('/v3/auth/authenticate', { method: 'POST', body })).body);
+    const refused = await port.ask(path, { headers: { authorization: token } });
+    expect([refused.status, refused.body, refused.headers['quorate-code']]).toEqual([
+      403,
+      expect.stringMatching(/^etcdserver: permission denied/),
+      'PERMISSION_DENIED',
+    ]);
+  });
+
+  it('gives a lock to whoever may take that of the client', async () => {
+    const headers = await login();
+    const permission = { permType: 'READWRITE', key: btoa('mutex/a/'), range_end: btoa('mutex/a0') };
+    for (const [path, body] of [
+      ['user/add', { name: 'eve', password: 'e' }],
+      ['role/add', { name: 'jobs' }],
+      ['role/grant', { name: 'jobs', perm: permission }],
+      ['user/grant', { user: 'eve', role: 'jobs' }],
+    ] as const)
+      expect((await port.ask(`/v3/auth/${path}`, { method: 'POST', headers, body: JSON.stringify(body) })).status).toBe(
+        200,
+      );
+    const asked = await port.ask('/v3/auth/authenticate', { method: 'POST', body: '{"name":"eve","password":"e"}' });
+    const authorization = JSON.parse(asked.body).token;
+    const taken = await port.ask('/locks/a', { method: 'POST', headers: { authorization } });
+    expect(taken.status).toBe(200);
+    const { lease } = JSON.parse(taken.body) as { readonly lease: string };
+    const released = await port.ask(`/locks/a?lease=${lease}`, { method: 'DELETE', headers: { authorization } });
+    expect(released.status).toBe(204);
+    expect((await port.ask('/locks/b', { method: 'POST', headers: { authorization } })).status).toBe(403);
+  });
+
+  it('gives a lock, or takes it back, also when the token has ended while its caller waited', async () => {
+    const taken = await port.ask('/locks/a?ttl=3600', { method: 'POST', headers: await login() });
+    const { lease } = JSON.parse(taken.body) as { readonly lease: string };
+    const path = '/locks/a?ttl=3600&wait=3600';
+    const waiting = port.ask(path, { method: 'POST', headers: await login() });
+    const gone = request(port.url + path, { method: 'POST', agent: false, headers: await login() });
+    gone.on('error', () => undefined);
+    gone.end();
+    const queue = async (): Promise<unknown> =>
+      JSON.parse((await port.ask('/locks/a', { headers: await login() })).body);
+    await expect.poll(queue).toMatchObject({ waiting: 2 });
+    await passTokenTtl();
+    gone.destroy();
+    await expect.poll(queue).toMatchObject({ waiting: 1 });
+    await port.ask(`/locks/a?lease=${lease}`, { method: 'DELETE', headers: await login() });
+    expect((await waiting).status).toBe(200);
+  });
+});

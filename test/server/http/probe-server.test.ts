@@ -1,0 +1,157 @@
+import { request } from 'node:http';
+import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { HttpDoor } from '../../../server/http/probe-server.js';
+import { createDeferred } from '../../../server/lib/deferred.js';
+import { endpointUrl, parseEndpointUrl } from '../../../server/lib/endpoint-url.js';
+import type { Check, Health } from '../../../server/member/health.js';
+import { ListenError } from '../../../server/rpc/listener/listeners.js';
+
+let door: HttpDoor;
+let url: string;
+let diskCallMs: number;
+let checks: readonly Check[];
+let readProblem: Health['readProblem'];
+
+beforeEach(async () => {
+  diskCallMs = 0;
+  door = new HttpDoor(() => diskCallMs);
+  await door.listen([endpointUrl('127.0.0.1', 0)]);
+  url = door.urls[0] ?? '';
+  checks = [{ name: 'voter', problem: undefined }];
+  readProblem = async () => undefined;
+});
+afterEach(() => door.close());
+
+const serve = (): void => door.serve({ checks: () => checks, readProblem: (...asked) => readProblem(...asked) });
+
+async function ask(path: string, method = 'GET'): Promise<readonly [status: number, body: string]> {
+  const response = await fetch(url + path, { method });
+  return [response.status, await response.text()];
+}
+
+/** Bytes as they are, and all that comes back. */
+function raw(bytes: string): Promise<string> {
+  const { host, port } = parseEndpointUrl(url);
+  const socket = connect(port, host, () => socket.write(bytes));
+  return text(socket);
+}
+
+describe('before the member has started', () => {
+  it('the process lives, and nothing else is well', async () => {
+    expect(await ask('/livez')).toEqual([200, '[+]process ok\n[+]disk ok\nlivez check passed\n']);
+    expect(await ask('/readyz')).toEqual([
+      503,
+      expect.stringMatching(/^\[-\]start failed: .+\nreadyz check failed\n$/),
+    ]);
+    expect(await ask('/health')).toEqual([503, expect.stringContaining('"health":"false"')]);
+  });
+});
+
+describe('a member', () => {
+  beforeEach(serve);
+
+  it('is alive as long as its disk finishes a write within a minute, whatever else fails', async () => {
+    checks = [{ name: 'quorum', problem: 'nobody is there' }];
+    diskCallMs = 59_999;
+    expect((await ask('/livez'))[0]).toBe(200);
+    diskCallMs = 61_500;
+    expect(await ask('/livez')).toEqual([
+      503,
+      '[+]process ok\n[-]disk failed: it has not answered for 61 s\nlivez check failed\n',
+    ]);
+  });
+
+  it('is ready when every check is well, and says which one is not', async () => {
+    expect(await ask('/readyz')).toEqual([200, '[+]voter ok\nreadyz check passed\n']);
+    checks = [...checks, { name: 'quorum', problem: 'nobody is there' }];
+    expect(await ask('/readyz?verbose')).toEqual([
+      503,
+      '[+]voter ok\n[-]quorum failed: nobody is there\nreadyz check failed\n',
+    ]);
+    expect((await ask('/livez'))[0]).toBe(200);
+  });
+
+  it('answers /health as etcd does', async () => {
+    expect(await ask('/health')).toEqual([200, '{"health":"true","reason":""}']);
+    readProblem = async (isSerializable) => (isSerializable ? undefined : 'RAFT NO LEADER');
+    expect(await ask('/health')).toEqual([503, '{"health":"false","reason":"RAFT NO LEADER"}']);
+    expect((await ask('/health?exclude=NOSPACE&serializable=true'))[0]).toBe(200);
+    readProblem = async (_, excluded) => (excluded?.includes('NOSPACE') === true ? undefined : 'ALARM NOSPACE');
+    expect(await ask('/health?exclude=CORRUPT')).toEqual([503, '{"health":"false","reason":"ALARM NOSPACE"}']);
+    expect((await ask('/health?exclude=CORRUPT&exclude=NOSPACE'))[0]).toBe(200);
+  });
+});
+
+it('says which etcd it is like, from the first moment', async () => {
+  const [status, body] = await ask('/version');
+  expect(status).toBe(200);
+  expect(JSON.parse(body)).toEqual({
+    etcdserver: expect.stringMatching(/^3\.\d+\.\d+$/),
+    etcdcluster: expect.stringMatching(/^3\.\d+\.0$/),
+  });
+});
+
+it('answers what others add', async () => {
+  door.routes.add('/more', (query) => ({ status: 200, type: 'text/plain', body: `more of ${query.get('what')}` }));
+  expect(await ask('/more?what=this')).toEqual([200, 'more of this']);
+});
+
+describe('requests', () => {
+  beforeEach(serve);
+
+  it.each(['/', '/livez/', '//livez', '/metrics', '/LIVEZ', '/constructor'])('for %s find nothing', async (path) => {
+    expect((await ask(path))[0]).toBe(404);
+  });
+
+  it('may be HEAD, and no other method', async () => {
+    const head = await fetch(`${url}/livez`, { method: 'HEAD' });
+    expect([head.status, await head.text()]).toEqual([200, '']);
+    expect(Number(head.headers.get('content-length'))).toBeGreaterThan(0);
+    for (const method of ['POST', 'PUT', 'DELETE', 'OPTIONS']) expect((await ask('/readyz', method))[0]).toBe(405);
+  });
+
+  it('that are none, or too long, are refused', async () => {
+    expect(await raw('what is this\r\n\r\n')).toMatch(/^HTTP\/1\.1 400 /);
+    expect(await raw(`GET /livez HTTP/1.1\r\nHost: a\r\nX: ${'x'.repeat(9_000)}\r\n\r\n`)).toMatch(/^HTTP\/1\.1 431 /);
+    expect((await ask('/livez'))[0]).toBe(200);
+  });
+
+  it('have a connection each', async () => {
+    const answer = await raw('GET /livez HTTP/1.1\r\nHost: a\r\nConnection: keep-alive\r\n\r\n');
+    expect(answer).toMatch(/^HTTP\/1\.1 200 [^]*\r\nconnection: close\r\n/i);
+  });
+
+  it('whose client has gone are forgotten', async () => {
+    const asked = createDeferred<void>();
+    const read = createDeferred<undefined>();
+    readProblem = () => {
+      asked.resolve();
+      return read.promise;
+    };
+    const gone = request(`${url}/health`).on('error', () => undefined);
+    gone.end();
+    await asked.promise;
+    gone.destroy();
+    expect((await ask('/livez'))[0]).toBe(200);
+    read.resolve(undefined);
+    expect((await ask('/livez'))[0]).toBe(200);
+  });
+});
+
+it('closes at once, whoever is connected', async () => {
+  const silent = raw('GET /livez HTTP/1.1\r\n');
+  expect((await ask('/livez'))[0]).toBe(200);
+  await door.close();
+  expect(await silent.catch(() => '')).toBe('');
+  await expect(ask('/livez')).rejects.toThrow('fetch failed');
+});
+
+it('an address that is taken is a ListenError, and the others are free again', async () => {
+  const second = new HttpDoor(() => 0);
+  const both = [endpointUrl('127.0.0.1', 0), parseEndpointUrl(url)];
+  await expect(second.listen(both)).rejects.toBeInstanceOf(ListenError);
+  await second.close();
+  await expect(fetch(`${second.urls[0]}/livez`)).rejects.toThrow('fetch failed');
+});

@@ -1,0 +1,55 @@
+/** What a refused HTTP/1 caller finds out, and how long it is listened to. */
+import { once } from 'node:events';
+import { createServer, type Server } from 'node:http';
+import { type AddressInfo, connect, type Socket } from 'node:net';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { exchangeOf, replyAndHangUp } from '../../../server/http/reply.js';
+
+let server: Server;
+let caller: Socket;
+
+beforeEach(async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  server = createServer((request, response) =>
+    replyAndHangUp(exchangeOf(request, response), { status: 413, type: 'text/plain', body: 'no\n' }),
+  );
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  caller = connect((server.address() as AddressInfo).port, '127.0.0.1');
+});
+afterEach(async () => {
+  vi.useRealTimers();
+  caller.destroy();
+  await new Promise((done) => server.close(done));
+});
+
+async function answered(): Promise<string> {
+  const [answer] = await once(caller, 'data');
+  return String(answer);
+}
+
+it('is hung up on at once when its request is whole', async () => {
+  caller.write('GET / HTTP/1.1\r\nhost: a\r\n\r\n');
+  expect(await answered()).toMatch(/^HTTP\/1.1 413 [^]*\r\nconnection: close\r\n/i);
+  await once(caller, 'end');
+});
+
+it.each(['content-length: 1000', 'transfer-encoding: chunked'])('is not read for ever with %s', async (header) => {
+  caller.write(`PUT / HTTP/1.1\r\nhost: a\r\n${header}\r\n\r\n`);
+  expect(await answered()).toMatch(/^HTTP\/1.1 413 /);
+  caller.write('1\r\na\r\n');
+  const closed = new Promise((done) => caller.on('error', () => {}).on('close', done));
+  vi.advanceTimersByTime(5_000);
+  await closed;
+});
+
+it('keeps its connection when it has sent the rest', async () => {
+  const put = 'PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: 4\r\n\r\n';
+  caller.write(put);
+  expect(await answered()).toMatch(/^HTTP\/1.1 413 /);
+  // Each has 5 s for its own rest, and the next answer says that this was read.
+  for (let times = 0; times < 3; times += 1) {
+    vi.advanceTimersByTime(3_000);
+    caller.write(`rest${put}`);
+    expect(await answered()).toMatch(/^HTTP\/1.1 413 /);
+  }
+});

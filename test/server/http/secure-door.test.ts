@@ -1,0 +1,62 @@
+/** Health probes over TLS: with the certificates of the port for clients. */
+import { get, type RequestOptions } from 'node:https';
+import { text } from 'node:stream/consumers';
+import { afterEach, beforeAll, expect, it } from 'vitest';
+import { createConfig } from '../../../server/config/config.js';
+import { HttpDoor } from '../../../server/http/probe-server.js';
+import { systemClock } from '../../../server/lib/clock.js';
+import { endpointUrl } from '../../../server/lib/endpoint-url.js';
+import { silentLogger } from '../../../server/lib/logger.js';
+import { Certificates } from '../../../server/tls/certificates.js';
+import { Authority, type Issued } from '../../harness/certificates.js';
+
+let authority: Authority;
+let own: Issued;
+const ends: (() => unknown)[] = [];
+
+beforeAll(() => {
+  authority = new Authority();
+  own = authority.issue('own');
+});
+afterEach(async () => {
+  for (const end of ends.splice(0)) await end();
+});
+
+async function open(options: object): Promise<string> {
+  const { clientTls: settings } = createConfig({
+    'listen-metrics-urls': 'https://127.0.0.1:0',
+    'cert-file': own.certFile,
+    'key-file': own.keyFile,
+    ...options,
+  });
+  const certificates = new Certificates({ settings, clock: systemClock, logger: silentLogger });
+  const door = new HttpDoor(() => 0, certificates);
+  ends.push(
+    () => door.close(),
+    () => certificates.close(),
+  );
+  await door.listen([endpointUrl('127.0.0.1', 0, 'https')]);
+  return door.urls[0] ?? '';
+}
+
+function ask(url: string, shown: RequestOptions = {}): Promise<readonly [status: number | undefined, body: string]> {
+  return new Promise((resolve, reject) => {
+    const options = { ca: authority.cert, agent: false, ...shown };
+    get(`${url}/livez`, options, (answer) => {
+      text(answer).then((body) => resolve([answer.statusCode, body]), reject);
+    }).on('error', reject);
+  });
+}
+
+it('are answered to anybody where no certificate is asked for', async () => {
+  const url = await open({});
+  expect(url).toMatch(/^https:/);
+  expect((await ask(url))[0]).toBe(200);
+});
+
+it('are answered to those who show one, where one is', async () => {
+  const url = await open({ 'trusted-ca-file': authority.certFile });
+  const { cert, key } = authority.issue('alice');
+  expect((await ask(url, { cert, key }))[0]).toBe(200);
+  expect(await ask(url)).toEqual([403, 'the client certificate is missing: this port wants one from every caller\n']);
+});

@@ -1,0 +1,36 @@
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import type { Clock } from '../../../client/lib/clock.js';
+
+describe.each(['server', 'client'])('a timer of the %s', (side) => {
+  let clock: Clock;
+
+  // Clocks keep the timers that were there when they were loaded.
+  beforeEach(async () => {
+    vi.useFakeTimers();
+    vi.resetModules();
+    ({ systemClock: clock } = await import(`../../${side}/lib/clock.ts`));
+  });
+  afterEach(() => {
+    vi.useRealTimers();
+    vi.resetModules();
+  });
+
+  it.each([7, 2 ** 31 - 1, 2 ** 31, 2 ** 33 + 5])('waits for %i ms, however long that is', (ms) => {
+    let fired = 0;
+    clock.setTimer(() => (fired += 1), ms);
+    vi.advanceTimersByTime(ms - 1);
+    expect(fired).toBe(0);
+    vi.advanceTimersByTime(1);
+    expect(fired).toBe(1);
+  });
+
+  it('can be cancelled at any time, and waits for ever when asked to', () => {
+    let fired = 0;
+    const timer = clock.setTimer(() => (fired += 1), 2 ** 33);
+    clock.setTimer(() => (fired += 1), Infinity);
+    vi.advanceTimersByTime(2 ** 32);
+    timer.cancel();
+    vi.advanceTimersByTime(2 ** 34);
+    expect(fired).toBe(0);
+  });
+});

@@ -1,0 +1,20 @@
+import { expect, it } from 'vitest';
+import { append } from '../../../server/lib/pieces.js';
+
+const BYTES = 10_000;
+
+it.each([
+  ['as many as were expected', BYTES],
+  ['more than were expected', 5],
+])('single bytes are copied a few times only, when they are %s', (_, expected) => {
+  let memory: Buffer = Buffer.alloc(0);
+  let moves = 0;
+  for (let filled = 0; filled < BYTES; filled += 1) {
+    const next = append(memory, filled, Buffer.of(filled), expected);
+    if (next !== memory) moves += 1;
+    memory = next;
+  }
+  expect(moves).toBeLessThan(20);
+  expect(memory.length).toBeLessThanOrEqual(2 * BYTES);
+  expect(memory.subarray(0, BYTES)).toEqual(Buffer.from(Array.from({ length: BYTES }, (_, place) => place)));
+});

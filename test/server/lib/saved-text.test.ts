@@ -1,0 +1,33 @@
+import { readFileSync } from 'node:fs';
+import { expect, it } from 'vitest';
+import { decodeSavedSecret, decodeSavedText } from '../../../server/lib/saved-text.js';
+
+const encodings: Record<string, (text: string) => Buffer> = {
+  'UTF-8': (text) => Buffer.from(text),
+  'UTF-8 with a byte order mark': (text) => Buffer.from(`\ufeff${text}`),
+  'UTF-16LE': (text) => Buffer.from(text, 'utf16le'),
+  'UTF-16LE with a byte order mark': (text) => Buffer.from(`\ufeff${text}`, 'utf16le'),
+  'UTF-16BE': (text) => Buffer.from(text, 'utf16le').swap16(),
+  'UTF-16BE with a byte order mark': (text) => Buffer.from(`\ufeff${text}`, 'utf16le').swap16(),
+};
+
+it.each(Object.entries(encodings))('text and secrets are decoded from %s', (_name, encode) => {
+  expect(decodeSavedText(encode('größe: 1\r\n'))).toBe('größe: 1\r\n');
+  for (const ending of ['', '\n', '\r\n', '\n\n', '\r\n\r\n']) {
+    expect(decodeSavedSecret(encode(` pä ss ${ending}`))).toBe(' pä ss ');
+  }
+  expect(decodeSavedSecret(encode(''))).toBe('');
+});
+
+it('text in another encoding is refused, unless invalid bytes may be replaced', () => {
+  const latin1 = Buffer.from('größe', 'latin1');
+  expect(() => decodeSavedText(latin1)).toThrow('is neither UTF-8 nor UTF-16');
+  expect(decodeSavedText(latin1, 'replace')).toBe('gr\ufffd\ufffde');
+});
+
+it.each([
+  ['server/lib/saved-text.ts', 'client/lib/saved-text.ts'],
+  ['server/tls/pem.ts', 'client/transport/pem.ts'],
+])('%s equals %s', (server, client) => {
+  expect(readFileSync(client, 'utf8')).toBe(readFileSync(server, 'utf8'));
+});

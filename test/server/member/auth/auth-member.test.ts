@@ -1,0 +1,261 @@
+/** Users on a whole cluster: who may do what on every member, and for how long a login counts. */
+import { afterEach, describe, expect, it } from 'vitest';
+import { QuorateError } from '../../../../server/lib/quorate-error.js';
+import type { Credentials } from '../../../../server/member/auth/auth-member.js';
+import { type Caller, NOBODY } from '../../../../server/state/model/caller.js';
+import type { AuthChange } from '../../../../server/state/model/auth-change.js';
+import { keyQuery } from '../../../../server/state/key-query.js';
+import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
+import { put, txn } from '../../node/requests.js';
+import { acquire } from '../../state/grant-wishes.js';
+
+let cluster: NodeCluster;
+afterEach(() => expect(cluster.fatals).toEqual([]));
+
+const withToken = (token: string): Credentials => ({ token, certificateName: () => undefined, address: () => 'h:1' });
+
+const codeOf = (work: Promise<unknown>): Promise<string> =>
+  cluster.run(
+    work.then(
+      () => 'done',
+      (error: unknown) => (error instanceof QuorateError ? error.code : String(error)),
+    ),
+  );
+
+async function login(member: RunningMember, name: string, password = `${name}'s`): Promise<Caller> {
+  const { token } = await cluster.run(member.auth.authenticate({ name, password, address: 'h:1' }));
+  return member.auth.callerOf(withToken(token));
+}
+
+/** Root, and alice, who reads and writes what begins with `a`. */
+async function started(size = 3): Promise<{ leader: RunningMember; follower: RunningMember; root: Caller }> {
+  cluster = new NodeCluster(size);
+  await cluster.startAll();
+  const leader = await cluster.untilLeader();
+  const changes: readonly AuthChange[] = [
+    { kind: 'grantRole', user: 'root', role: 'root' },
+    { kind: 'addRole', name: 'as' },
+    { kind: 'grantPermission', role: 'as', permission: { key: 'a', rangeEnd: 'b', right: 'readWrite' } },
+    { kind: 'grantRole', user: 'alice', role: 'as' },
+  ];
+  for (const name of ['root', 'alice', 'bob']) {
+    await cluster.run(leader.auth.changePassword({ kind: 'addUser', name, password: `${name}'s` }));
+  }
+  for (const change of changes) await cluster.run(leader.auth.change(change));
+  await cluster.run(leader.auth.enable());
+  await cluster.quiet();
+  return { leader, follower: cluster.followers()[0] ?? leader, root: await login(leader, 'root') };
+}
+
+describe('a user', () => {
+  it('writes and reads what its roles allow, on every member', async () => {
+    const { leader, follower } = await started();
+    for (const member of [leader, follower]) {
+      const alice = { caller: await login(member, 'alice') };
+      expect(await codeOf(member.kv.put(put('a1', 'v'), alice))).toBe('done');
+      expect(await codeOf(member.kv.put(put('b', 'v'), alice))).toBe('PERMISSION_DENIED');
+      expect(await codeOf(member.kv.range(keyQuery('a1'), alice))).toBe('done');
+      expect(await codeOf(member.kv.range(keyQuery('b'), alice))).toBe('PERMISSION_DENIED');
+      expect(await codeOf(member.kv.range(keyQuery('a1')))).toBe('USER_EMPTY');
+      expect(await codeOf(member.kv.put(put('a1', 'v')))).toBe('USER_EMPTY');
+    }
+  });
+
+  it('is not refused by a member that has not heard yet what it may do', async () => {
+    const { leader, follower, root } = await started();
+    const bob = { caller: await login(follower, 'bob') };
+    expect(await codeOf(follower.kv.put(put('a1', 'v'), bob))).toBe('PERMISSION_DENIED');
+    const granted = leader.auth.change({ kind: 'grantRole', user: 'bob', role: 'as' }, { caller: root });
+    await cluster.run(granted);
+    // Whoever was told that it is done asks elsewhere at once.
+    expect(await codeOf(follower.kv.put(put('a1', 'v'), bob))).toBe('done');
+  });
+
+  it('may do no more what was taken from it, also where the request was under way', async () => {
+    const { leader, root } = await started();
+    const alice = { caller: await login(leader, 'alice') };
+    const revoked = leader.auth.change({ kind: 'revokeRole', user: 'alice', role: 'as' }, { caller: root });
+    // In the log it stands behind the change, though it was allowed when it came.
+    const writing = codeOf(leader.kv.put(put('a1', 'v'), alice));
+    await cluster.run(revoked);
+    expect(await writing).toBe('PERMISSION_DENIED');
+    const { kvs } = await cluster.run(leader.kv.range(keyQuery('a1'), { caller: root }));
+    expect(kvs).toEqual([]);
+  });
+
+  it('is known no more under its old password', async () => {
+    const { leader, follower, root } = await started();
+    const { token } = await cluster.run(
+      leader.auth.authenticate({ name: 'alice', password: "alice's", address: 'h:1' }),
+    );
+    const alice = follower.auth.callerOf(withToken(token));
+    const ends: string[] = [];
+    follower.auth.attend(alice, ({ code }) => ends.push(code));
+    const change = { kind: 'setPassword', name: 'alice', password: 'new' } as const;
+    await cluster.run(leader.auth.changePassword(change, { caller: root }));
+    await cluster.quiet();
+    expect(ends).toEqual(['INVALID_AUTH_TOKEN']);
+    expect(() => follower.auth.callerOf(withToken(token))).toThrow('INVALID_AUTH_TOKEN');
+    expect(await codeOf(follower.kv.put(put('a1', 'v'), { caller: alice }))).toBe('INVALID_AUTH_TOKEN');
+    const old = { name: 'alice', password: "alice's", address: 'h:1' };
+    expect(await codeOf(follower.auth.authenticate(old))).toBe('AUTHENTICATION_FAILED');
+  });
+
+  it('learns nothing by transactions, leases and locks that it could not learn otherwise', async () => {
+    const { leader, root } = await started();
+    const asRoot = { caller: root };
+    const alice = { caller: await login(leader, 'alice') };
+    const { id } = await cluster.run(leader.leases.grant({ id: 0n, ttl: 60n }, asRoot));
+    await cluster.run(leader.kv.put({ ...put('secret', 'v'), lease: id }, asRoot));
+    const onLease = { ...put('a1', 'v'), lease: id };
+    const nested = txn({ success: [txn({ success: [], failure: [keyQuery('secret')] })] });
+    const compared = txn({
+      compares: [{ key: 'secret', rangeEnd: '', result: 'equal', target: 'version', operand: 1 }],
+    });
+    const refused = [
+      leader.kv.put(onLease, alice),
+      leader.kv.txn(txn({ success: [onLease] }), alice),
+      leader.kv.txn(nested, alice),
+      leader.kv.txn(compared, alice),
+      leader.leases.revoke(id, alice),
+      leader.leases.keepAlive(id, alice),
+      leader.leases.timeToLive({ id, keys: true }, alice),
+      leader.grants.describe({ key: 'secret', rangeEnd: '' }, 1, alice),
+      leader.grants.force({ kind: 'grantForce', name: 'a', token: 1 }, alice),
+      leader.kv.compact({ kind: 'compact', revision: 2 }, false, alice),
+      leader.auth.names('users', alice),
+      leader.auth.change({ kind: 'grantRole', user: 'alice', role: 'root' }, alice),
+    ];
+    expect(await Promise.all(refused.map(codeOf))).toEqual(refused.map(() => 'PERMISSION_DENIED'));
+    await cluster.run(leader.grants.acquire(acquire('both', id, { names: ['a', 'secret'] }), asRoot));
+    const { queues } = await cluster.run(leader.grants.describe({ key: 'a', rangeEnd: '' }, 1, alice));
+    expect(queues.flatMap(({ granted }) => granted.map(({ names }) => names))).toEqual([['a']]);
+    expect((await cluster.run(leader.leases.leases(alice))).ids).toEqual([]);
+    expect((await cluster.run(leader.leases.leases(asRoot))).ids).toEqual([id]);
+  });
+});
+
+describe('a token', () => {
+  it('counts on every member, and after all of them were started anew', async () => {
+    const { leader } = await started();
+    const { token } = await cluster.run(
+      leader.auth.authenticate({ name: 'alice', password: "alice's", address: 'h:1' }),
+    );
+    for (const id of cluster.ids) {
+      cluster.crash(id);
+      await cluster.start(id);
+    }
+    const next = await cluster.untilLeader();
+    await cluster.quiet();
+    for (const member of [next, ...cluster.followers()]) {
+      const alice = { caller: member.auth.callerOf(withToken(token)) };
+      expect(await codeOf(member.kv.put(put('a1', 'v'), alice))).toBe('done');
+    }
+  });
+
+  it('lives on while it is used, and ends when it is not', async () => {
+    const { leader } = await started(1);
+    const { token } = await cluster.run(
+      leader.auth.authenticate({ name: 'alice', password: "alice's", address: 'h:1' }),
+    );
+    for (let minute = 0; minute < 20; minute += 4) {
+      await cluster.clock.advance(4 * 60_000);
+      expect(leader.auth.callerOf(withToken(token))).toBeGreaterThan(1);
+    }
+    await cluster.clock.advance(6 * 60_000);
+    expect(() => leader.auth.callerOf(withToken(token))).toThrow('INVALID_AUTH_TOKEN');
+  });
+
+  it('that nobody has signed is none', async () => {
+    const { leader } = await started(1);
+    const { token } = await cluster.run(
+      leader.auth.authenticate({ name: 'alice', password: "alice's", address: 'h:1' }),
+    );
+    const [login, end, signature] = token.split('.');
+    for (const forged of ['', 'x', '.', `${login}.zzzzzzzz.${signature}`, `1.${end}.${signature}`, `${token} `]) {
+      expect(() => leader.auth.callerOf(withToken(forged))).toThrow('INVALID_AUTH_TOKEN');
+    }
+  });
+});
+
+describe('wrong passwords', () => {
+  it('are refused after a while without a look, for that user from that host', async () => {
+    const { leader } = await started(1);
+    const wrong = { name: 'alice', password: 'guess', address: 'h:1' };
+    for (let tries = 0; tries < 20; tries += 1) {
+      const guess = { ...wrong, password: `guess ${tries}` };
+      expect(await codeOf(leader.auth.authenticate(guess))).toBe('AUTHENTICATION_FAILED');
+    }
+    expect(await codeOf(leader.auth.authenticate({ ...wrong, address: 'h:2' }))).toBe('TOO_MANY_REQUESTS');
+    expect(await codeOf(leader.auth.authenticate({ ...wrong, address: 'other:1' }))).toBe('AUTHENTICATION_FAILED');
+    expect(await codeOf(leader.auth.authenticate({ ...wrong, name: 'nobody' }))).toBe('AUTHENTICATION_FAILED');
+    await cluster.clock.advance(61_000);
+    expect(await codeOf(leader.auth.authenticate(wrong))).toBe('AUTHENTICATION_FAILED');
+  });
+
+  it('lock nobody out who has the new one, while a program goes on with the former', async () => {
+    const { leader, root } = await started(1);
+    const change = { kind: 'setPassword', name: 'alice', password: 'new' } as const;
+    await cluster.run(leader.auth.changePassword(change, { caller: root }));
+    const former = { name: 'alice', password: "alice's", address: 'h:1' };
+    for (let tries = 0; tries < 30; tries += 1) {
+      expect(await codeOf(leader.auth.authenticate(former))).toBe('AUTHENTICATION_FAILED');
+    }
+    expect(await codeOf(leader.auth.authenticate({ ...former, password: 'new' }))).toBe('done');
+  });
+
+  it('are no more when they all come at once', async () => {
+    const { leader } = await started(1);
+    const guesses = Array.from({ length: 200 }, (_, number) =>
+      leader.auth.authenticate({ name: 'alice', password: `guess ${number}`, address: 'h:1' }),
+    );
+    const codes = await Promise.all(guesses.map(codeOf));
+    const looks = codes.filter((code) => code === 'AUTHENTICATION_FAILED').length;
+    // Two are checked at a time.
+    expect([looks === 20 || looks === 21, new Set(codes).size]).toEqual([true, 2]);
+  });
+
+  it('cost no memory for names that no user can have', async () => {
+    const { leader } = await started(1);
+    const nameOf = (number: number): string => `${number}`.padEnd(100_000, 'x');
+    for (let tries = 0; tries < 20; tries += 1) {
+      const guess = { name: nameOf(tries), password: 'guess', address: 'h:1' };
+      expect(await codeOf(leader.auth.authenticate(guess))).toBe('AUTHENTICATION_FAILED');
+    }
+    // So they are counted as one.
+    const last = { name: nameOf(20), password: 'guess', address: 'h:1' };
+    expect(await codeOf(leader.auth.authenticate(last))).toBe('TOO_MANY_REQUESTS');
+  });
+});
+
+describe('without a leader', () => {
+  const LOOK = { kind: 'look' } as const;
+  const ADMINISTER = { kind: 'administer' } as const;
+
+  it('a member says by itself who may look at it, and lets in whom it knows', async () => {
+    const { follower, root } = await started();
+    const alice = await login(follower, 'alice');
+    for (const id of cluster.ids) if (id !== follower.node.id) cluster.crash(id);
+    await cluster.until(() => follower.node.leader === 0n);
+    const from = cluster.clock.now();
+    const may = (caller: Caller, action: typeof LOOK | typeof ADMINISTER): Promise<string> =>
+      codeOf(follower.auth.allowHere(action, { caller }));
+    expect([await may(root, LOOK), await may(root, ADMINISTER)]).toEqual(['done', 'done']);
+    expect([await may(alice, LOOK), await may(alice, ADMINISTER)]).toEqual(['done', 'PERMISSION_DENIED']);
+    expect(await may(NOBODY, LOOK)).toBe('USER_EMPTY');
+    const later = await login(follower, 'root');
+    expect(await may(later, ADMINISTER)).toBe('done');
+    expect(cluster.clock.now() - from).toBeLessThan(50);
+    // Somebody may have another password by now: only a leader can say that a login is wrong.
+    const wrong = { name: 'root', password: 'wrong', address: 'h:1' };
+    expect(await codeOf(follower.auth.authenticate(wrong))).toBe('TIMEOUT');
+  });
+
+  it('what a member has not heard of is not refused while somebody leads', async () => {
+    const { leader, follower, root } = await started();
+    const bob = await login(follower, 'bob');
+    const granted = leader.auth.change({ kind: 'grantRole', user: 'bob', role: 'root' }, { caller: root });
+    await cluster.run(granted);
+    expect(await codeOf(follower.auth.allowHere(ADMINISTER, { caller: bob }))).toBe('done');
+  });
+});

@@ -1,0 +1,84 @@
+import { beforeEach, describe, expect, it } from 'vitest';
+import { silentLogger } from '../../../../server/lib/logger.js';
+import type { QuorateError } from '../../../../server/lib/quorate-error.js';
+import { Logins } from '../../../../server/member/auth/logins.js';
+import type { UserRecord } from '../../../../server/state/model/auth-records.js';
+import { plainSecrets } from '../../node/plain-secrets.js';
+
+const lines: unknown[] = [];
+let now: number;
+let logins: Logins;
+let alice: UserRecord;
+
+beforeEach(async () => {
+  lines.length = 0;
+  now = 0;
+  const logger = { ...silentLogger, warn: (...line: unknown[]) => void lines.push(line) };
+  logins = new Logins({ secrets: plainSecrets, clock: { now: () => now }, logger });
+  alice = { name: 'alice', password: await plainSecrets.hash('right') } as UserRecord;
+});
+
+async function tryLogin(password: string, name = 'alice', address = 'h:1'): Promise<void> {
+  await logins.check({ name, password, address }, name === alice.name ? alice : undefined).catch(() => undefined);
+}
+
+const refused = (facts: object): unknown => ['login refused', facts];
+
+it('names the user of a wrong password once a minute for each host', async () => {
+  for (let tries = 0; tries < 30; tries += 1) await tryLogin(`guess ${tries % 25}`);
+  expect(lines).toEqual([refused({ user: 'alice', caller: 'h:1', reason: 'wrong password' })]);
+  await tryLogin('guess', 'alice', 'other:1');
+  expect(lines).toHaveLength(2);
+  now = 60_000;
+  await tryLogin('guess 1');
+  expect(lines).toHaveLength(3);
+});
+
+it('says nothing of a password that is right', async () => {
+  await tryLogin('right');
+  expect(lines).toEqual([]);
+});
+
+it('does not repeat a name that no user has: it may be a password', async () => {
+  await tryLogin('alice', 'right');
+  await tryLogin('alice', 'another');
+  expect(lines).toEqual([refused({ caller: 'h:1', reason: 'no such user' })]);
+});
+
+it('says that a user has no password', async () => {
+  alice = { ...alice, password: '' };
+  await tryLogin('any');
+  expect(lines).toEqual([refused({ user: 'alice', caller: 'h:1', reason: 'the user has no password' })]);
+});
+
+describe('a password that many say at the same time, as all clients of a service do after a restart', () => {
+  const say = (password: string, addresses: readonly string[]): Promise<string[]> =>
+    Promise.all(
+      addresses.map((address) =>
+        logins.check({ name: 'alice', password, address }, alice).then(
+          () => 'let in',
+          (error: unknown) => (error as QuorateError).code,
+        ),
+      ),
+    );
+
+  it('is checked once, and nobody is one too many', async () => {
+    let checks = 0;
+    const matches = (password: string, hash: string): Promise<boolean> => {
+      checks += 1;
+      return plainSecrets.matches(password, hash);
+    };
+    logins = new Logins({ secrets: { ...plainSecrets, matches }, clock: { now: () => now }, logger: silentLogger });
+    const clients = Array.from({ length: 1_500 }, (_, client) => `h:${client}`);
+    expect(new Set(await say('right', clients))).toEqual(new Set(['let in']));
+    expect(checks).toBe(1);
+    // Nor does a former one count as so many guesses, which would keep out the right one.
+    expect(new Set(await say('former', clients))).toEqual(new Set(['AUTHENTICATION_FAILED']));
+    expect(checks).toBe(2);
+  });
+
+  it('lets them in, though the first comes from a host that has guessed too often', async () => {
+    for (let guess = 0; guess < 20; guess += 1) await tryLogin(`guess ${guess}`, 'alice', 'guesser:1');
+    expect(await say('right', ['guesser:1', 'h:1', 'h:2'])).toEqual(['TOO_MANY_REQUESTS', 'let in', 'let in']);
+  });
+});

@@ -1,0 +1,19 @@
+import { expect, it, vi } from 'vitest';
+import { GRANT_ENTRIES_MAX } from '../../../server/member/grant-room.js';
+import { NodeCluster } from '../node/node-cluster.js';
+import { acquire, release } from '../state/grant-wishes.js';
+
+it('refuses a new attempt at the limit of grant entries, but accepts a retry and a release', async () => {
+  const cluster = new NodeCluster(1);
+  await cluster.startAll();
+  const { node, leases, grants } = await cluster.untilLeader();
+  await cluster.run(leases.grant({ id: 1n, ttl: 60n }));
+  const size = vi.spyOn(node.machine.grants, 'size', 'get').mockReturnValue(GRANT_ENTRIES_MAX - 1);
+  const { token } = await cluster.run(grants.acquire(acquire('a', 1n)));
+  size.mockReturnValue(GRANT_ENTRIES_MAX);
+  await expect(cluster.run(grants.acquire(acquire('b', 1n)))).rejects.toMatchObject({ code: 'NO_SPACE' });
+  expect(node.machine.grants.find('b')).toBeUndefined();
+  expect(await cluster.run(grants.acquire(acquire('a', 1n)))).toMatchObject({ token });
+  expect(await cluster.run(grants.release(release('a')))).toMatchObject({ released: true });
+  await cluster.stopAll();
+});

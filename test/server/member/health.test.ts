@@ -1,0 +1,95 @@
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { MemberHealth } from '../../../server/member/health.js';
+import { NodeCluster } from '../node/node-cluster.js';
+
+/** The names of the checks that fail. */
+const failing = (health: MemberHealth): readonly string[] =>
+  health.checks().flatMap(({ name, problem }) => (problem === undefined ? [] : [name]));
+
+describe('three members that nobody asks anything', () => {
+  let cluster: NodeCluster;
+  beforeEach(async () => {
+    cluster = new NodeCluster(3);
+    await cluster.startAll();
+  });
+  afterEach(() => cluster.stopAll());
+
+  it('are ready soon, and stay ready for the price of a round every two seconds', async () => {
+    const healths = cluster.running.map(({ node, process }) => new MemberHealth(node, process));
+    expect(healths.map(failing)).toEqual(Array(3).fill(['state', 'quorum']));
+    for (const health of healths) health.start();
+    await cluster.until(() => healths.every((health) => failing(health).length === 0), 5_000);
+    const seen = new Set<string>();
+    const rounds = new Set<number>();
+    for (let waited = 0; waited < 60_000; waited += 50) {
+      await cluster.clock.advance(50);
+      for (const name of healths.flatMap(failing)) seen.add(name);
+      const { node } = cluster.member(1n);
+      rounds.add(node.freshness.freshAt);
+    }
+    expect([...seen]).toEqual([]);
+    expect(rounds.size).toBeLessThanOrEqual(31);
+    for (const health of healths) health.stop();
+    expect(healths.map(failing)).toEqual(Array(3).fill(['shutdown']));
+  });
+
+  it('lose it five seconds after their majority, and have it back with that', async () => {
+    const { node, process } = await cluster.untilLeader();
+    const health = new MemberHealth(node, process);
+    health.start();
+    await cluster.until(() => failing(health).length === 0);
+    expect(await cluster.run(health.readProblem(false))).toBeUndefined();
+    cluster.isolate(node.id);
+    const waiting = health.readProblem(false);
+    await cluster.clock.advance(2_900);
+    expect(failing(health)).toEqual([]);
+    await cluster.clock.advance(2_200);
+    expect(failing(health)).toEqual(['quorum']);
+    expect(await cluster.run(waiting)).toMatch(/^RANGE ERROR:.*not confirmed in time/);
+    expect(await health.readProblem(false)).toBe('RAFT NO LEADER');
+    expect(await health.readProblem(true)).toBeUndefined();
+    cluster.heal();
+    await cluster.until(() => failing(health).length === 0);
+    health.stop();
+  });
+});
+
+it('a follower whose disk hangs says so, and does not blame the others', async () => {
+  const cluster = new NodeCluster(3);
+  await cluster.startAll();
+  const leader = await cluster.untilLeader();
+  const [follower] = cluster.followers();
+  if (follower === undefined) throw new Error('no follower');
+  const { node, process } = follower;
+  const health = new MemberHealth(node, process, () => cluster.diskCallMsOf(node.id));
+  health.start();
+  await cluster.until(() => failing(health).length === 0);
+  cluster.diskCallMsOf = () => 9_000;
+  cluster.probe(node.id).beforeSync = () => new Promise(() => undefined);
+  await cluster.run(leader.kv.changeAlarm({ change: 'raise', alarm: { member: 1n, type: 'noSpace', isOwn: true } }));
+  await cluster.clock.advance(9_000);
+  expect(health.checks().filter(({ problem }) => problem !== undefined)).toEqual([
+    { name: 'state', problem: expect.stringMatching(/committed in the last 9 s: its disk has not answered for 9 s$/) },
+  ]);
+  health.stop();
+});
+
+it('an alarm is told as in etcd, and a member that has one is ready all the same', async () => {
+  const cluster = new NodeCluster(1);
+  const { node, kv, process } = await cluster.start(1n);
+  await cluster.untilLeader();
+  const health = new MemberHealth(node, process);
+  health.start();
+  await cluster.run(kv.changeAlarm({ change: 'raise', alarm: { member: 1n, type: 'noSpace', isOwn: true } }));
+  expect(await health.readProblem(true)).toBe('ALARM NOSPACE');
+  expect(await cluster.run(health.readProblem(false, ['NOSPACE']))).toBeUndefined();
+  expect(failing(health)).toEqual([]);
+  health.stop();
+});
+
+it('a member that does not vote is not ready', async () => {
+  const cluster = new NodeCluster(1);
+  const { node, process } = await cluster.start(9n);
+  expect(failing(new MemberHealth(node, process))).toContain('voter');
+  await cluster.stopAll();
+});

@@ -1,0 +1,112 @@
+import { Client, credentials } from '@grpc/grpc-js';
+import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
+import { expect, it } from 'vitest';
+import { connect } from '../../../../client/index.js';
+import { createConfig, startServer } from '../../../../server/index.js';
+import { silentLogger } from '../../../../server/lib/logger.js';
+import { QuorateError } from '../../../../server/lib/quorate-error.js';
+import { AutoCompaction, type KeptHistory } from '../../../../server/member/maintenance/auto-compaction.js';
+import { VirtualClock } from '../../node/virtual-clock.js';
+import { callOn } from '../../rpc/call-on.js';
+
+const MINUTE = 60_000;
+
+/** A store that gets a revision each second. Answers what was compacted when. */
+async function compactions(
+  kept: Partial<KeptHistory>,
+  minutes: number,
+  {
+    leads = () => true,
+    fails = () => false,
+  }: { leads?: (minute: number) => boolean; fails?: (minute: number) => boolean } = {},
+): Promise<readonly (readonly [second: number, revision: number])[]> {
+  const clock = new VirtualClock();
+  const startedAt = clock.now();
+  const seconds = (): number => Math.floor((clock.now() - startedAt) / 1_000);
+  const done: [number, number][] = [];
+  const machine = {
+    get revision() {
+      return seconds() + 1;
+    },
+    get compactedRevision() {
+      return done.at(-1)?.[1] ?? -1;
+    },
+  };
+  const compaction = new AutoCompaction(
+    {
+      node: {
+        id: 1n,
+        machine: machine as never,
+        get leader() {
+          return leads(seconds() / 60) ? 1n : 2n;
+        },
+      },
+      member: {
+        async compact({ revision }) {
+          if (fails(seconds() / 60)) throw new QuorateError('NO_LEADER');
+          done.push([seconds(), revision]);
+          return { header: undefined as never };
+        },
+      },
+      clock,
+      logger: silentLogger,
+    },
+    { ms: 0, revisions: 0, ...kept },
+  );
+  compaction.start();
+  await clock.advance(minutes * MINUTE);
+  compaction.stop();
+  await clock.advance(minutes * MINUTE);
+  return done;
+}
+
+it('keeps history for the time that was asked for, and at most a tenth more', async () => {
+  const done = await compactions({ ms: 10 * MINUTE }, 60);
+  expect(done[0]).toEqual([660, 61]);
+  expect(done.length).toBe(50);
+  for (const [second, revision] of done) {
+    expect(second - revision).toBeGreaterThanOrEqual(599);
+    expect(second - revision).toBeLessThan(660);
+  }
+});
+
+it('works in a member whose clients have to log in', async () => {
+  const urls = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
+  const options = { 'data-dir': ':memory:', 'auto-compaction-retention': '1s', ...urls };
+  const server = await startServer(createConfig(options));
+  const client = new Client((server.clientUrls[0] ?? '').replace('http://', ''), credentials.createInsecure());
+  const { userAdd, userGrantRole, authEnable } = AuthDefinition.methods;
+  const user = { name: 'root', password: 'secret', options: undefined, hashedPassword: '' };
+  await callOn(client, AuthDefinition, userAdd, user);
+  await callOn(client, AuthDefinition, userGrantRole, { user: 'root', role: 'root' });
+  await callOn(client, AuthDefinition, authEnable, {});
+  client.close();
+  const root = await connect(server, { auth: { user: 'root', password: 'secret' } });
+  const { revision } = await root.kv.put('k', '1');
+  await root.kv.put('k', '2');
+  const old = (): Promise<unknown> => root.kv.get('k', { consistency: { revision } });
+  expect(await old()).toMatchObject({ key: 'k' });
+  await expect.poll(() => old().catch(({ code }) => code), { timeout: 20_000 }).toBe('COMPACTED');
+  await root.close();
+  await server.stop();
+}, 30_000);
+
+it('keeps a number of revisions', async () => {
+  expect(await compactions({ revisions: 100 }, 3)).toEqual([
+    [120, 21],
+    [180, 81],
+  ]);
+});
+
+it('leaves it to the leader, and goes on where that one stopped', async () => {
+  const done = await compactions({ ms: 10 * MINUTE }, 31, { leads: (minute) => minute > 29 });
+  expect(done).toEqual([
+    [1_800, 1_201],
+    [1_860, 1_261],
+  ]);
+});
+
+it('tries again what has failed', async () => {
+  const done = await compactions({ revisions: 10 }, 6, { fails: (minute) => minute < 5 });
+  expect(done.map(([second]) => second)).toEqual([300, 360]);
+});

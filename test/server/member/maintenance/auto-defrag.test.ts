@@ -1,0 +1,63 @@
+import { expect, it } from 'vitest';
+import { silentLogger } from '../../../../server/lib/logger.js';
+import { seededRandom } from '../../../../server/lib/random.js';
+import { Tidying } from '../../../../server/member/maintenance/auto-defrag.js';
+import { VirtualClock } from '../../node/virtual-clock.js';
+
+const MIB = 1024 * 1024;
+
+/** `freed`: what the engine gives back when it is asked. */
+function setup(used: number, allocated: number, freed: number) {
+  const clock = new VirtualClock();
+  const files = { used: used * MIB, allocated: allocated * MIB, asked: 0 };
+  const machine = {
+    hasCompactionWork: false,
+    get bytes() {
+      return files.used;
+    },
+  };
+  const tidying = new Tidying({
+    node: { machine: machine as never, status: () => ({ logBytes: 0 }) as never },
+    store: { allocatedBytes: async () => files.allocated },
+    member: {
+      async defragment() {
+        files.asked += 1;
+        files.allocated -= freed * MIB;
+      },
+    },
+    clock,
+    random: seededRandom(1),
+    logger: silentLogger,
+  });
+  tidying.start();
+  return { clock, files, tidying };
+}
+
+it('frees space before the files are twice as large as what is in them', async () => {
+  const { clock, files, tidying } = setup(100, 190, 70);
+  await clock.advance(10 * 60_000);
+  expect(files).toMatchObject({ asked: 1, allocated: 120 * MIB });
+  files.allocated = 300 * MIB;
+  await clock.advance(10 * 60_000);
+  tidying.stop();
+  expect(files.asked).toBeGreaterThan(1);
+  const { asked } = files;
+  files.allocated = 900 * MIB;
+  await clock.advance(10 * 60_000);
+  expect(files.asked).toBe(asked);
+});
+
+it('does not ask again for what cannot be freed', async () => {
+  const { clock, files } = setup(100, 250, 0);
+  await clock.advance(60 * 60_000);
+  expect(files.asked).toBe(1);
+});
+
+it.each([
+  ['a small store', 10, 200],
+  ['full files', 100, 150],
+])('leaves %s alone', async (_, used, allocated) => {
+  const { clock, files } = setup(used, allocated, 10);
+  await clock.advance(60 * 60_000);
+  expect(files.asked).toBe(0);
+});

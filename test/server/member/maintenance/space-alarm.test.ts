@@ -1,0 +1,333 @@
+/** Whole clusters that run out of space, and get out of it by themselves. */
+import { afterEach, expect, it } from 'vitest';
+import { connect } from '../../../../client/index.js';
+import { createConfig, startServer } from '../../../../server/index.js';
+import type { Logger } from '../../../../server/lib/logger.js';
+import { silentLogger } from '../../../../server/lib/logger.js';
+import { QuorateError } from '../../../../server/lib/quorate-error.js';
+import { SpaceAlarm } from '../../../../server/member/maintenance/space-alarm.js';
+import { FEATURES } from '../../../../server/node/features.js';
+import { type ClusterOptions, NodeCluster, type RunningMember } from '../../node/node-cluster.js';
+import { compact, del, get, getAll, put } from '../../node/requests.js';
+
+const QUOTA = 10_000;
+const SECOND = 1_000;
+
+let cluster: NodeCluster;
+afterEach(() => expect(cluster.fatals).toEqual([]));
+
+function watchSpace(member: RunningMember, quotaBytes = QUOTA, logger: Logger = silentLogger): SpaceAlarm {
+  const { node, store, kv, process: clock } = member;
+  const space = new SpaceAlarm({ node, store, member: kv, clock, logger, quotaBytes });
+  space.start();
+  return space;
+}
+
+async function start(members: number, options: ClusterOptions = {}): Promise<RunningMember> {
+  cluster = new NodeCluster(members, options);
+  await cluster.startAll();
+  const leader = await cluster.untilLeader();
+  await cluster.quiet();
+  return leader;
+}
+
+function codeOf(work: Promise<unknown>): Promise<string> {
+  return cluster.run(
+    work.then(
+      () => 'ok',
+      (error: unknown) => (error instanceof QuorateError ? error.code : String(error)),
+    ),
+  );
+}
+
+/** Until one is refused. Answers how many were taken. */
+async function fill({ kv }: RunningMember, pauseMs = 0): Promise<number> {
+  for (let taken = 0; taken < 1_000; taken += 1) {
+    const code = await codeOf(kv.put(put(`key ${taken}`, 'x'.repeat(200))));
+    if (code === 'NO_SPACE') return taken;
+    expect(code).toBe('ok');
+    await cluster.clock.advance(pauseMs);
+  }
+  throw new Error('nothing is refused');
+}
+
+async function makeRoom({ kv }: RunningMember): Promise<void> {
+  const { header } = await cluster.run(kv.deleteRange(del('key', 'kez')));
+  await cluster.run(kv.compact(compact(header.revision), false));
+}
+
+it('refuses puts at the quota through every member, and takes them again once there is room', async () => {
+  const leader = await start(3);
+  cluster.running.forEach((member) => watchSpace(member));
+  expect(await fill(leader)).toBeGreaterThan(30);
+  await cluster.clock.advance(SECOND);
+  for (const member of cluster.running) {
+    expect(await codeOf(member.kv.put(put('k', 'v')))).toBe('NO_SPACE');
+    expect(await codeOf(member.kv.range(get('k')))).toBe('ok');
+    expect(await codeOf(member.leases.grant({ id: 0n, ttl: 60n }))).toBe('ok');
+  }
+  const { alarms } = await cluster.run(leader.kv.alarms());
+  expect(alarms.map(({ member, type }) => [member, type])).toEqual(cluster.ids.map((id) => [id, 'noSpace']));
+  await makeRoom(leader);
+  await cluster.clock.advance(SECOND);
+  for (const member of cluster.running) expect(await codeOf(member.kv.put(put('k', 'v')))).toBe('ok');
+  expect((await cluster.run(leader.kv.alarms())).alarms).toEqual([]);
+});
+
+it('does not write to the log what it refuses', async () => {
+  const leader = await start(1);
+  watchSpace(leader);
+  await fill(leader);
+  const { lastIndex } = leader.node.status();
+  for (let time = 0; time < 20; time += 1) await codeOf(leader.kv.put(put('k', 'x'.repeat(1_000))));
+  expect(leader.node.status().lastIndex).toBe(lastIndex);
+});
+
+it('does not come and go around the quota', async () => {
+  const leader = await start(1);
+  watchSpace(leader);
+  await fill(leader);
+  const { header } = await cluster.run(leader.kv.deleteRange(del('key 0')));
+  await cluster.run(leader.kv.compact(compact(header.revision), false));
+  await cluster.clock.advance(SECOND);
+  expect(leader.node.machine.bytes).toBeLessThan(QUOTA);
+  expect(await codeOf(leader.kv.put(put('k', 'v')))).toBe('NO_SPACE');
+});
+
+it('stops the whole cluster when one member has a smaller quota', async () => {
+  const leader = await start(3);
+  const [small] = cluster.followers();
+  if (small === undefined) throw new Error('no follower');
+  watchSpace(small);
+  await fill(leader);
+  const { alarms } = await cluster.run(leader.kv.alarms());
+  expect(alarms).toEqual([{ member: small.node.id, type: 'noSpace', isOwn: true }]);
+});
+
+it('goes on without a member that is gone, and hears of its alarm again when it is back', async () => {
+  const leader = await start(3);
+  const [small] = cluster.followers();
+  if (small === undefined) throw new Error('no follower');
+  watchSpace(leader, 0);
+  watchSpace(small);
+  await fill(leader);
+  const { id } = small.node;
+  cluster.crash(id);
+  await cluster.clock.advance(30 * SECOND);
+  expect(await codeOf(leader.kv.put(put('k', 'v')))).toBe('NO_SPACE');
+  await cluster.clock.advance(40 * SECOND);
+  expect(await codeOf(leader.kv.put(put('k', 'v')))).toBe('ok');
+  watchSpace(await cluster.start(id));
+  await cluster.quiet();
+  await cluster.clock.advance(SECOND);
+  expect(await codeOf(leader.kv.put(put('k', 'v')))).toBe('NO_SPACE');
+});
+
+it('is raised although a member is away, and never where a member would not understand it', async () => {
+  cluster = new NodeCluster(3);
+  const older = { known: 3, levelOf: FEATURES.levelOf };
+  cluster.releaseOf = (id) => (id === 3n ? older : FEATURES);
+  await cluster.startAll();
+  const first = cluster.member(1n);
+  await cluster.untilLeader();
+  watchSpace(first);
+  for (let time = 0; time < 60; time += 1) await codeOf(first.kv.put(put(`key ${time}`, 'x'.repeat(200))));
+  await cluster.clock.advance(5 * SECOND);
+  expect(first.node.machine.bytes).toBeGreaterThan(QUOTA);
+  expect(await codeOf(first.kv.put(put('k', 'v')))).toBe('ok');
+  cluster.crash(3n);
+  await cluster.clock.advance(5 * SECOND);
+  expect(await codeOf(first.kv.put(put('k', 'v')))).toBe('NO_SPACE');
+});
+
+it('is part of a snapshot', async () => {
+  const leader = await start(3, { snapshotCount: 10, snapshotCatchUpEntries: 0 });
+  const [away] = cluster.followers();
+  if (away === undefined) throw new Error('no follower');
+  const { id } = away.node;
+  await cluster.run(leader.kv.changeAlarm({ change: 'raise', alarm: { member: 9n, type: 'noSpace', isOwn: false } }));
+  await cluster.run(leader.kv.changeAlarm({ change: 'clear', alarm: { member: 9n, type: 'noSpace', isOwn: false } }));
+  await cluster.quiet();
+  cluster.isolate(id);
+  // Until the leader has noticed: for a follower that is on its way it keeps the log.
+  await cluster.clock.advance(2.5 * SECOND);
+  await cluster.run(leader.kv.changeAlarm({ change: 'raise', alarm: { member: 8n, type: 'noSpace', isOwn: false } }));
+  for (let time = 0; time < 40; time += 1) await cluster.run(leader.kv.deleteRange(del('nothing')));
+  expect(leader.node.status().startIndex).toBeGreaterThan(away.node.status().lastIndex);
+  cluster.heal();
+  await cluster.quiet();
+  expect(away.node.machine.alarms.all()).toEqual(leader.node.machine.alarms.all());
+  expect(await codeOf(away.kv.put(put('k', 'v')))).toBe('NO_SPACE');
+});
+
+it('refuses puts of sessions, which keep their numbers', async () => {
+  const leader = await start(3);
+  cluster.running.forEach((member) => watchSpace(member));
+  await fill(leader);
+  const { id } = await cluster.run(leader.sessions.register('it'));
+  const write = (sequence: number, command: ReturnType<typeof put> | ReturnType<typeof del>): Promise<string> =>
+    codeOf(leader.sessions.write({ command, stamp: { session: id, sequence, settled: 0 } }).answer);
+  expect(await write(1, put('k', 'v'))).toBe('NO_SPACE');
+  expect(await write(1, del('k'))).toBe('ok');
+});
+
+it('says once that history takes more than the keys, until it is compacted', async () => {
+  const leader = await start(1);
+  const lines: string[] = [];
+  const say = (text: string): number => lines.push(text);
+  const space = watchSpace(leader, 0, { debug: say, info: say, warn: say, error: say });
+  for (let version = 0; version < 66; version += 1) {
+    expect(await codeOf(leader.kv.put(put('k', `${version}`.padEnd(1024 * 1024))))).toBe('ok');
+  }
+  await cluster.clock.advance(SECOND);
+  expect(space.warnings()).toEqual([
+    expect.stringMatching(/^old revisions take 681\d{5} bytes, and the keys 10\d{5}: see/),
+  ]);
+  expect(lines.filter((line) => line.startsWith('old revisions take more space'))).toHaveLength(1);
+  await cluster.run(leader.kv.compact(compact(67), false));
+  await cluster.clock.advance(SECOND);
+  expect(space.warnings()).toEqual([]);
+});
+
+it('warns before it is too late, once', async () => {
+  const leader = await start(1);
+  const said: string[] = [];
+  const say = (message: string): void => void said.push(message);
+  const space = watchSpace(leader, QUOTA, { debug: say, info: say, warn: say, error: say });
+  expect(space.warnings()).toEqual([]);
+  await fill(leader, SECOND);
+  expect(said).toEqual([
+    'space runs out: delete keys and compact',
+    'space runs out: delete keys and compact',
+    'no space left: the cluster refuses to store more',
+  ]);
+  expect(space.warnings()).toEqual([expect.stringMatching(/^keys and history take 1\d\d % of 10000 bytes$/)]);
+  await makeRoom(leader);
+  await cluster.clock.advance(SECOND);
+  expect(said.slice(3)).toEqual(['the cluster stores data again']);
+  expect(space.warnings()).toEqual([]);
+  expect((await cluster.run(leader.kv.range(getAll()))).kvs).toEqual([]);
+});
+
+it('comes before the disk is full, and only when nothing is left to free', async () => {
+  const leader = await start(1);
+  const { node, kv, process: clock } = leader;
+  const disk = { free: 1_000_000, size: 1_000_000 };
+  let reclaims = 0;
+  const store = {
+    reclaim: async () => {
+      reclaims += 1;
+    },
+  };
+  const room = async (): Promise<typeof disk> => ({ ...disk });
+  const space = new SpaceAlarm({ node, store, member: kv, clock, logger: silentLogger, quotaBytes: 0, disk: room });
+  space.start();
+  for (let time = 0; time < 100; time += 1) await cluster.run(kv.put(put(`key ${time}`, 'x'.repeat(1_000))));
+  await cluster.clock.advance(SECOND);
+  expect([await codeOf(kv.put(put('k', 'v'))), space.warnings(), reclaims]).toEqual(['ok', [], 0]);
+  // An engine may have to write anew all of the data and the log: the log need not be that long.
+  disk.free = 150_000;
+  await cluster.clock.advance(SECOND);
+  expect([await codeOf(kv.put(put('k', 'v'))), reclaims]).toEqual(['ok', 1]);
+  expect(node.status().logBytes).toBeLessThan(10_000);
+  disk.free = 90_000;
+  await cluster.clock.advance(SECOND);
+  const warning = /^the disk has 90000 bytes left, and at 1\d{5} puts are refused$/;
+  expect(space.warnings()).toEqual([expect.stringMatching(warning)]);
+  expect([await codeOf(kv.put(put('k', 'v'))), reclaims]).toEqual(['NO_SPACE', 1]);
+  await makeRoom(leader);
+  await cluster.clock.advance(SECOND);
+  expect([await codeOf(kv.put(put('k', 'v'))), reclaims]).toEqual(['ok', 1]);
+});
+
+/** `reclaim`: answers what is free then. Default: the engine has nothing to free. */
+function onDisk(
+  { node, kv, process: clock }: RunningMember,
+  { free, reclaim }: { free: number; reclaim?: () => Promise<number> },
+) {
+  const disk = { free, size: 1_000_000 };
+  const said: string[] = [];
+  const say = (text: string): void => void said.push(text);
+  const logger = { debug: say, info: say, warn: say, error: say };
+  const store = {
+    async reclaim() {
+      disk.free = (await reclaim?.()) ?? disk.free;
+    },
+  };
+  const room = async (): Promise<typeof disk> => ({ ...disk });
+  const begin = (): SpaceAlarm => {
+    const space = new SpaceAlarm({ node, store, member: kv, clock, logger, quotaBytes: 0, disk: room });
+    space.start();
+    return space;
+  };
+  return { said, begin };
+}
+
+async function putMany({ kv }: RunningMember, count: number): Promise<void> {
+  for (let key = 0; key < count; key += 1) await cluster.run(kv.put(put(`key ${key}`, 'x'.repeat(1_000))));
+}
+
+async function deleteMany({ kv }: RunningMember, count: number): Promise<void> {
+  for (let key = 0; key < count; key += 1) await cluster.run(kv.deleteRange(del(`key ${key}`)));
+  const { header } = await cluster.run(kv.range(get('key')));
+  await cluster.run(kv.compact(compact(header.revision), false));
+}
+
+it('stays when a member starts again whose disk is full', async () => {
+  const leader = await start(1);
+  const { said, begin } = onDisk(leader, { free: 50_000 });
+  await putMany(leader, 100);
+  const former = begin();
+  await cluster.clock.advance(SECOND);
+  former.stop();
+  const raised = 'no space left: the cluster refuses to store more';
+  expect(said.filter((text) => text === raised)).toHaveLength(1);
+  begin();
+  await cluster.clock.advance(SECOND);
+  expect(said).not.toContain('the cluster stores data again');
+});
+
+it('ends although data was deleted while the engine freed space', async () => {
+  const leader = await start(1);
+  const { node, process: clock } = leader;
+  const reclaim = async (): Promise<number> => {
+    const left = 300_000 - node.machine.bytes;
+    await new Promise<void>((resolve) => clock.setTimer(resolve, 10 * SECOND));
+    return left;
+  };
+  const { begin } = onDisk(leader, { free: 90_000, reclaim });
+  await putMany(leader, 200);
+  begin();
+  await cluster.clock.advance(SECOND);
+  expect(await codeOf(leader.kv.put(put('k', 'v')))).toBe('NO_SPACE');
+  await deleteMany(leader, 150);
+  await cluster.clock.advance(60 * SECOND);
+  expect(await codeOf(leader.kv.put(put('k', 'v')))).toBe('ok');
+});
+
+it('does not believe a disk that says nothing', async () => {
+  const { node, store, kv, process: clock } = await start(1);
+  const disk = (): Promise<never> => Promise.reject(new Error('EIO'));
+  const space = new SpaceAlarm({ node, store, member: kv, clock, logger: silentLogger, quotaBytes: 0, disk });
+  space.start();
+  await cluster.clock.advance(SECOND);
+  expect([await codeOf(kv.put(put('k', 'v'))), space.warnings()]).toEqual(['ok', []]);
+});
+
+it('is told to users of the client as an error of its own, and locks go on', async () => {
+  const urls = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
+  const server = await startServer(createConfig({ 'data-dir': ':memory:', 'quota-backend-bytes': 20_000, ...urls }));
+  const client = await connect(server);
+  const write = (): Promise<unknown> => client.kv.put('large', 'x'.repeat(3_000)).catch((error: unknown) => error);
+  await expect.poll(write, { interval: 1 }).toMatchObject({ code: 'NO_SPACE', outcome: 'notApplied' });
+  expect(await client.mutex('m').run(async () => 'done')).toBe('done');
+  const over = await connect(server.clientUrls);
+  await expect(over.kv.put('k', 'v')).rejects.toMatchObject({ code: 'NO_SPACE', outcome: 'notApplied' });
+  const { revision } = await client.kv.delete('large');
+  await client.kv.compact(revision);
+  const again = (): Promise<unknown> => over.kv.put('k', 'v').catch((error: unknown) => error);
+  await expect.poll(again).toMatchObject({ revision: revision + 1 });
+  await client.close();
+  await over.close();
+  await server.stop();
+}, 30_000);

@@ -1,0 +1,58 @@
+/** When a member that has just started asks for votes, although no election timeout has passed. */
+import { expect, it } from 'vitest';
+import { FirstElection } from '../../../server/membership/first-election.js';
+import { VirtualClock } from '../node/virtual-clock.js';
+
+const HEARTBEAT_MS = 100;
+const ELECTION_MS = 1_000;
+
+/** Answers when the member asked for votes, in ms. `draw`: of 0 to 11. */
+async function campaigns(
+  {
+    leader = () => 0n,
+    connected = () => [2n, 3n],
+  }: { leader?: (ms: number) => bigint; connected?: (ms: number) => bigint[] },
+  draw = 0,
+): Promise<readonly number[]> {
+  const clock = new VirtualClock();
+  const asked: number[] = [];
+  const election = new FirstElection({
+    node: {
+      id: 1n,
+      core: { conf: { voters: [1n, 2n, 3n], learners: [] } } as never,
+      get leader() {
+        return leader(clock.now());
+      },
+      campaign: () => void asked.push(clock.now()),
+    },
+    transport: { levelOf: (id) => (connected(clock.now()).includes(id) ? 2 : undefined) },
+    clock,
+    random: { below: (bound) => Math.min(draw, bound - 1) },
+    heartbeatMs: HEARTBEAT_MS,
+    electionMs: ELECTION_MS,
+  });
+  election.start();
+  await clock.advance(3 * ELECTION_MS);
+  election.stop();
+  return asked;
+}
+
+it('asks within three heartbeats, and again when nothing comes of it', async () => {
+  expect((await campaigns({}))[0]).toBe(25);
+  expect((await campaigns({}, 11))[0]).toBe(300);
+  expect((await campaigns({})).length).toBeGreaterThan(1);
+});
+
+it('leaves the rest to the election timeouts', async () => {
+  expect(Math.max(...(await campaigns({})))).toBeLessThan(ELECTION_MS);
+});
+
+it('waits until a majority is connected', async () => {
+  expect(await campaigns({ connected: () => [] })).toEqual([]);
+  const [first] = await campaigns({ connected: (ms) => (ms >= 500 ? [3n] : []) });
+  expect(first).toBeGreaterThanOrEqual(500);
+});
+
+it('asks nobody once a leader is known', async () => {
+  expect(await campaigns({ leader: (ms) => (ms >= 150 ? 2n : 0n) }, 6)).toEqual([]);
+});

@@ -1,0 +1,98 @@
+/** Which stop is a farewell, and how long a member tries to leave. */
+import { describe, expect, it } from 'vitest';
+import { isSurplus, leaveIfSurplus, leaveMsMax } from '../../../server/membership/leave.js';
+import type { Scale } from '../../../server/membership/stateful-set.js';
+import { silentLogger } from '../../../server/lib/logger.js';
+import { QuorateError } from '../../../server/lib/quorate-error.js';
+import type { MemberChange } from '../../../server/member/member.js';
+import { VirtualClock } from '../node/virtual-clock.js';
+
+const scale = (replicas: number, more: Partial<Scale> = {}): Scale => ({
+  firstNumber: 0,
+  replicas,
+  isDeleted: false,
+  ...more,
+});
+
+it.each([
+  ['q-2', scale(3), false],
+  ['q-3', scale(3), true],
+  ['q-0', scale(1), false],
+  ['q-0', scale(0), false],
+  ['q-2', scale(1, { isDeleted: true }), false],
+  ['q-3', scale(2, { firstNumber: 3 }), false],
+  ['q-5', scale(2, { firstNumber: 3 }), true],
+  ['q-0', scale(2, { firstNumber: 3 }), true],
+  ['other', scale(1), false],
+])('%s of %j is surplus: %s', (name, set, expected) => {
+  expect(isSurplus(name, set)).toBe(expected);
+});
+
+describe('a member whose pod stops', () => {
+  const run = async (answers: readonly (Scale | Error)[], refusals: readonly (Error | undefined)[]) => {
+    const clock = new VirtualClock();
+    const changes: MemberChange[] = [];
+    const lines: string[] = [];
+    let asked = 0;
+    const log = (text: string): number => lines.push(text);
+    const left = leaveIfSurplus({
+      name: 'q-3',
+      node: { id: 10n, handOver: () => Promise.resolve() },
+      member: {
+        changeMember: (change) => {
+          const refusal = refusals[Math.min(changes.length, refusals.length - 1)];
+          changes.push(change);
+          return refusal === undefined ? Promise.resolve([]) : Promise.reject(refusal);
+        },
+      },
+      readScale: () => {
+        const answer = answers[Math.min(asked, answers.length - 1)] as Scale | Error;
+        asked += 1;
+        return answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer);
+      },
+      clock,
+      logger: { ...silentLogger, warn: log, error: log },
+    });
+    let isOver = false;
+    void left.then(() => (isOver = true));
+    while (!isOver) await clock.advance(100);
+    return { left: await left, changes, lines, ms: clock.now() };
+  };
+  const refused = new QuorateError('UNHEALTHY_CLUSTER');
+
+  it('leaves when the set gets smaller', async () => {
+    expect(await run([scale(3)], [undefined])).toMatchObject({
+      left: true,
+      changes: [{ change: 'remove', id: 10n }],
+      lines: [],
+    });
+  });
+
+  it('stays when it is only restarted', async () => {
+    expect(await run([scale(4)], [undefined])).toMatchObject({ left: false, changes: [], lines: [] });
+  });
+
+  it('tries again while others leave, and after an answer that was lost', async () => {
+    const lost = new QuorateError('OUTCOME_UNKNOWN');
+    const gone = new QuorateError('MEMBER_NOT_FOUND');
+    const { left, changes } = await run([scale(3)], [refused, refused, lost, gone]);
+    expect([left, changes.length]).toEqual([true, 4]);
+  });
+
+  it('stays when the set has grown again meanwhile', async () => {
+    expect(await run([scale(3), scale(5)], [refused])).toMatchObject({ left: false, changes: [{}] });
+  });
+
+  it('gives up in time when the cluster refuses it, and says what to do', async () => {
+    const { left, lines, ms } = await run([scale(3)], [refused]);
+    expect(left).toBe(false);
+    expect(ms).toBeLessThanOrEqual(leaveMsMax + 1_000);
+    expect(lines.join()).toContain('`etcdctl member remove a`');
+  });
+
+  it('stays when nobody can say how many pods there are to be', async () => {
+    const { left, changes, lines } = await run([new Error('403')], [undefined]);
+    expect([left, changes.length]).toEqual([false, 0]);
+    expect(lines.at(-1)).toContain('`etcdctl member remove a`');
+  });
+});

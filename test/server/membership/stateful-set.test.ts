@@ -1,0 +1,87 @@
+/** The one question that a member asks of Kubernetes, put to an https server that answers like the API server. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer, type Server } from 'node:https';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { type ApiAccess, apiAccess, scaleReader } from '../../../server/membership/stateful-set.js';
+
+const testdata = resolve(import.meta.dirname, '../../testdata/kubernetes');
+const read = (file: string): string => readFileSync(join(testdata, file), 'utf8');
+
+let server: Server;
+let access: ApiAccess;
+let answer: { readonly status: number; readonly body: string };
+let asked: { readonly url: string | undefined; readonly authorization: string | undefined }[] = [];
+
+beforeAll(async () => {
+  server = createServer({ key: read('api-server.key'), cert: read('ca.crt') }, (request, response) => {
+    asked.push({ url: request.url, authorization: request.headers.authorization });
+    response.writeHead(answer.status).end(answer.body);
+  });
+  await new Promise<void>((done) => server.listen(0, '127.0.0.1', done));
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-account-'));
+  writeFileSync(join(folder, 'token'), 'secret\n');
+  writeFileSync(join(folder, 'namespace'), 'prod');
+  writeFileSync(join(folder, 'ca.crt'), read('ca.crt'));
+  access = { host: '127.0.0.1', port: String((server.address() as AddressInfo).port), folder };
+});
+
+afterAll(() => {
+  server.close();
+  rmSync(access.folder, { recursive: true });
+});
+
+const scaleOf = (status: number, body: unknown) => {
+  answer = { status, body: typeof body === 'string' ? body : JSON.stringify(body) };
+  asked = [];
+  return scaleReader('my-quorate-12', access)();
+};
+
+it('is about the set whose name the pod has, with the token of the pod', async () => {
+  await scaleOf(200, { metadata: {}, spec: { replicas: 5 } });
+  expect(asked).toEqual([
+    { url: '/apis/apps/v1/namespaces/prod/statefulsets/my-quorate', authorization: 'Bearer secret' },
+  ]);
+});
+
+it.each([
+  [
+    { metadata: {}, spec: { replicas: 5 } },
+    { firstNumber: 0, replicas: 5, isDeleted: false },
+  ],
+  [
+    { metadata: {}, spec: {} },
+    { firstNumber: 0, replicas: 1, isDeleted: false },
+  ],
+  [
+    { metadata: {}, spec: { replicas: 2, ordinals: { start: 3 } } },
+    { firstNumber: 3, replicas: 2, isDeleted: false },
+  ],
+  [
+    { metadata: { deletionTimestamp: '2026-12-20T00:00:00Z' }, spec: { replicas: 0 } },
+    { firstNumber: 0, replicas: 0, isDeleted: true },
+  ],
+])('%j means %j', async (body, scale) => {
+  expect(await scaleOf(200, body)).toEqual(scale);
+});
+
+it.each([
+  [403, { kind: 'Status' }, 'the API server answers 403 to GET /apis/apps/v1/namespaces/prod/statefulsets/my-quorate'],
+  [404, {}, 'answers 404'],
+  [200, 'no JSON', 'JSON'],
+  [200, { metadata: {}, spec: { replicas: 'many' } }, 'replicas'],
+])('has no answer in %i %j', async (status, body, message) => {
+  await expect(scaleOf(status, body)).rejects.toThrow(message);
+});
+
+it('has none outside of a pod, nor from a server that another authority vouches for', async () => {
+  await expect(scaleReader('q-0', apiAccess({}))()).rejects.toThrow('runs in no pod');
+  const { port } = access;
+  const other = { host: 'localhost', port, folder: mkdtempSync(join(tmpdir(), 'quorate-account-')) };
+  for (const file of ['token', 'namespace']) writeFileSync(join(other.folder, file), 'x');
+  writeFileSync(join(other.folder, 'ca.crt'), '');
+  await expect(scaleReader('q-0', other)()).rejects.toThrow(/certificate/);
+  rmSync(other.folder, { recursive: true });
+});

@@ -1,0 +1,20 @@
+import { expect, it } from 'vitest';
+import { CallMeasures } from '../../../server/stats/call-stats.js';
+import { Traffic } from '../../../server/stats/traffic.js';
+import { addCallMetrics } from '../../../server/metrics/call-metrics.js';
+import { MetricSet } from '../../../server/metrics/metric-set.js';
+import { parsePage } from '../../monitoring/scrape.js';
+
+it('tells requests of sessions that clients gave up from those that were refused', async () => {
+  const calls = new CallMeasures();
+  const metrics = new MetricSet();
+  addCallMetrics(metrics, calls, new Traffic());
+  const origin = { address: () => '' };
+  // OK, Canceled, NotFound and Unavailable.
+  for (const status of [0, 1, 1, 5, 14]) calls.request('grant_await').end(status, 1, true, 0, origin);
+  const { series } = parsePage(await metrics.text());
+  const counts = ['done', 'canceled', 'refused', 'failed'].map((outcome) =>
+    series.get(`quorate_session_requests_total{op="grant_await",outcome="${outcome}"}`),
+  );
+  expect(counts).toEqual([1, 2, 1, 1]);
+});

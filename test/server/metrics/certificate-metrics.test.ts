@@ -1,0 +1,14 @@
+import { expect, it } from 'vitest';
+import { addCertificateMetrics } from '../../../server/metrics/certificate-metrics.js';
+import { MetricSet } from '../../../server/metrics/metric-set.js';
+import { parsePage } from '../../monitoring/scrape.js';
+
+it('tells of each port with a certificate when that ends, as it is now', async () => {
+  const metrics = new MetricSet();
+  const client = { endsAt: 5_000 };
+  addCertificateMetrics(metrics, { client, peer: undefined });
+  client.endsAt = 7_000;
+  const { types, series } = parsePage(await metrics.text());
+  expect([...series]).toEqual([['quorate_certificate_end_time_seconds{port="client"}', 7]]);
+  expect(types.get('quorate_certificate_end_time_seconds')).toBe('gauge');
+});

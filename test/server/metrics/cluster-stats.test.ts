@@ -1,0 +1,159 @@
+import { beforeEach, describe, expect, it } from 'vitest';
+import { ClusterMeasures } from '../../../server/metrics/cluster-stats.js';
+import { GrantMeasures } from '../../../server/metrics/grant-stats.js';
+import type { Command, GrantAcquireCommand, Stamp } from '../../../server/state/model/command.js';
+import type { Applied } from '../../../server/state/model/result.js';
+import { StateMachine } from '../../../server/state/state-machine.js';
+
+let now: number;
+let leads: boolean;
+let machine: StateMachine;
+let grants: GrantMeasures;
+let cluster: ClusterMeasures;
+let index: number;
+
+beforeEach(() => {
+  now = 0;
+  leads = true;
+  index = 0;
+  machine = StateMachine.create({ members: [] });
+  const clock = { now: () => now };
+  grants = new GrantMeasures(clock);
+  cluster = new ClusterMeasures(clock, grants, () => leads);
+});
+
+function apply(command: Command, stamp?: Stamp): Applied {
+  index += 1;
+  cluster.applying();
+  const applied = machine.apply(command, 1, index, stamp);
+  cluster.applied(command, applied, stamp);
+  return applied;
+}
+
+function acquire(attempt: string, wish: Partial<GrantAcquireCommand> = {}): GrantAcquireCommand {
+  return {
+    kind: 'grantAcquire',
+    attempt,
+    names: ['a'],
+    owner: attempt,
+    lease: 1n,
+    mode: 'exclusive',
+    weight: 1,
+    capacity: 0,
+    priority: 0,
+    lockDelayMs: 0,
+    tokens: 1,
+    metadata: '',
+    value: '',
+    mayWait: true,
+    ...wish,
+  };
+}
+
+const release = (attempt: string): Command => ({ kind: 'grantRelease', attempt, to: '' });
+
+describe('grants', () => {
+  beforeEach(() => {
+    apply({ kind: 'leaseGrant', id: 1n, ttlMs: 60_000 });
+    apply({ kind: 'leaseGrant', id: 2n, ttlMs: 60_000 });
+  });
+
+  it('tell how long clients wait for them and have them, and how they end', () => {
+    apply(acquire('one'));
+    now = 1_000;
+    apply(acquire('two', { lease: 2n }));
+    apply(acquire('three'));
+    now = 5_000;
+    expect(grants.load().mutex).toEqual({ held: 1, waiting: 2, oldestHoldMs: 5_000, oldestWaitMs: 4_000 });
+    apply(release('one'));
+    // One that was granted at once, and one that waited for 4 s.
+    expect([grants.waits.mutex.count, grants.waits.mutex.sum]).toEqual([2, 4]);
+    expect([grants.holds.mutex.count, grants.holds.mutex.sum]).toEqual([1, 5]);
+    apply(release('three'));
+    apply({ kind: 'leaseExpire', term: 1, leases: [{ id: 2n, grantedIndex: 2 }] });
+    expect(grants.ended).toEqual({ released: 1, expired: 1, forced: 0, gave_up: 1 });
+    expect(grants.load().mutex).toEqual({ held: 0, waiting: 0, oldestHoldMs: 0, oldestWaitMs: 0 });
+  });
+
+  it('are over when they are lost, also while they keep others out', () => {
+    const applied = apply(acquire('one', { lockDelayMs: 5_000 }));
+    const { outcome } = applied;
+    const token = outcome.ok && outcome.result.kind === 'grantAcquire' ? outcome.result.token : 0;
+    apply({ kind: 'grantForce', name: 'a', token });
+    expect(grants.ended.forced).toBe(1);
+    expect(grants.load().mutex.held).toBe(0);
+  });
+
+  it('are counted by the leader alone, and known to whoever leads next', () => {
+    leads = false;
+    apply(acquire('one', { mode: 'shared' }));
+    now = 2_000;
+    leads = true;
+    apply(release('one'));
+    const { waits, holds } = grants;
+    expect([waits.rw_lock.count, holds.rw_lock.count, holds.rw_lock.sum]).toEqual([0, 1, 2]);
+  });
+
+  it.each([
+    ['mutex/a', 'mutex'],
+    ['mutex/election/a', 'mutex'],
+    ['team/election/a', 'election'],
+    ['leader-election/mutex/a', 'mutex'],
+    ['app.cron/election/a', 'election'],
+    ['teamelection/a', 'election'],
+  ] as const)('of the name %s are of the kind %s', (name, kind) => {
+    apply(acquire('one', { names: [name] }));
+    expect([grants.load()[kind].held, grants.waits[kind].count]).toEqual([1, 1]);
+  });
+
+  it('are known to a member that was started after them', () => {
+    apply(acquire('one', { mode: 'shared', capacity: 3 }));
+    apply(acquire('two'));
+    apply(acquire('three', { names: ['team/election/a'] }));
+    const later = new GrantMeasures({ now: () => now });
+    later.begin(machine);
+    const { semaphore, mutex, election } = later.load();
+    expect([semaphore.held, mutex.waiting, election.held]).toEqual([1, 1, 1]);
+  });
+});
+
+it('counts what fences have refused', () => {
+  const guard = { key: 'a', rangeEnd: '', result: 'equal', target: 'grant', operand: 7 } as const;
+  apply({ kind: 'txn', compares: [guard], success: [], failure: [] });
+  const claim = (token: number): Command => ({
+    kind: 'txn',
+    compares: [],
+    success: [{ kind: 'fence', key: 'mark', token }],
+    failure: [],
+  });
+  apply(claim(9));
+  apply(claim(8));
+  apply({ kind: 'grantProclaim', attempt: 'nobody', token: 3, value: '' });
+  expect(cluster.fenceRefusals).toEqual({ guard: 1, proclaim: 1, write: 1 });
+});
+
+it('counts writes of sessions that were sent again', () => {
+  apply({ kind: 'sessionOpen', clientName: 'test', ttlMs: 60_000 });
+  const put: Command = {
+    kind: 'put',
+    key: 'k',
+    value: '',
+    lease: 0n,
+    prevKv: false,
+    ignoreValue: false,
+    ignoreLease: false,
+  };
+  apply(put, { session: 1, sequence: 1, settled: 0 });
+  apply(put, { session: 1, sequence: 1, settled: 0 });
+  expect([cluster.repeats, cluster.sessionWindows.count, cluster.events]).toEqual([1, 1, 1]);
+  expect(cluster.ops.get('put')?.durations.count).toBe(1);
+});
+
+it('counts leases and what was left of them', () => {
+  apply({ kind: 'leaseGrant', id: 1n, ttlMs: 60_000 });
+  apply({ kind: 'leaseRevoke', id: 1n });
+  cluster.renewed(15_000, 60_000);
+  expect(cluster.leases).toEqual({ granted: 1, revoked: 1, expired: 0, renewed: 1 });
+  expect(cluster.leaseEnds).toEqual({ expired: 0, revoked: 1 });
+  expect(cluster.leaseMargins.sum).toBe(0.25);
+});

@@ -1,0 +1,276 @@
+/** Members whose states differ are found, and do not serve on. */
+import { afterEach, describe, expect, it } from 'vitest';
+import { compareBigints } from '../../../../server/lib/bytes.js';
+import { createDeferred } from '../../../../server/lib/deferred.js';
+import { seededRandom } from '../../../../server/lib/random.js';
+import { silentLogger } from '../../../../server/lib/logger.js';
+import { LIMITS } from '../../../../server/node/limits.js';
+import { StateComparison } from '../../../../server/node/apply/hash-check.js';
+import type { Command } from '../../../../server/state/model/command.js';
+import { StateSums } from '../../../../server/storage/state-hash.js';
+import { type ClusterOptions, NodeCluster, type RunningMember } from '../node-cluster.js';
+import { compact, put } from '../requests.js';
+
+let cluster = new NodeCluster(0);
+afterEach(async () => {
+  for (const { node } of cluster.running) cluster.remove(node.id);
+});
+
+async function start(
+  size: number,
+  options: ClusterOptions = {},
+): Promise<{ leader: RunningMember; followers: readonly RunningMember[] }> {
+  cluster = new NodeCluster(size, options);
+  await cluster.startAll();
+  const leader = await cluster.untilLeader();
+  await cluster.run(leader.kv.put(put('before', 'x')));
+  await cluster.quiet();
+  return { leader, followers: cluster.followers() };
+}
+
+/** From now on this member takes one value for another. */
+function misread({ node }: RunningMember, value = 'right'): void {
+  const { machine } = node;
+  const apply = machine.apply.bind(machine);
+  const wrong = (command: Command): Command =>
+    command.kind === 'put' && command.value === value ? { ...command, value: 'wrong' } : command;
+  machine.apply = (command, ...rest) => apply(wrong(command), ...rest);
+}
+
+async function write(member: RunningMember, value = 'right'): Promise<void> {
+  await cluster.run(member.kv.put(put('k', value)));
+}
+
+const nextCheck = (): Promise<void> => cluster.clock.advance(LIMITS.stateCheckMs + 2 * LIMITS.stateCheckRepeatMs);
+const stopped = (): readonly bigint[] => cluster.fatals.map(({ id }) => id).sort(compareBigints);
+
+describe('members that have applied the same', () => {
+  it('go on, through restarts, snapshots and compactions', async () => {
+    cluster = new NodeCluster(3, { snapshotCount: 20, snapshotCatchUpEntries: 5 });
+    await cluster.startAll();
+    const leader = await cluster.untilLeader();
+    const [one, other] = cluster.followers();
+    if (one === undefined || other === undefined) throw new Error('no followers');
+    cluster.isolate(one.node.id);
+    await cluster.clock.advance(2500);
+    for (let i = 0; i < 60; i += 1) await write(leader, `v${i}`);
+    cluster.crash(other.node.id);
+    await cluster.start(other.node.id);
+    await cluster.run(leader.kv.compact(compact(30), true));
+    cluster.heal();
+    await cluster.quiet();
+    await write(leader);
+    await nextCheck();
+    expect(cluster.fatals).toEqual([]);
+    const { index } = leader.store.sums;
+    const sums = cluster.running.map(({ store }) => store.sums.at(index));
+    expect(sums).toEqual([leader.store.sums.latest, leader.store.sums.latest, leader.store.sums.latest]);
+  });
+});
+
+describe('a member that has applied something else', () => {
+  it('stops and says where, and the others go on', async () => {
+    const { leader, followers } = await start(3);
+    const [wrong] = followers;
+    if (wrong === undefined) throw new Error('no follower');
+    await nextCheck();
+    misread(wrong);
+    await write(leader);
+    await nextCheck();
+    expect(cluster.fatals).toMatchObject([{ id: wrong.node.id, cause: 'stateDiffers' }]);
+    const { index } = leader.store.sums;
+    expect(String(cluster.fatals[0]?.error)).toContain(
+      `another state at index ${index}, revision ${leader.node.machine.revision}; at index ${index - 1} it was the same`,
+    );
+    expect(wrong.node.isServing).toBe(false);
+    await write(leader, 'after');
+  });
+
+  it('is found at once after a compaction', async () => {
+    const { leader, followers } = await start(3);
+    for (const one of followers.slice(0, 1)) misread(one);
+    await write(leader);
+    await cluster.run(leader.kv.compact(compact(2), false));
+    await cluster.clock.advance(500);
+    expect(stopped()).toEqual([followers[0]?.node.id]);
+  });
+
+  it('is found when it comes back', async () => {
+    const { leader, followers } = await start(3);
+    const [wrong] = followers;
+    if (wrong === undefined) throw new Error('no follower');
+    cluster.isolate(wrong.node.id);
+    misread(wrong);
+    await write(leader);
+    await cluster.clock.advance(2 * LIMITS.lazyWriteMs);
+    cluster.heal();
+    await cluster.clock.advance(3 * LIMITS.stateCheckRepeatMs);
+    expect(stopped()).toEqual([wrong.node.id]);
+  });
+
+  it('gives up its office when it leads', async () => {
+    const { leader, followers } = await start(3);
+    misread(leader);
+    await write(leader);
+    await nextCheck();
+    expect(stopped()).toEqual([leader.node.id]);
+    cluster.remove(leader.node.id);
+    const next = await cluster.untilLeader();
+    expect(followers).toContain(next);
+    await write(next, 'after');
+  });
+
+  it('notes on its disk that its state is not to be served, until it gets another one', async () => {
+    const { leader, followers } = await start(3);
+    const [wrong] = followers;
+    if (wrong === undefined) throw new Error('no follower');
+    misread(wrong);
+    await write(leader);
+    await nextCheck();
+    const { index } = leader.store.sums;
+    cluster.crash(wrong.node.id);
+    const again = await cluster.start(wrong.node.id);
+    expect(again.loaded.refutedIndex).toBe(index);
+  });
+
+  it('is found although messages are lost', async () => {
+    const { leader, followers } = await start(3);
+    const [wrong] = followers;
+    if (wrong === undefined) throw new Error('no follower');
+    const random = seededRandom(7);
+    cluster.network = ({ message }) => (message.kind === 'stateCheck' && random.below(3) === 0 ? [] : [1]);
+    misread(wrong);
+    await write(leader);
+    await nextCheck();
+    await cluster.clock.advance(9 * LIMITS.stateCheckRepeatMs);
+    expect(stopped()).toEqual([wrong.node.id]);
+  });
+});
+
+describe('a member that does not hear that it is refuted', () => {
+  it('is asked and told again', async () => {
+    const { leader, followers } = await start(3);
+    const [wrong] = followers;
+    if (wrong === undefined) throw new Error('no follower');
+    const refuted = new Set<number>();
+    cluster.network = ({ message }) => {
+      if (message.kind !== 'stateCheck' || message.purpose !== 'refute') return [1];
+      refuted.add(message.index);
+      return refuted.size < 3 ? [] : [1];
+    };
+    misread(wrong);
+    await write(leader);
+    await nextCheck();
+    for (const value of ['a', 'b', 'c']) {
+      await write(leader, value);
+      await cluster.clock.advance(LIMITS.stateCheckRepeatMs);
+    }
+    expect(refuted.size).toBe(3);
+    expect(stopped()).toEqual([wrong.node.id]);
+  });
+});
+
+describe('where no majority tells who is right', () => {
+  it('neither of two members serves on', async () => {
+    const { leader } = await start(2);
+    misread(leader);
+    await write(leader);
+    await nextCheck();
+    expect(stopped()).toEqual([1n, 2n]);
+  });
+
+  it.each([0, 1])('a third one that comes in time decides, with %i more writes meanwhile', async (writes) => {
+    const { leader, followers } = await start(3);
+    const [wrong, away] = followers;
+    if (wrong === undefined || away === undefined) throw new Error('no followers');
+    cluster.crash(away.node.id);
+    misread(wrong);
+    await write(leader);
+    await nextCheck();
+    expect(stopped()).toEqual([]);
+    if (writes > 0) await write(leader, 'later');
+    await cluster.start(away.node.id);
+    await cluster.clock.advance(3 * LIMITS.stateCheckRepeatMs);
+    expect(stopped()).toEqual([wrong.node.id]);
+  });
+
+  it('a third one decides also when it needs a snapshot, which is of a later index than it was asked for', async () => {
+    const { leader, followers } = await start(3, { snapshotCount: 10, snapshotCatchUpEntries: 2 });
+    const [wrong, away] = followers;
+    if (wrong === undefined || away === undefined) throw new Error('no followers');
+    cluster.crash(away.node.id);
+    await cluster.clock.advance(5_000);
+    misread(wrong);
+    for (let count = 0; count < 30; count += 1) await write(leader);
+    await nextCheck();
+    const later = createDeferred<void>();
+    const open = leader.store.openSnapshot.bind(leader.store);
+    leader.store.openSnapshot = () => later.promise.then(open);
+    const { store } = await cluster.start(away.node.id);
+    await cluster.clock.advance(LIMITS.stateCheckRepeatMs);
+    await write(leader, 'later');
+    await cluster.clock.advance(LIMITS.stateCheckRepeatMs);
+    expect(store.sums.index).toBeLessThan(10);
+    later.resolve();
+    await cluster.clock.advance(3 * LIMITS.stateCheckRepeatMs);
+    expect(stopped()).toEqual([wrong.node.id]);
+  });
+
+  it('and nobody comes, none of them serves on', async () => {
+    const { leader, followers } = await start(3);
+    const [wrong, away] = followers;
+    if (wrong === undefined || away === undefined) throw new Error('no followers');
+    cluster.crash(away.node.id);
+    misread(wrong);
+    await write(leader);
+    await nextCheck();
+    await cluster.clock.advance(LIMITS.stateDoubtMs);
+    expect(stopped()).toEqual([leader.node.id, wrong.node.id].sort(compareBigints));
+  });
+});
+
+describe('a member whose state an older release wrote', () => {
+  it('counts on as the leader does, and is compared from then on', async () => {
+    const { leader, followers } = await start(3);
+    const [updated] = followers;
+    if (updated === undefined) throw new Error('no follower');
+    const { index } = updated.store.sums;
+    updated.store.sums.restart({ index, revision: updated.node.machine.revision }, { origin: 9, sum: 0 });
+    await write(leader, 'more');
+    await nextCheck();
+    expect(cluster.fatals).toEqual([]);
+    expect(updated.store.sums.latest).toEqual(leader.store.sums.latest);
+    misread(updated);
+    await write(leader);
+    await nextCheck();
+    expect(stopped()).toEqual([updated.node.id]);
+  });
+});
+
+describe('a member that has just joined', () => {
+  it('is compared where all changes of the members that it may have heard of before are counted', () => {
+    const sums = new StateSums();
+    const entries = (count: number) => Array.from({ length: count }, () => ({ writes: 0, revision: 1 }));
+    sums.add([], entries(2), 2);
+    const asked: [bigint, number][] = [];
+    const raft = { id: 1n, role: 'leader', term: 1, leader: 1n, conf: { voters: [1n, 2n], learners: [] } } as const;
+    const comparison = new StateComparison({
+      raft: { ...raft, commitIndex: 5, isConfKnown: true },
+      transport: {
+        levelOf: () => 1,
+        send: (to, message) => void (message.kind === 'stateCheck' && asked.push([to, message.index])),
+      },
+      store: { sums, refute: () => Promise.resolve() },
+      clock: { now: () => 0 },
+      logger: silentLogger,
+      options: {},
+      state: () => ({ compactedRevision: 0 }),
+      stop: () => undefined,
+    });
+    for (const now of [0, 1, 2 * LIMITS.stateCheckRepeatMs, 2 * LIMITS.stateCheckMs]) comparison.tick(now);
+    expect(asked).toEqual([]);
+    sums.add([], entries(3), 5);
+    comparison.tick(2 * LIMITS.stateCheckMs + 1);
+    expect(asked).toEqual([[2n, 5]]);
+  });
+});

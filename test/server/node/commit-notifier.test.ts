@@ -1,0 +1,89 @@
+import { describe, expect, it } from 'vitest';
+import { CommitNews } from '../../../server/node/commit-notifier.js';
+import { LIMITS } from '../../../server/node/limits.js';
+import { NodeCluster } from './node-cluster.js';
+import { put } from './requests.js';
+import { VirtualClock } from './virtual-clock.js';
+
+function build() {
+  const clock = new VirtualClock();
+  const raft = { commitIndex: 0, hasCommitNews: false };
+  let turns = 0;
+  const news = new CommitNews({ raft, clock, schedule: () => void (turns += 1) });
+  const commit = (index: number): void => {
+    Object.assign(raft, { commitIndex: index, hasCommitNews: true });
+    news.look();
+  };
+  return { clock, raft, news, commit, turns: () => turns };
+}
+
+describe('news of what is committed', () => {
+  it('goes alone when no append has taken it along in time, once', async () => {
+    const { clock, news, commit, turns } = build();
+    commit(5);
+    expect([news.mayWait, turns()]).toEqual([true, 0]);
+    await clock.advance(LIMITS.commitNewsMs);
+    expect([news.mayWait, turns()]).toEqual([false, 1]);
+    news.look();
+    expect(news.mayWait).toBe(true);
+  });
+
+  it('costs nothing when an append took it along', async () => {
+    const { clock, raft, news, commit, turns } = build();
+    commit(5);
+    raft.hasCommitNews = false;
+    await clock.advance(LIMITS.commitNewsMs);
+    expect([news.mayWait, turns(), clock.pendingTimers]).toEqual([true, 0, 0]);
+  });
+
+  it('is looked after anew with every commit, and when a peer had no room for it', async () => {
+    const { clock, news, commit, turns } = build();
+    commit(5);
+    await clock.advance(LIMITS.commitNewsMs / 2);
+    commit(6);
+    await clock.advance(LIMITS.commitNewsMs / 2);
+    expect(turns()).toBe(0);
+    await clock.advance(LIMITS.commitNewsMs / 2);
+    expect(turns()).toBe(1);
+    // The turn came, and the news is still there.
+    news.look();
+    await clock.advance(LIMITS.commitNewsMs);
+    expect(turns()).toBe(2);
+  });
+
+  it('waits for nothing once the member has stopped', () => {
+    const { clock, news, commit } = build();
+    commit(5);
+    news.stop();
+    expect(clock.pendingTimers).toBe(0);
+  });
+});
+
+describe('followers of a leader that holds back what it can', () => {
+  async function three() {
+    const cluster = new NodeCluster(3);
+    await cluster.startAll();
+    const leader = await cluster.untilLeader();
+    await cluster.quiet();
+    const [follower] = cluster.followers();
+    if (follower === undefined) throw new Error('no follower');
+    return { cluster, leader, follower };
+  }
+
+  it('hear of a write that came by another member a moment after its answer', async () => {
+    const { cluster, leader, follower } = await three();
+    const { header } = await cluster.run(leader.kv.put(put('k', 'v')));
+    expect(follower.node.machine.revision).toBe(header.revision - 1);
+    // The moment itself, and the way there.
+    await cluster.clock.advance(LIMITS.commitNewsMs + 1);
+    expect(follower.node.machine.revision).toBe(header.revision);
+  });
+
+  it('wait for the leader no longer with a write of their own clients than it takes', async () => {
+    const { cluster, follower } = await three();
+    const startedAt = cluster.clock.now();
+    await cluster.run(follower.kv.put(put('k', 'v')));
+    // To the leader; to a follower and back; here.
+    expect(cluster.clock.now() - startedAt).toBe(4);
+  });
+});

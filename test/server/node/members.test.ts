@@ -1,0 +1,103 @@
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { Raft } from '../../../server/raft/raft.js';
+import type { ChangeMemberCommand } from '../../../server/state/model/command.js';
+import type { Applied } from '../../../server/state/model/result.js';
+import { NodeCluster, type RunningMember } from './node-cluster.js';
+import { get, put } from './requests.js';
+
+let cluster: NodeCluster;
+afterEach(() => expect(cluster.fatals).toEqual([]));
+
+describe('the members of a running cluster', () => {
+  it('a member that waits to be added stands still, follows once it is, and votes once it is promoted', async () => {
+    cluster = new NodeCluster(1);
+    await cluster.startAll();
+    const leader = await cluster.untilLeader();
+    await cluster.run(leader.kv.put(put('k', 'v')));
+    const joiner = await cluster.start(2n);
+    await cluster.clock.advance(5000);
+    expect(joiner.node.status()).toMatchObject({ role: 'follower', term: 0, conf: { voters: [], learners: [] } });
+    // Somebody would take it for one of the cluster.
+    await expect(joiner.kv.openBackup()).rejects.toMatchObject({ code: 'NO_LEADER' });
+
+    expect(leader.node.proposeConfChange({ kind: 'addLearner', id: 2n })).toMatchObject({ ok: true });
+    await cluster.until(() => joiner.node.status().appliedIndex === leader.node.status().commitIndex);
+    expect(joiner.node.status().conf).toEqual({ voters: [1n], learners: [2n] });
+
+    expect(leader.node.proposeConfChange({ kind: 'promote', id: 2n })).toMatchObject({ ok: true });
+    await cluster.quiet();
+    expect(leader.node.transferLeadership(2n)).toBe(true);
+    await cluster.until(() => joiner.node.status().role === 'leader');
+    const { kvs } = await cluster.run(joiner.kv.range(get('k')));
+    expect(kvs.map(({ value }) => value)).toEqual(['v']);
+  });
+
+  it('are changed by the leader alone, and leadership goes to no stranger', async () => {
+    cluster = new NodeCluster(3);
+    await cluster.startAll();
+    const leader = await cluster.untilLeader();
+    await cluster.quiet();
+    const [follower] = cluster.followers();
+    expect(follower?.node.proposeConfChange({ kind: 'remove', id: 1n })).toEqual({ ok: false, reason: 'notLeader' });
+    expect(follower?.node.transferLeadership(leader.node.id)).toBe(false);
+    expect(leader.node.transferLeadership(9n)).toBe(false);
+    expect(leader.node.proposeConfChange({ kind: 'remove', id: 9n })).toMatchObject({ reason: 'invalidConfChange' });
+    const stopped = leader.node.stop();
+    expect(leader.node.proposeConfChange({ kind: 'addLearner', id: 9n })).toEqual({ ok: false, reason: 'notLeader' });
+    await cluster.run(stopped);
+    expect(leader.node.transferLeadership(1n)).toBe(false);
+  });
+});
+
+describe('a change of the members', () => {
+  const change = (member: RunningMember, command: Omit<ChangeMemberCommand, 'kind'>): Promise<Applied> =>
+    new Promise((applied, failed) => {
+      const deadline = member.process.now() + 10_000;
+      member.node.propose({ kind: 'changeMember', ...command }, deadline, { applied, failed });
+    });
+
+  it('is judged by a new leader that knows what the one before has changed', async () => {
+    cluster = new NodeCluster(3);
+    await cluster.startAll();
+    const leader = await cluster.untilLeader();
+    const peerUrls = ['http://m'];
+    await cluster.run(change(leader, { change: 'addLearner', id: 4n, peerUrls }));
+    await cluster.run(change(leader, { change: 'remove', id: 4n, peerUrls: [] }));
+    await cluster.quiet();
+    await cluster.run(change(leader, { change: 'addLearner', id: 5n, peerUrls }));
+    // The others have the entry, and have not heard that it is committed.
+    cluster.isolate(leader.node.id);
+    const [one, other] = cluster.followers();
+    if (one === undefined || other === undefined) throw new Error('no followers');
+    cluster.cut(one.node.id, other.node.id);
+    await cluster.clock.advance(2000);
+    const removals = [one, other].map((member) => change(member, { change: 'remove', id: 5n, peerUrls: [] }));
+    cluster.heal();
+    cluster.isolate(leader.node.id);
+    const told = removals.map((removal) =>
+      removal.then(
+        ({ outcome }) => outcome.ok,
+        ({ code }) => code,
+      ),
+    );
+    // Whichever comes first.
+    expect(new Set(await cluster.run(Promise.all(told)))).toEqual(new Set([true, 'MEMBER_NOT_FOUND']));
+  });
+});
+
+describe('a member with nothing to do', () => {
+  it('takes hardly a turn between heartbeats', async () => {
+    cluster = new NodeCluster(3);
+    await cluster.startAll();
+    await cluster.untilLeader();
+    await cluster.quiet();
+    await cluster.clock.advance(1000);
+    const ready = vi.spyOn(Raft.prototype, 'ready');
+    await cluster.clock.advance(1000);
+    // In a second: ten heartbeats of the leader, ten turns for them at each follower, twenty for their answers.
+    const turns = ready.mock.calls.length;
+    ready.mockRestore();
+    expect(turns).toBeGreaterThanOrEqual(40);
+    expect(turns).toBeLessThan(60);
+  });
+});

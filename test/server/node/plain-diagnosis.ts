@@ -1,0 +1,28 @@
+/** The diagnosis of a member without a disk, certificates or a configuration that it could be warned of. */
+import type { KvMember } from '../../../server/member/kv-member.js';
+import { silentLogger } from '../../../server/lib/logger.js';
+import { NodeDiagnosis, type NodeDiagnosisParts } from '../../../server/member/diagnosis/node-diagnosis.js';
+
+type Needed = 'node' | 'store' | 'transport' | 'measures' | 'clock' | 'clusterId' | 'electionMs';
+
+export interface PlainDiagnosisParts
+  extends Pick<NodeDiagnosisParts, Needed>,
+    Partial<Omit<NodeDiagnosisParts, Needed>> {
+  readonly kv: KvMember;
+}
+
+export function plainDiagnosis({ kv, ...parts }: PlainDiagnosisParts): NodeDiagnosis {
+  return new NodeDiagnosis({
+    facts: { name: 'm', version: '1.2.3', runtime: 'v20', engine: 'memory' },
+    quotaBytes: 0,
+    logger: silentLogger,
+    disk: () => undefined,
+    diskCallMs: () => 0,
+    certificateEndsMs: () => 0,
+    watchersBehind: () => kv.watchersBehind,
+    busyFolders: () => kv.busyFolders,
+    problemOf: () => undefined,
+    warnings: () => [],
+    ...parts,
+  });
+}

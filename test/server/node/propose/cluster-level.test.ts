@@ -1,0 +1,151 @@
+/** Members of several releases in one cluster. For them a compaction is a command that only the newer release knows. */
+import { describe, expect, it } from 'vitest';
+import type { Features } from '../../../../server/node/features.js';
+import { NodeCluster, type RunningMember } from '../node-cluster.js';
+import { compact, put } from '../requests.js';
+
+const release = (known: number): Features => ({ known, levelOf: ({ kind }) => (kind === 'compact' ? 1 : 0) });
+const OLD = release(0);
+const NEW = release(1);
+const NEXT = release(2);
+
+interface Mixed {
+  readonly cluster: NodeCluster;
+  readonly releases: Map<bigint, Features>;
+}
+
+/** `old`: members that run the older release. */
+async function mixed(old: readonly bigint[], size = 3): Promise<Mixed> {
+  const cluster = new NodeCluster(size, { snapshotCount: 10, snapshotCatchUpEntries: 1 });
+  const releases = new Map(old.map((id) => [id, OLD]));
+  cluster.releaseOf = (id) => releases.get(id) ?? NEW;
+  await cluster.startAll();
+  await cluster.untilLeader();
+  await cluster.quiet();
+  return { cluster, releases };
+}
+
+async function lead(cluster: NodeCluster, id: bigint): Promise<void> {
+  if (cluster.leader()?.node.id !== id) cluster.leader()?.node.transferLeadership(id);
+  await cluster.until(() => cluster.leader()?.node.id === id);
+  await cluster.quiet();
+}
+
+async function change({ cluster, releases }: Mixed, id: bigint, to: Features): Promise<RunningMember> {
+  await cluster.stop(id);
+  releases.set(id, to);
+  return cluster.start(id);
+}
+
+/** Writes, then compacts by `id`. What is written keeps revisions apart. */
+async function use(cluster: NodeCluster, id: bigint): Promise<string> {
+  const { kv } = cluster.member(id);
+  const { header } = await cluster.run(kv.put(put('k', 'v')));
+  return cluster.run(kv.compact(compact(header.revision), false)).then(
+    () => 'done',
+    (error: unknown) => String(error),
+  );
+}
+
+const levels = (cluster: NodeCluster): readonly number[] => cluster.running.map(({ node }) => node.machine.level);
+
+describe('a command of a newer release', () => {
+  it.each(['the leader', 'a follower'])('raises the level when %s is first asked for it', async (which) => {
+    const { cluster } = await mixed([]);
+    await lead(cluster, 1n);
+    await cluster.run(cluster.member(1n).kv.put(put('k', 'v')));
+    expect(levels(cluster)).toEqual([0, 0, 0]);
+    expect(await use(cluster, which === 'the leader' ? 1n : 2n)).toBe('done');
+    await cluster.quiet();
+    expect(levels(cluster)).toEqual([1, 1, 1]);
+    for (const id of cluster.ids) cluster.crash(id);
+    await cluster.startAll();
+    await cluster.quiet();
+    expect(levels(cluster)).toEqual([1, 1, 1]);
+    expect(cluster.fatals).toEqual([]);
+  });
+
+  it('is refused while a member runs the older release, and taken once it is updated', async () => {
+    const both = await mixed([3n]);
+    const { cluster } = both;
+    await lead(cluster, 1n);
+    expect(await use(cluster, 1n)).toMatch(/UNIMPLEMENTED.*member 3 runs an older release/);
+    expect(await use(cluster, 2n)).toMatch(/UNIMPLEMENTED.*older release/);
+    await cluster.stop(3n);
+    expect(await use(cluster, 1n)).toMatch(/UNIMPLEMENTED.*member 3 is not connected/);
+    expect(levels(cluster)).toEqual([0, 0]);
+    both.releases.delete(3n);
+    await cluster.start(3n);
+    await cluster.quiet();
+    expect(await use(cluster, 2n)).toBe('done');
+  });
+
+  it('is not sent to a leader of the older release', async () => {
+    const { cluster } = await mixed([1n]);
+    await lead(cluster, 1n);
+    const { lastIndex } = cluster.member(1n).node.status();
+    expect(await use(cluster, 2n)).toMatch(/UNIMPLEMENTED.*the leader runs an older release/);
+    expect(cluster.member(1n).node.status().lastIndex).toBe(lastIndex + 1);
+  });
+
+  it('waits for learners, too', async () => {
+    const { cluster } = await mixed([2n], 1);
+    const leader = await cluster.untilLeader();
+    await cluster.start(2n);
+    leader.node.proposeConfChange({ kind: 'addLearner', id: 2n });
+    await cluster.until(() => cluster.member(2n).node.status().conf.learners.length === 1);
+    expect(await use(cluster, 1n)).toMatch(/UNIMPLEMENTED.*member 2 runs an older release/);
+  });
+});
+
+describe('a member that goes back to the older release', () => {
+  it('goes on as long as nothing new was used', async () => {
+    const both = await mixed([]);
+    for (const id of both.cluster.ids) await change(both, id, OLD);
+    await both.cluster.untilLeader();
+    await both.cluster.run(both.cluster.member(1n).kv.put(put('k', 'v')));
+    expect(both.cluster.fatals).toEqual([]);
+  });
+
+  it('refuses its data once the level was raised', async () => {
+    const both = await mixed([]);
+    await use(both.cluster, 1n);
+    await both.cluster.quiet();
+    // Until the state is on the disk.
+    await both.cluster.clock.advance(1000);
+    await expect(change(both, 2n, OLD)).rejects.toMatchObject({
+      code: 'FORMAT_UNKNOWN',
+      message: expect.stringContaining('the data directory has feature level 1, this release reads up to level 0'),
+    });
+  });
+
+  it.each([
+    ['the log', 'the cluster uses feature level 1, this release knows 0'],
+    ['a snapshot', "the cluster's state has feature level 1, known is 0"],
+  ])('stops when the level comes to it with %s, and goes on when updated', async (way, reason) => {
+    const both = await mixed([]);
+    const { cluster, releases } = both;
+    await lead(cluster, 1n);
+    // It is connected, and the entry gets lost on the way to it.
+    cluster.network = ({ to, message }) =>
+      to === 3n && message.kind === 'raft' && message.message.type === 'appendRequest' ? [] : [1];
+    expect(await use(cluster, 1n)).toBe('done');
+    cluster.crash(3n);
+    cluster.network = () => [1];
+    if (way === 'a snapshot') {
+      // The leader keeps its log for a member that it heard of lately.
+      await cluster.clock.advance(5000);
+      for (let i = 0; i < 30; i += 1) await use(cluster, 1n);
+    }
+    releases.set(3n, OLD);
+    await cluster.start(3n);
+    await cluster.until(() => cluster.fatals.length > 0);
+    expect(cluster.fatals).toMatchObject([{ id: 3n, cause: 'newerRelease' }]);
+    expect(String(cluster.fatals[0]?.error)).toContain(`${reason}: start this member with the newest release`);
+    cluster.crash(3n);
+    releases.set(3n, NEXT);
+    await cluster.start(3n);
+    await cluster.quiet();
+    expect(levels(cluster)).toEqual([1, 1, 1]);
+  });
+});

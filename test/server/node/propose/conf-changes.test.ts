@@ -1,0 +1,57 @@
+import { describe, expect, it } from 'vitest';
+import { encodeCommand } from '../../../../server/node/codec/command-codec.js';
+import { MemberChanges } from '../../../../server/node/propose/conf-changes.js';
+import type { ChangeMemberCommand } from '../../../../server/state/model/command.js';
+import { StateMachine } from '../../../../server/state/state-machine.js';
+
+const LEVEL = 2;
+const ID = { member: 1n, boot: 1, seq: 1 };
+const member = (id: bigint) => ({ id, name: `m${id}`, peerUrls: [`http://m${id}`], clientUrls: [] });
+
+/** A leader of three that reaches the others. */
+function changes() {
+  const machine = StateMachine.create({ members: [1n, 2n, 3n, 4n].map(member) });
+  machine.apply({ kind: 'changeMember', change: 'remove', id: 4n, peerUrls: [] }, 1, 1);
+  const proposed = { ok: true, id: { term: 1, index: 2 } } as const;
+  const raft = {
+    id: 1n,
+    conf: { voters: [1n, 2n, 3n], learners: [] },
+    isConfKnown: true,
+    propose: () => proposed,
+    proposeConfChange: () => proposed,
+    status: () => ({ peers: [{ id: 5n, match: 1 }], lastIndex: 1 }) as never,
+  };
+  const asked = new MemberChanges({
+    raft,
+    transport: { levelOf: () => LEVEL },
+    machine: () => machine,
+  });
+  const ask = (command: Omit<ChangeMemberCommand, 'kind' | 'peerUrls'>) =>
+    asked.append(encodeCommand(ID, { kind: 'changeMember', peerUrls: [], ...command }), LEVEL);
+  return Object.assign(ask, { machine });
+}
+
+describe('a change of the members that a leader is asked for', () => {
+  it.each(['add', 'addLearner'] as const)('to %s is refused with the id of one that was removed', (change) => {
+    const ask = changes();
+    const detail = 'member 4 was removed, and its id never comes back';
+    expect(ask({ change, id: 4n })).toMatchObject({ reason: 'refused', refusal: { code: 'MEMBER_NOT_FOUND', detail } });
+    expect(ask({ change, id: 5n })).toMatchObject({ ok: true });
+  });
+
+  it('finds no member that was removed', () => {
+    const ask = changes();
+    for (const change of ['promote', 'remove', 'update'] as const) {
+      expect(ask({ change, id: 4n })).toMatchObject({ refusal: { code: 'MEMBER_NOT_FOUND', detail: 'member 4' } });
+    }
+  });
+
+  it('lets nobody vote who has not told its name: with an empty disk it would be let in again under the same id', () => {
+    const ask = changes();
+    ask.machine.apply({ kind: 'changeMember', change: 'add', id: 5n, peerUrls: ['http://m5'] }, 1, 2);
+    const promote = { change: 'promote', id: 5n } as const;
+    expect(ask(promote)).toMatchObject({ reason: 'refused', refusal: { code: 'LEARNER_NOT_READY' } });
+    ask.machine.apply({ kind: 'publishMember', id: 5n, name: 'm5', clientUrls: [] }, 1, 3);
+    expect(ask(promote)).toMatchObject({ ok: true });
+  });
+});

@@ -1,0 +1,40 @@
+import { expect, it } from 'vitest';
+import { OWN_ACCOUNT } from '../../../server/member/member.js';
+import { NodeCluster } from './node-cluster.js';
+
+async function startThree() {
+  const cluster = new NodeCluster(3);
+  await cluster.startAll();
+  const leader = await cluster.untilLeader();
+  const { id } = leader.node;
+  // Every member has to know the feature first.
+  await cluster.run(leader.kv.changeMember({ change: 'update', id, peerUrls: ['http://x'] }, OWN_ACCOUNT));
+  await cluster.quiet();
+  return { cluster, leader };
+}
+
+it('nobody is removed while those who stay cannot commit it: they could never do without them again', async () => {
+  const { cluster, leader } = await startThree();
+  const [deadForGood = 0n, down = 0n] = cluster.followers().map(({ node }) => node.id);
+  cluster.crash(down);
+  await cluster.clock.advance(5_000);
+  cluster.crash(deadForGood);
+  await cluster.clock.advance(300);
+  const removal = leader.kv.changeMember({ change: 'remove', id: down, peerUrls: [] }, OWN_ACCOUNT);
+  await expect(cluster.run(removal)).rejects.toMatchObject({ code: 'UNHEALTHY_CLUSTER' });
+  await cluster.clock.advance(3_000);
+  await cluster.start(down);
+  await cluster.until(() => cluster.leader() !== undefined, 30_000);
+});
+
+it('nor while one of them is silent, although its connection looks open', async () => {
+  const { cluster, leader } = await startThree();
+  const [silent = 0n, healthy = 0n] = cluster.followers().map(({ node }) => node.id);
+  cluster.pause(silent);
+  const removal = leader.kv.changeMember({ change: 'remove', id: healthy, peerUrls: [] }, OWN_ACCOUNT);
+  const removed = removal.then(() => true);
+  await cluster.clock.advance(2_000);
+  expect(cluster.leader()?.node.status().conf.voters).toHaveLength(3);
+  cluster.resume(silent);
+  expect(await cluster.run(removed)).toBe(true);
+});

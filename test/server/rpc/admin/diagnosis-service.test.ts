@@ -1,0 +1,71 @@
+/** The diagnosis over gRPC, where everything else fails: without a leader, and on a learner. */
+import { afterEach, expect, it } from 'vitest';
+import { KVDefinition, PutRequest } from '@quorate/proto/etcd/kv.js';
+import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
+import { DiagnosisDefinition, type LookResponse, MemberRole } from '@quorate/proto/quorate/v1/diagnosis.js';
+import { callOn } from '../call-on.js';
+import { refusalOf } from '../door.js';
+import { serveMember, type ServedMember, type ServedOptions } from '../served-member.js';
+
+const { look, events, renewals } = DiagnosisDefinition.methods;
+
+let member: ServedMember;
+afterEach(() => member.close());
+
+async function serve(options: ServedOptions): Promise<() => Promise<LookResponse>> {
+  member = await serveMember(options);
+  const client = member.connect();
+  return () => callOn(client, DiagnosisDefinition, look, {});
+}
+
+it('a member alone says that it leads, and who renews a lease', async () => {
+  const ask = await serve({});
+  expect(await ask()).toMatchObject({
+    ...{ name: 'm', version: '1.2.3', engine: 'memory', role: MemberRole.LEADER, leader: 1n, vote: 1n, warnings: [] },
+    header: { memberId: 1n, clusterId: 0xc1n },
+  });
+  await member.leases.grant({ id: 5n, ttl: 60n });
+  await member.leases.keepAlive(5n, { address: '10.0.0.1:1' });
+  const client = member.connect();
+  await callOn(client, KVDefinition, KVDefinition.methods.put, PutRequest.fromPartial({ key: Buffer.from('/jobs/k') }));
+  const { requests, folders } = await ask();
+  expect(folders).toEqual([{ folder: Buffer.from('/jobs/'), reads: 0n, writes: 1n }]);
+  const { ms = 0, ...puts } = requests.find(({ name }) => name === '/etcdserverpb.KV/Put') ?? {};
+  expect(puts).toEqual({ name: '/etcdserverpb.KV/Put', ended: 1n, failed: 0n, timed: 1n });
+  expect(ms).toBeGreaterThan(0);
+  expect(requests.map(({ name }) => name)).not.toContain('/etcdserverpb.KV/Range');
+  const told = await callOn(client, DiagnosisDefinition, renewals, { leases: [4n, 5n] });
+  expect(told).toMatchObject({ isLeader: true, renewals: [{ lease: 5n, caller: '10.0.0.1:1' }] });
+});
+
+it('a member without a leader says so at once, and what that did to requests', async () => {
+  const ask = await serve({ voters: 3 });
+  const client = member.connect();
+  const put = PutRequest.fromPartial({ key: Buffer.from('k') });
+  expect(await refusalOf(callOn(client, KVDefinition, KVDefinition.methods.put, put, 300))).toBeDefined();
+  await expect.poll(async () => (await ask()).slowRequests).toHaveLength(1);
+  const { slowRequests, peers, requests } = await ask();
+  expect(requests).toContainEqual(expect.objectContaining({ name: '/etcdserverpb.KV/Put', ended: 1n, failed: 1n }));
+  expect(slowRequests).toMatchObject([
+    {
+      method: '/etcdserverpb.KV/Put',
+      reason: 'waited for a leader',
+      caller: expect.stringMatching(/^127\.0\.0\.1:\d+$/),
+    },
+  ]);
+  expect(peers).toMatchObject([2n, 3n].map((id) => ({ id, name: `m${id}`, isConnected: false, silenceMs: 0n })));
+  await expect.poll(async () => (await ask()).warnings).toHaveLength(1);
+  const { warnings } = await callOn(client, MaintenanceDefinition, MaintenanceDefinition.methods.status, {});
+  expect(warnings).toEqual([expect.stringMatching(/an election needs 2 of 3 votes, and m2 was not reached/)]);
+  const told = await callOn(client, DiagnosisDefinition, events, { after: 0n, limit: 0 });
+  expect(told.events.map(({ kind }) => kind)).toContain('election-begun');
+  const last = await callOn(client, DiagnosisDefinition, events, { after: 0n, limit: 1 });
+  expect(last.events).toHaveLength(1);
+  // Elections go on meanwhile: the last event may be a newer one.
+  expect(last.events[0]?.number).toBeGreaterThanOrEqual(told.events.at(-1)?.number ?? 0n);
+});
+
+it('a learner says that it is one', async () => {
+  const ask = await serve({ voters: 3, isLearner: true });
+  expect(await ask()).toMatchObject({ role: MemberRole.LEARNER, leader: 0n });
+});

@@ -1,0 +1,41 @@
+/** Maintenance.Downgrade: whether older releases of the server can take part again. */
+import { DowngradeRequest_DowngradeAction as Action, MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { releaseLevels } from '../../../../server/lib/feature-level.js';
+import { callOn } from '../call-on.js';
+import { Door } from '../door.js';
+
+let door: Door;
+beforeAll(async () => {
+  door = await Door.open();
+});
+afterAll(() => door.close());
+
+const ask = (version: string, action: Action = Action.VALIDATE): Promise<string> =>
+  callOn(door.client, MaintenanceDefinition, MaintenanceDefinition.methods.downgrade, { action, version }).then(
+    (answer) => answer.version,
+    (error: { details: string }) => error.details,
+  );
+
+function useLevel(featureLevel: number): void {
+  door.member.onStatus = { ...door.member.onStatus, featureLevel };
+}
+
+it('says that the way back is open as long as the cluster uses nothing new', async () => {
+  for (const [release, level] of releaseLevels) {
+    useLevel(level);
+    expect([await ask(release), await ask(`${release}.0`, Action.ENABLE)]).toEqual(['3.5.0', '3.5.0']);
+    useLevel(level + 1);
+    expect(await ask(release)).toBe('etcdserver: invalid downgrade target version');
+  }
+});
+
+it.each([
+  ['3.4.0', Action.VALIDATE, 'etcdserver: invalid downgrade target version'],
+  ['', Action.VALIDATE, 'etcdserver: wrong downgrade target version format'],
+  ['0.1-rc', Action.ENABLE, 'etcdserver: wrong downgrade target version format'],
+  ['', Action.CANCEL, 'etcdserver: no inflight downgrade job'],
+])('refuses the release %j, action %i, in the words of etcd', async (version, action, text) => {
+  useLevel(0);
+  expect(await ask(version, action)).toBe(text);
+});

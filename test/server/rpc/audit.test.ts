@@ -1,0 +1,35 @@
+/** Whom the audit trail names. */
+import { AuthDefinition, AuthUserChangePasswordRequest } from '@quorate/proto/etcd/auth.js';
+import { expect, it } from 'vitest';
+import { type LogFields, silentLogger } from '../../../server/lib/logger.js';
+import { QuorateError } from '../../../server/lib/quorate-error.js';
+import { Door } from './door.js';
+import { header } from './fake-member.js';
+import { openAuth } from './open-auth.js';
+
+const LOGIN = 7;
+
+it.each([
+  ['who changes its own password, which ends its login', true, 'done'],
+  ['who may not do that', false, 'etcdserver: permission denied'],
+])('the user %s', async (_name, isAllowed, outcome) => {
+  const audited: (LogFields | undefined)[] = [];
+  const info = (message: string, said?: LogFields): void => void (message === 'audit' && audited.push(said));
+  let login = LOGIN;
+  const auth = {
+    ...openAuth,
+    callerOf: () => LOGIN,
+    nameOf: (caller: number) => (caller === login ? 'root' : ''),
+    allow: () => (isAllowed ? Promise.resolve() : Promise.reject(new QuorateError('PERMISSION_DENIED'))),
+    changePassword: () => {
+      login += 1;
+      return Promise.resolve({ header });
+    },
+  };
+  const door = await Door.open({ auth }, { ...silentLogger, info });
+  const { userChangePassword } = AuthDefinition.methods;
+  const request = AuthUserChangePasswordRequest.fromPartial({ name: 'root', password: 'new' });
+  await door.call(AuthDefinition, userChangePassword, request).catch(() => undefined);
+  await door.close();
+  expect(audited).toMatchObject([{ call: '/etcdserverpb.Auth/UserChangePassword', user: 'root', outcome }]);
+});

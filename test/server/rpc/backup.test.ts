@@ -1,0 +1,89 @@
+/** Maintenance.Snapshot as a client sees it. What etcd makes of the file: test/conformance/backup.long.test.ts. */
+import { connect } from 'node:http2';
+import { Metadata } from '@grpc/grpc-js';
+import { SnapshotResponse } from '@quorate/proto/etcd/maintenance.js';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { type Clock, systemClock } from '../../../server/lib/clock.js';
+import { Door } from './door.js';
+import { header } from './fake-member.js';
+
+const passBytes = (bytes: Buffer): Buffer => bytes;
+const file = Buffer.from(Array.from({ length: 200_000 }, (_, place) => place % 251));
+let door: Door;
+beforeAll(async () => {
+  // Nobody waits a minute here.
+  const setTimer: Clock['setTimer'] = (fire, ms) => systemClock.setTimer(fire, ms === 60_000 ? 300 : ms);
+  door = await Door.open({ clock: { ...systemClock, setTimer } });
+});
+afterAll(() => door.close());
+
+/** The messages; rejects with the status when there is another one than OK. */
+function backUp(): Promise<readonly SnapshotResponse[]> {
+  const path = '/etcdserverpb.Maintenance/Snapshot';
+  const call = door.client.makeServerStreamRequest(path, passBytes, passBytes, Buffer.alloc(0), new Metadata());
+  const messages: SnapshotResponse[] = [];
+  call.on('data', (bytes: Buffer) => messages.push(SnapshotResponse.decode(bytes)));
+  return new Promise((resolve, reject) => {
+    call.on('error', reject);
+    call.on('end', () => resolve(messages));
+  });
+}
+
+it('comes in messages that say how much is left, four at once at most', async () => {
+  let closed = 0;
+  let start = (): void => undefined;
+  const isStarted = new Promise<void>((resolve) => {
+    start = resolve;
+  });
+  let opened = 0;
+  door.member.openBackup = async () => {
+    opened += 1;
+    await isStarted;
+    async function* pieces(): AsyncGenerator<Buffer> {
+      for (let at = 0; at < file.length; at += 4_096) yield file.subarray(at, at + 4_096);
+    }
+    const close = async (): Promise<void> => void (closed += 1);
+    return { header, revision: 1, bytes: file.length - 32, pieces: pieces(), close };
+  };
+  const running = [backUp(), backUp(), backUp(), backUp()];
+  await expect.poll(() => opened).toBe(4);
+  await expect(backUp()).rejects.toMatchObject({ code: 8 });
+  start();
+  for (const messages of await Promise.all(running)) {
+    expect(Buffer.concat(messages.map(({ blob }) => blob)).equals(file)).toBe(true);
+    const left = messages.map(({ remainingBytes }) => Number(remainingBytes));
+    expect(left).toEqual(left.toSorted((a, b) => b - a));
+    expect(left.at(-1)).toBe(0);
+  }
+  expect(closed).toBe(4);
+});
+
+it('that breaks ends with an error, never as if it were whole', async () => {
+  door.member.openBackup = async () => {
+    async function* pieces(): AsyncGenerator<Buffer> {
+      yield file;
+      throw new Error('the disk is gone');
+    }
+    return { header, revision: 1, bytes: 2 * file.length, pieces: pieces(), close: async () => undefined };
+  };
+  await expect(backUp()).rejects.toMatchObject({ code: 13 });
+});
+
+it('that nobody reads comes to an end, and lets go of the state', async () => {
+  let isClosed = false;
+  door.member.openBackup = async () => {
+    async function* pieces(): AsyncGenerator<Buffer> {
+      for (;;) yield file;
+    }
+    const close = async (): Promise<void> => void (isClosed = true);
+    return { header, revision: 1, bytes: 1e9, pieces: pieces(), close };
+  };
+  // grpc-js would read ahead.
+  const session = connect(door.server.addresses[0]?.url ?? '');
+  const headers = { 'content-type': 'application/grpc', te: 'trailers' };
+  const stream = session.request({ ':method': 'POST', ':path': '/etcdserverpb.Maintenance/Snapshot', ...headers });
+  stream.on('error', () => undefined);
+  stream.end(Buffer.alloc(5));
+  await expect.poll(() => isClosed, { timeout: 10_000 }).toBe(true);
+  session.destroy();
+});

@@ -1,0 +1,118 @@
+/** Numbers and lengths from outside, far beyond what is meant: an answer each, and the connection survives. */
+import { once } from 'node:events';
+import { type ClientHttp2Session, connect, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http2';
+import { status } from '@grpc/grpc-js';
+import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
+import { LeaseKeepAliveRequest } from '@quorate/proto/etcd/lease.js';
+import {
+  GrantForceRequest,
+  GrantProclaimRequest,
+  GrantReleaseRequest,
+} from '@quorate/proto/quorate/v1/coordination.js';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { encodeMessage } from '../../../server/rpc/framing/codec.js';
+import { writeFramed } from '../../../server/rpc/framing/message-frame.js';
+import { serveMember, type ServedMember } from './served-member.js';
+
+let member: ServedMember;
+let session: ClientHttp2Session;
+
+beforeAll(async () => {
+  member = await serveMember();
+  session = connect(`http://127.0.0.1:${member.port}`);
+});
+afterAll(async () => {
+  session.destroy();
+  await member.close();
+});
+
+interface Status {
+  readonly code: number;
+  readonly detail: string;
+}
+
+/** The status of a call, or how its stream was reset. */
+async function ask(path: string, message: Uint8Array, headers: OutgoingHttpHeaders = {}): Promise<Status> {
+  const stream = session.request({
+    ':method': 'POST',
+    ':path': path,
+    'content-type': 'application/grpc',
+    te: 'trailers',
+    ...headers,
+  });
+  let said: Status | undefined;
+  const read = (received: IncomingHttpHeaders): void => {
+    if (received['grpc-status'] === undefined) return;
+    said = {
+      code: Number(received['grpc-status']),
+      detail: [received['quorate-detail'] ?? ''].join(),
+    };
+  };
+  stream.on('response', read);
+  stream.on('trailers', read);
+  stream.on('error', () => undefined);
+  stream.resume();
+  writeFramed(stream, Buffer.from(message));
+  stream.end();
+  await once(stream, 'close');
+  return said ?? { code: -1, detail: `reset: ${stream.rstCode}` };
+}
+
+const keepAlive = encodeMessage(LeaseKeepAliveRequest, { ID: 1n });
+const rangePath = `/${KVDefinition.fullName}/Range`;
+const range = encodeMessage(RangeRequest, RangeRequest.fromPartial({ key: Buffer.from('k') }));
+
+afterEach(async () => {
+  expect(session.closed || session.destroyed).toBe(false);
+  expect(await ask(rangePath, range)).toMatchObject({ code: 0 });
+});
+
+describe('headers', () => {
+  it.each(['720H', '99999999H', '2147484S', '99999999S'])('a timeout of %s ends nothing', async (timeout) => {
+    const headers = { 'grpc-timeout': timeout };
+    expect(await ask(rangePath, range, headers)).toMatchObject({ code: 0 });
+    // grpc-js carries this one.
+    expect(await ask('/etcdserverpb.Lease/LeaseKeepAlive', keepAlive, headers)).toMatchObject({ code: 0 });
+  });
+
+  it.each([10_000, 60_000])('%i bytes of metadata, or of a method that nobody has', async (length) => {
+    expect(await ask(rangePath, range, { 'x-note': 'n'.repeat(length) })).toMatchObject({ code: 0 });
+    expect(await ask(`/a${'%'.repeat(length)}/c`, range)).toMatchObject({ code: status.UNIMPLEMENTED });
+  });
+});
+
+describe('ids and names of grants', () => {
+  const long = 'a'.repeat(150_000);
+  const name = Buffer.from(long);
+
+  it.each<[method: string, message: Buffer, detail: string]>([
+    [
+      'Release',
+      encodeMessage(GrantReleaseRequest, { attempt: long, to: '' }),
+      'an attempt id of 150000 bytes, at most 64',
+    ],
+    [
+      'Release',
+      encodeMessage(GrantReleaseRequest, { attempt: 'a', to: long }),
+      'an attempt id of 150000 bytes, at most 64',
+    ],
+    [
+      'Proclaim',
+      encodeMessage(GrantProclaimRequest, { attempt: long, token: 1n, value: name }),
+      'an attempt id of 150000 bytes, at most 64',
+    ],
+    [
+      'Force',
+      encodeMessage(GrantForceRequest, { name, token: 1n, reason: '' }),
+      'a name of 150000 bytes, at most 1024',
+    ],
+    [
+      'Force',
+      encodeMessage(GrantForceRequest, { name: Buffer.from('a'), token: 1n, reason: long }),
+      'a reason of 150000 characters, at most 4096',
+    ],
+  ])('%s', async (method, message, detail) => {
+    const refused = await ask(`/quorate.v1.Coordination/${method}`, message);
+    expect(refused).toMatchObject({ code: status.INVALID_ARGUMENT, detail: encodeURIComponent(detail) });
+  });
+});

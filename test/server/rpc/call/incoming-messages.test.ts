@@ -1,0 +1,55 @@
+import { expect, it } from 'vitest';
+import { IncomingMessages } from '../../../../server/rpc/call/incoming-messages.js';
+
+class FakeStream {
+  isPaused = false;
+  pause(): void {
+    this.isPaused = true;
+  }
+  resume(): void {
+    this.isPaused = false;
+  }
+}
+
+const bytes = (text: string): Buffer => Buffer.from(text);
+
+async function textsOf(messages: IncomingMessages): Promise<readonly string[]> {
+  const texts: string[] = [];
+  for await (const message of messages) texts.push(message.toString());
+  return texts;
+}
+
+it('gives all messages in order, those before anybody asked and those after', async () => {
+  const messages = new IncomingMessages(new FakeStream());
+  messages.message(bytes('a'));
+  const texts = textsOf(messages);
+  await Promise.resolve();
+  messages.message(bytes('b'));
+  messages.message(bytes('c'));
+  messages.halfClosed();
+  expect(await texts).toEqual(['a', 'b', 'c']);
+});
+
+it('reads no more than a few that nobody takes', async () => {
+  const stream = new FakeStream();
+  const messages = new IncomingMessages(stream);
+  let sent = 0;
+  while (!stream.isPaused) messages.message(bytes(`${(sent += 1)}`));
+  expect(sent).toBe(4);
+  const taken = messages[Symbol.asyncIterator]();
+  for (const left of [3, 2, 1]) {
+    await taken.next();
+    expect(stream.isPaused, `${left} left`).toBe(true);
+  }
+  await taken.next();
+  expect(stream.isPaused).toBe(false);
+});
+
+it('fails when the caller goes away before it has said that this was all', async () => {
+  const messages = new IncomingMessages(new FakeStream());
+  messages.message(bytes('a'));
+  const texts = textsOf(messages);
+  await Promise.resolve();
+  messages.closed();
+  await expect(texts).rejects.toThrow('the sender went away');
+});

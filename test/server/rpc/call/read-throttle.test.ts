@@ -1,0 +1,50 @@
+import { expect, it } from 'vitest';
+import { type Clock, systemClock } from '../../../../server/lib/clock.js';
+import { Pace } from '../../../../server/rpc/call/read-throttle.js';
+
+const MANY = 1_000;
+
+/** How many ms a caller waits, where each look takes one. */
+async function waited(open: (ms: number) => number, backlog: (ms: number) => number, isIdle = false): Promise<number> {
+  let ms = 0;
+  const setTimer: Clock['setTimer'] = (callback) => {
+    ms += 1;
+    return systemClock.setTimer(callback, 0);
+  };
+  const idleMs = (): number => (isIdle ? ms : 0);
+  await new Pace({ now: () => ms, setTimer }, () => backlog(ms), idleMs).caughtUp(() => open(ms));
+  return ms;
+}
+
+const many = (): number => MANY;
+const fewAfter = (end: number) => (ms: number) => (ms < end ? MANY : 64);
+
+it('a caller who sends much waits until few of its calls are open, however many others have', async () => {
+  expect(await waited(fewAfter(40), many)).toBe(40);
+  expect(await waited(fewAfter(0), many)).toBe(0);
+});
+
+it('calls that wait for something else than the cluster do not count', async () => {
+  expect(await waited(many, fewAfter(5))).toBe(5);
+});
+
+it('a member that has nothing to do reads on soon: where the cluster decides nothing, requests must be refused in time', async () => {
+  expect(await waited(many, many, true)).toBe(10);
+});
+
+it('a member that is never idle reads on in the end', async () => {
+  expect(await waited(many, many)).toBe(250);
+});
+
+it('by default the wait ends on the idle time of the event loop, before the timeout', async () => {
+  let polls = 0;
+  // Each poll leaves the event loop idle for up to 5 ms and advances the clock by 1 ms, so the timeout takes 250 polls.
+  const setTimer: Clock['setTimer'] = (callback) => {
+    polls += 1;
+    return systemClock.setTimer(callback, 5);
+  };
+  const idleBefore = performance.eventLoopUtilization().idle;
+  await new Pace({ now: () => polls, setTimer }, many).caughtUp(many);
+  expect(performance.eventLoopUtilization().idle - idleBefore).toBeGreaterThanOrEqual(10);
+  expect(polls).toBeLessThan(250);
+});

@@ -1,0 +1,101 @@
+/** Calls that their callers take back in the same breath. An exception that nobody catches would end the member; here it fails the run. */
+import { once } from 'node:events';
+import { constants } from 'node:http2';
+import { connect, createServer, type Socket } from 'node:net';
+import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
+import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
+import { LockDefinition, LockRequest } from '@quorate/proto/etcd/lock.js';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { systemClock } from '../../../../server/lib/clock.js';
+import { encodeMessage } from '../../../../server/rpc/framing/codec.js';
+import { turnAway } from '../../../../server/rpc/listener/reject.js';
+import { callOn } from '../call-on.js';
+import { Door } from '../door.js';
+import { serveMember } from '../served-member.js';
+
+const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
+const FRAMES = { data: 0, headers: 1, reset: 3, settings: 4, ping: 6 } as const;
+const END_HEADERS = 4;
+const END_STREAM = 1;
+const PING = Buffer.from('are here');
+const NOTHING = Buffer.alloc(0);
+
+function frame(kind: keyof typeof FRAMES, stream: number, payload: Buffer, flags = 0): Buffer {
+  const head = Buffer.alloc(9);
+  head.writeUIntBE(payload.length, 0, 3);
+  head.writeUInt8(FRAMES[kind], 3);
+  head.writeUInt8(flags, 4);
+  head.writeUInt32BE(stream, 5);
+  return Buffer.concat([head, payload]);
+}
+
+function headers(path: string, contentType: string): Buffer {
+  const named = { ':method': 'POST', ':scheme': 'http', ':authority': 'a', ':path': path, 'content-type': contentType };
+  const fields = Object.entries(named).flatMap((field) => [
+    Buffer.of(0),
+    ...field.flatMap((text) => [Buffer.of(text.length), Buffer.from(text)]),
+  ]);
+  return frame('headers', 1, Buffer.concat(fields), END_HEADERS);
+}
+
+/** All in one write, so that the member reads the call and its end together. Resolves when it has. */
+async function takeBack(port: number, code: number, path: string, said = NOTHING, type = 'application/grpc') {
+  const socket: Socket = connect(port, '127.0.0.1');
+  const reason = Buffer.alloc(4);
+  reason.writeUInt32BE(code);
+  const call = [headers(path, type), frame('data', 1, said, END_STREAM), frame('reset', 1, reason)];
+  socket.write(Buffer.concat([PREFACE, frame('settings', 0, NOTHING), ...call, frame('ping', 0, PING)]));
+  let heard = NOTHING;
+  while (!heard.includes(PING)) heard = Buffer.concat([heard, ...((await once(socket, 'data')) as Buffer[])]);
+  socket.destroy();
+}
+
+const { NGHTTP2_NO_ERROR, NGHTTP2_INTERNAL_ERROR, NGHTTP2_CANCEL } = constants;
+
+describe.each([NGHTTP2_NO_ERROR, NGHTTP2_INTERNAL_ERROR, NGHTTP2_CANCEL])('with code %i', (code) => {
+  let door: Door;
+  beforeAll(async () => {
+    door = await Door.open();
+  });
+  afterAll(() => door.close());
+
+  it.each([
+    ['a plain call', '/etcdserverpb.KV/Range', NOTHING],
+    ['a plain call that is too large', '/etcdserverpb.KV/Range', Buffer.of(0, 255, 255, 255, 255)],
+    ['a session', '/quorate.v1.Session/Exchange', NOTHING],
+    ['a watch', '/etcdserverpb.Watch/Watch', NOTHING],
+    ['a method that nobody has', '/etcdserverpb.KV/Nonsense', NOTHING],
+  ])('%s', async (_, path, said) => {
+    await takeBack(door.server.addresses[0]?.port ?? 0, code, path, said);
+    await door.call(KVDefinition, KVDefinition.methods.range, RangeRequest.fromPartial({ key: Buffer.from('k') }));
+  });
+
+  it.each(['application/grpc', 'text/plain'])('a call of somebody who is not let in, in %s', async (type) => {
+    const server = createServer((socket) => {
+      socket.once('data', (bytes) => {
+        socket.pause();
+        socket.unshift(bytes);
+        turnAway(socket, bytes, 'not you', systemClock);
+      });
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const address = server.address();
+    await takeBack(typeof address === 'object' ? (address?.port ?? 0) : 0, code, '/a/b', NOTHING, type);
+    server.close();
+    expect(server.listening).toBe(false);
+  });
+});
+
+it('a lock goes to the next caller', async () => {
+  const member = await serveMember();
+  const client = member.connect();
+  const { leaseGrant } = LeaseDefinition.methods;
+  for (const ID of [1n, 2n]) await callOn(client, LeaseDefinition, leaseGrant, { ID, TTL: 60n });
+  const name = Buffer.from('n');
+  const request = encodeMessage(LockRequest, { name, lease: 1n });
+  const said = Buffer.concat([Buffer.of(0, 0, 0, 0, request.length), request]);
+  await takeBack(member.port, NGHTTP2_CANCEL, '/v3lockpb.Lock/Lock', said);
+  const { key } = await callOn(client, LockDefinition, LockDefinition.methods.lock, { name, lease: 2n }, 5_000);
+  expect(key.toString()).toBe('n/2');
+  await member.close();
+});

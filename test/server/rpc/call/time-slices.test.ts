@@ -1,0 +1,20 @@
+import { setImmediate as round } from 'node:timers/promises';
+import { expect, it } from 'vitest';
+import { nextTurn } from '../../../../server/rpc/call/time-slices.js';
+
+it('all slices of work together get one turn in each round of the event loop, in their order', async () => {
+  const taken: string[] = [];
+  const work = async (name: string): Promise<void> => {
+    for (let slice = 1; slice <= 2; slice += 1) {
+      await nextTurn();
+      taken.push(`${name}${slice}`);
+    }
+  };
+  const done = Promise.all(['a', 'b', 'c'].map(work));
+  for (let count = 1; count <= 6; count += 1) {
+    await round();
+    expect(taken).toHaveLength(count);
+  }
+  await done;
+  expect(taken).toEqual(['a1', 'b1', 'c1', 'a2', 'b2', 'c2']);
+});

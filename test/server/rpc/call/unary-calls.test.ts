@@ -1,0 +1,154 @@
+import { Client, credentials, Metadata, Server, ServerCredentials } from '@grpc/grpc-js';
+import { KVDefinition, type RangeResponse } from '@quorate/proto/etcd/kv.js';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { systemClock } from '../../../../server/lib/clock.js';
+import { createDeferred } from '../../../../server/lib/deferred.js';
+import { silentLogger } from '../../../../server/lib/logger.js';
+import { LongCalls } from '../../../../server/rpc/call/long-calls.js';
+import { bytesHeldMax, RequestGate } from '../../../../server/rpc/call/request-limiter.js';
+import type { ServeUnary } from '../../../../server/rpc/call/unary-call.js';
+import { type CallContext, UnaryCalls } from '../../../../server/rpc/call/unary-calls.js';
+import { noCredentials, openDoor } from '../open-auth.js';
+
+const passBytes = (bytes: Buffer): Buffer => bytes;
+const server = new Server();
+const gate = new RequestGate();
+let serveRange: ServeUnary;
+const direct = { serve: (_: string, serve: ServeUnary) => (serveRange = serve) };
+let answer: (context: CallContext) => Promise<RangeResponse | Buffer>;
+let client: Client;
+
+beforeAll(async () => {
+  const calls = new UnaryCalls({
+    server,
+    direct,
+    gate,
+    longCalls: new LongCalls(),
+    member: { isReady: true, isLearner: false },
+    ...openDoor,
+    clock: systemClock,
+    logger: silentLogger,
+  });
+  calls.serve(KVDefinition, KVDefinition.methods.range, (_, context) => answer(context));
+  const port = await new Promise<number>((resolve, reject) => {
+    server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, bound) => {
+      if (error === null) resolve(bound);
+      else reject(error);
+    });
+  });
+  client = new Client(`127.0.0.1:${port}`, credentials.createInsecure());
+});
+afterAll(() => {
+  client.close();
+  server.forceShutdown();
+});
+
+function call(request: Buffer): Promise<Buffer> {
+  return new Promise((resolve, reject) => {
+    const done = (error: Error | null, bytes?: Buffer): void => {
+      if (error === null) resolve(bytes ?? Buffer.alloc(0));
+      else reject(error);
+    };
+    client.makeUnaryRequest('/etcdserverpb.KV/Range', passBytes, passBytes, request, new Metadata(), done);
+  });
+}
+
+describe('what a call makes this member hold', () => {
+  it('is its request until it is answered', async () => {
+    const pending = createDeferred<Buffer>();
+    answer = () => pending.promise;
+    const key = Buffer.concat([Buffer.from([0x0a, 0x64]), Buffer.alloc(100, 0x6b)]);
+    const called = call(key);
+    await expect.poll(() => gate.bytesHeld).toBe(102);
+    pending.resolve(Buffer.alloc(0));
+    await called;
+    expect(gate.bytesHeld).toBe(0);
+  });
+
+  it('is a large answer until its stream is closed', async () => {
+    const held: number[] = [];
+    const hold = gate.hold.bind(gate);
+    gate.hold = (bytes) => {
+      held.push(bytes);
+      hold(bytes);
+    };
+    for (const bytes of [16 * 1024 - 1, 16 * 1024, 1024 * 1024]) {
+      answer = () => Promise.resolve(Buffer.alloc(bytes));
+      await call(Buffer.from([0x0a, 0x01, 0x6b]));
+    }
+    expect(held).toEqual([16 * 1024, 1024 * 1024]);
+    await expect.poll(() => gate.bytesHeld).toBe(0);
+  });
+
+  it('is room for an answer before that is made, which is refused where there is none', async () => {
+    const held: number[] = [];
+    answer = (context) => {
+      context.reserve(bytesHeldMax - 1_000);
+      held.push(gate.bytesHeld);
+      return Promise.resolve(Buffer.alloc(100_000));
+    };
+    await call(Buffer.from([0x0a, 0x01, 0x6b]));
+    expect(held[0]).toBeGreaterThanOrEqual(bytesHeldMax - 1_000);
+    await expect.poll(() => gate.bytesHeld).toBe(0);
+    gate.hold(1_001);
+    await expect(call(Buffer.from([0x0a, 0x01, 0x6b]))).rejects.toThrow('RESOURCE_EXHAUSTED');
+    gate.release(1_001);
+    expect(gate.bytesHeld).toBe(0);
+  });
+
+  it('is room for an answer until that is made, also when the caller has gone', async () => {
+    const pending = createDeferred<Buffer>();
+    answer = (context) => {
+      context.reserve(1_000_000);
+      return pending.promise;
+    };
+    const closed: (() => void)[] = [];
+    const call = { ...abandonable, isClosed: false, onClosed: (listener: () => void) => closed.push(listener) };
+    serveRange(call);
+    await expect.poll(() => gate.bytesHeld).toBeGreaterThan(1_000_000);
+    call.isClosed = true;
+    for (const listener of closed) listener();
+    expect(gate.bytesHeld).toBeGreaterThan(1_000_000);
+    pending.resolve(Buffer.alloc(1_000_000));
+    await expect.poll(() => gate.bytesHeld).toBe(0);
+  });
+
+  it('is nothing when it fails', async () => {
+    answer = () => Promise.reject(new Error('no'));
+    await expect(call(Buffer.from([0x0a, 0x01, 0x6b]))).rejects.toThrow('quorate: internal error');
+    await expect(call(Buffer.from([0x0a, 0x05]))).rejects.toThrow('unexpected EOF');
+    expect(gate.bytesHeld).toBe(0);
+  });
+});
+
+const abandonable = {
+  request: Buffer.from([0x0a, 0x01, 0x6b]),
+  credentials: noCredentials,
+  requiresLeader: false,
+  deadline: undefined,
+  answer: () => undefined,
+  refuse: () => undefined,
+};
+
+it('a member that stops waits until a large answer was sent', async () => {
+  const closed: (() => void)[] = [];
+  const answered = createDeferred<Buffer>();
+  answer = () => Promise.resolve(Buffer.alloc(1024 * 1024));
+  serveRange({
+    request: Buffer.from([0x0a, 0x01, 0x6b]),
+    credentials: noCredentials,
+    requiresLeader: false,
+    deadline: undefined,
+    isClosed: false,
+    onClosed: (listener) => closed.push(listener),
+    answer: answered.resolve,
+    refuse: () => expect.fail('it is answered'),
+  });
+  await answered.promise;
+  let isIdle = false;
+  const idle = gate.close().then(() => (isIdle = true));
+  await new Promise(setImmediate);
+  expect(isIdle).toBe(false);
+  for (const listener of closed) listener();
+  await idle;
+});

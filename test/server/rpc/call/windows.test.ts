@@ -1,0 +1,64 @@
+/** That windows are as wide as they should be, as the other end of a connection sees it. */
+import { type ClientHttp2Session, connect, createServer, type Http2Session } from 'node:http2';
+import { once } from 'node:events';
+import type { AddressInfo } from 'node:net';
+import { afterEach, describe, expect, it } from 'vitest';
+import { GrpcTransport } from '../../../../client/transport/grpc-transport.js';
+import { systemClock } from '../../../../server/lib/clock.js';
+import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
+import { silentLogger } from '../../../../server/lib/logger.js';
+import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.js';
+import { type ServedMember, serveMember } from '../served-member.js';
+
+const MEBIBYTE = 1024 * 1024;
+const ends: (() => unknown)[] = [];
+afterEach(async () => {
+  for (const end of ends.splice(0)) await end();
+});
+
+/** What the other end takes on the connection, and on each stream, once it has said so. */
+function expectWindows(session: Http2Session, bytes: number): Promise<void> {
+  const windows = (): unknown => [session.state.remoteWindowSize, session.remoteSettings.initialWindowSize];
+  return expect.poll(windows).toEqual([bytes, bytes]);
+}
+
+function dialled(port: number | undefined): ClientHttp2Session {
+  const session = connect(`http://127.0.0.1:${port}`);
+  ends.push(() => session.destroy());
+  return session;
+}
+
+describe('the windows for what comes are wide', () => {
+  it('where a member serves clients', async () => {
+    const member: ServedMember = await serveMember();
+    ends.push(() => member.close());
+    await expectWindows(dialled(member.port), 2 * MEBIBYTE);
+  });
+
+  it('where a member serves other members', async () => {
+    const identity = { memberId: 1n, clusterId: 7n };
+    const parts = {
+      identity,
+      listen: [endpointUrl('127.0.0.1', 0)],
+      peers: new Map(),
+      clock: systemClock,
+      logger: silentLogger,
+    };
+    const transport = new GrpcPeerTransport(parts);
+    ends.push(() => transport.stop());
+    await transport.listen();
+    await expectWindows(dialled(transport.listening[0]?.port), 8 * MEBIBYTE);
+  });
+
+  it('at a client of the SDK', async () => {
+    const server = createServer().listen(0, '127.0.0.1');
+    ends.push(() => server.close());
+    await once(server, 'listening');
+    const connection = new GrpcTransport().connect(`127.0.0.1:${(server.address() as AddressInfo).port}`);
+    ends.push(() => connection.close());
+    const connected = once(server, 'session');
+    connection.stream('/a/B', {}, { onMessage: () => undefined, onEnd: () => undefined });
+    const [session] = (await connected) as [Http2Session];
+    await expectWindows(session, 2 * MEBIBYTE);
+  });
+});

@@ -1,0 +1,87 @@
+/** Every number of every unary request, as large and as small as the wire can say it: an answer each, and no bug. */
+import { type Client, status } from '@grpc/grpc-js';
+import { KVDefinition } from '@quorate/proto/etcd/kv.js';
+import { ElectionDefinition } from '@quorate/proto/etcd/election.js';
+import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
+import { LockDefinition } from '@quorate/proto/etcd/lock.js';
+import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
+import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
+import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import type { UnaryMethod } from '../../../server/rpc/call/unary-calls.js';
+import { callOn } from './call-on.js';
+import { serveMember, type ServedMember } from './served-member.js';
+
+type Fields = Record<string, unknown>;
+type Method = UnaryMethod<Fields, unknown> & { readonly requestType: { fromPartial(fields: Fields): Fields } };
+
+const LEASE = 7n;
+const NUMBERS = [-(2 ** 31), -1, 1, 2 ** 31 - 1, 2 ** 32 - 1];
+const BIGINTS = [-(2n ** 63n), -1n, 1n, 2n ** 31n, 2n ** 32n + 1n, 2n ** 53n + 1n, 2n ** 63n - 1n];
+
+const services = [
+  KVDefinition,
+  LeaseDefinition,
+  LockDefinition,
+  ElectionDefinition,
+  MaintenanceDefinition,
+  CoordinationDefinition,
+  DiagnosisDefinition,
+];
+const methods = services.flatMap((service) =>
+  Object.values(service.methods)
+    .filter(({ requestStream, responseStream }) => !requestStream && !responseStream)
+    .map((method) => ({ name: method.name, service, method: method as unknown as Method })),
+);
+
+let member: ServedMember;
+let client: Client;
+beforeAll(async () => {
+  member = await serveMember();
+  client = member.connect();
+  await member.leases.grant({ id: LEASE, ttl: 600n });
+});
+afterAll(() => member.close());
+
+/** Names a key, a lease and an attempt, so that more than the first check is reached. */
+function plain({ requestType }: Method): Fields {
+  const fields = requestType.fromPartial({});
+  return Object.fromEntries(
+    Object.entries(fields).map(([name, value]) => {
+      if (value instanceof Uint8Array) return [name, Buffer.from('k')];
+      if (name === 'names') return [name, [Buffer.from('k')]];
+      return [name, name === 'lease' ? LEASE : value === '' ? 'a' : value];
+    }),
+  );
+}
+
+it.each(methods)('$name', async ({ service, method }) => {
+  const request = plain(method);
+  const asked = Object.entries(request).flatMap(([name, value]) => {
+    const values = typeof value === 'bigint' ? BIGINTS : typeof value === 'number' ? NUMBERS : [];
+    return values.map((extreme) => ({ ...request, [name]: extreme }));
+  });
+  const codes = await Promise.all(
+    asked
+      .filter((fields) => isSayable(method, fields))
+      .map((fields) => callOn(client, service, method, fields, 1_000).then(() => status.OK, codeOf)),
+  );
+  expect(codes).not.toContain(status.INTERNAL);
+  const { range } = KVDefinition.methods;
+  const next = { ...range.requestType.fromPartial({}), key: Buffer.from('k') };
+  await expect(callOn(client, KVDefinition, range, next)).resolves.toBeDefined();
+});
+
+/** A field of 32 bits, or without a sign, cannot hold every one of the numbers. */
+function isSayable({ requestType }: Method, fields: Fields): boolean {
+  try {
+    requestType.encode(fields);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function codeOf(error: { readonly code?: unknown }): unknown {
+  return error.code;
+}

@@ -1,0 +1,85 @@
+import { Writable } from 'node:stream';
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { writeFramed } from '../../../../server/rpc/framing/message-frame.js';
+import { FramingError, MessageSplitter } from '../../../../server/rpc/framing/message-splitter.js';
+
+const BYTES_MAX = 200_000;
+const messages = [Buffer.from('one'), Buffer.alloc(0), Buffer.alloc(100_000, 'x'), Buffer.from('last')];
+const wire = written();
+
+function written(): Buffer {
+  const chunks: Buffer[] = [];
+  const stream = new Writable({
+    write: (chunk: Buffer, _encoding, done) => {
+      chunks.push(chunk);
+      done();
+    },
+  });
+  for (const message of messages) writeFramed(stream, message);
+  return Buffer.concat(chunks);
+}
+
+function split(chunks: readonly Buffer[]): readonly Buffer[] {
+  const splitter = new MessageSplitter(BYTES_MAX);
+  return chunks.flatMap((chunk) => splitter.add(chunk));
+}
+
+function inChunksOf(size: number, bytes: Buffer): readonly Buffer[] {
+  return Array.from({ length: Math.ceil(bytes.length / size) }, (_, at) => bytes.subarray(at * size, (at + 1) * size));
+}
+
+describe('messages in chunks', () => {
+  it.each([1, 2, 5, 7, 16_384, wire.length])('are the same in chunks of %i bytes', (size) => {
+    expect(Buffer.concat(messages).equals(Buffer.concat(split(inChunksOf(size, wire))))).toBe(true);
+    expect(split(inChunksOf(size, wire)).map(({ length }) => length)).toEqual(messages.map(({ length }) => length));
+  });
+
+  it('are the same in chunks of any sizes, and hold no more memory than they need', () => {
+    const sizes = fc.array(fc.oneof(fc.integer({ min: 1, max: 12 }), fc.integer({ min: 1, max: 70_000 })));
+    fc.assert(
+      fc.property(sizes, (lengths) => {
+        let rest = wire;
+        const chunks = lengths.map((length) => {
+          const chunk = rest.subarray(0, length);
+          rest = rest.subarray(length);
+          return chunk;
+        });
+        const heard = split([...chunks, rest]);
+        expect(heard.map(({ length }) => length)).toEqual(messages.map(({ length }) => length));
+        expect(Buffer.concat(heard).equals(Buffer.concat(messages))).toBe(true);
+        expect(heard[2]?.buffer.byteLength).toBeLessThan(100_010);
+      }),
+    );
+  });
+
+  it('do not hold what was read from the network', () => {
+    const chunk = Buffer.from(wire);
+    const [first] = split([chunk]);
+    chunk.fill(0);
+    expect(first?.toString()).toBe('one');
+  });
+
+  it('do not hold it while they arrive, either', () => {
+    const splitter = new MessageSplitter(BYTES_MAX);
+    const heard = inChunksOf(6_000, wire).flatMap((view) => {
+      const chunk = Buffer.from(view);
+      const whole = splitter.add(chunk);
+      chunk.fill(0);
+      return whole;
+    });
+    expect(Buffer.concat(heard).equals(Buffer.concat(messages))).toBe(true);
+  });
+
+  it('are refused before they are collected when they are too large', () => {
+    const head = Buffer.from([0, 0, 0, 0, 0]);
+    head.writeUInt32BE(BYTES_MAX, 1);
+    expect(split([head])).toEqual([]);
+    head.writeUInt32BE(BYTES_MAX + 1, 1);
+    expect(() => split([head])).toThrow(`(${BYTES_MAX + 1} vs ${BYTES_MAX})`);
+  });
+
+  it('are refused when they are compressed, or no messages', () => {
+    for (const flag of [1, 2, 0x47]) expect(() => split([Buffer.from([flag, 0, 0, 0, 1, 0])])).toThrow(FramingError);
+  });
+});

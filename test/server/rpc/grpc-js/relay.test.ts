@@ -1,0 +1,210 @@
+/** What goes on to Node's own server in this process: plain HTTP, and calls of gRPC that are compressed. */
+import { once } from 'node:events';
+import {
+  type ClientHttp2Session,
+  type ClientHttp2Stream,
+  connect,
+  constants,
+  type ServerHttp2Stream,
+} from 'node:http2';
+import type { TLSSocket } from 'node:tls';
+import { Client, credentials } from '@grpc/grpc-js';
+import { KVDefinition, RangeRequest, RangeResponse } from '@quorate/proto/etcd/kv.js';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { createConfig } from '../../../../server/config/config.js';
+import { systemClock } from '../../../../server/lib/clock.js';
+import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
+import { silentLogger } from '../../../../server/lib/logger.js';
+import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.js';
+import { Certificates } from '../../../../server/tls/certificates.js';
+import { Authority } from '../../../harness/certificates.js';
+import { Door } from '../door.js';
+
+type Take = (stream: ServerHttp2Stream) => void;
+
+const LARGE = Buffer.from(Array.from({ length: 1_000_003 }, (_, at) => at % 251));
+
+let door: Door;
+let session: ClientHttp2Session;
+let take: Take;
+
+beforeAll(async () => {
+  const takeStream = (stream: ServerHttp2Stream): void => {
+    stream.on('error', () => undefined);
+    take(stream);
+  };
+  door = await Door.open({
+    plainHttp: () => ({ takeStream, takeConnection: (socket) => socket.destroy(), drain: () => undefined }),
+  });
+});
+beforeEach(() => {
+  session = connect(`http://127.0.0.1:${door.server.addresses[0]?.port}`, { maxSessionMemory: 1_000 });
+  take = (stream) => {
+    stream.respond({ 'x-by': 'node' });
+    stream.end('all');
+  };
+});
+afterEach(() => session.destroy());
+afterAll(() => door.close());
+
+async function bytesOf(stream: ClientHttp2Stream): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  for await (const chunk of stream) chunks.push(chunk as Buffer);
+  return Buffer.concat(chunks);
+}
+
+describe('plain HTTP', () => {
+  it('gives a caller that reads slowly all of a large answer, and the trailers', async () => {
+    let over: Promise<unknown> | undefined;
+    take = (stream) => {
+      over = once(stream, 'close');
+      stream.respond({}, { waitForTrailers: true });
+      stream.on('wantTrailers', () => stream.sendTrailers({ 'x-end': 'true' }));
+      // Less than fits into the stream towards the caller: Node's server is done before anything is read.
+      stream.end(LARGE.subarray(0, 120_000));
+    };
+    const request = session.request({ ':path': '/large' });
+    const trailers = once(request, 'trailers');
+    await once(request, 'response');
+    await over;
+    await new Promise(setImmediate);
+    expect((await bytesOf(request)).equals(LARGE.subarray(0, 120_000))).toBe(true);
+    expect((await trailers)[0]).toMatchObject({ 'x-end': 'true' });
+  });
+
+  it('carries a large body there and back', async () => {
+    take = (stream) => {
+      stream.respond();
+      stream.pipe(stream);
+    };
+    const request = session.request({ ':method': 'POST', ':path': '/echo' });
+    request.end(LARGE);
+    expect((await bytesOf(request)).equals(LARGE)).toBe(true);
+  });
+
+  it('tells a caller to go on that asks before it sends its body', async () => {
+    take = (stream) => {
+      stream.additionalHeaders({ ':status': 100 });
+      stream.respond();
+      stream.pipe(stream);
+    };
+    const request = session.request({ ':method': 'POST', ':path': '/echo', expect: '100-continue' });
+    await once(request, 'continue');
+    request.end('body');
+    expect((await bytesOf(request)).toString()).toBe('body');
+  });
+
+  it('knows the address of the caller', async () => {
+    let port: number | undefined;
+    take = (stream) => {
+      port = stream.session?.socket.remotePort;
+      stream.respond();
+      stream.end();
+    };
+    await bytesOf(session.request({ ':path': '/' }));
+    expect(port).toBe(session.socket.localPort);
+  });
+
+  it.each<[how: string, lose: Take]>([
+    ['lost', (stream) => stream.session?.destroy()],
+    ['given up', (stream) => stream.session?.goaway(constants.NGHTTP2_INTERNAL_ERROR)],
+  ])('goes on after the connection within this process was %s', async (_, lose) => {
+    take = lose;
+    const lost = session.request({ ':path': '/' });
+    lost.on('error', () => undefined);
+    await new Promise((resolve) => lost.once('close', resolve));
+    take = (stream) => {
+      stream.respond();
+      stream.end('again');
+    };
+    expect((await bytesOf(session.request({ ':path': '/' }))).toString()).toBe('again');
+  });
+
+  it('ends a request there that its caller takes back', async () => {
+    let ended: Promise<unknown> | undefined;
+    take = (stream) => {
+      ended = once(stream, 'close');
+      stream.respond();
+      stream.write('a');
+    };
+    const request = session.request({ ':path': '/' });
+    await once(request, 'data');
+    request.close(constants.NGHTTP2_CANCEL);
+    await ended;
+  });
+});
+
+describe('a compressed call', () => {
+  it.each([1, 2])('with algorithm %i is answered', async (algorithm) => {
+    const address = `127.0.0.1:${door.server.addresses[0]?.port}`;
+    const client = new Client(address, credentials.createInsecure(), {
+      'grpc.default_compression_algorithm': algorithm,
+      'grpc.use_local_subchannel_pool': 1,
+    });
+    const key = Buffer.alloc(5_000, 'k');
+    const answer = await new Promise<RangeResponse>((resolve, reject) => {
+      client.makeUnaryRequest(
+        `/${KVDefinition.fullName}/Range`,
+        (request: RangeRequest) => encodeMessage(RangeRequest, request),
+        (bytes) => decodeMessage(RangeResponse, bytes),
+        RangeRequest.fromPartial({ key }),
+        (error, value) => (error === null && value !== undefined ? resolve(value) : reject(error)),
+      );
+    });
+    client.close();
+    expect(answer.header).toBeDefined();
+  });
+});
+
+it('many at once are kept apart, also while some are taken back', async () => {
+  take = (stream) => {
+    stream.respond();
+    stream.pipe(stream);
+  };
+  const bodies = Array.from({ length: 12 }, (_, at) => LARGE.subarray(at, 200_000));
+  await Promise.all(
+    bodies.map(async (body, at) => {
+      const request = session.request({ ':method': 'POST', ':path': '/echo' });
+      if (at % 4 === 3) {
+        request.write(body);
+        await once(request, 'data');
+        request.close(constants.NGHTTP2_NO_ERROR);
+        return;
+      }
+      request.end(body);
+      expect((await bytesOf(request)).equals(body)).toBe(true);
+    }),
+  );
+});
+
+it('whoever asks over TLS is known by its certificate', async () => {
+  const authority = new Authority();
+  const { certFile, keyFile } = authority.issue('server');
+  const { clientTls } = createConfig({
+    'listen-client-urls': 'https://127.0.0.1:0',
+    'cert-file': certFile,
+    'key-file': keyFile,
+    'trusted-ca-file': authority.certFile,
+  });
+  const certificates = new Certificates({ settings: clientTls, clock: systemClock, logger: silentLogger });
+  const secure = await Door.open({
+    listen: [endpointUrl('127.0.0.1', 0, 'https')],
+    certificates,
+    plainHttp: () => ({
+      takeStream(stream) {
+        const caller = stream.session?.socket as TLSSocket;
+        stream.respond();
+        stream.end(`${String(caller.getPeerCertificate().subject.CN)} ${caller.remotePort}`);
+      },
+      takeConnection: (socket) => socket.destroy(),
+      drain: () => undefined,
+    }),
+  });
+  const { cert, key } = authority.issue('alice');
+  const alice = connect(`https://localhost:${secure.server.addresses[0]?.port}`, { ca: authority.cert, cert, key });
+  const said = await bytesOf(alice.request({ ':path': '/' }));
+  expect(said.toString()).toBe(`alice ${alice.socket.localPort}`);
+  alice.destroy();
+  await secure.close();
+  certificates.close();
+});

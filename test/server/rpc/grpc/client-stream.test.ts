@@ -1,0 +1,276 @@
+import { once } from 'node:events';
+import { connect, createServer, type Http2Server, type ServerHttp2Stream } from 'node:http2';
+import { type AddressInfo, createServer as createTcpServer, type Server } from 'node:net';
+import { afterEach, describe, expect, it } from 'vitest';
+import { type Clock, systemClock } from '../../../../server/lib/clock.js';
+import { CallMeasures } from '../../../../server/stats/call-stats.js';
+import { GrpcConnections } from '../../../../server/rpc/grpc/connections.js';
+import { DialledStream } from '../../../../server/rpc/grpc/client-stream.js';
+import { flag } from '../../../../server/rpc/http2/frames.js';
+import type { MessageStream, StreamReader } from '../../../../server/rpc/call/message-stream.js';
+import { writeFramed } from '../../../../server/rpc/framing/message-frame.js';
+import { VirtualClock } from '../../node/virtual-clock.js';
+import { frame, headersFrame, okHeaders } from '../http2/loopback.js';
+
+const BYTES_MAX = 4 * 1024 * 1024;
+const nothing = (): void => undefined;
+const silent: StreamReader = { message: nothing, halfClosed: nothing, drained: nothing, closed: nothing };
+
+const open: (Http2Server | Server)[] = [];
+const dialled: DialledStream[] = [];
+afterEach(async () => {
+  for (const stream of dialled.splice(0)) stream.close();
+  for (const server of open.splice(0)) await new Promise((resolve) => server.close(resolve));
+});
+
+async function portOf(server: Http2Server | Server): Promise<number> {
+  open.push(server);
+  server.listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  return (server.address() as AddressInfo).port;
+}
+
+const PATH = '/test/Exchange';
+
+/** Where calls are answered as members answer each other. */
+function listening(reader: (stream: MessageStream) => StreamReader): Promise<number> {
+  const connections = new GrpcConnections({
+    clock: systemClock,
+    receiveBytesMax: BYTES_MAX,
+    room: { reserve: nothing, release: nothing },
+    windowBytes: 128 * 1024,
+    relay: nothing,
+  });
+  connections.serveStream(PATH, reader, new CallMeasures().method(PATH, 'bidi_stream'));
+  return portOf(createTcpServer((socket) => connections.take(socket)));
+}
+
+/** One end calls, `reader` makes the other. */
+async function connected(reader: (stream: MessageStream) => StreamReader): Promise<Caller> {
+  return new Caller(await listening(reader));
+}
+
+class Caller {
+  readonly heard: Buffer[] = [];
+  readonly ends: string[] = [];
+  drains = 0;
+  onMessage = nothing;
+  readonly stream: DialledStream;
+
+  constructor(port: number, keepaliveMs = 60_000, clock: Clock = systemClock) {
+    const url = `http://127.0.0.1:${port}`;
+    this.stream = new DialledStream(
+      { url, path: PATH, receiveBytesMax: BYTES_MAX, clock, keepaliveMs },
+      {
+        message: (bytes) => {
+          this.heard.push(bytes);
+          this.onMessage();
+        },
+        drained: () => void (this.drains += 1),
+        ended: (reason) => void this.ends.push(reason),
+      },
+    );
+    dialled.push(this.stream);
+  }
+}
+
+describe('a stream without grpc-js, at both ends', () => {
+  it('carries messages of any size both ways, in order', async () => {
+    const caller = await connected((stream) => ({ ...silent, message: (bytes) => void stream.write(bytes) }));
+    const sent = [0, 1, 70_000, 3_000_000, 5].map((bytes, at) => Buffer.alloc(bytes, `${at}`));
+    for (const message of sent) caller.stream.write(message);
+    await expect.poll(() => caller.heard.length).toBe(sent.length);
+    expect(caller.heard.every((bytes, at) => bytes.equals(sent[at] ?? Buffer.alloc(0)))).toBe(true);
+  });
+
+  it('carries them to a member of an older release as well, which speaks the HTTP/2 of Node.js', async () => {
+    const server = createServer();
+    server.on('stream', (stream: ServerHttp2Stream) => {
+      stream.respond({ ':status': 200, 'content-type': 'application/grpc+proto' });
+      stream.pipe(stream);
+    });
+    const caller = new Caller(await portOf(server));
+    const sent = [3, 70_000, 3_000_000, 0].map((bytes, at) => Buffer.alloc(bytes, `${at}`));
+    for (const message of sent) caller.stream.write(message);
+    await expect.poll(() => caller.heard.length).toBe(sent.length);
+    expect(Buffer.concat(caller.heard).equals(Buffer.concat(sent))).toBe(true);
+  });
+
+  it('carries them also when the other end lets more be on its way while some wait', async () => {
+    const server = createServer();
+    server.on('session', (session) => session.setLocalWindowSize(1_000_000));
+    let taken = 0;
+    server.on('stream', (stream: ServerHttp2Stream) => {
+      stream.on('error', nothing).respond({ ':status': 200 });
+      stream.once('readable', () => {
+        stream.session?.settings({ initialWindowSize: 500_000 }, () => {
+          stream.on('data', ({ length }: Buffer) => void (taken += length));
+        });
+      });
+    });
+    const caller = new Caller(await portOf(server));
+    caller.stream.write(Buffer.alloc(400_000));
+    await expect.poll(() => [taken, ...caller.ends]).toEqual([400_005]);
+  });
+
+  it('says when it takes no more, and when it does again', async () => {
+    let paused: MessageStream | undefined;
+    const caller = await connected((stream) => {
+      stream.pause();
+      paused = stream;
+      return silent;
+    });
+    let written = 0;
+    while (caller.stream.write(Buffer.alloc(300_000))) written += 1;
+    expect(written).toBeLessThan(10);
+    await expect.poll(() => paused).toBeDefined();
+    expect(caller.drains).toBe(0);
+    for (let more = 0; more < 10; more += 1) caller.stream.write(Buffer.alloc(100_000));
+    paused?.resume();
+    await expect.poll(() => caller.drains).toBeGreaterThan(0);
+  });
+
+  it('tells the caller why it was refused', async () => {
+    const caller = await connected((stream) => ({
+      ...silent,
+      message: () => stream.end({ code: 9, details: 'cluster id mismatch: 1, not 2' }),
+    }));
+    caller.stream.write(Buffer.from('hello'));
+    await expect.poll(() => caller.ends).toEqual(['cluster id mismatch: 1, not 2']);
+  });
+
+  it('is over although it was paused with more to come, once both ends have ended it', async () => {
+    let closed = 0;
+    const caller = await connected((stream) => ({
+      ...silent,
+      message: () => {
+        stream.pause();
+        setImmediate(() => stream.end());
+      },
+      closed: () => void (closed += 1),
+    }));
+    for (let more = 0; more < 10; more += 1) caller.stream.write(Buffer.alloc(10_000));
+    await expect.poll(() => caller.ends).toEqual(['closed by the peer']);
+    await expect.poll(() => closed).toBe(1);
+  });
+
+  it('is closed once the caller was told why, also when the caller does not end it', async () => {
+    let closed = 0;
+    const port = await listening((stream) => ({
+      ...silent,
+      message: () => stream.end({ code: 9, details: 'enough' }),
+      closed: () => void (closed += 1),
+    }));
+    const session = connect(`http://127.0.0.1:${port}`);
+    const headers = { 'content-type': 'application/grpc', te: 'trailers' };
+    const request = session.request({ ':method': 'POST', ':path': PATH, ...headers });
+    const trailers = once(request, 'trailers');
+    request.resume();
+    writeFramed(request, Buffer.from('hello'));
+    const [said] = await trailers;
+    await expect.poll(() => closed).toBe(1);
+    session.destroy();
+    expect(said).toMatchObject({ 'grpc-status': '9', 'grpc-message': 'enough' });
+  });
+
+  it('takes any text as a reason', async () => {
+    const server = createServer();
+    server.on('stream', (stream) => {
+      stream.respond({ ':status': 200, 'grpc-status': 9, 'grpc-message': '100% wrong' }, { endStream: true });
+    });
+    const caller = new Caller(await portOf(server));
+    await expect.poll(() => caller.ends).toEqual(['100% wrong']);
+  });
+
+  it('is over for both when the caller closes it, who hears no more', async () => {
+    let closed = 0;
+    const caller = await connected((stream) => ({
+      ...silent,
+      message: (bytes) => void stream.write(bytes),
+      closed: () => void (closed += 1),
+    }));
+    caller.stream.write(Buffer.from('hello'));
+    await expect.poll(() => caller.heard.length).toBe(1);
+    caller.stream.close();
+    await expect.poll(() => closed).toBe(1);
+    expect(caller.ends).toEqual([]);
+  });
+
+  it.each([
+    ['after the end', frame('headers', 1, okHeaders, flag.endHeaders | flag.endStream), 0],
+    ['after one that made the caller close it', headersFrame(1, 0, okHeaders), 1],
+  ])('gives no message that comes %s', async (_when, headers, heard) => {
+    const message = Buffer.of(0, 0, 0, 0, 1, 7);
+    const server = createTcpServer((socket) => {
+      socket.on('error', nothing).resume();
+      socket.write(Buffer.concat([headers, frame('data', 1, Buffer.concat([message, message]))]));
+    });
+    const caller = new Caller(await portOf(server));
+    caller.onMessage = () => caller.stream.close();
+    await expect.poll(() => caller.heard.length + caller.ends.length).toBeGreaterThan(0);
+    await new Promise(setImmediate);
+    expect(caller.heard.length).toBe(heard);
+  });
+
+  it('refuses what is too large, without reading it', async () => {
+    const received: number[] = [];
+    let closed = 0;
+    const caller = await connected(() => ({
+      ...silent,
+      message: ({ length }) => void received.push(length),
+      closed: () => void (closed += 1),
+    }));
+    caller.stream.write(Buffer.alloc(BYTES_MAX + 1));
+    await expect.poll(() => caller.ends.join()).toContain(`larger than max (${BYTES_MAX + 1} vs ${BYTES_MAX})`);
+    expect(received).toEqual([]);
+    expect(closed).toBeGreaterThan(0);
+  });
+
+  it('is given up when the other end gives no sign of life, and when nobody is there', async () => {
+    const mute = createTcpServer((socket) => socket.on('error', nothing).resume());
+    const caller = new Caller(await portOf(mute), 50);
+    await expect.poll(() => caller.ends, { timeout: 5_000 }).toEqual(['no sign of life']);
+    const gone = new Caller(1);
+    await expect.poll(() => gone.ends.join()).toContain('ECONNREFUSED');
+  });
+
+  it('is given up when the other end sends headers without end', async () => {
+    const part = frame('continuation', 1, Buffer.alloc(1_000));
+    const endless = createTcpServer((socket) => {
+      socket.on('error', nothing).resume();
+      socket.write(Buffer.concat([frame('headers', 1), ...Array.from({ length: 20 }, () => part)]));
+    });
+    const caller = new Caller(await portOf(endless));
+    await expect.poll(() => caller.ends.join()).toContain('headers in more than 16 frames');
+  });
+
+  it('is not given up while the other end takes data: on a slow line the sign of life waits behind it', async () => {
+    const clock = new VirtualClock();
+    let taken = 0;
+    const mute = createTcpServer((socket) => {
+      socket.on('error', nothing).on('data', ({ length }) => void (taken += length));
+    });
+    const port = await portOf(mute);
+    const connected = once(mute, 'connection');
+    const caller = new Caller(port, 1_000, clock);
+    await connected;
+    for (const times of [1, 2, 3]) {
+      caller.stream.write(Buffer.alloc(20_000));
+      await expect.poll(() => taken).toBeGreaterThan(20_000 * times);
+      await clock.advance(1_900);
+    }
+    expect(caller.ends).toEqual([]);
+    await clock.advance(200);
+    expect(caller.ends).toEqual(['no sign of life']);
+  });
+
+  it('lives on as long as there are signs of life', async () => {
+    const server = createServer();
+    server.on('stream', (stream) => stream.respond({ ':status': 200 }));
+    let pings = 0;
+    server.on('session', (session) => session.on('ping', () => void (pings += 1)));
+    const caller = new Caller(await portOf(server), 20);
+    await expect.poll(() => pings).toBeGreaterThan(5);
+    expect(caller.ends).toEqual([]);
+  });
+});

@@ -1,0 +1,123 @@
+/** Real calls, recorded and then damaged. Whatever comes, nothing throws, nothing is held afterwards, and others are served. */
+import { once } from 'node:events';
+import { connect, createServer, type Http2Server } from 'node:http2';
+import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { systemClock } from '../../../../server/lib/clock.js';
+import { type Random, seededRandom } from '../../../../server/lib/random.js';
+import { GrpcConnections } from '../../../../server/rpc/grpc/connections.js';
+import { FRAME_HEAD_BYTES } from '../../../../server/rpc/http2/frames.js';
+import { joinedEnds } from '../../../../server/rpc/grpc-js/duplex-pair.js';
+import { passBytes } from '../../../../server/rpc/framing/codec.js';
+import { LocalDoor } from '../../../../server/rpc/call/in-process.js';
+import { writeFramed } from '../../../../server/rpc/framing/message-frame.js';
+import { Pace } from '../../../../server/rpc/call/read-throttle.js';
+import { RequestGate } from '../../../../server/rpc/call/request-limiter.js';
+import { PREFACE } from '../http2/loopback.js';
+
+const SEEDS = 300;
+const HEADERS = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' };
+
+const gate = new RequestGate();
+const door = new LocalDoor(systemClock);
+const plain: Http2Server = createServer((_, response) => response.end('plain'));
+const connections = new GrpcConnections({
+  clock: systemClock,
+  receiveBytesMax: 100_000,
+  windowBytes: 2 ** 21,
+  pace: new Pace(systemClock, () => 0),
+  room: gate,
+  door,
+  relay: (connection) => plain.emit('connection', connection),
+});
+/** Of what a client said. */
+let frames: readonly Buffer[];
+
+function take(): Duplex {
+  const [near, far] = joinedEnds();
+  near.on('error', () => undefined);
+  far.on('error', () => undefined);
+  connections.take(far as Socket);
+  return near;
+}
+
+/** Calls of each kind on one connection; returns what was said on it. */
+async function callAll(): Promise<Buffer> {
+  const said: Buffer[] = [];
+  const near = take();
+  const write = near.write.bind(near) as (bytes: Buffer, ...rest: unknown[]) => boolean;
+  near.write = (bytes: Buffer, ...rest: unknown[]): boolean => {
+    said.push(Buffer.from(bytes));
+    return write(bytes, ...rest);
+  };
+  const session = connect('http://localhost', { createConnection: () => near });
+  const asked = ['/a/Same', '/a/Echo', '/a/Same', '/plain', '/a/Echo'].map(async (path, at) => {
+    const stream = session.request({ ...HEADERS, ':path': path, [`x-${at}`]: `value ${at}` });
+    for (const length of path === '/a/Echo' ? [0, 10, 20_000] : [at * 9_000]) writeFramed(stream, Buffer.alloc(length));
+    stream.end();
+    let bytes = 0;
+    stream.on('data', (chunk: Buffer) => (bytes += chunk.length));
+    await once(stream, 'end');
+    return bytes;
+  });
+  expect(await Promise.all(asked)).toEqual([5, 20_025, 18_005, 5, 20_025]);
+  session.destroy();
+  return Buffer.concat(said);
+}
+
+function framesIn(bytes: Buffer): Buffer[] {
+  const found: Buffer[] = [];
+  for (let at = PREFACE.length; at < bytes.length; at += found.at(-1)?.length ?? 0)
+    found.push(bytes.subarray(at, at + FRAME_HEAD_BYTES + bytes.readUIntBE(at, 3)));
+  return found;
+}
+
+function damaged(random: Random): Buffer {
+  const all = frames.map((frame) => Buffer.from(frame));
+  for (let count = 1 + random.below(6); count > 0; count -= 1) {
+    const at = random.below(all.length);
+    const frame = all[at] ?? PREFACE;
+    const damage = random.below(6);
+    // Most of what matters is at the beginning.
+    if (damage < 2) frame[random.below(Math.min(frame.length, damage === 0 ? 9 : 60))] = random.below(256);
+    else if (damage === 2) all.splice(at, 1);
+    else if (damage === 3) all.splice(random.below(all.length), 0, frame);
+    else if (damage === 4) all[at] = frame.subarray(0, random.below(frame.length));
+    else all.push(...all.splice(at, 1 + random.below(3)));
+    if (all.length === 0) all.push(PREFACE);
+  }
+  return Buffer.concat([PREFACE, ...all]);
+}
+
+const turn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
+
+beforeAll(async () => {
+  connections.serve('/a/Same', (call) => call.answer(call.request));
+  const echo = (call: Duplex): void => void call.pipe(call);
+  door.register('/a/Echo', echo as never, passBytes as never, passBytes, 'bidi');
+  frames = framesIn(await callAll());
+});
+afterAll(() => plain.close());
+
+it(`${SEEDS} damaged connections cost nobody else anything`, async () => {
+  for (let seed = 1; seed <= SEEDS; seed += 1) {
+    const random = seededRandom(seed);
+    const near = take();
+    let heard = 0;
+    near.on('data', (bytes: Buffer) => (heard += bytes.length));
+    const bytes = damaged(random);
+    for (let at = 0; at < bytes.length && near.writable; ) {
+      const length = 1 + random.below(random.below(4) === 0 ? 20 : 30_000);
+      near.write(bytes.subarray(at, at + length));
+      at += length;
+      if (random.below(3) === 0) await turn();
+    }
+    for (let turns = 0; turns < 5; turns += 1) await turn();
+    expect(heard, `seed ${seed}`).toBeLessThan(1_000_000);
+    near.destroy();
+    for (let turns = 0; turns < 3; turns += 1) await turn();
+    expect(gate.bytesHeld, `seed ${seed}`).toBe(0);
+  }
+  await callAll();
+});

@@ -1,0 +1,75 @@
+/** Only resets of unanswered calls count against the reset limit, whether a call is served directly or relayed. */
+import { constants } from 'node:http2';
+import { LeaseKeepAliveRequest } from '@quorate/proto/etcd/lease.js';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { systemClock } from '../../../../server/lib/clock.js';
+import { type LogFields, silentLogger } from '../../../../server/lib/logger.js';
+import { flag, frameType } from '../../../../server/rpc/http2/frames.js';
+import { RESET_BURST_MAX } from '../../../../server/rpc/http2/reset-limit.js';
+import { type ClientPort, openPort } from '../../http/client-port.js';
+import { frame, number32, RawClient } from '../http2/loopback.js';
+import { type Fields, GRPC, grpcMessage, GZIP, requestFrame } from './raw-calls.js';
+
+const KEEP_ALIVE = 'POST /etcdserverpb.Lease/LeaseKeepAlive';
+const BATCH = 200;
+const cancel = (id: number): Buffer => frame('reset', id, number32(constants.NGHTTP2_CANCEL));
+const streamIds = (first: number, count: number): number[] => Array.from({ length: count }, (_, at) => first + 2 * at);
+const renewal = (id: number, fields: Fields): Buffer =>
+  frame('data', id, grpcMessage(LeaseKeepAliveRequest.encode({ ID: 7n }).finish(), fields));
+
+let member: ClientPort;
+let warnings: [string, LogFields | undefined][];
+
+beforeEach(async () => {
+  warnings = [];
+  const logger = { ...silentLogger, warn: (message: string, fields?: LogFields) => warnings.push([message, fields]) };
+  // The clock stands still, so the limit does not recover on a slow machine.
+  member = await openPort({ logger, clock: { ...systemClock, now: () => 0 } });
+});
+afterEach(() => member.close());
+
+/** Resolves with whether every stream received DATA, rather than a reset or the end of the connection. */
+async function areAnswered(client: RawClient, ids: readonly number[]): Promise<boolean> {
+  for (const id of ids) {
+    const last = await client.heard(
+      ({ type, stream }) => stream === id && (type === frameType.data || type === frameType.reset),
+    );
+    if (last?.type !== frameType.data) return false;
+  }
+  client.frames.length = 0;
+  return true;
+}
+
+it.each<[path: string, count: number, call: (id: number) => readonly Buffer[]]>([
+  ['direct gRPC', RESET_BURST_MAX + BATCH, (id) => [requestFrame(id, KEEP_ALIVE, GRPC), renewal(id, GRPC)]],
+  ['gzip gRPC', 1_400, (id) => [requestFrame(id, KEEP_ALIVE, GZIP), renewal(id, GZIP)]],
+  ['/watch', 1_400, (id) => [requestFrame(id, 'GET /watch/other', {}, flag.endStream)]],
+])('%s: cancelling %i answered streams leaves other streams open', async (_, count, call) => {
+  const client = RawClient.greet(member.port);
+  client.say(frame('window', 0, number32(2 ** 30)), requestFrame(1, 'GET /watch/key', {}, flag.endStream));
+  expect(await areAnswered(client, [1])).toBe(true);
+  for (let done = 0; done < count; done += BATCH) {
+    const ids = streamIds(3 + 2 * done, BATCH);
+    client.say(...ids.flatMap(call));
+    expect(await areAnswered(client, ids), `after ${done} resets`).toBe(true);
+    client.say(...ids.map(cancel));
+  }
+  await member.ask('/kv/key', { method: 'PUT', body: 'v' });
+  expect(await areAnswered(client, [1])).toBe(true);
+  expect(warnings).toEqual([]);
+  client.socket.destroy();
+});
+
+it('too many resets of unanswered calls close the connection, with one warning per host', async () => {
+  for (const _ of [1, 2]) {
+    const client = RawClient.greet(member.port);
+    client.say(...streamIds(1, RESET_BURST_MAX + 1).flatMap((id) => [requestFrame(id, KEEP_ALIVE, GRPC), cancel(id)]));
+    expect(await client.ended()).toBe('ENHANCE_YOUR_CALM');
+    client.socket.destroy();
+  }
+  const fields = {
+    caller: expect.stringMatching(/^127\.0\.0\.1:\d+$/),
+    reason: expect.stringContaining('4096 at once'),
+  };
+  expect(warnings).toEqual([['connection closed', fields]]);
+});

@@ -1,0 +1,38 @@
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { type Frame, FRAME_BYTES_MAX, FRAME_HEAD_BYTES, FrameSplitter } from '../../../../server/rpc/http2/frames.js';
+import { frame, NOTHING } from './loopback.js';
+
+const payloadBytes = fc.oneof(fc.nat(30), fc.nat(FRAME_BYTES_MAX), fc.constant(FRAME_BYTES_MAX));
+const chunkBytes = fc.oneof(fc.nat(20), fc.nat(70_000), fc.constant(FRAME_HEAD_BYTES + FRAME_BYTES_MAX));
+
+it('frames come whole, once and in order, wherever they are cut and whenever no more are wanted', () => {
+  const sizes = fc.array(payloadBytes, { maxLength: 12 });
+  fc.assert(
+    fc.property(sizes, fc.infiniteStream(chunkBytes), fc.infiniteStream(fc.boolean()), (lengths, cuts, answers) => {
+      const wire = Buffer.concat(lengths.map((length, at) => frame('data', at + 1, Buffer.alloc(length, at + 1))));
+      const splitter = new FrameSplitter();
+      const heard: Buffer[] = [];
+      const add = (chunk: Buffer): void => {
+        let isWanted = true;
+        splitter.add(chunk, ({ type, stream, payload, flags }: Frame) => {
+          expect(isWanted).toBe(true);
+          heard.push(frame(type, stream, payload, flags));
+          isWanted = answers.next().value ?? true;
+          return isWanted;
+        });
+      };
+      let rest = wire;
+      for (const cut of cuts) {
+        if (rest.length === 0) break;
+        add(rest.subarray(0, cut));
+        rest = rest.subarray(cut);
+      }
+      // What was not wanted comes with the next chunks, which are empty.
+      for (const _ of lengths) add(NOTHING);
+      expect(heard).toHaveLength(lengths.length);
+      expect(Buffer.concat(heard).equals(wire)).toBe(true);
+    }),
+    { numRuns: 300 },
+  );
+});

@@ -1,0 +1,112 @@
+/** What no client should say, and how much of its connection that costs it. Others go on. */
+import { constants } from 'node:http2';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { flag, frameType } from '../../../../server/rpc/http2/frames.js';
+import { encodeHeaders } from '../../../../server/rpc/http2/hpack-encoder.js';
+import {
+  Echo,
+  frame,
+  headersFrame,
+  number32,
+  PREFACE,
+  RawClient,
+  requestHeaders,
+  serve,
+  type Served,
+  setting,
+} from './loopback.js';
+
+const { NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE: WINDOW } = constants;
+const open = headersFrame(1);
+
+let served: Served;
+let other: RawClient;
+const echoes: Echo[] = [];
+
+beforeAll(async () => {
+  served = await serve((stream) => {
+    const echo = new Echo(stream);
+    echoes.push(echo);
+    return echo;
+  });
+  other = RawClient.greet(served.port);
+});
+afterEach(() => other.settled());
+afterAll(() => served.close());
+
+describe('ends the connection', () => {
+  const settings = [1, 2].map((value) => frame('settings', 0, setting(WINDOW, value)));
+  const reopened = (reset: (id: number) => Buffer): Buffer[] =>
+    Array.from({ length: 10_000 }, (_, at) => Buffer.concat([headersFrame(2 * at + 1), reset(2 * at + 1)]));
+  it.each<[what: string, said: readonly Buffer[]]>([
+    ['calls that are taken back', reopened((id) => frame('reset', id, number32(8)))],
+    ['calls that this end must end', reopened((id) => frame('window', id, number32(0)))],
+    ['calls that this end must end for another reason', reopened((id) => headersFrame(id))],
+    ['CONTINUATION frames', [frame('headers', 1), ...Array<Buffer>(2_000).fill(frame('continuation', 1))]],
+    ['windows that change all the time', Array.from({ length: 5_000 }, () => Buffer.concat(settings))],
+  ])('thousands of %s', async (_, said) => {
+    const client = RawClient.greet(served.port);
+    client.say(...said);
+    expect(await client.ended()).toBe('ENHANCE_YOUR_CALM');
+    client.socket.destroy();
+  });
+});
+
+describe('ends the stream alone', () => {
+  const large = Buffer.concat([requestHeaders, encodeHeaders({ a: 'a'.repeat(70_000) })]);
+  const cut = Array.from({ length: 5 }, (_, at) => large.subarray(at * 16_384, (at + 1) * 16_384));
+  const tooLarge = cut.map((part, at) =>
+    frame(at === 0 ? 'headers' : 'continuation', 1, part, at === 4 ? flag.endHeaders : 0),
+  );
+  it.each<[what: string, code: string, said: readonly Buffer[]]>([
+    ['headers that are too large', 'ENHANCE_YOUR_CALM', tooLarge],
+    ['too many headers', 'ENHANCE_YOUR_CALM', [headersFrame(1, 0, Buffer.alloc(200, 0x90))]],
+  ])('%s: %s', async (_, code, said) => {
+    const client = RawClient.greet(served.port);
+    // So that an answer of two bytes does not end first.
+    client.say(frame('settings', 0, setting(WINDOW, 1)));
+    client.say(...said);
+    const before = echoes.length;
+    expect(await client.ended(1)).toBe(code);
+    await client.settled();
+    client.say(headersFrame(3), frame('data', 3, Buffer.of(7), flag.endStream));
+    const echoed = await client.heard(({ type, stream }) => type === frameType.data && stream === 3);
+    expect(echoed?.payload).toEqual(Buffer.of(7));
+    expect(echoes.slice(before).every(({ closes }) => closes <= 1)).toBe(true);
+    client.socket.destroy();
+  });
+
+  it('a call beyond those that a connection may have', async () => {
+    const client = RawClient.greet(served.port);
+    client.say(...Array.from({ length: 101 }, (_, at) => headersFrame(2 * at + 1)));
+    expect(await client.ended(201)).toBe('REFUSED_STREAM');
+    client.say(frame('reset', 1, number32(8)), headersFrame(203), frame('data', 203, Buffer.of(7)));
+    await client.heard(({ type, stream }) => type === frameType.data && stream === 203);
+    client.socket.destroy();
+  });
+});
+
+describe('is of no interest', () => {
+  it.each<[what: string, said: readonly Buffer[]]>([
+    ['that the client goes away', [frame('goAway', 0, Buffer.alloc(8))]],
+    ['data without bytes', [open, ...Array(2_000).fill(frame('data', 1))]],
+  ])('%s', async (_, said) => {
+    const client = RawClient.greet(served.port);
+    client.say(...said);
+    await client.settled();
+    expect(client.frames.filter(({ type }) => type === frameType.goAway || type === frameType.reset)).toEqual([]);
+    client.socket.destroy();
+  });
+
+  it('how the bytes are cut', async () => {
+    const client = new RawClient(served.port);
+    const data = frame('data', 1, Buffer.from('xhello  '), flag.padded | flag.endStream);
+    data[9] = 2;
+    const said = Buffer.concat([PREFACE, frame('settings', 0), open, data]);
+    client.socket.setNoDelay(true);
+    for (const byte of said) client.say(Buffer.of(byte));
+    const echoed = await client.heard(({ type }) => type === frameType.data);
+    expect(echoed?.payload.toString()).toBe('hello');
+    client.socket.destroy();
+  });
+});

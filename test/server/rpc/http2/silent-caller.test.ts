@@ -1,0 +1,65 @@
+/** Whoever says nothing is asked for a sign of life, and is given up only when it owes that. */
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { type Clock, systemClock } from '../../../../server/lib/clock.js';
+import { flag, type Frame, frameType } from '../../../../server/rpc/http2/frames.js';
+import { Echo, frame, RawClient, serve, type Served } from './loopback.js';
+
+const keepaliveMs = { interval: 30_000, timeout: 20_000 };
+
+/** By how long they wait. */
+let timers: Map<number, () => void>;
+let aheadMs: number;
+let served: Served;
+let client: RawClient;
+
+beforeEach(async () => {
+  timers = new Map();
+  aheadMs = 0;
+  const clock: Clock = {
+    ...systemClock,
+    now: () => systemClock.now() + aheadMs,
+    setTimer(callback, ms) {
+      timers.set(ms, callback);
+      return { cancel: () => undefined };
+    },
+  };
+  served = await serve((stream) => new Echo(stream), { clock, keepaliveMs });
+  client = RawClient.greet(served.port);
+  await client.settled();
+});
+afterEach(() => served.close());
+
+/** As after a standstill of this process: timers come before all that has arrived. */
+function standStill(ms: number, timer: number, before = (): void => undefined): Promise<void> {
+  return new Promise((resolve) => {
+    setTimeout(() => {
+      before();
+      aheadMs += ms;
+      timers.get(timer)?.();
+      resolve();
+    }, 0);
+  });
+}
+
+const isQuestion = ({ type, flags }: Frame): boolean => type === frameType.ping && flags === 0;
+
+it('is asked first, however long this process stood still', async () => {
+  await standStill(3_600_000, keepaliveMs.interval);
+  expect(await client.heard(isQuestion)).toBeDefined();
+});
+
+it('is heard when its answer came while this process stood still', async () => {
+  await standStill(keepaliveMs.interval, keepaliveMs.interval);
+  await client.heard(isQuestion);
+  const answer = frame('ping', 0, Buffer.alloc(8), flag.ack);
+  await standStill(3_600_000, keepaliveMs.timeout, () => client.say(answer));
+  await client.settled();
+  expect(client.socket.destroyed).toBe(false);
+});
+
+it('is given up when it does not answer', async () => {
+  await standStill(keepaliveMs.interval, keepaliveMs.interval);
+  await client.heard(isQuestion);
+  await standStill(keepaliveMs.timeout, keepaliveMs.timeout);
+  await client.closed;
+});

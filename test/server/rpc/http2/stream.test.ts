@@ -1,0 +1,121 @@
+/** One stream between a reader and a connection that is only written down. */
+import { describe, expect, it } from 'vitest';
+import { frameType, type Frame } from '../../../../server/rpc/http2/frames.js';
+import { type DataReader, Http2Stream, type StreamCarrier } from '../../../../server/rpc/http2/stream.js';
+
+const WINDOW = 100_000;
+
+class Notes implements StreamCarrier {
+  sendable = WINDOW;
+  readonly windowBytes = WINDOW;
+  readonly frames: Frame[] = [];
+  waits = 0;
+  given = 0;
+
+  send(frame: Frame): void {
+    this.frames.push(frame);
+    if (frame.type === frameType.data) this.sendable -= frame.payload.length;
+  }
+  sendHeaders(stream: number, payload: Buffer): void {
+    this.send({ type: frameType.headers, flags: 0, stream, payload });
+  }
+  wait(): void {
+    this.waits += 1;
+  }
+  taken(bytes: number): void {
+    this.given += bytes;
+  }
+  forget(): void {
+    // There is only one.
+  }
+}
+
+function reader(parts: Partial<DataReader>): DataReader {
+  const nothing = (): void => undefined;
+  return { data: nothing, ended: nothing, drained: nothing, closed: nothing, ...parts };
+}
+
+describe('whoever writes', () => {
+  it('is told when there is room again, also if it has written more than it was to', () => {
+    const carrier = new Notes();
+    const stream = new Http2Stream(1, carrier, 10);
+    let drains = 0;
+    stream.attend(reader({ drained: () => (drains += 1) }));
+    expect(stream.write(Buffer.alloc(70_000))).toBe(false);
+    stream.widen(1);
+    carrier.sendable = 0;
+    // Some leaves in between, so that less than too much waits.
+    carrier.sendable = 20_000;
+    stream.widen(20_000);
+    expect(stream.write(Buffer.alloc(1))).toBe(false);
+    expect(drains).toBe(0);
+    carrier.sendable = WINDOW;
+    stream.widen(WINDOW);
+    expect(drains).toBe(1);
+  });
+
+  it('is not told so while it writes: what it wrote then would overtake the rest of what it is writing', () => {
+    const carrier = new Notes();
+    const stream = new Http2Stream(1, carrier, 2 * WINDOW);
+    let drains = 0;
+    stream.attend(reader({ drained: () => (drains += 1) }));
+    carrier.sendable = 0;
+    expect(stream.write(Buffer.alloc(70_000))).toBe(false);
+    carrier.sendable = WINDOW;
+    for (const _ of [1, 2]) expect(stream.write(Buffer.alloc(1))).toBe(false);
+    expect([carrier.sendable, drains]).toEqual([WINDOW - 70_002, 0]);
+    // The connection does so for whoever waits.
+    expect(carrier.waits).toBeGreaterThan(0);
+    stream.pump();
+    expect(drains).toBe(1);
+  });
+});
+
+describe('whoever reads', () => {
+  it('gets all in order, also if it pauses and goes on while it reads', () => {
+    const stream = new Http2Stream(1, new Notes(), WINDOW);
+    const heard: string[] = [];
+    stream.attend(
+      reader({
+        data(bytes) {
+          heard.push(`${bytes.toString()} begins`);
+          stream.pause();
+          stream.resume();
+          heard.push(`${bytes.toString()} ends`);
+        },
+        ended: () => heard.push('end'),
+      }),
+    );
+    stream.pause();
+    const long = 'b'.repeat(5_000);
+    for (const text of ['a', long, 'c']) stream.receive(Buffer.from(text), text.length);
+    stream.receiveEnd();
+    stream.resume();
+    const begun = heard.filter((text) => text.endsWith('begins'));
+    expect(heard).toEqual([...begun.flatMap((text) => [text, text.replace('begins', 'ends')]), 'end']);
+    expect(begun.map((text) => text.replace(' begins', '')).join('')).toBe(`a${long}c`);
+  });
+
+  it('hears of the end of a stream that was over before it came', () => {
+    const stream = new Http2Stream(1, new Notes(), WINDOW);
+    stream.reset(0);
+    let closes = 0;
+    stream.attend(reader({ closed: () => (closes += 1) }));
+    expect(closes).toBe(1);
+  });
+
+  it('that pauses holds few pieces, however small those are that come', () => {
+    const carrier = new Notes();
+    const stream = new Http2Stream(1, carrier, WINDOW);
+    const heard: Buffer[] = [];
+    stream.attend(reader({ data: (bytes) => heard.push(bytes) }));
+    stream.pause();
+    for (let at = 0; at < 50_000; at += 1) stream.receive(Buffer.of(at % 256), 1);
+    for (let at = 0; at < 50_000; at += 1) stream.receive(Buffer.alloc(0), 0);
+    expect(carrier.given).toBe(0);
+    stream.resume();
+    expect(heard.length).toBeLessThan(100);
+    expect(Buffer.concat(heard).equals(Buffer.from(Array.from({ length: 50_000 }, (_, at) => at % 256)))).toBe(true);
+    expect(carrier.given).toBe(50_000);
+  });
+});

@@ -1,0 +1,107 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { expect, it } from 'vitest';
+import { systemClock } from '../../../../server/lib/clock.js';
+import type { ConnectionOptions } from '../../../../server/rpc/http2/server-connection.js';
+import { flag, frameType } from '../../../../server/rpc/http2/frames.js';
+import { Pace } from '../../../../server/rpc/call/read-throttle.js';
+import { frame, headersFrame, okHeaders, RawClient, serve } from './loopback.js';
+
+/** One that is to be ignored. */
+const MUCH_TYPE = 99;
+const MUCH = frame(MUCH_TYPE, 0, Buffer.alloc(8_000));
+const REQUESTS = 160;
+const MANY = 300;
+const nothing = (): undefined => undefined;
+const IDLE_READER = { data: nothing, ended: nothing, drained: nothing, closed: nothing };
+/** Of a cluster that decides nothing, for callers whose patience never ends. */
+const stuckPace = (backlog = () => 1_000_000): Pace => new Pace({ ...systemClock, now: () => 0 }, backlog, () => 0);
+
+function requests(count: number): readonly Buffer[] {
+  return Array.from({ length: count }, (_, place) => headersFrame(2 * place + 1, flag.endStream));
+}
+
+it.each([
+  ['other work has its turn before all are read', new Pace(systemClock, () => 0), true],
+  ['others have no more than their turn while the cluster decides nothing', stuckPace(), true],
+  ['all are read at once of a caller who must not wait', undefined, false],
+])('of requests that take long, %s', async (_, pace, isShared) => {
+  let isServed = false;
+  let turns = 0;
+  const otherWork = (): void => {
+    if (isServed) return;
+    turns += 1;
+    setImmediate(otherWork);
+  };
+  const accept: ConnectionOptions['accept'] = (stream) => {
+    if (stream.id === 1) setImmediate(otherWork);
+    for (const end = performance.now() + 0.5; performance.now() < end; );
+    stream.respond(okHeaders, true);
+    isServed = stream.id === 2 * REQUESTS - 1;
+    return undefined;
+  };
+  const door = await serve(accept, { pace, streamsMax: REQUESTS });
+  const client = RawClient.greet(door.port);
+  client.say(MUCH, ...requests(REQUESTS));
+  await client.heard(({ stream }) => stream === 2 * REQUESTS - 1);
+  // What is sent at once may still come in two parts.
+  if (isShared) expect(turns).toBeGreaterThanOrEqual(4);
+  else expect(turns).toBeLessThanOrEqual(1);
+  await door.close();
+});
+
+it('who asks much waits while many requests wait for the cluster, and goes on by itself', async () => {
+  let backlog = 1_000_000;
+  const pace = stuckPace(() => backlog);
+  const last = 2 * MANY + 1;
+  const accept: ConnectionOptions['accept'] = (stream) => {
+    // The calls between the first and the last stay open.
+    stream.respond(okHeaders, stream.id === 1 || stream.id === last);
+    return IDLE_READER;
+  };
+  const door = await serve(accept, { pace, streamsMax: 2 * MANY });
+  const client = RawClient.greet(door.port);
+  const other = RawClient.greet(door.port);
+  client.say(...requests(MANY), MUCH);
+  await client.heard(({ stream }) => stream === 1);
+  client.say(headersFrame(last, flag.endStream));
+  other.say(headersFrame(1, flag.endStream));
+  await other.heard(({ stream }) => stream === 1);
+  // Time enough for a wrong answer to arrive.
+  await delay(200);
+  expect(client.frames.some(({ stream }) => stream === last)).toBe(false);
+  backlog = 0;
+  await client.heard(({ stream }) => stream === last);
+  await door.close();
+});
+
+it('a large value does not wait for what others ask of the cluster', async () => {
+  const accept: ConnectionOptions['accept'] = (stream) => ({
+    data: () => undefined,
+    ended: () => stream.respond(okHeaders, true),
+    drained: () => undefined,
+    closed: () => undefined,
+  });
+  const door = await serve(accept, { pace: stuckPace() });
+  const client = RawClient.greet(door.port);
+  client.say(headersFrame(1), ...Array.from({ length: 15 }, () => frame('data', 1, Buffer.alloc(16_000))));
+  await client.settled();
+  client.say(frame('data', 1, Buffer.alloc(8_000), flag.endStream));
+  expect(await client.heard(({ stream, type }) => stream === 1 && type === frameType.headers)).toBeDefined();
+  await door.close();
+});
+
+it.each([
+  ['are streams that go on', 0],
+  ['wait for something else than the cluster', flag.endStream],
+])('a caller is read on while others keep the cluster busy, and its many open calls %s', async (_, flags) => {
+  const door = await serve(() => IDLE_READER, { pace: new Pace(systemClock, () => 1_000), streamsMax: 2 * MANY });
+  const client = RawClient.greet(door.port);
+  client.say(...Array.from({ length: MANY }, (_, place) => headersFrame(2 * place + 1, flags)), MUCH);
+  for (let round = 0; round < 3; round += 1) {
+    await client.settled();
+    client.say(MUCH);
+  }
+  client.say(frame('ping', 0, Buffer.from('the last')));
+  expect(await client.heard(({ payload }) => payload.toString() === 'the last')).toBeDefined();
+  await door.close();
+});

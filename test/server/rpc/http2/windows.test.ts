@@ -1,0 +1,103 @@
+/** Large answers, small ones and slow readers on one connection. */
+import { once } from 'node:events';
+import { type ClientHttp2Stream, connect, constants } from 'node:http2';
+import { afterEach, expect, it } from 'vitest';
+import { flag, frameType } from '../../../../server/rpc/http2/frames.js';
+import type { DataReader, Http2Stream } from '../../../../server/rpc/http2/stream.js';
+import { frame, headersFrame, number32, okHeaders, RawClient, serve, type Served, setting } from './loopback.js';
+
+const SILENT: DataReader = {
+  data: () => undefined,
+  ended: () => undefined,
+  drained: () => undefined,
+  closed: () => undefined,
+};
+
+let served: Served;
+afterEach(() => served.close());
+
+it('a stream that writes again while it waits keeps its place', async () => {
+  const streams: Http2Stream[] = [];
+  served = await serve((stream) => {
+    streams.push(stream);
+    return SILENT;
+  });
+  const wide = setting(constants.NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 2 ** 30);
+  const client = RawClient.greet(served.port, wide);
+  client.say(frame('window', 0, number32(2 ** 30)));
+  client.say(...[1, 3, 5, 7, 9, 11].map((id) => headersFrame(id, flag.endStream)));
+  await client.settled();
+  const [talker, ...large] = streams;
+  const late = large.pop();
+  for (const stream of streams) stream.respond(okHeaders);
+  // More than leaves at once.
+  for (const stream of large) stream.write(Buffer.alloc(200_000));
+  talker?.write(Buffer.of(1));
+  late?.write(Buffer.alloc(200_000));
+  talker?.write(Buffer.of(2));
+  for (const stream of [...large, late, talker]) stream?.end();
+  await client.heard((heard) => heard.stream === 11 && (heard.flags & flag.endStream) !== 0);
+  const order = client.frames.filter(({ type }) => type === frameType.data).map(({ stream }) => stream);
+  expect(order.indexOf(1)).toBeGreaterThan(order.indexOf(3));
+  expect(order.indexOf(1)).toBeLessThan(order.indexOf(11));
+});
+
+it('a slow reader holds nobody up on its connection', async () => {
+  served = await serve((stream) => {
+    stream.respond(okHeaders);
+    stream.write(Buffer.alloc(100_000));
+    stream.end();
+    return SILENT;
+  });
+  const session = connect(`http://127.0.0.1:${served.port}`, { settings: { initialWindowSize: 10_000 } });
+  session.once('connect', () => session.setLocalWindowSize(1_000_000));
+  const ask = (): ClientHttp2Stream => session.request({ ':path': '/' });
+  const slow = ask();
+  await once(slow, 'response');
+  for (let round = 0; round < 3; round += 1) {
+    const fast = ask();
+    let bytes = 0;
+    fast.on('data', (chunk: Buffer) => (bytes += chunk.length));
+    await once(fast, 'end');
+    expect(bytes).toBe(100_000);
+  }
+  let rest = 0;
+  slow.on('data', (chunk: Buffer) => (rest += chunk.length));
+  await once(slow, 'end');
+  expect(rest).toBe(100_000);
+  session.destroy();
+});
+
+it('RFC 9113, 6.9.1 and 6.9.2: a stream sends exactly what its window allows, even a negative one', async () => {
+  served = await serve((stream) => {
+    stream.respond(okHeaders);
+    stream.write(Buffer.alloc(40_000));
+    stream.end();
+    return SILENT;
+  });
+  const windowOf = (bytes: number): Buffer =>
+    frame('settings', 0, setting(constants.NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, bytes));
+  const client = RawClient.greet(served.port);
+  client.say(windowOf(30_000), headersFrame(1, flag.endStream));
+  const steps: readonly (readonly [said: Buffer, heard: number])[] = [
+    [frame('ping', 0, Buffer.alloc(8)), 30_000],
+    [windowOf(10), 30_000],
+    [frame('window', 1, number32(29_990)), 30_000],
+    [frame('window', 1, number32(1)), 30_001],
+    [windowOf(0), 30_001],
+    [windowOf(12), 30_003],
+    [frame('window', 0, number32(1)), 30_003],
+    [windowOf(100_000), 40_000],
+  ];
+  for (const [said, heard] of steps) {
+    client.say(said);
+    await client.settled();
+    // What waits leaves at the end of the turn, with the answer to the ping or behind it.
+    await client.settled();
+    const data = client.frames.filter(({ type }) => type === frameType.data);
+    expect(data.reduce((sum, { payload }) => sum + payload.length, 0)).toBe(heard);
+  }
+  expect(client.frames.filter(({ type, flags }) => type === frameType.data && flags === flag.endStream)).toHaveLength(
+    1,
+  );
+});

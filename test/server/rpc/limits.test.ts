@@ -1,0 +1,85 @@
+/** What a caller can make a member hold or do on its connections, on a door of our own. */
+import { once } from 'node:events';
+import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
+import { connect, type Socket } from 'node:net';
+import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
+import { afterEach, expect, it } from 'vitest';
+import { type Clock, systemClock } from '../../../server/lib/clock.js';
+import { arrivalMs } from '../../../server/rpc/listener/accept.js';
+import { noticeMs, unusedMs } from '../../../server/rpc/grpc/connections.js';
+import { Door } from './door.js';
+
+const HEADERS = { ':method': 'POST', ':path': '/etcdserverpb.KV/Range', 'content-type': 'application/grpc' };
+const rangeOfK = RangeRequest.fromPartial({ key: Buffer.from('k') });
+
+const ends: (() => unknown)[] = [];
+afterEach(async () => {
+  for (const end of ends.splice(0).reverse()) await end();
+});
+
+/** `soon`: how many milliseconds pass at once. */
+async function open(...soon: readonly number[]): Promise<Door> {
+  const clock: Clock = {
+    ...systemClock,
+    setTimer: (callback, ms) => systemClock.setTimer(callback, soon.includes(ms) ? 20 : ms),
+  };
+  const door = await Door.open({ clock });
+  ends.push(() => door.close());
+  return door;
+}
+
+const portOf = ({ server }: Door): number => server.addresses[0]?.port ?? 0;
+
+function sessionTo(door: Door): ClientHttp2Session {
+  const session = connectHttp2(`http://127.0.0.1:${portOf(door)}`);
+  session.on('error', () => undefined);
+  ends.push(() => session.destroy());
+  return session;
+}
+
+it('a connection on which thousands of calls are taken back at once is closed, and others go on', async () => {
+  const door = await open();
+  const session = sessionTo(door);
+  await once(session, 'connect');
+  let count = 0;
+  for (; count < 50_000 && !session.closed && !session.destroyed; count += 1) {
+    const stream = session.request(HEADERS);
+    stream.on('error', () => undefined);
+    // Not close(): it ends the request first, so the member would answer before the reset arrives.
+    stream.destroy();
+    if (count % 100 === 0) await new Promise((resolve) => setImmediate(resolve));
+  }
+  await expect.poll(() => session.destroyed, { timeout: 5_000 }).toBe(true);
+  expect(count).toBeGreaterThan(4_000);
+  await door.call(KVDefinition, KVDefinition.methods.range, rangeOfK);
+});
+
+it('a call with more headers than any client has is refused', async () => {
+  const door = await open();
+  const many = Object.fromEntries(Array.from({ length: 200 }, (_, place) => [`x-${place}`, 'v']));
+  const large = { 'x-large': 'v'.repeat(60_000), 'x-larger': 'v'.repeat(60_000) };
+  for (const headers of [many, large]) {
+    const stream = sessionTo(door).request({ ...HEADERS, ...headers });
+    await expect(once(stream, 'response')).rejects.toThrow('NGHTTP2');
+  }
+  expect(door.member.asked).toEqual([]);
+});
+
+it('a connection on which nothing is said is closed in time', async () => {
+  const socket: Socket = connect(portOf(await open(arrivalMs)), '127.0.0.1');
+  socket.resume();
+  await once(socket, 'close');
+});
+
+it('one on which nothing was ever asked is closed later, and one that was used stays', async () => {
+  const door = await open(unusedMs, noticeMs);
+  await door.call(KVDefinition, KVDefinition.methods.range, rangeOfK);
+  await once(sessionTo(door), 'close');
+  const used = sessionTo(door);
+  const stream = used.request(HEADERS);
+  stream.end();
+  stream.resume();
+  await once(stream, 'close');
+  await new Promise((resolve) => setTimeout(resolve, 100));
+  expect(used.closed).toBe(false);
+});

@@ -1,0 +1,10 @@
+import { expect, it } from 'vitest';
+import { CallerCounts, connectionsOfOneMax } from '../../../../server/rpc/listener/connection-counts.js';
+
+it('one address has so many connections and no more, whatever others have', () => {
+  const counts = new CallerCounts();
+  for (let count = 0; count < connectionsOfOneMax; count += 1) expect(counts.add('a')).toBe(true);
+  expect([counts.add('a'), counts.add('b')]).toEqual([false, true]);
+  counts.remove('a');
+  expect([counts.add('a'), counts.add('a')]).toEqual([true, false]);
+});

@@ -1,0 +1,17 @@
+/** Connections leave descriptors for the files of the data. */
+import { expect, test } from 'vitest';
+import { connectionsMaxOf, innerConnectionsMaxOf } from '../../../../server/rpc/listener/connection-limits.js';
+
+test.each([
+  ['256', 128, 16],
+  ['1024', 512, 64],
+  ['4096', 3_072, 256],
+  ['65536', 16_384, 256],
+  ['unlimited', 16_384, 256],
+])('with %s descriptors', (descriptors, connections, inner) => {
+  const limits = `Max processes             96355                96355                processes
+Max open files            ${descriptors.padEnd(20)} ${descriptors.padEnd(20)} files
+`;
+  expect(connectionsMaxOf(limits)).toBe(connections);
+  expect(innerConnectionsMaxOf(limits)).toBe(inner);
+});

@@ -1,0 +1,143 @@
+import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
+import { LockDefinition, LockRequest } from '@quorate/proto/etcd/lock.js';
+import { GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { QuorateError } from '../../../server/lib/quorate-error.js';
+import { type CallMeasure, CallMeasures } from '../../../server/stats/call-stats.js';
+import type { GrantMember } from '../../../server/member/grant-member.js';
+import type { WatchSource } from '../../../server/member/member.js';
+import { type Caller, NOBODY } from '../../../server/state/model/caller.js';
+import { WatchHub } from '../../../server/watch/watch-hub.js';
+import { Door, refusalOf } from './door.js';
+import { NO_GRANTS } from './fake-grants.js';
+import { header } from './fake-member.js';
+import { openAuth } from './open-auth.js';
+import { GrpcClient, putting, request } from './session-client.js';
+import { WatchClient } from './watch-client.js';
+
+const measures = new CallMeasures();
+let door: Door;
+
+beforeAll(async () => {
+  door = await Door.open({ measures });
+});
+afterAll(() => door.close());
+
+function counted({ begun, ended, durations }: CallMeasure): Record<string, number> {
+  const codes = ended.flatMap((count, code) => (count > 0 ? [[`code ${code}`, count] as const] : []));
+  return { begun, ...Object.fromEntries(codes), timed: durations.count };
+}
+
+async function until(holds: () => boolean): Promise<void> {
+  while (!holds()) await new Promise((resolve) => setImmediate(resolve));
+}
+
+/** Resolves once the calls that were begun have ended on the member's side too. */
+function over(measure: CallMeasure): Promise<void> {
+  return until(() => measure.ended.reduce((sum, count) => sum + count, 0) === measure.begun);
+}
+
+it('counts unary calls by how they ended, whatever carried them', async () => {
+  const range = measures.method('/etcdserverpb.KV/Range', 'unary');
+  const ask = (key: string, metadata = {}): Promise<unknown> =>
+    door.call(KVDefinition, KVDefinition.methods.range, RangeRequest.fromPartial({ key: Buffer.from(key) }), {
+      metadata,
+    });
+  await ask('k');
+  // With this header, grpc-js serves the call.
+  await ask('k', { hasleader: 'false' });
+  expect((await refusalOf(ask(''))).quorateCode).toBe('EMPTY_KEY');
+  expect(counted(range)).toEqual({ begun: 3, 'code 0': 2, 'code 3': 1, timed: 3 });
+  expect(measures.refusals.get('EMPTY_KEY')).toBe(1);
+  await new Promise<void>((resolve) => {
+    const bytes = Buffer.from(RangeRequest.encode(RangeRequest.fromPartial({ key: Buffer.from('k') })).finish());
+    door.server.door.unary('/etcdserverpb.KV/Range', bytes, { timeoutMs: 5_000 }, () => resolve());
+  });
+  expect(counted(range)).toMatchObject({ begun: 4, 'code 0': 3 });
+});
+
+it('leaves out how long a lock waited', async () => {
+  door.leases.failure = new QuorateError('NO_LEADER');
+  const request = LockRequest.fromPartial({ name: Buffer.from('a') });
+  await refusalOf(door.call(LockDefinition, LockDefinition.methods.lock, request));
+  const lock = measures.method('/v3lockpb.Lock/Lock', 'unary');
+  expect(lock.begun).toBe(1);
+  expect(lock.durations.count).toBe(0);
+});
+
+it('takes a client that waited for a lock until its deadline for one that has cancelled', async () => {
+  const counts = new CallMeasures();
+  const grants: GrantMember = {
+    ...NO_GRANTS,
+    acquire: async () => ({ header, place: 1, token: 0, slots: [], change: 1 }),
+    granted: async (_, { signal } = {}) => {
+      await until(() => signal?.aborted === true);
+      throw signal?.reason;
+    },
+  };
+  const busy = await Door.open({ measures: counts, grants });
+  const wish = { attempt: 'one', names: [Buffer.from('a')], lease: 1n };
+  const bytes = GrantAcquireRequest.encode(GrantAcquireRequest.fromPartial(wish)).finish();
+  const told = await new Promise<string>((resolve) => {
+    const { door: local } = busy.server;
+    local.unary('/quorate.v1.Coordination/Acquire', bytes, { timeoutMs: 20 }, ({ name }) => resolve(name));
+  });
+  expect(told).toBe('DEADLINE_EXCEEDED');
+  const acquire = counts.method('/quorate.v1.Coordination/Acquire', 'unary');
+  expect(counted(acquire)).toEqual({ begun: 1, 'code 1': 1, timed: 0 });
+  await busy.close();
+});
+
+it('takes a client that hangs up for one that has cancelled its stream', async () => {
+  const watch = measures.method('/etcdserverpb.Watch/Watch', 'bidi_stream');
+  const client = new WatchClient(door.client);
+  client.create('k');
+  await until(() => watch.received === 1);
+  expect(counted(watch)).toEqual({ begun: 1, timed: 0 });
+  client.call.cancel();
+  await over(watch);
+  expect(counted(watch)).toEqual({ begun: 1, 'code 1': 1, timed: 0 });
+});
+
+it('counts what streams are refused, and watches of a stream that goes on', async () => {
+  const refused = new CallMeasures();
+  const wake = (): void => queueMicrotask(() => hub.takeReadable()?.reader.readable());
+  const hub = new WatchHub({ revision: 1, wake });
+  const watches: WatchSource = {
+    watch: (reader) => hub.open(reader, () => 'PERMISSION_DENIED'),
+    header: (revision) => ({ ...header, revision }),
+    isReady: true,
+    onReadyChange: () => () => undefined,
+  };
+  let isKnown = true;
+  const callerOf = (): Caller => {
+    if (isKnown) return NOBODY;
+    throw new QuorateError('INVALID_AUTH_TOKEN');
+  };
+  const guarded = await Door.open({ measures: refused, watches, auth: { ...openAuth, callerOf } });
+  const client = new WatchClient(guarded.client);
+  client.create('k');
+  await client.told(1);
+  expect(Object.fromEntries(refused.refusals)).toEqual({ PERMISSION_DENIED: 1 });
+  isKnown = false;
+  const [stranger, session] = [new WatchClient(guarded.client), new GrpcClient(guarded.client)];
+  await stranger.until(() => stranger.error !== undefined);
+  await session.until(() => session.error !== undefined);
+  expect(Object.fromEntries(refused.refusals)).toEqual({ PERMISSION_DENIED: 1, INVALID_AUTH_TOKEN: 2 });
+  client.call.cancel();
+  await guarded.close();
+});
+
+it('counts the stream of a session and its requests', async () => {
+  const exchange = measures.method('/quorate.v1.Session/Exchange', 'bidi_stream');
+  const client = new GrpcClient(door.client);
+  client.open();
+  await client.until(() => client.heard.welcome !== undefined);
+  client.send([request(1, putting(''))]);
+  await client.until(() => client.heard.replies.length === 1);
+  expect(counted(measures.request('put'))).toMatchObject({ 'code 3': 1, timed: 1 });
+  client.call.end();
+  await over(exchange);
+  expect([exchange.received, exchange.sent]).toEqual([2, 2]);
+  expect(counted(exchange)).toEqual({ begun: 1, 'code 0': 1, timed: 0 });
+});

@@ -1,0 +1,35 @@
+/** As a member answers about users while there are none that count: everybody may do everything. */
+import { CallMeasures } from '../../../server/stats/call-stats.js';
+import type { AuthMember, Credentials } from '../../../server/member/auth/auth-member.js';
+import { MEMBER, NOBODY } from '../../../server/state/model/caller.js';
+import { accessRuleOf } from '../../../server/rpc/access-rules.js';
+
+const refuse = (): Promise<never> => Promise.reject(new Error('no users here'));
+
+export const openAuth: AuthMember = {
+  callerOf: () => NOBODY,
+  nameOf: () => '',
+  allow: () => Promise.resolve(),
+  allowHere: () => Promise.resolve(),
+  attend: () => () => undefined,
+  authenticate: refuse,
+  enable: refuse,
+  changePassword: refuse,
+  change: refuse,
+  status: refuse,
+  user: refuse,
+  role: refuse,
+  names: refuse,
+};
+
+/** The same for calls that members make on their own account. */
+export const memberAuth: AuthMember = { ...openAuth, callerOf: () => MEMBER };
+export const memberDoor = { auth: memberAuth, ruleOf: accessRuleOf, measures: new CallMeasures() };
+
+export const openDoor = { auth: openAuth, ruleOf: accessRuleOf, measures: new CallMeasures() };
+
+export const noCredentials: Credentials = {
+  token: undefined,
+  certificateName: () => undefined,
+  address: () => '127.0.0.1:1',
+};

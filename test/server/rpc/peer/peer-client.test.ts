@@ -1,0 +1,21 @@
+import { expect, it } from 'vitest';
+import { fetchState } from '../../../../server/rpc/peer/state-fetch.js';
+import { hello } from '../../../../server/rpc/peer/peer-frames.js';
+import { portThatDropsPackets, portThatStaysSilent, recordSockets } from '../../../harness/silent-addresses.js';
+import { VirtualClock } from '../../node/virtual-clock.js';
+
+it('a call to a peer fails at the connect deadline and closes its socket', async () => {
+  const ports = [await portThatDropsPackets(), await portThatStaysSilent()];
+  const sockets = recordSockets(...ports);
+  const greeting = hello({ clusterId: 1n, memberId: 2n }, 1n, 'state');
+  // The stall timer never fires on this clock.
+  const fetch = (port: number): Promise<void> =>
+    fetchState(
+      { url: `http://127.0.0.1:${port}`, certificates: undefined },
+      greeting,
+      async () => undefined,
+      new VirtualClock(),
+    );
+  await Promise.all(ports.map((port) => expect(fetch(port)).rejects.toThrow('no connection within 5000 ms')));
+  expect(sockets().map(({ destroyed }) => destroyed)).toEqual([true, true]);
+}, 20_000);

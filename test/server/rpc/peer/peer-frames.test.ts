@@ -1,0 +1,142 @@
+/** What travels between members arrives as it was sent. */
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { PeerFrame, StateCheckPurpose } from '@quorate/proto/quorate/internal/peer.js';
+import type { ForwardRefusal, PeerMessage } from '../../../../server/node/ports.js';
+import { message } from '../../node/arbitraries.js';
+import {
+  decodeFrame,
+  encodeFrames as encodePieces,
+  laneOf,
+  messagesFrom,
+  sizeOf,
+} from '../../../../server/rpc/peer/peer-frames.js';
+
+const safe = fc.maxSafeNat();
+const id = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
+const questions: fc.Arbitrary<PeerMessage> = fc.record({
+  kind: fc.constant('leaseQuestions' as const),
+  boot: safe,
+  asks: fc.array(
+    fc.record({ number: safe, id, renew: fc.boolean(), caller: fc.constantFrom(undefined, '10.0.0.1:1', '[::1]:2') }),
+    { maxLength: 5 },
+  ),
+});
+const encodeFrames = (messages: readonly PeerMessage[]): readonly Buffer[] =>
+  encodePieces(messages).map((frame) => Buffer.concat(frame));
+const answers: fc.Arbitrary<PeerMessage> = fc.record({
+  kind: fc.constant('leaseAnswers' as const),
+  boot: safe,
+  answers: fc.array(fc.record({ number: safe, ttlMs: safe, leftMs: safe }), { maxLength: 5 }),
+  refused: fc.array(safe, { maxLength: 5 }),
+});
+
+describe('frames of the core', () => {
+  it('come back in the order in which they were sent; entries have a frame to themselves', () => {
+    const raft = message.map((sent): PeerMessage => ({ kind: 'raft', message: sent }));
+    fc.assert(
+      fc.property(fc.array(fc.oneof(raft, questions), { maxLength: 8 }), (sent) => {
+        const frames = encodeFrames(sent);
+        expect(frames.flatMap(messagesFrom)).toEqual(sent);
+        for (const frame of frames) {
+          const inIt = messagesFrom(frame);
+          if (inIt.some((one) => laneOf(one) === 'bulk')) expect(inIt).toHaveLength(1);
+        }
+      }),
+    );
+  });
+});
+
+describe('frames with proposals', () => {
+  const proposals = fc.array(fc.record({ attempt: safe, data: fc.uint8Array().map((bytes) => Buffer.from(bytes)) }));
+  const forward: fc.Arbitrary<PeerMessage> = fc.record({
+    kind: fc.constant('forward' as const),
+    term: safe,
+    boot: safe,
+    level: fc.nat(3),
+    proposals,
+  });
+  const refused = fc.record({
+    attempt: safe,
+    reason: fc.constantFrom<ForwardRefusal[]>('retry', 'tooManyRequests', 'oldMembers'),
+  });
+  const result: fc.Arbitrary<PeerMessage> = fc.record({
+    kind: fc.constant('forwardResult' as const),
+    term: safe,
+    boot: safe,
+    accepted: fc.array(fc.record({ attempt: safe, index: safe })),
+    refused: fc.array(refused),
+  });
+
+  it('come back as they went in, and older members ignore those that need a feature level', () => {
+    fc.assert(
+      fc.property(fc.oneof(forward, result), (sent) => {
+        const [frame = Buffer.alloc(0)] = encodeFrames([sent]);
+        expect(messagesFrom(frame)).toEqual([sent]);
+        const isKnownToAll = sent.kind !== 'forward' || sent.level === 0;
+        expect(decodeFrame(frame).frame?.$case === 'leveledForward').toBe(!isKnownToAll);
+      }),
+    );
+  });
+});
+
+describe('frames about states', () => {
+  const check: fc.Arbitrary<PeerMessage> = fc.record({
+    kind: fc.constant('stateCheck' as const),
+    purpose: fc.constantFrom('ask', 'answer', 'refute'),
+    index: safe,
+    sum: fc.record({ origin: safe, sum: fc.nat(2 ** 32 - 1) }),
+  });
+
+  it('come back as they went in, on the lane of small messages', () => {
+    fc.assert(
+      fc.property(check, (sent) => {
+        expect(encodeFrames([sent]).flatMap(messagesFrom)).toEqual([sent]);
+        expect(laneOf(sent)).toBe('control');
+      }),
+    );
+  });
+
+  it('are passed over when a later release counts or asks in another way', () => {
+    for (const value of [
+      { purpose: StateCheckPurpose.ASK, index: 1n, sum: undefined },
+      { purpose: 9 as StateCheckPurpose, index: 1n, sum: { origin: 0n, sum: 1 } },
+    ]) {
+      const frame = PeerFrame.encode({ frame: { $case: 'stateCheck', value } }).finish();
+      expect(messagesFrom(Buffer.from(frame))).toEqual([]);
+    }
+  });
+});
+
+describe('frames about leases', () => {
+  it('come back as they went in, in order, on the lane of small messages', () => {
+    fc.assert(
+      fc.property(fc.array(fc.oneof(questions, answers), { maxLength: 4 }), (messages) => {
+        const arrived = encodeFrames(messages).flatMap(messagesFrom);
+        expect(arrived).toEqual(messages);
+        for (const message of messages) expect(laneOf(message)).toBe('control');
+      }),
+    );
+  });
+
+  it('count by what they carry', () => {
+    const ask = { number: 1, id: 1n, renew: true };
+    const many: PeerMessage = { kind: 'leaseQuestions', boot: 1, asks: Array.from({ length: 1000 }, () => ask) };
+    const bytes = encodeFrames([many]).reduce((sum, frame) => sum + frame.length, 0);
+    expect(sizeOf(many)).toBeGreaterThan(bytes);
+    const answer = { number: 1, ttlMs: 1, leftMs: 1 };
+    const some: PeerMessage = { kind: 'leaseAnswers', boot: 1, answers: [answer], refused: [1, 2] };
+    expect(sizeOf(some) - sizeOf({ ...some, refused: [] })).toBe(48);
+  });
+
+  it('say whole milliseconds, rounded down', () => {
+    const message: PeerMessage = {
+      kind: 'leaseAnswers',
+      boot: 1,
+      answers: [{ number: 1, ttlMs: 5000, leftMs: 4999.9 }],
+      refused: [],
+    };
+    const [frame] = encodeFrames([message]);
+    expect(messagesFrom(frame ?? Buffer.alloc(0))).toMatchObject([{ answers: [{ leftMs: 4999 }] }]);
+  });
+});

@@ -1,0 +1,294 @@
+/** Members on loopback that talk to each other, and to nobody else. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { systemClock } from '../../../../server/lib/clock.js';
+import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
+import { FEATURE_LEVEL } from '../../../../server/lib/feature-level.js';
+import type { Logger } from '../../../../server/lib/logger.js';
+import { PeerMeasures } from '../../../../server/stats/peer-stats.js';
+import type { PeerMessage } from '../../../../server/node/ports.js';
+import type { Entry, Message } from '../../../../server/raft/types.js';
+import { freePort } from '../../../harness/ports.js';
+import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.js';
+import { nextTurn } from '../../../../server/rpc/call/time-slices.js';
+
+interface Peer {
+  readonly transport: GrpcPeerTransport;
+  readonly heard: string[];
+  readonly logged: string[];
+  readonly url: string;
+  readonly measures: PeerMeasures;
+}
+
+const running: GrpcPeerTransport[] = [];
+afterEach(async () => {
+  vi.unstubAllEnvs();
+  for (const transport of running.splice(0)) await transport.stop();
+});
+
+function loggerTo(lines: string[]): Logger {
+  const log = (text: string, facts?: object): void =>
+    void lines.push(`${text} ${Object.values(facts ?? {}).join(' ')}`);
+  return { debug: log, info: log, warn: log, error: log };
+}
+
+async function listen(
+  memberId: bigint,
+  clusterId: bigint,
+  peers: Map<bigint, readonly string[]>,
+  { peerUrls = [] as readonly string[], clock = systemClock, port = 0 } = {},
+): Promise<Peer> {
+  const logged: string[] = [];
+  const parts = { identity: { memberId, clusterId, peerUrls }, listen: [endpointUrl('127.0.0.1', port)], peers };
+  const measures = new PeerMeasures(systemClock);
+  const transport = new GrpcPeerTransport({ ...parts, clock, logger: loggerTo(logged), measures });
+  running.push(transport);
+  await transport.listen();
+  return { transport, heard: [], logged, url: transport.listening[0]?.url ?? '', measures };
+}
+
+function describeMessage(message: PeerMessage): string {
+  return message.kind === 'raft' ? `${message.message.type} ${message.message.term}` : message.kind;
+}
+
+/** Both listen before either dials. */
+async function pair(clusters: readonly [bigint, bigint]): Promise<readonly [Peer, Peer]> {
+  const peersOfOne = new Map<bigint, readonly string[]>();
+  const peersOfTwo = new Map<bigint, readonly string[]>();
+  const one = await listen(1n, clusters[0], peersOfOne);
+  const two = await listen(2n, clusters[1], peersOfTwo);
+  peersOfOne.set(2n, [two.url]);
+  peersOfTwo.set(1n, [one.url]);
+  for (const { transport, heard } of [one, two]) {
+    await transport.start({
+      receive: (from, message) => void heard.push(`${from}: ${describeMessage(message)}`),
+      async receiveSnapshot({ from, chunks }) {
+        for await (const chunk of chunks) heard.push(`${from}: chunk ${chunk.toString()}`);
+        return 9;
+      },
+      unreachable: () => undefined,
+    });
+  }
+  return [one, two];
+}
+
+const heartbeat = (from: bigint, to: bigint, term: number): Message => ({
+  type: 'heartbeat',
+  from,
+  to,
+  term,
+  commit: 0,
+  readToken: 0,
+});
+
+const deaf = { receive: () => undefined, receiveSnapshot: async () => 0, unreachable: () => undefined };
+
+describe('members', () => {
+  it('tell each other what they have to say, in order, and speak for themselves only', async () => {
+    const [one, two] = await pair([7n, 7n]);
+    for (const { logged } of [one, two]) await expect.poll(() => logged.join()).toContain('peer connected');
+    for (const term of [1, 2, 3]) {
+      one.transport.send(2n, { kind: 'raft', message: heartbeat(1n, 2n, term) });
+      one.transport.send(2n, { kind: 'raft', message: heartbeat(9n, 2n, term) });
+    }
+    two.transport.send(1n, { kind: 'raft', message: heartbeat(2n, 1n, 4) });
+    await expect.poll(() => two.heard).toEqual(['1: heartbeat 1', '1: heartbeat 2', '1: heartbeat 3']);
+    await expect.poll(() => one.heard).toEqual(['2: heartbeat 4']);
+  });
+
+  it('send large and small appends whole and in order, also when more of them wait than leave at once', async () => {
+    const [one] = await pair([7n, 7n]);
+    const reader = await listen(3n, 7n, new Map());
+    const heard: string[] = [];
+    let isOpen = false;
+    const receive = (_from: bigint, message: PeerMessage): void => {
+      if (message.kind !== 'raft' || message.message.type !== 'appendRequest') return;
+      isOpen = true;
+      for (const { index, data } of message.message.entries) {
+        const isWhole = Buffer.alloc(data.length, index).equals(data);
+        heard.push(`${index}: ${data.length} ${isWhole ? 'whole' : 'damaged'}`);
+      }
+    };
+    await reader.transport.start({ ...deaf, receive });
+    one.transport.update(new Map([[3n, [reader.url]]]), new Set());
+    const append = (entries: readonly Entry[]): void => {
+      const request = { type: 'appendRequest', from: 1n, to: 3n, term: 1, prevIndex: 0, prevTerm: 0 } as const;
+      one.transport.send(3n, { kind: 'raft', message: { ...request, commit: 0, entries } });
+    };
+    const isHeard = (): boolean => {
+      append([]);
+      return isOpen;
+    };
+    await expect.poll(isHeard).toBe(true);
+    const sizes = Array.from({ length: 100 }, (_, at) => [150_000, 100, 1_000_000, 30_000][at % 4] ?? 0);
+    for (const [index, bytes] of sizes.entries()) {
+      append([{ term: 1, index, kind: 'normal', data: Buffer.alloc(bytes, index) }]);
+    }
+    await expect.poll(() => heard.length, { timeout: 10_000 }).toBe(sizes.length);
+    expect(heard).toEqual(sizes.map((bytes, index) => `${index}: ${bytes} whole`));
+  });
+
+  it('do not wait for each other behind the turns of clients', async () => {
+    const [one] = await pair([7n, 7n]);
+    const busy = await listen(3n, 7n, new Map());
+    const turns: number[] = [];
+    let turn = 0;
+    await busy.transport.start({
+      ...deaf,
+      receive() {
+        turns.push(turn);
+        if (turns.length > 1) return;
+        for (let more = 0; more < 1_000; more += 1) void nextTurn().then(() => (turn += 1));
+        for (const end = performance.now() + 20; performance.now() < end; );
+      },
+    });
+    one.transport.update(new Map([[3n, [busy.url]]]), new Set());
+    await expect.poll(() => one.transport.levelOf(3n)).toBe(FEATURE_LEVEL);
+    const asks = Array.from({ length: 10_000 }, (_, number) => ({ number, id: 1n, renew: true, caller: undefined }));
+    for (const boot of [1, 2]) one.transport.send(3n, { kind: 'leaseQuestions', boot, asks });
+    await expect.poll(() => turns.length).toBe(2);
+    expect(turns[1]).toBeLessThan(500);
+  });
+
+  it('state the feature level that they know, for as long as they are connected', async () => {
+    const [one, two] = await pair([7n, 7n]);
+    await expect.poll(() => one.transport.levelOf(2n)).toBe(FEATURE_LEVEL);
+    expect(one.transport.levelOf(3n)).toBeUndefined();
+    await two.transport.stop();
+    await expect.poll(() => one.transport.levelOf(2n)).toBeUndefined();
+  });
+
+  it('call back at once who was not there before', async () => {
+    const receiver = {
+      receive: () => undefined,
+      receiveSnapshot: () => Promise.resolve(9),
+      unreachable: () => undefined,
+    };
+    // Of its own accord this one never tries again.
+    const onlyOnce: typeof systemClock = {
+      ...systemClock,
+      setTimer: (call, ms) => systemClock.setTimer(call, ms === 150 ? 60_000 : ms),
+    };
+    const port = await freePort();
+    const one = await listen(1n, 7n, new Map([[2n, [`http://127.0.0.1:${port}`]]]), { clock: onlyOnce });
+    await one.transport.start(receiver);
+    await expect.poll(() => one.measures.of(2n).sendFailures).toBe(2);
+    const two = await listen(2n, 7n, new Map([[1n, [one.url]]]), { port });
+    await two.transport.start(receiver);
+    await expect.poll(() => one.transport.levelOf(2n)).toBe(FEATURE_LEVEL);
+  });
+
+  it('measure their links, and forget a member that was removed', async () => {
+    const [one, two] = await pair([7n, 7n]);
+    const link = one.measures.of(2n);
+    expect(link).toMatchObject({ heardAt: undefined, sentBytes: 0, sendFailures: 0 });
+    await expect.poll(() => one.transport.levelOf(2n)).toBe(FEATURE_LEVEL);
+    one.transport.send(2n, { kind: 'raft', message: heartbeat(1n, 2n, 1) });
+    await expect.poll(() => two.measures.of(1n).receivedBytes).toBeGreaterThan(0);
+    expect(link.sentBytes).toBe(two.measures.of(1n).receivedBytes);
+    expect(two.measures.of(1n).heardAt).toBeLessThanOrEqual(systemClock.now());
+    await expect.poll(() => link.roundTrips.life.count).toBeGreaterThan(0);
+    await two.transport.stop();
+    await expect.poll(() => link.sendFailures).toBeGreaterThan(0);
+    one.transport.update(new Map(), new Set([2n]));
+    expect([...one.measures.all().keys()]).toEqual([]);
+  });
+
+  it('hear a caller that says nowhere how it is reached', async () => {
+    const [one] = await pair([7n, 7n]);
+    const stranger = await listen(9n, 7n, new Map([[1n, [one.url]]]));
+    await stranger.transport.start(deaf);
+    await expect.poll(() => stranger.transport.levelOf(1n)).toBe(FEATURE_LEVEL);
+    stranger.transport.send(1n, { kind: 'raft', message: heartbeat(9n, 1n, 1) });
+    await expect.poll(() => one.heard).toEqual(['9: heartbeat 1']);
+    expect(one.logged.join()).not.toContain('peer refused');
+  });
+
+  it('hear a caller also when it says no more how it is reached', async () => {
+    const [one] = await pair([7n, 7n]);
+    const peers = new Map([[1n, [one.url]]]);
+    const nobodyThere = `http://127.0.0.1:${await freePort()}`;
+    const before = await listen(9n, 7n, peers, { peerUrls: [nobodyThere] });
+    await before.transport.start(deaf);
+    const tries = (): number => one.logged.filter((line) => line.startsWith('peer not reached 9')).length;
+    await expect.poll(tries).toBeGreaterThan(0);
+    const after = await listen(9n, 7n, peers);
+    await after.transport.start(deaf);
+    await expect.poll(() => after.transport.levelOf(1n)).toBe(FEATURE_LEVEL);
+    const last = tries();
+    // Longer than it takes to try again.
+    await delay(500);
+    expect(tries()).toBeLessThanOrEqual(last + 2);
+    after.transport.send(1n, { kind: 'raft', message: heartbeat(9n, 1n, 1) });
+    await expect.poll(() => one.heard).toEqual(['9: heartbeat 1']);
+  });
+
+  it('forget a caller that is no member when it has gone', async () => {
+    const [one] = await pair([7n, 7n]);
+    const nobodyThere = `http://127.0.0.1:${await freePort()}`;
+    const stranger = await listen(9n, 7n, new Map([[1n, [one.url]]]), { peerUrls: [nobodyThere] });
+    await stranger.transport.start(deaf);
+    // It may have been added a moment ago.
+    await expect.poll(() => one.logged.join()).toContain('peer not reached 9');
+    await stranger.transport.stop();
+    const tries = (): number => one.logged.filter((line) => line.startsWith('peer not reached 9')).length;
+    await delay(500);
+    const before = tries();
+    await delay(1_500);
+    expect(tries()).toBe(before);
+  });
+
+  it('send snapshots directly, whatever proxy the environment names', async () => {
+    vi.stubEnv('http_proxy', 'http://127.0.0.1:1');
+    const [one, two] = await pair([7n, 7n]);
+    const chunks = ['a', 'b'].map((text) => Buffer.from(text));
+    const index = await one.transport.sendSnapshot(2n, { term: 1, nextChunk: async () => chunks.shift() });
+    expect([index, two.heard]).toEqual([9, ['1: chunk a', '1: chunk b']]);
+  });
+
+  it('send large snapshots no faster than they are taken, and leave nothing behind for each pause', async () => {
+    const warnings: string[] = [];
+    const note = ({ name }: Error): void => void warnings.push(name);
+    process.on('warning', note);
+    const [one] = await pair([7n, 7n]);
+    const slow = await listen(3n, 7n, new Map());
+    let taken = 0;
+    await slow.transport.start({
+      ...deaf,
+      async receiveSnapshot({ chunks }) {
+        for await (const { length } of chunks) {
+          taken += length;
+          await delay(1);
+        }
+        return taken;
+      },
+    });
+    one.transport.update(new Map([[3n, [slow.url]]]), new Set());
+    await expect.poll(() => one.transport.levelOf(3n)).toBe(FEATURE_LEVEL);
+    let [given, ahead] = [0, 0];
+    const nextChunk = async (): Promise<Buffer | undefined> => {
+      ahead = Math.max(ahead, given - taken);
+      given += 300_000;
+      return given > 90_000_000 ? undefined : Buffer.alloc(300_000);
+    };
+    expect(await one.transport.sendSnapshot(3n, { term: 1, nextChunk })).toBe(90_000_000);
+    process.off('warning', note);
+    expect(warnings).toEqual([]);
+    expect(ahead).toBeLessThan(40_000_000);
+  });
+
+  it('send snapshots to where the other one was reached, also when it is listed elsewhere by now', async () => {
+    const [one] = await pair([7n, 7n]);
+    await expect.poll(() => one.transport.levelOf(2n)).toBe(FEATURE_LEVEL);
+    one.transport.update(new Map([[2n, [`http://127.0.0.1:${await freePort()}`]]]), new Set());
+    expect(await one.transport.sendSnapshot(2n, { term: 1, nextChunk: async () => undefined })).toBe(9);
+  });
+
+  it('do not talk to one of another cluster, and both say why', async () => {
+    const [one, two] = await pair([7n, 8n]);
+    await expect.poll(() => two.logged.join()).toContain("cluster id mismatch: 7, this member's is 8");
+    await expect.poll(() => one.logged.join()).toContain("cluster id mismatch: 7, this member's is 8");
+    one.transport.send(2n, { kind: 'raft', message: heartbeat(1n, 2n, 1) });
+    expect([one.heard, two.heard]).toEqual([[], []]);
+  });
+});

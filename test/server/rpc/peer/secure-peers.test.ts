@@ -1,0 +1,175 @@
+/** A member that calls another one over TLS: whatever is wrong with their certificates, both logs say what. */
+import { afterEach, beforeAll, expect, it } from 'vitest';
+import { createConfig } from '../../../../server/config/config.js';
+import type { OptionName } from '../../../../server/config/config-options.js';
+import { systemClock } from '../../../../server/lib/clock.js';
+import { endpointUrl, type Scheme } from '../../../../server/lib/endpoint-url.js';
+import type { Logger } from '../../../../server/lib/logger.js';
+import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.js';
+import { Certificates } from '../../../../server/tls/certificates.js';
+import { Authority, type IssueOptions, type Issued } from '../../../harness/certificates.js';
+
+let authority: Authority;
+let other: Authority;
+let good: Issued;
+let revoked: Issued;
+const ends: (() => unknown)[] = [];
+
+beforeAll(() => {
+  [authority, other] = [new Authority('ours'), new Authority('theirs')];
+  [good, revoked] = [authority.issue('good'), authority.issue('revoked')];
+  authority.revoke(revoked);
+});
+afterEach(async () => {
+  for (const end of ends.splice(0).reverse()) await end();
+});
+
+type Options = Partial<Record<OptionName, unknown>>;
+
+const showing = ({ certFile, keyFile }: Issued): Options => ({ 'peer-cert-file': certFile, 'peer-key-file': keyFile });
+const issued = (options: IssueOptions): Options => showing(authority.issue('bad', options));
+const TRUSTED = (): Options => ({ 'peer-trusted-ca-file': authority.certFile });
+
+interface Side {
+  readonly transport: GrpcPeerTransport;
+  readonly said: string[];
+}
+
+async function member(memberId: bigint, options: Options, scheme: Scheme, callee?: string): Promise<Side> {
+  const said: string[] = [];
+  const say = (text: string, facts?: object): void =>
+    void said.push(`${text}: ${Object.values(facts ?? {}).join(' ')}`);
+  const logger: Logger = { debug: () => undefined, info: say, warn: say, error: say };
+  const { peerTls } = createConfig(options);
+  const certificates = new Certificates({ settings: peerTls, clock: systemClock, logger });
+  const transport = new GrpcPeerTransport({
+    identity: { memberId, clusterId: 7n },
+    listen: [endpointUrl('127.0.0.1', 0, scheme)],
+    peers: new Map(callee === undefined ? [] : [[2n, [callee]]]),
+    certificates,
+    clock: systemClock,
+    logger,
+  });
+  ends.push(
+    () => certificates.close(),
+    () => transport.stop(),
+  );
+  await transport.listen();
+  const deaf = { receive: () => undefined, receiveSnapshot: async () => 9, unreachable: () => undefined };
+  await transport.start(deaf);
+  return { transport, said };
+}
+
+const HUNG_UP = 'it may not accept the certificate of this member';
+
+it.each<[name: string, caller: () => Options, callee: () => Options, atCaller: string, atCallee: string]>([
+  [
+    'the caller shows no certificate',
+    () => ({}),
+    () => ({}),
+    'the client certificate is missing',
+    'the client certificate is missing',
+  ],
+  [
+    'the caller has one of another authority',
+    () => showing(other.issue('x')),
+    () => ({}),
+    'the client certificate is of an authority that is not trusted here',
+    'the client certificate is of an authority that is not trusted here',
+  ],
+  [
+    'the certificate of the caller has expired',
+    () => issued({ fromDays: -9, toDays: -1 }),
+    () => ({}),
+    'the client certificate has expired',
+    'the client certificate has expired',
+  ],
+  [
+    'the certificate of the caller was revoked',
+    () => showing(revoked),
+    () => ({ 'peer-crl-file': authority.crlFile }),
+    'the client certificate was revoked',
+    'the client certificate was revoked',
+  ],
+  [
+    'the name of the caller is not allowed',
+    () => issued({ cn: 'a "stranger"' }),
+    () => ({ 'peer-cert-allowed-cn': 'good' }),
+    'has the common name "a \\"stranger\\"", which is not allowed here',
+    'has the common name "a \\"stranger\\"", which is not allowed here',
+  ],
+  [
+    'the one that is called has a certificate of another authority',
+    () => showing(good),
+    () => showing(other.issue('x')),
+    'the certificate there is of an authority that is not trusted here',
+    HUNG_UP,
+  ],
+  [
+    'its certificate has expired',
+    () => showing(good),
+    () => issued({ fromDays: -9, toDays: -1 }),
+    'the certificate there has expired',
+    HUNG_UP,
+  ],
+  [
+    'its certificate is for later',
+    () => showing(good),
+    () => issued({ fromDays: 1 }),
+    'the certificate there is not valid yet',
+    HUNG_UP,
+  ],
+  [
+    'its certificate was revoked',
+    () => ({ ...showing(good), 'peer-crl-file': authority.crlFile }),
+    () => showing(revoked),
+    'the certificate there was revoked',
+    HUNG_UP,
+  ],
+  [
+    'its certificate is for another host',
+    () => showing(good),
+    () => issued({ san: 'DNS:elsewhere.test' }),
+    'the certificate there is for other names',
+    HUNG_UP,
+  ],
+  [
+    'its name is not allowed',
+    () => ({ ...showing(good), 'peer-cert-allowed-cn': 'good' }),
+    () => issued({ cn: 'stranger' }),
+    'has the common name "stranger", which is not allowed here',
+    HUNG_UP,
+  ],
+])('%s', async (_, caller, callee, atCaller, atCallee) => {
+  const called = await member(2n, { ...TRUSTED(), ...showing(good), ...callee() }, 'https');
+  const url = called.transport.listening[0]?.url;
+  const calling = await member(1n, { ...TRUSTED(), ...caller() }, 'http', url);
+  await expect.poll(() => calling.said.join('\n'), { timeout: 5_000 }).toContain(atCaller);
+  await expect.poll(() => called.said.join('\n'), { timeout: 5_000 }).toContain(atCallee);
+  const snapshot = calling.transport.sendSnapshot(2n, { term: 1, nextChunk: async () => undefined });
+  await expect(snapshot).rejects.toThrow(atCaller);
+  expect(calling.transport.levelOf(2n)).toBeUndefined();
+  expect(calling.said.filter((line) => line.includes(atCaller))).toHaveLength(1);
+  expect(called.said.filter((line) => line.includes(atCallee))).toHaveLength(1);
+});
+
+it.each<[name: string, spoken: Scheme, dialled: Scheme, atCaller: string, atCallee: string]>([
+  ['TLS where plain text is spoken', 'http', 'https', 'the other side speaks plain text, not TLS', 'write http://'],
+  ['plain text where TLS is spoken', 'https', 'http', 'write https://', 'write https://'],
+])('%s', async (_, spoken, dialled, atCaller, atCallee) => {
+  const options = { ...TRUSTED(), ...showing(good) };
+  const called = await member(2n, options, spoken);
+  const url = called.transport.listening[0]?.url.replace(/^https?/, dialled);
+  const calling = await member(1n, options, 'http', url);
+  await expect.poll(() => calling.said.join('\n'), { timeout: 5_000 }).toContain(atCaller);
+  await expect.poll(() => called.said.join('\n'), { timeout: 5_000 }).toContain(atCallee);
+});
+
+it('members with good certificates are connected, and send snapshots', async () => {
+  const options = { ...TRUSTED(), ...showing(good), 'peer-cert-allowed-hostname': 'localhost' };
+  const called = await member(2n, options, 'https');
+  const calling = await member(1n, options, 'http', called.transport.listening[0]?.url);
+  await expect.poll(() => calling.transport.levelOf(2n), { timeout: 5_000 }).toBeDefined();
+  const sent = calling.transport.sendSnapshot(2n, { term: 1, nextChunk: async () => undefined });
+  expect(await sent).toBe(9);
+});

@@ -1,0 +1,33 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { expect, it } from 'vitest';
+import { silentLogger } from '../../../../server/lib/logger.js';
+import { systemClock } from '../../../../server/lib/clock.js';
+import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
+import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.js';
+import { StallingProxy } from '../../../harness/stalling-proxy.js';
+
+async function listening(memberId: bigint, peers: ReadonlyMap<bigint, readonly string[]>): Promise<GrpcPeerTransport> {
+  const parts = { identity: { memberId, clusterId: 7n }, listen: [endpointUrl('127.0.0.1', 0)], peers };
+  const transport = new GrpcPeerTransport({ ...parts, clock: systemClock, logger: silentLogger });
+  await transport.listen();
+  return transport;
+}
+
+it('a snapshot arrives over a line on which answers take 5 s', async () => {
+  const receiver = await listening(2n, new Map([[1n, ['http://127.0.0.1:1']]]));
+  const proxy = await StallingProxy.start(`127.0.0.1:${receiver.listening[0]?.port}`);
+  const sender = await listening(1n, new Map([[2n, [`http://${proxy.endpoint}`]]]));
+  const unused = { receive: () => undefined, unreachable: () => undefined };
+  await sender.start({ ...unused, receiveSnapshot: () => Promise.reject(new Error('none is sent')) });
+  await receiver.start({
+    ...unused,
+    async receiveSnapshot({ chunks }) {
+      for await (const _ of chunks) proxy.hold('toClient');
+      return 9;
+    },
+  });
+  const chunks = [Buffer.from('a')];
+  const sending = sender.sendSnapshot(2n, { term: 1, nextChunk: async () => chunks.shift() });
+  await Promise.all([expect(sending).resolves.toBe(9), delay(5_000).then(() => proxy.letGo())]);
+  await Promise.all([sender.stop(), receiver.stop(), proxy.stop()]);
+});

@@ -1,0 +1,75 @@
+/** Who gets a member's whole state, and what becomes of both ends when the other one goes. */
+import { afterEach, expect, it } from 'vitest';
+import { systemClock } from '../../../../server/lib/clock.js';
+import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
+import { silentLogger } from '../../../../server/lib/logger.js';
+import { hello } from '../../../../server/rpc/peer/peer-frames.js';
+import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.js';
+import { fetchState } from '../../../../server/rpc/peer/state-fetch.js';
+
+const CLUSTER = 7n;
+let leader: GrpcPeerTransport | undefined;
+let closed = 0;
+
+afterEach(async () => {
+  await leader?.stop();
+  closed = 0;
+});
+
+/** Member 1 gives `count` chunks of 100 kB; member 2 is the other one. */
+async function listen(count: number, problem?: string): Promise<string> {
+  let given = 0;
+  leader = new GrpcPeerTransport({
+    identity: { clusterId: CLUSTER, memberId: 1n },
+    listen: [endpointUrl('127.0.0.1', 0)],
+    peers: new Map([[2n, []]]),
+    openState: async () => {
+      if (problem !== undefined) throw new Error(problem);
+      return {
+        nextChunk: async () => (given === count ? undefined : Buffer.alloc(100_000, (given += 1))),
+        close: async () => void (closed += 1),
+      };
+    },
+    clock: systemClock,
+    logger: silentLogger,
+  });
+  await leader.listen();
+  return leader.listening[0]?.url ?? '';
+}
+
+function fetch(url: string, take: (chunk: Buffer) => Promise<void>, from = 2n, clusterId = CLUSTER): Promise<void> {
+  const greeting = hello({ clusterId, memberId: from }, 1n, 'state');
+  return fetchState({ url, certificates: undefined }, greeting, take, systemClock);
+}
+
+it('comes whole and in order, no faster than it is taken', async () => {
+  const url = await listen(60);
+  const taken: (number | undefined)[] = [];
+  await fetch(url, async (chunk) => {
+    expect(chunk).toHaveLength(100_000);
+    taken.push(chunk[0]);
+    await new Promise((resolve) => setImmediate(resolve));
+  });
+  expect(taken).toEqual(Array.from({ length: 60 }, (_, place) => place + 1));
+  expect(closed).toBe(1);
+});
+
+it.each([
+  ['a stranger', 9n, CLUSTER, 'the caller is no member'],
+  ['a member of another cluster', 2n, 8n, 'cluster id mismatch: 8'],
+])('is not for %s', async (_, from, clusterId, reason) => {
+  const url = await listen(1);
+  const taken: Buffer[] = [];
+  await expect(fetch(url, async (chunk) => void taken.push(chunk), from, clusterId)).rejects.toThrow(reason);
+  expect(taken).toEqual([]);
+});
+
+it('is not given by a member that does not lead', async () => {
+  await expect(fetch(await listen(1, 'does not lead'), async () => undefined)).rejects.toThrow('does not lead');
+});
+
+it('is let go when whoever asked cannot take it', async () => {
+  const url = await listen(10_000);
+  await expect(fetch(url, () => Promise.reject(new Error('the disk is full')))).rejects.toThrow('the disk is full');
+  await expect.poll(() => closed).toBe(1);
+});

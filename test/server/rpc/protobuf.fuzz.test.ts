@@ -1,0 +1,311 @@
+/** Fuzzes the hand-written protobuf readers of the server and the client, and compares their results with the generated code's. */
+import { DeleteRangeResponse, PutRequest, PutResponse, RangeResponse, TxnResponse } from '@quorate/proto/etcd/kv.js';
+import { LeaseKeepAliveRequest } from '@quorate/proto/etcd/lease.js';
+import { WatchResponse } from '@quorate/proto/etcd/watch.js';
+import { LogCommand } from '@quorate/proto/quorate/internal/command.js';
+import { PeerFrame } from '@quorate/proto/quorate/internal/peer.js';
+import { Entry, EntryKind } from '@quorate/proto/quorate/internal/raft.js';
+import { StoredKeyValue } from '@quorate/proto/quorate/internal/storage.js';
+import { ClientFrame, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
+import { describe, expect, test } from 'vitest';
+import { leaseIdFrom } from '../../../client/core/ids.js';
+import { AnswerReader } from '../../../client/wire/answer-reader.js';
+import { MalformedMessage as MalformedResponse } from '../../../client/wire/byte-reader.js';
+import { readDelete, readPutWithPrev, readRange } from '../../../client/wire/kv-answers.js';
+import { eachReply, FAILURE_FIELD, readFailure, serverFrame } from '../../../client/wire/server-frames.js';
+import { readTxn } from '../../../client/wire/txn-wire.js';
+import { readWatchAnswer } from '../../../client/wire/watch-wire.js';
+import { readPut as readLoggedPut } from '../../../server/node/codec/put-codec.js';
+import { readPut } from '../../../server/rpc/kv/put-reader.js';
+import { decodeRenewal } from '../../../server/rpc/lease/renewal-codec.js';
+import { readAppendFrame } from '../../../server/rpc/peer/append-frame.js';
+import { readPlainPuts } from '../../../server/rpc/session/plain-puts.js';
+import { decodeMessage, encodeMessage, MalformedMessage, type MessageType } from '../../../server/rpc/framing/codec.js';
+import { FLAT, type MessageShape } from '../../../server/rpc/framing/wire-check.js';
+import { decodeUnread } from '../../../server/storage/codec/revision-codec.js';
+import { fuzz } from '../../harness/fuzz.js';
+
+const key = Buffer.from('key');
+const value = Buffer.from('value');
+const kv = { key, value, createRevision: 2n, modRevision: 300n, version: 4n, lease: -5n };
+const header = { clusterId: 1n, revision: 300n };
+const put = { key, value, prevKv: true, ignoreValue: true, ignoreLease: true };
+
+function encoded<T>(type: MessageType<T> & { fromPartial(fields: never): T }, fields: object): Buffer {
+  return encodeMessage(type, type.fromPartial(fields as never));
+}
+
+/** Makes results comparable: bytes become Latin-1 strings and integers become bigints, at any depth. */
+function normalized(result: unknown): unknown {
+  if (result instanceof Uint8Array) return Buffer.from(result).toString('latin1');
+  if (typeof result === 'number') return BigInt(result);
+  if (Array.isArray(result)) return result.map(normalized);
+  if (typeof result !== 'object' || result === null) return result;
+  return Object.fromEntries(Object.entries(result).map(([name, field]) => [name, normalized(field)]));
+}
+
+describe('a fast path of the server returns what the generated code returns, or declines', () => {
+  /** `generated` throws for a malformed message, which the fast path must therefore decline. */
+  function compare(
+    valid: Buffer,
+    fast: (input: Buffer) => unknown,
+    generated: (input: Buffer) => unknown,
+  ): Promise<void> {
+    expect(fast(valid)).toBeDefined();
+    return fuzz(valid, (input) => {
+      const result = fast(input);
+      if (result !== undefined) expect(normalized(result)).toEqual(normalized(generated(input)));
+    });
+  }
+
+  test('put requests', () =>
+    compare(encoded(PutRequest, { ...put, lease: -5n }), readPut, (input) => decodeMessage(PutRequest, input)));
+
+  test('lease renewals', () => {
+    const read = (input: Buffer): bigint | undefined => {
+      const id = attempt(() => decodeRenewal(input), MalformedMessage);
+      return id instanceof Error ? undefined : id;
+    };
+    return compare(
+      encoded(LeaseKeepAliveRequest, { ID: -5n }),
+      read,
+      (input) => decodeMessage(LeaseKeepAliveRequest, input).ID,
+    );
+  });
+
+  test('session frames', () => {
+    const request = { number: 1n, sequence: 300n, timeoutMs: 5_000, request: { $case: 'put', value: put } };
+    const requests = [request, { ...request, traceparent: `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01` }];
+    const read = (input: Buffer): unknown => {
+      const puts = readPlainPuts(input);
+      return puts && { settled: puts.settled, requests: puts.requests.map((sized) => sized.request) };
+    };
+    return compare(
+      encoded(ClientFrame, { frame: { $case: 'requests', value: { requests, settled: 7n } } }),
+      read,
+      (input) => {
+        const { frame } = decodeMessage(ClientFrame, input);
+        if (frame?.$case !== 'requests') return frame;
+        const plain = frame.value.requests.map((sent) => ({
+          ...sent,
+          request: { $case: 'plainPut', value: { kind: sent.request?.$case, ...sent.request?.value } },
+        }));
+        return { ...frame.value, requests: plain };
+      },
+    );
+  });
+
+  test('puts in the Raft log', () => {
+    const origin = {
+      id: { member: 9n, boot: 1n, seq: 300n },
+      stamp: { session: 1n, sequence: 2n, settled: 1n },
+      caller: 3n,
+    };
+    return compare(
+      encoded(LogCommand, { version: 1, ...origin, command: { $case: 'put', value: put } }),
+      readLoggedPut,
+      (input) => {
+        const { id, stamp, caller, command } = decodeMessage(LogCommand, input);
+        return { id, stamp, caller, command: command?.$case === 'put' && { kind: 'put', ...command.value } };
+      },
+    );
+  });
+
+  test('append requests', () => {
+    const entry = encoded(Entry, { term: 2n, index: 300n, kind: EntryKind.NORMAL, data: value });
+    const message = {
+      $case: 'appendRequest',
+      value: { prevIndex: 299n, prevTerm: 1n, entries: [entry, entry], commit: 7n },
+    };
+    const messages = [{ from: 1n, to: 2n, term: 2n, message }];
+    return compare(
+      encoded(PeerFrame, { frame: { $case: 'messages', value: { messages } } }),
+      readAppendFrame,
+      (input) => {
+        const { frame } = decodeMessage(PeerFrame, input);
+        const [sent] = frame?.$case === 'messages' ? frame.value.messages : [];
+        if (sent?.message?.$case !== 'appendRequest') return frame;
+        const entries = sent.message.value.entries
+          .map((bytes) => decodeMessage(Entry, bytes))
+          .map((fields) => ({ ...fields, kind: fields.kind === EntryKind.NORMAL && 'normal' }));
+        return { ...sent, ...sent.message.value, type: 'appendRequest', message: undefined, entries };
+      },
+    );
+  });
+
+  test('stored revisions', () =>
+    compare(
+      encoded(StoredKeyValue, kv),
+      (input) => decodeUnread(input, 0, 0),
+      (input) => {
+        const stored = decodeMessage(StoredKeyValue, input);
+        return {
+          ...stored,
+          value: undefined,
+          tombstone: undefined,
+          deleteCause: undefined,
+          valueBytes: stored.value.length,
+          sub: 0,
+        };
+      },
+    ));
+});
+
+describe('a reader of the client returns what the generated code returns, or throws MalformedMessage', () => {
+  /**
+   * The readers skip fields that they do not need, so they may accept a malformed message. They merge repeated headers, which the
+   * generated code replaces, so revisions are compared only after the generated code has encoded the message again. Reading that
+   * encoding may fail only with `rejections`.
+   */
+  function compare<T>(
+    type: MessageType<T> & { fromPartial(fields: never): T },
+    fields: object,
+    shape: MessageShape,
+    read: (input: Buffer) => object,
+    expected: (message: T) => object,
+    rejections = /above 2\^53/,
+  ): Promise<void> {
+    return fuzz(encoded(type, fields), (input) => {
+      const result = attempt(() => read(input), MalformedResponse);
+      const message = attempt(() => decodeMessage(type, input, shape), MalformedMessage);
+      if (message instanceof Error) return;
+      const wanted = normalized(expected(message)) as object;
+      if (!(result instanceof Error))
+        expect(normalized(result)).toMatchObject({ ...wanted, revision: expect.anything() });
+      const again = attempt(() => read(encodeMessage(type, message)), MalformedResponse);
+      if (again instanceof Error) expect(again.message).toMatch(rejections);
+      else expect(normalized(again)).toMatchObject(wanted);
+    });
+  }
+
+  const entryOf = ({ key: keyBytes, lease, ...rest }: RangeResponse['kvs'][number]): object => ({
+    ...rest,
+    keyBytes,
+    lease: lease === 0n ? undefined : leaseIdFrom(lease),
+  });
+  const revisionOf = (message: Pick<PutResponse, 'header'>): object => ({ revision: message.header?.revision ?? 0n });
+
+  test('range responses', () =>
+    compare(
+      RangeResponse,
+      { header, kvs: [kv, kv], more: true, count: 9n },
+      { 1: FLAT, 2: FLAT },
+      (input) => readRange(new AnswerReader(input)),
+      (message) => ({
+        ...revisionOf(message),
+        entries: message.kvs.map(entryOf),
+        more: message.more,
+        count: message.count,
+      }),
+    ));
+
+  test('put responses', () =>
+    compare(
+      PutResponse,
+      { header, prevKv: kv },
+      { 1: FLAT, 2: FLAT },
+      (input) => readPutWithPrev(new AnswerReader(input)),
+      (message) => ({ ...revisionOf(message), prev: message.prevKv === undefined ? null : entryOf(message.prevKv) }),
+    ));
+
+  test('delete responses', () =>
+    compare(
+      DeleteRangeResponse,
+      { header, deleted: 2n, prevKvs: [kv, kv] },
+      { 1: FLAT, 3: FLAT },
+      (input) => readDelete(new AnswerReader(input), true),
+      (message) => ({ ...revisionOf(message), deleted: message.deleted, prev: message.prevKvs.map(entryOf) }),
+    ));
+
+  test('transaction responses', () => {
+    const responses = [{ response: { $case: 'responseRange', value: { header, kvs: [kv] } } }];
+    const ops = [{ kind: 'getOne', key }] as const;
+    return compare(
+      TxnResponse,
+      { header, succeeded: true, responses },
+      { 1: FLAT, 3: { 1: { 1: FLAT, 2: FLAT } } },
+      (input) => readTxn(new AnswerReader(input), ops, ops),
+      (message) => ({
+        ...revisionOf(message),
+        succeeded: message.succeeded,
+        results: message.responses.map(({ response }) => {
+          const found = response?.$case === 'responseRange' ? response.value.kvs.at(-1) : undefined;
+          return found === undefined ? null : entryOf(found);
+        }),
+      }),
+      // The responses may not match the operations, or one may be empty.
+      /above 2\^53|operation|ends too early/,
+    );
+  });
+
+  test('watch responses', () => {
+    const events = [
+      { kv, prevKv: kv },
+      { type: 1, kv },
+    ];
+    const fields = {
+      header,
+      watchId: 3n,
+      created: true,
+      canceled: true,
+      compactRevision: 2n,
+      cancelReason: 'why',
+      events,
+    };
+    return compare(
+      WatchResponse,
+      fields,
+      { 1: FLAT, 11: { 2: FLAT, 3: FLAT } },
+      (input) => readWatchAnswer(input, 0),
+      (message) => ({
+        ...revisionOf(message),
+        watchId: message.watchId,
+        created: message.created,
+        canceled: message.canceled,
+        compactRevision: message.compactRevision,
+        events: message.events.map((event) => ({
+          ...(event.kv &&
+            (event.type === 1
+              ? { keyBytes: event.kv.key, revision: event.kv.modRevision }
+              : { kv: entryOf(event.kv) })),
+          ...(event.prevKv && { prev: entryOf(event.prevKv) }),
+        })),
+      }),
+    );
+  });
+
+  test('session frames', () => {
+    const replies = [
+      { number: 300n, reply: { $case: 'range', value: { header, kvs: [kv] } } },
+      { number: 301n, reply: { $case: 'failure', value: { code: 'TIMEOUT', retryable: true } } },
+    ];
+    const read = (input: Buffer): object => {
+      const numbers: number[] = [];
+      if (serverFrame(input).kind === 'replies') {
+        eachReply(input, 0, (number, field, reader) => {
+          numbers.push(number);
+          // The generated code skips an unknown field, so its content may be anything.
+          attempt(() => (field === FAILURE_FIELD ? readFailure(reader) : readRange(reader)), MalformedResponse);
+        });
+      }
+      return { numbers, revision: 0 };
+    };
+    return compare(
+      ServerFrame,
+      { frame: { $case: 'replies', value: { replies } } },
+      { 2: { 1: { 2: FLAT, 3: { 1: FLAT, 2: FLAT } } } },
+      read,
+      ({ frame }) => ({ numbers: frame?.$case === 'replies' ? frame.value.replies.map(({ number }) => number) : [] }),
+    );
+  });
+});
+
+/** Returns an error of the given class instead of throwing it. */
+function attempt<T>(read: () => T, rejection: new (message: string) => Error): T | Error {
+  try {
+    return read();
+  } catch (error: unknown) {
+    if (error instanceof rejection) return error;
+    throw error;
+  }
+}

@@ -1,0 +1,244 @@
+/** The port for clients with TLS: who is let in, and what the others and the log are told. */
+import { once } from 'node:events';
+import { type ClientHttp2Session, connect as connectHttp2, createServer, type ServerHttp2Stream } from 'node:http2';
+import { connect as connectPlain, type Socket } from 'node:net';
+import { connect as connectTls, type ConnectionOptions, type TLSSocket } from 'node:tls';
+import { Client, credentials, type ServiceError } from '@grpc/grpc-js';
+import { afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { createConfig } from '../../../server/config/config.js';
+import type { OptionName } from '../../../server/config/config-options.js';
+import { systemClock } from '../../../server/lib/clock.js';
+import { endpointUrl, type Scheme } from '../../../server/lib/endpoint-url.js';
+import { Listeners } from '../../../server/rpc/listener/listeners.js';
+import type { Logger } from '../../../server/lib/logger.js';
+import { Certificates } from '../../../server/tls/certificates.js';
+import { Authority, type Issued } from '../../harness/certificates.js';
+import { Door } from './door.js';
+
+const RANGE = '/etcdserverpb.KV/Range';
+const rangeOfK = Buffer.from([0x0a, 0x01, 0x6b]);
+const pass = (bytes: Buffer): Buffer => bytes;
+
+let authority: Authority;
+let server: Issued;
+const ends: (() => unknown)[] = [];
+
+beforeAll(() => {
+  authority = new Authority();
+  server = authority.issue('server');
+});
+afterEach(async () => {
+  for (const end of ends.splice(0).reverse()) await end();
+});
+
+interface Served {
+  readonly door: Door;
+  readonly port: number;
+  readonly said: string[];
+}
+
+type Options = Partial<Record<OptionName, unknown>>;
+
+function loggerTo(said: string[]): Logger {
+  const say = (text: string, facts?: object): void =>
+    void said.push(`${text}: ${Object.values(facts ?? {}).join(' ')}`);
+  return { debug: () => undefined, info: say, warn: say, error: say };
+}
+
+function certificatesFor(options: Options, logger: Logger): Certificates {
+  const own = { 'cert-file': server.certFile, 'key-file': server.keyFile };
+  const { clientTls } = createConfig({ 'listen-client-urls': 'https://127.0.0.1:0', ...own, ...options });
+  const certificates = new Certificates({ settings: clientTls, clock: systemClock, logger });
+  ends.push(() => certificates.close());
+  return certificates;
+}
+
+async function serve(options: Options = {}, scheme: Scheme = 'https'): Promise<Served> {
+  const said: string[] = [];
+  const logger = loggerTo(said);
+  const certificates = certificatesFor(options, logger);
+  const door = await Door.open({ listen: [endpointUrl('127.0.0.1', 0, scheme)], certificates }, logger);
+  ends.push(() => door.close());
+  return { door, port: door.server.addresses[0]?.port ?? 0, said };
+}
+
+/** One call with grpc-js: its answer, or what it failed with. */
+function ask(port: number, ca = authority.cert, shown?: Issued): Promise<string> {
+  const [key, cert] = shown === undefined ? [null, null] : [Buffer.from(shown.key), Buffer.from(shown.cert)];
+  const means = credentials.createSsl(Buffer.from(ca), key, cert);
+  const client = new Client(`localhost:${port}`, means, { 'grpc.use_local_subchannel_pool': 1 });
+  ends.push(() => client.close());
+  const options = { deadline: Date.now() + 5_000 };
+  return new Promise((resolve) => {
+    client.makeUnaryRequest(RANGE, pass, pass, rangeOfK, options, (error: ServiceError | null) => {
+      resolve(error === null ? 'answered' : error.message);
+    });
+  });
+}
+
+it('serves clients that show a certificate of the authority, and says nothing about them', async () => {
+  const { door, port, said } = await serve({ 'trusted-ca-file': authority.certFile });
+  expect(door.server.addresses[0]?.url).toBe(`https://127.0.0.1:${port}`);
+  expect(await ask(port, authority.cert, authority.issue('alice'))).toBe('answered');
+  expect(said).toEqual([]);
+});
+
+describe('a caller that is not let in is told why, and so is the log', () => {
+  it.each<[name: string, shown: () => Issued | undefined, reason: string]>([
+    ['shows no certificate', () => undefined, 'the client certificate is missing'],
+    ['has one of another authority', () => new Authority('x').issue('x'), 'is of an authority that is not trusted'],
+    ['has one that has expired', () => authority.issue('old', { fromDays: -9, toDays: -1 }), 'has expired'],
+    ['has one for later', () => authority.issue('early', { fromDays: 1 }), 'is not valid yet'],
+  ])('that %s', async (_, shown, reason) => {
+    const { port, said } = await serve({ 'trusted-ca-file': authority.certFile });
+    expect(await ask(port, authority.cert, shown())).toContain(reason);
+    expect(said.filter((line) => line.includes(reason))).toHaveLength(1);
+    expect(said.join()).toMatch(/caller refused: 127\.0\.0\.1:\d+ /);
+  });
+
+  it('that speaks plain text, whether HTTP/2 or HTTP/1', async () => {
+    const { port, said } = await serve();
+    const reason = 'this port speaks TLS, not plain text: write https://';
+    const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure());
+    ends.push(() => client.close());
+    const error = await new Promise((resolve) => {
+      client.makeUnaryRequest(RANGE, pass, pass, rangeOfK, resolve);
+    });
+    expect(error).toMatchObject({ code: 16, details: reason });
+    const socket = connectPlain(port, '127.0.0.1');
+    socket.write('GET / HTTP/1.1\r\nhost: x\r\n\r\n');
+    expect(await textFrom(socket)).toContain(`400 Bad Request\r\ncontent-type: text/plain\r\n`);
+    expect(said).toEqual([expect.stringContaining(reason)]);
+  });
+
+  it('that speaks TLS where nobody does', async () => {
+    const { port, said } = await serve({}, 'http');
+    expect(await ask(port)).toMatch(/wrong version number|packet length/i);
+    expect(said).toEqual([expect.stringContaining('this port speaks plain text, not TLS: write http://')]);
+  });
+
+  it('that does not accept the certificate of this member', async () => {
+    const { port, said } = await serve();
+    expect(await ask(port, new Authority().cert)).toContain('unable to verify');
+    await expect
+      .poll(() => said.join(), { timeout: 9_000 })
+      .toContain('it may not accept the certificate of this member');
+  });
+
+  it('that speaks no version of TLS that is allowed', async () => {
+    const { port, said } = await serve({ 'tls-min-version': 'TLS1.3' });
+    await expect(handshake(port, { maxVersion: 'TLSv1.2' })).rejects.toThrow('protocol version');
+    await expect.poll(() => said.join(), { timeout: 9_000 }).toContain('no version of TLS that both sides speak');
+  });
+});
+
+it('addresses with and without TLS stand side by side', async () => {
+  const logger = loggerTo([]);
+  const listen = (['http', 'https'] as const).map((scheme) => endpointUrl('127.0.0.1', 0, scheme));
+  const door = await Door.open({ listen, certificates: certificatesFor({}, logger) }, logger);
+  ends.push(() => door.close());
+  expect((await door.raw(RANGE, rangeOfK)).length).toBeGreaterThan(0);
+  expect(await ask(door.server.addresses[1]?.port ?? 0)).toBe('answered');
+});
+
+it('speaks the cipher suites that were chosen, and those of TLS 1.3 as Go does', async () => {
+  const { port } = await serve({ 'cipher-suites': 'TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384' });
+  const older = await handshake(port, { maxVersion: 'TLSv1.2' });
+  expect(older.getCipher()).toMatchObject({ standardName: 'TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384' });
+  await expect(handshake(port, { maxVersion: 'TLSv1.2', ciphers: 'ECDHE-ECDSA-AES128-GCM-SHA256' })).rejects.toThrow(
+    'handshake failure',
+  );
+  expect((await handshake(port, {})).getProtocol()).toBe('TLSv1.3');
+});
+
+it('a caller without a certificate does not get in by going on with an earlier session', async () => {
+  const { port } = await serve({ 'trusted-ca-file': authority.certFile });
+  for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
+    let session: Buffer | undefined;
+    const first = await handshake(port, { maxVersion });
+    // A newer version tells it later.
+    first.on('session', (told: Buffer) => (session = told));
+    const refused = connectHttp2('https://localhost', { createConnection: () => first });
+    expect(await messageOf(refused)).toContain('the client certificate is missing');
+    const again = await handshake(port, { maxVersion, session: session ?? first.getSession() });
+    expect(again.isSessionReused()).toBe(false);
+    const calls = connectHttp2('https://localhost', { createConnection: () => again });
+    expect(await messageOf(calls)).toContain('the client certificate is missing');
+  }
+});
+
+it('a revoked certificate is refused from the next handshake on, and what it has begun goes on', async () => {
+  const options = { 'trusted-ca-file': authority.certFile, 'client-crl-file': authority.crlFile };
+  const { port, said } = await serve(options);
+  const [alice, bob] = [authority.issue('alice'), authority.issue('bob')];
+  const standing = connectHttp2(`https://localhost:${port}`, { ca: authority.cert, cert: alice.cert, key: alice.key });
+  expect(await messageOf(standing)).toBe('');
+  authority.revoke(alice);
+  await expect.poll(() => said.join(), { timeout: 9_000 }).toContain('certificate files read again');
+  expect(await ask(port, authority.cert, alice)).toContain('the client certificate was revoked');
+  expect(await ask(port, authority.cert, bob)).toBe('answered');
+  expect(await messageOf(standing)).toBe('');
+});
+
+it('only callers with one of the allowed names get in', async () => {
+  const trusted = { 'trusted-ca-file': authority.certFile };
+  const [alice, bob] = [authority.issue('alice', { san: 'DNS:*.a.test,IP:127.0.0.9' }), authority.issue('bob')];
+  const allowed: readonly (readonly [options: Options, isAllowed: boolean])[] = [
+    [{ 'client-cert-allowed-cn': 'carol,alice' }, true],
+    [{ 'client-cert-allowed-cn': 'alic' }, false],
+    [{ 'client-cert-allowed-hostname': 'x.a.test' }, true],
+    [{ 'client-cert-allowed-hostname': '127.0.0.9' }, true],
+    [{ 'client-cert-allowed-hostname': 'alice' }, false],
+  ];
+  for (const [options, isAllowed] of allowed) {
+    const { port } = await serve({ ...trusted, ...options });
+    if (isAllowed) expect(await ask(port, authority.cert, alice)).toBe('answered');
+    else expect(await ask(port, authority.cert, alice)).toContain('allowed here');
+    expect(await ask(port, authority.cert, bob)).toContain('allowed here');
+  }
+});
+
+it('who calls can be seen from each call', async () => {
+  const names: string[] = [];
+  const http2 = createServer();
+  http2.on('stream', (stream: ServerHttp2Stream) => {
+    const socket = stream.session?.socket as TLSSocket;
+    names.push(socket.getPeerCertificate().subject.CN);
+    stream.respond({ ':status': 200 }, { endStream: true });
+  });
+  const logger = loggerTo([]);
+  const certificates = certificatesFor({ 'trusted-ca-file': authority.certFile }, logger);
+  const onConnection = (socket: Socket): void => void http2.emit('connection', socket);
+  const listeners = new Listeners({ clock: systemClock, logger, certificates, onConnection });
+  ends.push(() => (listeners.stopListening(), listeners.destroyConnections()));
+  const [taken] = await listeners.listen([endpointUrl('localhost', 0, 'https')]);
+  const { cert, key } = authority.issue('alice');
+  const session = connectHttp2(taken?.url ?? '', { ca: authority.cert, cert, key });
+  await messageOf(session);
+  expect(names).toEqual(['alice']);
+});
+
+/** Its status is a failure, or it is none: empty. */
+async function messageOf(session: ClientHttp2Session): Promise<string> {
+  session.on('error', () => undefined);
+  ends.push(() => session.destroy());
+  const stream = session.request({ ':method': 'POST', ':path': RANGE, 'content-type': 'application/grpc' });
+  stream.end(Buffer.from([0, 0, 0, 0, 3, ...rangeOfK]));
+  const [headers] = (await once(stream, 'response')) as [Record<string, string>];
+  stream.resume();
+  return decodeURI(headers['grpc-message'] ?? '');
+}
+
+async function handshake(port: number, options: ConnectionOptions): Promise<TLSSocket> {
+  const socket = connectTls({ port, host: 'localhost', ca: authority.cert, ALPNProtocols: ['h2'], ...options });
+  ends.push(() => socket.destroy());
+  await once(socket, 'secureConnect');
+  socket.on('error', () => undefined);
+  return socket;
+}
+
+async function textFrom(socket: Socket): Promise<string> {
+  let text = '';
+  for await (const chunk of socket) text += String(chunk);
+  return text;
+}

@@ -1,0 +1,150 @@
+/** A real member on a disk in memory behind the client door, on real time: for what a fake cannot answer. */
+import { Client, credentials } from '@grpc/grpc-js';
+import { systemClock } from '../../../server/lib/clock.js';
+import { endpointUrl } from '../../../server/lib/endpoint-url.js';
+import { silentLogger } from '../../../server/lib/logger.js';
+import { seededRandom } from '../../../server/lib/random.js';
+import { NodeAuthMember } from '../../../server/member/auth/auth-member.js';
+import { Tokens } from '../../../server/member/auth/tokens.js';
+import { OverheardTransport } from '../../../server/member/diagnosis/transport-tap.js';
+import { Measures } from '../../../server/stats/stats.js';
+import { KvMember } from '../../../server/member/kv-member.js';
+import { NodeGrantMember } from '../../../server/member/grant-member.js';
+import { NodeLeaseMember } from '../../../server/member/lease-member.js';
+import { RaftNode } from '../../../server/node/raft-node.js';
+import { NodeSessionMember } from '../../../server/member/session-member.js';
+import { rebuildState } from '../../../server/node/apply/rebuild.js';
+import { type ClientServer, type ClientServerOptions, startClientServer } from '../../../server/rpc/client-server.js';
+import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
+import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
+import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
+import { openMemberStore } from '../../../server/storage/open-member-store.js';
+import { TEST_OPTIONS } from '../node/node-cluster.js';
+import { plainDiagnosis } from '../node/plain-diagnosis.js';
+import { plainSecrets } from '../node/plain-secrets.js';
+import { openAuth } from './open-auth.js';
+
+export interface ServedMember {
+  readonly kv: KvMember;
+  readonly leases: NodeLeaseMember;
+  readonly node: RaftNode;
+  readonly server: ClientServer;
+  readonly port: number;
+  connect(): Client;
+  close(): Promise<void>;
+}
+
+export interface ServedOptions extends Partial<ClientServerOptions> {
+  /** How many voters there are, of which only this one runs; default 1. */
+  readonly voters?: number;
+  /** This member learns, and none of the voters runs. */
+  readonly isLearner?: boolean;
+  /** Users can be made, and count when they shall; default: nobody asks who calls. */
+  readonly hasUsers?: boolean;
+}
+
+const electionMs = 200;
+const plainAuth = {
+  secrets: plainSecrets,
+  tokens: new Tokens({ secrets: plainSecrets, ttlMs: 300_000 }),
+  logger: silentLogger,
+};
+
+export async function serveMember({
+  voters = 1,
+  isLearner = false,
+  hasUsers = false,
+  ...options
+}: ServedOptions = {}): Promise<ServedMember> {
+  const ids = Array.from({ length: voters }, (_, at) => BigInt(at + 1));
+  const store = await openMemberStore({
+    engine: new MemoryEngine(new MemoryDisk()),
+    identityFile: new MemoryIdentityFile(),
+    identity: { clusterId: 0xc1n, memberId: 1n },
+    bootstrap: {
+      conf: isLearner ? { voters: ids.slice(1), learners: [1n] } : { voters: ids, learners: [] },
+      members: ids.map((id) => ({ id, name: `m${id}`, peerUrls: [], clientUrls: [] })),
+    },
+  });
+  const transport = new OverheardTransport({
+    start: async () => undefined,
+    send: () => undefined,
+    levelOf: () => undefined,
+    sendSnapshot: () => Promise.reject(new Error('nobody is there')),
+    stop: async () => undefined,
+  });
+  const node = new RaftNode({
+    store,
+    loaded: await store.load(),
+    machine: await rebuildState(store),
+    rebuild: () => rebuildState(store),
+    transport,
+    clock: systemClock,
+    random: seededRandom(1),
+    logger: silentLogger,
+    options: { ...TEST_OPTIONS, heartbeatMs: 20, electionMs, checkInvariants: false },
+  });
+  const measures = new Measures(systemClock);
+  const kv = new KvMember(node, store, systemClock, 0xc1n);
+  const leases = new NodeLeaseMember({
+    node,
+    clock: systemClock,
+    random: seededRandom(3),
+    clusterId: 0xc1n,
+    electionMs,
+  });
+  const server = await startClientServer({
+    member: kv,
+    watches: kv,
+    leases,
+    sessions: new NodeSessionMember({ node, clock: systemClock, clusterId: 0xc1n, kv, leases }),
+    grants: new NodeGrantMember({ node, clock: systemClock, clusterId: 0xc1n }),
+    measures: measures.calls,
+    diagnosis: plainDiagnosis({
+      node,
+      store,
+      kv,
+      transport,
+      measures,
+      clock: systemClock,
+      clusterId: 0xc1n,
+      electionMs,
+    }),
+    auth: hasUsers ? new NodeAuthMember({ node, clock: systemClock, clusterId: 0xc1n, ...plainAuth }) : openAuth,
+    clock: systemClock,
+    random: seededRandom(2),
+    logger: silentLogger,
+    listen: [endpointUrl('127.0.0.1', 0)],
+    maxRequestBytes: 1_572_864,
+    maxTxnOps: 128,
+    enableReflection: false,
+    electionMs,
+    watchProgressIntervalMs: 600_000,
+    ...options,
+  });
+  await node.start();
+  if (voters === 1) await new Promise<void>((resolve) => node.onReadyChange((isReady) => isReady && resolve()));
+  const port = server.addresses[0]?.port ?? 0;
+  const clients: Client[] = [];
+  return {
+    kv,
+    leases,
+    node,
+    server,
+    port,
+    connect() {
+      const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure(), {
+        'grpc.max_receive_message_length': -1,
+        'grpc.max_send_message_length': -1,
+        'grpc.use_local_subchannel_pool': 1,
+      });
+      clients.push(client);
+      return client;
+    },
+    async close() {
+      for (const client of clients) client.close();
+      await server.stop(100);
+      await node.stop();
+    },
+  };
+}

@@ -1,0 +1,75 @@
+/** What a member's log says of the trace that a call belongs to, whatever carried the call. */
+import { AuthDefinition, AuthRoleAddRequest } from '@quorate/proto/etcd/auth.js';
+import { RangeRequest, KVDefinition } from '@quorate/proto/etcd/kv.js';
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { type LogFields, silentLogger } from '../../../server/lib/logger.js';
+import { traceFields } from '../../../server/lib/trace-context.js';
+import { CallMeasures } from '../../../server/stats/call-stats.js';
+import { Door } from './door.js';
+import { GrpcClient, putting, reading, request } from './session-client.js';
+
+const TRACE = '0af7651916cd43dd8448eb211c80319c';
+const SPAN = 'b7ad6b7169203331';
+const traceparent = `00-${TRACE}-${SPAN}-01`;
+const fields = { trace_id: TRACE, span_id: SPAN };
+
+const measures = new CallMeasures();
+const audited: (LogFields | undefined)[] = [];
+const ended: string[] = [];
+let door: Door;
+
+beforeAll(async () => {
+  const info = (message: string, said?: LogFields): void => void (message === 'audit' && audited.push(said));
+  measures.onSlow(0, ({ name, origin }) => ended.push(`${name} ${origin.traceparent?.()}`));
+  door = await Door.open({ measures }, { ...silentLogger, info });
+});
+beforeEach(() => {
+  audited.length = 0;
+  ended.length = 0;
+});
+afterAll(() => door.close());
+
+it.each([
+  ['served directly', {}],
+  ['served by grpc-js', { hasleader: 'false' }],
+])('the audit trail names it: %s', async (_name, metadata) => {
+  const { roleAdd } = AuthDefinition.methods;
+  const add = (named: Readonly<Record<string, string>>): Promise<unknown> =>
+    door
+      .call(AuthDefinition, roleAdd, AuthRoleAddRequest.fromPartial({ name: 'r' }), { metadata: named })
+      .catch(() => undefined);
+  await add({ ...metadata, traceparent });
+  await add({ ...metadata, traceparent: '{"level":"error"}' });
+  await add(metadata);
+  expect(audited).toHaveLength(3);
+  expect(audited[0]).toMatchObject({ call: '/etcdserverpb.Auth/RoleAdd', ...fields });
+  for (const other of audited.slice(1)) expect(Object.keys(other ?? {})).not.toContain('trace_id');
+});
+
+it('so does whoever measures calls, each request of a session for itself', async () => {
+  const range = RangeRequest.fromPartial({ key: Buffer.from('k') });
+  await door.call(KVDefinition, KVDefinition.methods.range, range, { metadata: { traceparent } });
+  const client = new GrpcClient(door.client);
+  client.open();
+  await client.until(() => client.heard.welcome !== undefined);
+  // Their sequence numbers are wrong, so the member answers by itself.
+  client.send([{ ...request(1, putting('k')), traceparent }]);
+  client.send([{ ...request(2, reading('k'), 1), traceparent }, request(3, reading('k'), 1)]);
+  await client.until(() => client.heard.replies.length === 3);
+  client.call.end();
+  expect(ended).toEqual([
+    `/etcdserverpb.KV/Range ${traceparent}`,
+    `put ${traceparent}`,
+    `read ${traceparent}`,
+    'read undefined',
+  ]);
+});
+
+it.each([undefined, '', 'x', `ff-${TRACE}-${SPAN}-01`, `00-${'0'.repeat(32)}-${SPAN}-01`, `${traceparent}0`])(
+  'nothing is named for %j',
+  (text) => expect(traceFields(text)).toBeUndefined(),
+);
+
+it('later versions may say more', () => {
+  expect(traceFields(`01-${TRACE}-${SPAN}-01-more`)).toEqual(fields);
+});

@@ -1,0 +1,36 @@
+/** Watches of keys that hardly ever change: the API server of Kubernetes has one for each kind of object. */
+import { WatchCreateRequest, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
+import { expect, it } from 'vitest';
+import { connect, type Revision } from '../../../../client/index.js';
+import { startServer, TestClock } from '../../../../server/index.js';
+
+const STEP_MS = 10_000;
+/** Every five minutes the API server compacts what was there five minutes ago. */
+const COMPACTION_MS = 300_000;
+
+it('can go on at another member, however much the API server of Kubernetes has compacted', async () => {
+  const clock = new TestClock();
+  const server = await startServer({ dataDir: ':memory:' }, { clock });
+  const client = await connect(server, { clock });
+  let heardOf = 0;
+  const onMessage = (bytes: Uint8Array): void => {
+    heardOf = Number(WatchResponse.decode(bytes).header?.revision);
+  };
+  const watch = server.door.stream('/etcdserverpb.Watch/Watch', {}, { onMessage, onEnd: () => undefined });
+  const value = WatchCreateRequest.fromPartial({ key: Buffer.from('quiet'), progressNotify: true });
+  watch.send(WatchRequest.encode({ requestUnion: { $case: 'createRequest', value } }).finish());
+
+  let before: Revision | undefined;
+  for (let ms = STEP_MS; ms <= 4 * COMPACTION_MS; ms += STEP_MS) {
+    // Now and then there is an event after all, each time at another moment between two compactions.
+    const { revision } = await client.kv.put(ms % 290_000 === 0 ? 'quiet' : 'busy', '');
+    await clock.advance(STEP_MS);
+    if (ms % COMPACTION_MS !== 0) continue;
+    if (before !== undefined) await client.kv.compact(before);
+    expect(heardOf + 1).toBeGreaterThanOrEqual(Number(before ?? 0));
+    before = revision;
+  }
+  watch.cancel();
+  await client.close();
+  await server.stop();
+});

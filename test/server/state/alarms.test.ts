@@ -1,0 +1,143 @@
+/** What alarms refuse, who may clear them, and that they survive a restart. */
+import { describe, expect, it } from 'vitest';
+import { ALARMS_MAX } from '../../../server/state/alarms.js';
+import { MEMBER } from '../../../server/state/model/caller.js';
+import type { Alarm, ChangeAlarmCommand, Command } from '../../../server/state/model/command.js';
+import type { Applied } from '../../../server/state/model/result.js';
+import { StateMachine } from '../../../server/state/state-machine.js';
+import { compact, del, expire, grant, put, range, revoke, sessionOpen, txn, VOID } from './commands.js';
+import { acquire } from './grant-wishes.js';
+import { MachineOnDisk } from './machine-on-disk.js';
+
+const FULL: Alarm = { member: 1n, type: 'noSpace', isOwn: true };
+const CORRUPT: Alarm = { member: 2n, type: 'corrupt', isOwn: false };
+
+const raise = (alarm: Alarm): ChangeAlarmCommand => ({ kind: 'changeAlarm', change: 'raise', alarm });
+const clear = (alarm: Alarm): ChangeAlarmCommand => ({ kind: 'changeAlarm', change: 'clear', alarm });
+const codeOf = ({ outcome }: Applied): string => (outcome.ok ? 'ok' : outcome.code);
+
+function machineWith(...alarms: readonly Alarm[]): StateMachine {
+  const members = [1n, 2n].map((id) => ({ id, name: '', peerUrls: [], clientUrls: [] }));
+  const machine = StateMachine.create({ members });
+  for (const command of [put('a'), grant(7n), grant(8n), sessionOpen()]) machine.apply(command);
+  for (const alarm of alarms) machine.apply(raise(alarm));
+  return machine;
+}
+
+describe('an alarm about space', () => {
+  it.each<[string, Command, string]>([
+    ['a put', put('b'), 'NO_SPACE'],
+    ['a put that keeps the value', put('a', '', { ignoreValue: true }), 'NO_SPACE'],
+    ['a put in the branch that is not taken', txn([], [put('b')]), 'NO_SPACE'],
+    ['a nested put', txn([txn([], [put('b')])]), 'NO_SPACE'],
+    ['a deletion', del('a'), 'ok'],
+    ['a transaction that deletes', txn([del('a'), range('a')]), 'ok'],
+    ['a transaction under a fence', txn([{ kind: 'fence', key: 'f', token: 1 }, del('a')]), 'ok'],
+    ['a compaction', compact(2), 'ok'],
+    ['a new lease', grant(9n), 'ok'],
+    ['the end of a lease', revoke(7n), 'ok'],
+    ['a new session', sessionOpen(), 'ok'],
+    ['a lock', acquire('a', 7n), 'ok'],
+    ['a new user', { kind: 'changeAuth', change: { kind: 'addUser', name: 'u', password: '' } }, 'ok'],
+  ])('answers %s', (_, command, code) => {
+    expect(codeOf(machineWith(FULL).apply(command))).toBe(code);
+  });
+
+  it('lets keys of ended leases go', () => {
+    expect(codeOf(machineWith(FULL).apply(expire(3, 7n), 3))).toBe('ok');
+  });
+
+  it('says whose it is', () => {
+    const { outcome } = machineWith(FULL).apply(put('b'));
+    expect(outcome).toMatchObject({ detail: 'member 1 has no space: delete keys and compact' });
+  });
+
+  it('leaves the number of a session write taken, and its answer kept', () => {
+    const machine = machineWith(FULL);
+    const write = (sequence: number, command: Command): string =>
+      codeOf(machine.apply(command, 0, 0, { session: 1, sequence, settled: 0 }));
+    expect([write(1, put('b')), write(2, VOID)]).toEqual(['NO_SPACE', 'ok']);
+    machine.apply(clear(FULL));
+    expect([write(1, put('b')), write(3, put('b'))]).toEqual(['NO_SPACE', 'ok']);
+  });
+});
+
+describe('an alarm about damaged data', () => {
+  it.each<[string, Command, string]>([
+    ['a put', put('b'), 'CORRUPT'],
+    ['a deletion', del('a'), 'CORRUPT'],
+    ['a transaction that writes', txn([del('a')]), 'CORRUPT'],
+    ['a transaction that reads', txn([range('a')]), 'ok'],
+    ['a compaction', compact(2), 'CORRUPT'],
+    ['a new lease', grant(9n), 'CORRUPT'],
+    ['the end of a lease', revoke(7n), 'CORRUPT'],
+    ['a session', sessionOpen(), 'ok'],
+  ])('answers %s', (_, command, code) => {
+    expect(codeOf(machineWith(FULL, CORRUPT).apply(command))).toBe(code);
+  });
+});
+
+describe('alarms', () => {
+  const listed = (machine: StateMachine): string[] =>
+    machine.alarms.all().map(({ member, type, isOwn }) => `${member} ${type}${isOwn ? ' own' : ''}`);
+
+  it('are told when they are raised and cleared, and nothing else is', () => {
+    const machine = machineWith(FULL);
+    const told = (command: Command): unknown => machine.apply(command).outcome;
+    const answer = (...alarms: readonly Alarm[]): unknown => ({ ok: true, result: { kind: 'changeAlarm', alarms } });
+    expect(told(raise(FULL))).toEqual(answer(FULL));
+    expect(told(clear(CORRUPT))).toEqual(answer());
+    expect(told(clear({ ...FULL, isOwn: false }))).toEqual(answer(FULL));
+    expect(listed(machine)).toEqual([]);
+  });
+
+  it('of an operator are not cleared by the member', () => {
+    const byHand = { ...FULL, isOwn: false };
+    const machine = machineWith(FULL, byHand, FULL);
+    expect(listed(machine)).toEqual(['1 noSpace']);
+    machine.apply(clear(FULL));
+    expect(listed(machine)).toEqual(['1 noSpace']);
+    machine.apply(clear(byHand));
+    expect(listed(machine)).toEqual([]);
+  });
+
+  it('go with their member', () => {
+    const machine = machineWith(CORRUPT, FULL, { ...FULL, type: 'corrupt' });
+    expect(listed(machine)).toEqual(['1 noSpace own', '1 corrupt own', '2 corrupt']);
+    machine.apply({ kind: 'changeMember', change: 'remove', id: 1n, peerUrls: [] });
+    expect(listed(machine)).toEqual(['2 corrupt']);
+  });
+
+  it('are there after a restart', () => {
+    const disk = new MachineOnDisk();
+    for (const command of [raise(CORRUPT), raise(FULL), raise({ ...FULL, member: 3n }), clear(CORRUPT)]) {
+      disk.apply(command);
+    }
+    disk.restart();
+    expect(listed(disk.machine)).toEqual(['1 noSpace own', '3 noSpace own']);
+    expect(codeOf(disk.apply(put('a')))).toBe('NO_SPACE');
+  });
+
+  it('are limited', () => {
+    const machine = machineWith();
+    for (let member = 0n; member < ALARMS_MAX; member += 1n) machine.apply(raise({ ...CORRUPT, member }));
+    const { outcome } = machine.apply(raise(FULL));
+    expect(outcome).toMatchObject({ code: 'TOO_MANY_ALARMS', detail: 'there are 1000 already' });
+    expect(codeOf(machine.apply(raise({ ...CORRUPT, member: 0n })))).toBe('ok');
+  });
+
+  it('are changed by members and root alone', () => {
+    const machine = machineWith();
+    const change = (kind: 'addUser' | 'enable'): Command =>
+      ({
+        kind: 'changeAuth',
+        change: kind === 'enable' ? { kind, tokenKey: 'k' } : { kind, name: 'root', password: 'p' },
+      }) as Command;
+    machine.apply(change('addUser'));
+    machine.apply({ kind: 'changeAuth', change: { kind: 'grantRole', user: 'root', role: 'root' } });
+    machine.apply(change('enable'));
+    expect(machine.auth.isEnabled).toBe(true);
+    expect(codeOf(machine.apply(raise(FULL)))).toBe('USER_EMPTY');
+    expect(codeOf(machine.apply(raise(FULL), 0, 0, undefined, MEMBER))).toBe('ok');
+  });
+});

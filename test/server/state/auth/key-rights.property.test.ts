@@ -1,0 +1,66 @@
+/** Ranges that roles allow together, against a look at every single key. */
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import type { Permission, Right } from '../../../../server/state/model/auth-records.js';
+import { KeyRights } from '../../../../server/state/auth/key-rights.js';
+import type { KeyRange } from '../../../../server/state/model/key-range.js';
+
+/** Every key of up to two of three letters: between any two of them nothing else is asked for. */
+const LETTERS = ['a', 'b', 'c'];
+const KEYS = [...LETTERS, ...LETTERS.flatMap((first) => ['\0', ...LETTERS].map((second) => first + second))].sort();
+
+const key = fc.constantFrom(...KEYS);
+const range: fc.Arbitrary<KeyRange> = fc.record({
+  key,
+  rangeEnd: fc.oneof(fc.constant(''), fc.constant('\0'), key),
+});
+const permission: fc.Arbitrary<Permission> = fc
+  .record({ of: range, right: fc.constantFrom<Right>('read', 'write', 'readWrite') })
+  .map(({ of, right }) => ({ ...of, right }))
+  .filter(({ key: from, rangeEnd }) => rangeEnd.length < 1 || rangeEnd === '\0' || from < rangeEnd);
+
+function names({ key: from, rangeEnd }: KeyRange, one: string): boolean {
+  if (rangeEnd === '') return one === from;
+  return one >= from && (rangeEnd === '\0' || one < rangeEnd);
+}
+
+it('are what all permissions name together, and not a key more', () => {
+  fc.assert(
+    fc.property(fc.array(permission, { maxLength: 5 }), range, (permissions, asked) => {
+      const rights = new KeyRights(false, permissions);
+      const allows = (right: Right, one: string): boolean =>
+        permissions.some((known) => (known.right === right || known.right === 'readWrite') && names(known, one));
+      // What ends before it begins stands for its first key.
+      const isEmpty = asked.rangeEnd !== '' && asked.rangeEnd !== '\0' && asked.rangeEnd <= asked.key;
+      const wanted = isEmpty ? [asked.key] : KEYS.filter((one) => names(asked, one));
+      const isOpen = asked.rangeEnd === '\0';
+      for (const right of ['read', 'write'] as const) {
+        const isAllowed = right === 'read' ? rights.mayRead(asked) : rights.mayWrite(asked);
+        const each = wanted.every((one) => allows(right, one));
+        const toTheEnd = permissions.some((known) => known.rangeEnd === '\0' && known.right !== other(right));
+        // Keys that are longer lie in between; what allows all of them in a range allows the range.
+        if (isAllowed) expect(each && (!isOpen || toTheEnd)).toBe(true);
+        if (!each || (isOpen && !toTheEnd)) expect(isAllowed).toBe(false);
+        if (asked.rangeEnd === '' || isEmpty) expect(isAllowed).toBe(each);
+      }
+    }),
+    { numRuns: 5_000 },
+  );
+});
+
+function other(right: 'read' | 'write'): Right {
+  return right === 'read' ? 'write' : 'read';
+}
+
+it('join what lies side by side', () => {
+  const rights = new KeyRights(false, [
+    { key: 'a', rangeEnd: 'b', right: 'read' },
+    { key: 'b', rangeEnd: 'c', right: 'readWrite' },
+    { key: 'd', rangeEnd: '', right: 'read' },
+    { key: 'd\0', rangeEnd: '\0', right: 'read' },
+  ]);
+  expect(rights.mayRead({ key: 'a', rangeEnd: 'c' })).toBe(true);
+  expect(rights.mayRead({ key: 'a', rangeEnd: 'c\0' })).toBe(false);
+  expect(rights.mayRead({ key: 'd', rangeEnd: '\0' })).toBe(true);
+  expect(rights.mayWrite({ key: 'a', rangeEnd: 'c' })).toBe(false);
+});

@@ -1,0 +1,12 @@
+import { expect, it } from 'vitest';
+import { LEASE_KEYS_MAX } from '../../../server/state/lease/lease-table.js';
+import { LeasedKeys } from '../../../server/state/lease/leased-keys.js';
+
+it('lets a lease have as many keys as its end may delete, and no more', () => {
+  const keys = new LeasedKeys();
+  let hung = 0;
+  for (let number = 0; number < LEASE_KEYS_MAX; number += 1) if (keys.hang(`k${number}`, 5n)) hung += 1;
+  expect(hung).toBe(LEASE_KEYS_MAX);
+  expect([keys.hang('one', 5n), keys.hang('k7', 5n)]).toEqual([false, true]);
+  expect([keys.hang('k7', 0n), keys.hang('one', 5n), keys.hang('k7', 5n)]).toEqual([true, true, false]);
+});

@@ -1,0 +1,69 @@
+import { describe, expect, it } from 'vitest';
+import { BusyFolders } from '../../../server/stats/hot-prefixes.js';
+import { VirtualClock } from '../node/virtual-clock.js';
+
+function started(): { readonly clock: VirtualClock; readonly folders: BusyFolders } {
+  const clock = new VirtualClock();
+  return { clock, folders: new BusyFolders(clock) };
+}
+
+describe('BusyFolders', () => {
+  it('counts a key for its folder, the busiest first', () => {
+    const { folders } = started();
+    for (const key of ['/app/a', '/app/b', '/app/', '/jobs/today/1', 'alone']) folders.add(key, false);
+    folders.add('/app/a', true);
+    folders.add('/jobs/today/2', true);
+    expect(folders.busiest()).toEqual([
+      { folder: '/app/', reads: 3, writes: 1 },
+      { folder: '/jobs/today/', reads: 1, writes: 1 },
+      { folder: '', reads: 1, writes: 0 },
+    ]);
+  });
+
+  it('forgets what is older than a minute', async () => {
+    const { clock, folders } = started();
+    folders.add('/old/a', true);
+    await clock.advance(50_000);
+    folders.add('/new/a', true);
+    expect(folders.busiest()).toHaveLength(2);
+    await clock.advance(10_000);
+    expect(folders.busiest()).toEqual([{ folder: '/new/', reads: 0, writes: 1 }]);
+    await clock.advance(60_000);
+    expect(folders.busiest()).toEqual([]);
+  });
+
+  it('counts rare folders for the one above them, and loses none', () => {
+    const { folders } = started();
+    for (let user = 0; user < 20_000; user += 1) {
+      folders.add(`/users/${user}/name`, false);
+      if (user % 10 === 0) folders.add('/busy/key', true);
+    }
+    const [first, second, ...others] = folders.busiest();
+    expect(first?.folder).toBe('/users/');
+    expect(second).toEqual({ folder: '/busy/', reads: 0, writes: 2_000 });
+    const rest = others.reduce((sum, { reads }) => sum + reads, 0);
+    expect(rest).toBeLessThan(20);
+    expect(first?.reads).toBeGreaterThan(19_000);
+  });
+
+  it('still knows the shares when it cannot count all, whatever the pattern', () => {
+    const { folders } = started();
+    for (let turn = 0; turn < 100_000; turn += 1) {
+      for (const key of ['/a/1', '/b/1', '/a/2', '/a/3']) folders.add(key, key === '/b/1');
+    }
+    const [a, b] = folders.busiest();
+    expect([a?.folder, b?.folder]).toEqual(['/a/', '/b/']);
+    expect((a?.reads ?? 0) / 300_000).toBeCloseTo(1, 1);
+    expect((b?.writes ?? 0) / 100_000).toBeCloseTo(1, 1);
+  });
+
+  it('takes keys of any length and with any number of slashes', () => {
+    const { folders } = started();
+    for (let place = 0; place < 5_000; place += 1) {
+      folders.add(`${'/'.repeat(place)}x`, false);
+      folders.add(`${place}${'x'.repeat(10_000)}/x`, false);
+    }
+    expect(folders.busiest().reduce((sum, { reads }) => sum + reads, 0)).toBeGreaterThan(9_000);
+    for (const { folder } of folders.busiest()) expect(folder.length).toBeLessThanOrEqual(256);
+  });
+});

@@ -1,0 +1,81 @@
+import { describe, expect, it } from 'vitest';
+import { Distribution, growingBounds } from '../../../server/stats/histogram.js';
+import { LoopDelays } from '../../../server/stats/loop-delays.js';
+import { Timings } from '../../../server/stats/timings.js';
+import { VirtualClock } from '../node/virtual-clock.js';
+
+describe('Distribution', () => {
+  it('counts a value in the first class that holds it', () => {
+    const distribution = new Distribution([1, 2, 4]);
+    for (const value of [0, 1, 1.5, 4, 5]) distribution.add(value);
+    expect(distribution.counts).toEqual([2, 1, 1, 1]);
+    expect([distribution.count, distribution.sum]).toEqual([5, 11.5]);
+  });
+
+  it('tells how many values were higher than a bound', () => {
+    const distribution = new Distribution([1, 2, 4]);
+    for (const value of [1, 2, 3, 9]) distribution.add(value);
+    expect(distribution.above(2)).toBe(2);
+  });
+
+  it('has bounds as they are printed', () => {
+    expect(growingBounds(0.0001, 2, 6)).toEqual([0.0001, 0.0002, 0.0004, 0.0008, 0.0016, 0.0032]);
+  });
+});
+
+describe('Timings', () => {
+  it('says of the last minute how long most took, and the longest', () => {
+    const clock = new VirtualClock();
+    const timings = new Timings(clock, [1]);
+    expect(timings.lastMinute()).toEqual({ count: 0, p50Ms: 0, p99Ms: 0, maxMs: 0 });
+    for (let ms = 1; ms <= 100; ms += 1) timings.add(ms);
+    timings.add(900_000);
+    const { count, p50Ms, p99Ms, maxMs } = timings.lastMinute();
+    expect([count, maxMs]).toEqual([101, 900_000]);
+    expect(p50Ms / 51).toBeGreaterThanOrEqual(0.999);
+    expect(p50Ms / 51).toBeLessThan(1.101);
+    expect(p99Ms / 100).toBeGreaterThanOrEqual(0.999);
+    expect(p99Ms / 100).toBeLessThan(1.101);
+  });
+
+  it('forgets what is older than a minute, and keeps it in the classes', async () => {
+    const clock = new VirtualClock();
+    const timings = new Timings(clock, [1]);
+    timings.add(8_000);
+    await clock.advance(54_000);
+    timings.add(2);
+    expect(timings.lastMinute()).toMatchObject({ count: 2, maxMs: 8_000 });
+    await clock.advance(7_000);
+    expect(timings.lastMinute()).toMatchObject({ count: 1, maxMs: 2 });
+    await clock.advance(3_600_000);
+    expect(timings.lastMinute()).toMatchObject({ count: 0, maxMs: 0 });
+    expect(timings.life.counts).toEqual([1, 1]);
+  });
+});
+
+describe('LoopDelays', () => {
+  it('measures how much later than asked for a timer fires, until it is stopped', () => {
+    let now = 0;
+    let timer: (() => void) | undefined;
+    const delays = new LoopDelays({
+      now: () => now,
+      wallTime: () => 0,
+      defer: () => undefined,
+      setTimer: (callback) => {
+        timer = callback;
+        return { cancel: () => (timer = undefined) };
+      },
+    });
+    delays.start();
+    now = 50;
+    timer?.();
+    now = 50 + 50 + 300;
+    timer?.();
+    expect(delays.timings.lastMinute()).toMatchObject({ count: 2, maxMs: 300 });
+    // Work came all the time: of 400 ms, 300 were lost.
+    const { life } = delays.timings;
+    expect([life.count, life.above(0.032)]).toEqual([7, 6]);
+    delays.stop();
+    expect(timer).toBeUndefined();
+  });
+});

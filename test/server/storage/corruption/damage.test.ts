@@ -1,0 +1,60 @@
+/**
+ * One damage anywhere in a member's data directory: the next start refuses it with exit code 4 and says where, or finds everything
+ * that was acknowledged. It never finds less.
+ */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { EngineError } from '../../../../server/storage/engine/engine.js';
+import { firstSeed, runs } from '../../../harness/seed.js';
+import { streamOf } from '../../../sim/plan/draws.js';
+import { ENGINES } from '../member-kit.js';
+import { contentsOf, copyOf, damage, type Found, isRefusal, makeMembers, startOn } from './damaged-member.js';
+
+const TRIALS = runs({ always: 40, exploring: 1000 });
+/** Drawn once: where it is drawn anew, it is another one. */
+const FIRST_SEED = firstSeed();
+
+describe.each(ENGINES)('%s', (engine) => {
+  let folder: string;
+
+  beforeAll(async () => {
+    folder = await mkdtemp(join(tmpdir(), 'quorate-damage-'));
+    await makeMembers(folder, engine);
+  });
+
+  afterAll(async () => {
+    await rm(folder, { recursive: true });
+  });
+
+  test.each(['killed', 'stopped'])('of a member that was %s', async (end) => {
+    const whole = await startOn(await copyOf(join(folder, end), folder), engine);
+    expect(whole.lastIndex).toBeGreaterThan(360);
+    let refused = 0;
+    for (let seed = FIRST_SEED; seed < FIRST_SEED + TRIALS; seed += 1) {
+      const copy = await copyOf(join(folder, end), folder);
+      const what = `seed ${seed}: ${await damage(copy, streamOf(seed, end))}`;
+      const damaged = await contentsOf(copy);
+      try {
+        expectNoLess(await startOn(copy, engine), whole, what);
+      } catch (error: unknown) {
+        if (!isRefusal(error)) throw new Error(`${what}: ${String(error)}`, { cause: error });
+        expect(error.message, what).toMatch(/identity|rocksdb|classic-level/);
+        // Nothing is repaired by cutting, and whoever knows better may still look.
+        if (error.cause instanceof EngineError) expect(await contentsOf(copy), what).toEqual(damaged);
+        refused += 1;
+      }
+      await rm(copy, { recursive: true });
+    }
+    expect(refused).toBeGreaterThan(TRIALS / 4);
+  });
+});
+
+function expectNoLess(found: Found, whole: Found, what: string): void {
+  const { hardState, lastIndex, log } = whole;
+  expect({ ...found.hardState, commit: 0 }, what).toEqual({ ...hardState, commit: 0 });
+  expect([found.lastIndex, found.log], what).toEqual([lastIndex, log]);
+  // What was applied last is not synced: the log brings it back.
+  if (found.appliedIndex === whole.appliedIndex) expect(found.state, what).toBe(whole.state);
+}

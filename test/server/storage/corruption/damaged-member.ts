@@ -1,0 +1,148 @@
+/** Data directories of a member that served, and what a start finds in a copy of one after something in it was damaged. */
+import { createHash } from 'node:crypto';
+import { cp, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { connect } from '../../../../client/index.js';
+import { createConfig, type ServerConfig } from '../../../../server/config/config.js';
+import { FatalError } from '../../../../server/host/exit-codes.js';
+import { startFailure } from '../../../../server/wiring/exit-mapping.js';
+import type { Random } from '../../../../server/lib/random.js';
+import { rebuildState } from '../../../../server/node/apply/rebuild.js';
+import type { HardState } from '../../../../server/raft/types.js';
+import { startServer } from '../../../../server/server.js';
+import { openDataDirectory } from '../../../../server/storage/data-dir/data-directory.js';
+import { createEngine, type ProductionEngine } from '../../../../server/storage/choose-engine.js';
+import { openMemberStore } from '../../../../server/storage/open-member-store.js';
+import { pick } from '../../../sim/plan/draws.js';
+import { allChunks } from '../member-kit.js';
+
+/** Everything that a start finds and that must never get less. */
+export interface Found {
+  readonly hardState: HardState;
+  readonly lastIndex: number;
+  readonly log: string;
+  readonly appliedIndex: number;
+  readonly state: string;
+  readonly keys: number;
+}
+
+function configOf(dataDir: string, engine: ProductionEngine): ServerConfig {
+  const options = { 'data-dir': dataDir, 'storage-engine': engine, 'heartbeat-interval': 20, 'election-timeout': 200 };
+  return { ...createConfig(options), listenClientUrls: [], listenPeerUrls: [] };
+}
+
+/**
+ * Makes `killed` and `stopped` in the folder: what is left of a member after SIGKILL and after SIGTERM. Three lives, so that there are
+ * tables beside the log.
+ */
+export async function makeMembers(folder: string, engine: ProductionEngine): Promise<void> {
+  const running = join(folder, 'running');
+  for (const life of [1, 2, 3]) {
+    const server = await startServer(configOf(running, engine));
+    const client = await connect(server);
+    for (let key = 0; key < 120; key += 1)
+      await client.kv.put(`life ${life} key ${key}`, 'v'.repeat(10 + ((key * 37) % 900)));
+    await client.kv.delete(`life ${life} key 7`);
+    await Promise.all(
+      Array.from({ length: 60 }, (_, key) => client.kv.put(`life ${life} together ${key}`, 'w'.repeat(50))),
+    );
+    // What a kill leaves is what the files hold while the member runs.
+    if (life === 3) await cp(running, join(folder, 'killed'), { recursive: true });
+    await client.close();
+    await server.stop();
+  }
+  await cp(running, join(folder, 'stopped'), { recursive: true });
+}
+
+/** Rejects with what ends the process. */
+export async function startOn(path: string, engine: ProductionEngine): Promise<Found> {
+  try {
+    return await found(path, engine);
+  } catch (error: unknown) {
+    throw startFailure(error);
+  }
+}
+
+async function found(path: string, engine: ProductionEngine): Promise<Found> {
+  const directory = await openDataDirectory(path);
+  const config = configOf(path, engine);
+  const store = await openMemberStore({
+    engine: createEngine(engine, directory.engineLocation(engine)),
+    identityFile: directory.identityFile,
+    identity: config,
+    bootstrap: { conf: { voters: [config.memberId], learners: [] }, members: [] },
+  });
+  try {
+    const { hardState, logStart, entries, applied } = await store.load();
+    const machine = await rebuildState(store);
+    const log = entries.map(({ index, term, ...entry }) => [index, term, 'data' in entry ? entry.data : '']);
+    return {
+      hardState,
+      lastIndex: logStart.index + entries.length,
+      log: digest(log.map((entry) => entry.join(' '))),
+      appliedIndex: applied.index,
+      state: digest(await allChunks(store)),
+      keys: machine.revision,
+    };
+  } finally {
+    await store.close();
+  }
+}
+
+function digest(parts: readonly (string | Buffer)[]): string {
+  const hash = createHash('sha1');
+  for (const part of parts) hash.update(part);
+  return hash.digest('hex');
+}
+
+export async function filesIn(folder: string): Promise<readonly string[]> {
+  const entries = await readdir(folder, { withFileTypes: true, recursive: true });
+  return entries
+    .filter((entry) => entry.isFile())
+    .map((entry) => join(entry.parentPath, entry.name))
+    .sort();
+}
+
+/** What the files hold, but for the messages that LevelDB writes for people. */
+export async function contentsOf(folder: string): Promise<ReadonlyMap<string, string>> {
+  const files = (await filesIn(folder)).filter((path) => !/\/LOG(\.old)?$/.test(path));
+  return new Map(await Promise.all(files.map(async (path) => [path, digest([await readFile(path)])] as const)));
+}
+
+const KINDS = ['bit', 'cut', 'page', 'gone'] as const;
+
+/** Damages one file in the folder and says how. */
+export async function damage(folder: string, random: Random): Promise<string> {
+  const files = await filesIn(folder);
+  const path = pick(random, files);
+  const name = path.slice(folder.length + 1);
+  const kind = pick(random, KINDS);
+  const { size } = await stat(path);
+  if (kind === 'gone' || size === 0) {
+    await rm(path);
+    return `${name} is gone`;
+  }
+  const at = random.below(size);
+  if (kind === 'cut') {
+    await truncate(path, at);
+    return `${name} is cut at ${at} of ${size}`;
+  }
+  const bytes = await readFile(path);
+  const bit = random.below(8);
+  if (kind === 'bit') bytes.writeUInt8(bytes.readUInt8(at) ^ (1 << bit), at);
+  else bytes.fill(0, at - (at % 4096), Math.min(size, at - (at % 4096) + 4096));
+  await writeFile(path, bytes);
+  return kind === 'bit'
+    ? `bit ${bit} of byte ${at} of ${size} of ${name}`
+    : `the page of byte ${at} of ${size} of ${name}`;
+}
+
+export async function copyOf(folder: string, into: string): Promise<string> {
+  const copy = await mkdtemp(join(into, 'copy-'));
+  await cp(folder, copy, { recursive: true });
+  return copy;
+}
+
+export function isRefusal(error: unknown): error is FatalError {
+  return error instanceof FatalError && error.reason === 'badDataDir';
+}

@@ -1,0 +1,55 @@
+/** Where the numbers of a cluster begin: after all that an older one can have counted, whatever the clocks say. */
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { TOKENS_PER_GRANT_MAX } from '../../../../server/state/grant/grant-limits.js';
+import { datedDisk, firstNumberOf, type Founders } from '../../../../server/storage/data-dir/bootstrap-disks.js';
+import { MemoryIdentityFile, readIdentity, writeIdentity } from '../../../../server/storage/data-dir/identity.js';
+
+const founders = (...disks: readonly string[]): Founders => new Map(disks.map((disk, place) => [BigInt(place), disk]));
+const madeAt = (...times: readonly number[]): Founders => founders(...times.map((ms) => datedDisk('d', ms)));
+const NOW = Date.UTC(2026, 11, 24);
+
+describe('the first number', () => {
+  it('follows from the newest disk, and is 1 as soon as one does not tell its time', () => {
+    expect(firstNumberOf(madeAt(NOW, NOW - 5, 0))).toBe(firstNumberOf(madeAt(NOW)));
+    expect(firstNumberOf(founders(datedDisk('d', NOW), '0123456789abcdef'))).toBe(1);
+    expect(firstNumberOf(founders())).toBe(1);
+  });
+
+  it('grows faster than a cluster that grants as many tokens as it can', () => {
+    const grantsInSecond = 10_000;
+    const after = firstNumberOf(madeAt(NOW + 1_000)) - firstNumberOf(madeAt(NOW));
+    expect(after).toBeGreaterThan(grantsInSecond * TOKENS_PER_GRANT_MAX);
+  });
+
+  it.each([
+    ['before 1970', -5],
+    ['in 1970', 0],
+    ['at the end of 2025', Date.UTC(2026, 0) - 1],
+  ])('is 1 by a clock %s', (_, ms) => {
+    expect(firstNumberOf(madeAt(ms))).toBe(1);
+  });
+
+  it('leaves room to count on by any clock', () => {
+    const clock = fc.integer({ min: -8.64e15, max: 8.64e15 });
+    fc.assert(
+      fc.property(clock, clock, (one, other) => {
+        const [first, later] = [Math.min(one, other), Math.max(one, other)].map((ms) => firstNumberOf(madeAt(ms)));
+        expect(first).toBeGreaterThanOrEqual(1);
+        expect(later).toBeGreaterThanOrEqual(first ?? 0);
+        expect(Number.isSafeInteger((later ?? 0) + 2 ** 49)).toBe(true);
+      }),
+    );
+  });
+});
+
+it('a release that does not know dated disks finds none in the identity file', async () => {
+  const file = new MemoryIdentityFile();
+  const identity = { clusterId: 1n, memberId: 0n, engine: 'memory', phase: 'founding', isAlone: false } as const;
+  for (const disks of [madeAt(NOW, NOW), founders('d1', datedDisk('d2', NOW))]) {
+    await writeIdentity(file, { ...identity, founders: disks });
+    expect((await readIdentity(file))?.founders).toEqual(disks);
+    const isKnown = Object.hasOwn(JSON.parse((await file.read()) ?? ''), 'founders');
+    expect(isKnown).toBe(firstNumberOf(disks) === 1);
+  }
+});

@@ -1,0 +1,71 @@
+import { expect, it } from 'vitest';
+import { createDeferred } from '../../../server/lib/deferred.js';
+import { DiskCalls } from '../../../server/storage/disk-calls.js';
+import type { EngineBinding } from '../../../server/storage/engine/engine-binding.js';
+import { GuardedEngine } from '../../../server/storage/engine/guarded-engine.js';
+
+const idle: EngineBinding = {
+  name: 'memory',
+  open: async () => undefined,
+  close: async () => undefined,
+  write: async () => undefined,
+  getMany: async (keys) => keys.map(() => undefined),
+  iterate: () => ({ next: async () => [], close: async () => undefined }),
+  compactRange: async () => undefined,
+  allocatedBytes: async () => 0,
+  checkFiles: async () => undefined,
+};
+
+it('tells the age of the oldest write that an engine has not finished, whether it fails then or not', async () => {
+  let now = 5;
+  const calls = new DiskCalls({ now: () => now });
+  const writes = [createDeferred<void>(), createDeferred<void>()];
+  const ends = writes.map(({ promise }) => promise);
+  const engine = new GuardedEngine({ ...idle, write: () => ends.shift() ?? Promise.resolve() }, { calls });
+  await engine.open();
+  expect(calls.longestMs).toBe(0);
+  const write = (): Promise<void> =>
+    engine.write([{ type: 'put', key: Buffer.from('k'), value: Buffer.from('v') }], { sync: true });
+  const first = write();
+  await Promise.resolve();
+  now = 70_005;
+  expect(calls.longestMs).toBe(70_000);
+  writes[0]?.resolve();
+  await first;
+  expect(calls.longestMs).toBe(0);
+  const second = write();
+  await Promise.resolve();
+  now += 3;
+  expect(calls.longestMs).toBe(3);
+  writes[1]?.reject(new Error('the disk is gone'));
+  await expect(second).rejects.toThrow('the disk is gone');
+  expect(calls.longestMs).toBe(0);
+});
+
+it('tells of a read that does not end: commands may wait for what it reads', async () => {
+  let now = 5;
+  const calls = new DiskCalls({ now: () => now });
+  const answer = createDeferred<readonly undefined[]>();
+  const engine = new GuardedEngine({ ...idle, getMany: () => answer.promise }, { calls });
+  await engine.open();
+  const read = engine.get(Buffer.from('k'));
+  now = 70_005;
+  expect(calls.longestMs).toBe(70_000);
+  answer.resolve([undefined]);
+  await read;
+  expect(calls.longestMs).toBe(0);
+});
+
+it('tells how long each write took that ended well, and whether it was synced', async () => {
+  let now = 0;
+  const heard: string[] = [];
+  const calls = new DiskCalls({ now: () => now }, (ms, isSynced) => heard.push(`${ms} ${isSynced}`));
+  const slow = createDeferred<void>();
+  const write = calls.write(slow.promise, true);
+  now = 30;
+  slow.resolve();
+  await write;
+  await calls.write(Promise.resolve(), false);
+  await expect(calls.write(Promise.reject(new Error('full')), true)).rejects.toThrow('full');
+  expect(heard).toEqual(['30 true', '0 false']);
+});

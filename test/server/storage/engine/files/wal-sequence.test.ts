@@ -1,0 +1,219 @@
+/** What a power cut may leave of an engine's log is harmless; everything else is damage. */
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { storedCrcOf } from '../../../../../server/storage/engine/files/crc32c.js';
+import { LogChain, repeatedOp } from '../../../../../server/storage/engine/files/wal-sequence.js';
+
+const BLOCK_BYTES = 32 * 1024;
+const HEADER_BYTES = 7;
+
+let folder: string;
+
+beforeAll(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'quorate-log-chain-'));
+});
+
+afterAll(async () => {
+  await rm(folder, { recursive: true });
+});
+
+interface Write {
+  /** The number of its first operation. */
+  readonly first: number;
+  readonly operations: number;
+  /** So many of them were written before. */
+  readonly repeated?: number;
+  readonly bytes?: number;
+}
+
+function payloadOf({ first, operations, repeated = 0, bytes = 300 }: Write): Buffer {
+  const header = Buffer.alloc(12);
+  header.writeBigUInt64LE(BigInt(first));
+  header.writeUInt32LE(operations, 8);
+  const { key } = repeatedOp(repeated);
+  const mark = repeated === 0 ? [] : [Buffer.from([0, key.length]), key];
+  return Buffer.concat([header, ...mark, Buffer.alloc(bytes, `write ${first} `)]);
+}
+
+/** As the engines write it. */
+function logOf(writes: readonly Write[]): Buffer {
+  const parts: Buffer[] = [];
+  let size = 0;
+  const add = (part: Buffer): void => {
+    parts.push(part);
+    size += part.length;
+  };
+  for (const write of writes) {
+    let rest = payloadOf(write);
+    for (let isFirst = true; isFirst || rest.length > 0; isFirst = false) {
+      const room = BLOCK_BYTES - (size % BLOCK_BYTES);
+      if (room < HEADER_BYTES) add(Buffer.alloc(room));
+      const data = rest.subarray(0, BLOCK_BYTES - (size % BLOCK_BYTES) - HEADER_BYTES);
+      rest = rest.subarray(data.length);
+      const piece = Buffer.concat([Buffer.alloc(HEADER_BYTES), data]);
+      piece.writeUInt16LE(data.length, 4);
+      piece[6] = isFirst ? (rest.length === 0 ? 1 : 2) : rest.length === 0 ? 4 : 3;
+      piece.writeInt32LE(storedCrcOf(piece, 6, piece.length));
+      add(piece);
+    }
+  }
+  return Buffer.concat(parts);
+}
+
+interface Logs {
+  readonly files: readonly Buffer[];
+  /** The mark of the last sync. */
+  readonly synced?: number;
+  /** Of the manifest. */
+  readonly before?: number;
+  /** The write after this operation failed. */
+  readonly last?: number;
+}
+
+/** The last operation that the engine will know, or why it must not be opened. */
+async function follow({ files, synced = 0, before = 0, last }: Logs): Promise<number | string> {
+  const chain = new LogChain(before, last);
+  try {
+    for (const [place, bytes] of files.entries()) {
+      const path = join(folder, `${place + 1}.log`);
+      await writeFile(path, bytes);
+      await chain.follow(path);
+    }
+    chain.checkEnd(synced);
+    return chain.end;
+  } catch (error: unknown) {
+    return error instanceof Error ? error.message.replaceAll(`${folder}/`, '') : 'no error';
+  }
+}
+
+/** Ten operations each. */
+const writes = (from: number, to: number, bytes = 300): readonly Write[] =>
+  Array.from({ length: to - from + 1 }, (_, place) => ({ first: (from + place - 1) * 10 + 1, operations: 10, bytes }));
+
+function changed(file: Buffer, change: (copy: Buffer) => void): Buffer {
+  const copy = Buffer.from(file);
+  change(copy);
+  return copy;
+}
+
+describe.each([
+  ['within a block', 300],
+  ['over several blocks', 70_000],
+])('the last write, %s', (_, bytes) => {
+  const log = logOf(writes(1, 5, bytes));
+  const lastAt = logOf(writes(1, 4, bytes)).length;
+  const step = Math.ceil((log.length - lastAt) / 50);
+  const places = Array.from({ length: 50 }, (__, place) => lastAt + place * step).filter((at) => at < log.length);
+
+  test('a whole log is read to its end', async () => {
+    expect(await follow({ files: [log], synced: 50 })).toBe(50);
+  });
+
+  test('may be cut anywhere by a crash, but not once it was synced', async () => {
+    for (const at of places) {
+      const files = [log.subarray(0, at)];
+      expect(await follow({ files, synced: 40 }), `cut at ${at}`).toBe(40);
+      expect(await follow({ files, synced: 50 }), `cut at ${at}`).toMatch(
+        /^1\.log is damaged|writes are missing at the end of 1\.log/,
+      );
+    }
+  });
+
+  test('may have sectors that were never written, and zeros behind it', async () => {
+    for (const at of places) {
+      const sector = at - (at % 512);
+      const files = [changed(log, (copy) => copy.subarray(Math.max(sector, lastAt), sector + 512).fill(0))];
+      expect(await follow({ files, synced: 40 }), `sector ${sector}`).toBe(40);
+      expect(await follow({ files, synced: 50 }), `sector ${sector}`).toMatch(/^1\.log is damaged/);
+    }
+    expect(await follow({ files: [Buffer.concat([log, Buffer.alloc(100_000)])], synced: 50 })).toBe(50);
+  });
+
+  test('with a flipped bit is damage, whatever the mark says', async () => {
+    for (const at of [...places, ...Array.from({ length: HEADER_BYTES }, (__, place) => lastAt + place)]) {
+      for (const bit of [0, 3, 7]) {
+        const files = [changed(log, (copy) => copy.writeUInt8(copy.readUInt8(at) ^ (1 << bit), at))];
+        expect(await follow({ files }), `bit ${bit} of byte ${at}`).toMatch(
+          /^1\.log is damaged: it cannot be read from byte/,
+        );
+      }
+    }
+  });
+});
+
+test.each([1, 2, 3, 4, 5, 6, 7])(
+  'the sector with the first %i bytes of the last write may be the lost one',
+  async (first) => {
+    const before = logOf(writes(1, 3)).length + logOf(writes(4, 4, 0)).length;
+    const log = logOf([...writes(1, 3), ...writes(4, 4, 4096 - first - before), ...writes(5, 5)]);
+    expect(log.readUInt16LE(4096 - first + 4)).toBeGreaterThan(300);
+    const files = [changed(log, (copy) => copy.fill(0, 4096 - first, 4096))];
+    expect(await follow({ files, synced: 40 })).toBe(40);
+    expect(await follow({ files, synced: 50 })).toMatch(/^1\.log is damaged/);
+  },
+);
+
+describe('a write that is missing before others', () => {
+  const repeating = { first: 51, operations: 21, repeated: 10 };
+
+  test('is harmless when the next one repeats it', async () => {
+    const log = logOf([...writes(1, 5), repeating, { first: 72, operations: 1 }]);
+    const lostAt = logOf(writes(1, 4)).length;
+    const whole = logOf(writes(1, 5)).length;
+    // In the same block the engine does not read what stands behind the gap.
+    const files = [changed(log, (copy) => copy.fill(0, lostAt, whole))];
+    expect(await follow({ files, synced: 40 })).toMatch(/^1\.log is damaged/);
+    const early = logOf([
+      { first: 1, operations: 2, bytes: 40_000 },
+      { first: 3, operations: 4, repeated: 2, bytes: 40_000 },
+    ]);
+    expect(await follow({ files: [changed(early, (copy) => copy.fill(0, 0, BLOCK_BYTES))], synced: 6 })).toBe(6);
+  });
+
+  test('is harmless at the end of a log file when the next file repeats it', async () => {
+    const first = logOf(writes(1, 5));
+    const cut = first.subarray(0, -20);
+    expect(await follow({ files: [cut, logOf([{ ...repeating, first: 51 }])], synced: 71 })).toBe(71);
+    expect(await follow({ files: [cut, logOf([{ first: 51, operations: 5 }])], synced: 55 })).toMatch(
+      /^1\.log is damaged/,
+    );
+    expect(await follow({ files: [cut, logOf([{ ...repeating, repeated: 9 }])], synced: 71 })).toMatch(
+      /^1\.log is damaged/,
+    );
+  });
+
+  test('is damage when nothing repeats it, also without a trace in the files', async () => {
+    const missing = 'writes are missing before byte 0 of 2.log';
+    const files = [logOf(writes(1, 4)), logOf(writes(6, 7))];
+    expect(await follow({ files })).toBe(missing);
+    expect(await follow({ files: files.slice(1), before: 40 })).toBe(missing.replace('2', '1'));
+    expect(await follow({ files: files.slice(1), before: 50 })).toBe(70);
+    expect(await follow({ files: files.slice(1), before: 60 })).toBe(70);
+  });
+});
+
+describe.each([300, 70_000])('a write of %i bytes that failed', (bytes) => {
+  const log = logOf(writes(1, 4, bytes));
+  const failed = logOf(writes(1, 5, bytes)).subarray(log.length);
+
+  test('may stand once more behind its beginning', async () => {
+    for (const written of [1, 6, 7, 200, 4096, 32 * 1024].filter((one) => one < failed.length)) {
+      const files = [Buffer.concat([log, failed.subarray(0, written), failed])];
+      expect(await follow({ files, synced: 40 }), `${written} bytes`).toContain('1.log is damaged');
+      expect(await follow({ files, synced: 40, last: 40 }), `${written} bytes`).toBe(40);
+      expect(await follow({ files, synced: 40, last: 30 }), `${written} bytes`).toBe(40);
+    }
+  });
+
+  test('excuses no damage before it', async () => {
+    const files = [changed(log, (copy) => copy.writeUInt8(copy.readUInt8(log.length - 9) ^ 1, log.length - 9))];
+    expect(await follow({ files, synced: 40, last: 40 })).toContain('1.log is damaged');
+  });
+});
+
+test('without any write, what the manifest knows counts', async () => {
+  expect(await follow({ files: [Buffer.alloc(0)], before: 40, synced: 40 })).toBe(40);
+  expect(await follow({ files: [Buffer.alloc(0)], before: 40, synced: 41 })).toContain('at the end of 1.log');
+});

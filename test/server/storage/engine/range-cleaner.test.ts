@@ -1,0 +1,33 @@
+/** What nobody refers to any more is deleted, and its space given back where that is worth the engine's work. */
+import { expect, test } from 'vitest';
+import { everyKey } from '../../../../server/storage/codec/keys.js';
+import type { KeyRange } from '../../../../server/storage/engine/engine.js';
+import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.js';
+import { RangeCleaner } from '../../../../server/storage/engine/range-cleaner.js';
+import { drain } from '../../../contract/engine.contract.js';
+import { SYNC } from '../member-kit.js';
+
+class CountingEngine extends MemoryEngine {
+  compactions = 0;
+
+  override compactRange(range: KeyRange): Promise<void> {
+    this.compactions += 1;
+    return super.compactRange(range);
+  }
+}
+
+test.each([
+  { what: 'a few small values', keys: 10, bytes: 10, compactions: 0 },
+  { what: 'many keys', keys: 10_000, bytes: 1, compactions: 1 },
+  { what: 'large values', keys: 16, bytes: 1024 * 1024, compactions: 1 },
+])('after $what the engine is asked $compactions times for the space', async ({ keys, bytes, compactions }) => {
+  const engine = new CountingEngine();
+  await engine.open();
+  const value = Buffer.alloc(bytes);
+  for (let key = 0; key < keys; key += 1)
+    await engine.write([{ type: 'put', key: Buffer.from(`l${key}`), value }], SYNC);
+  await new RangeCleaner(engine).clean(everyKey);
+  expect(await drain(engine.iterate(everyKey), 100)).toEqual([]);
+  expect(engine.compactions).toBe(compactions);
+  await engine.close();
+});

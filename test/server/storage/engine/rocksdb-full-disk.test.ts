@@ -1,0 +1,29 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, vi } from 'vitest';
+import { RocksdbEngine } from '../../../../server/storage/engine/rocksdb-engine.js';
+
+type Done = (error?: Error) => void;
+
+/** As RocksDB does on a full disk: the write fails, and the close waits for space. */
+vi.mock('rocksdb', () => ({
+  default: () => ({
+    open: (_options: object, done: Done) => done(),
+    batch: () => ({
+      put: () => undefined,
+      write: (_options: object, done: Done) => done(new Error('IO error: No space left on device')),
+    }),
+    close: () => undefined,
+  }),
+}));
+
+it('RocksDB is not asked to close after it has found a full disk', async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'quorate-full-'));
+  const engine = new RocksdbEngine(join(folder, 'rocksdb'));
+  await engine.open();
+  const write = engine.write([{ type: 'put', key: Buffer.from('a'), value: Buffer.from('b') }], { sync: true });
+  await expect(write).rejects.toMatchObject({ code: 'NO_SPACE' });
+  await engine.close();
+  await rm(folder, { recursive: true });
+});

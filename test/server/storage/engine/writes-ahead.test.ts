@@ -1,0 +1,42 @@
+import { expect, it } from 'vitest';
+import { createDeferred, type Deferred } from '../../../../server/lib/deferred.js';
+import { EngineError } from '../../../../server/storage/engine/engine.js';
+import { WritesAhead } from '../../../../server/storage/engine/writes-ahead.js';
+
+function staged(): { readonly writes: WritesAhead; readonly begun: Deferred<void>[] } {
+  const begun: Deferred<void>[] = [];
+  const write = (): Promise<void> => {
+    const done = createDeferred<void>();
+    begun.push(done);
+    return done.promise;
+  };
+  return { writes: new WritesAhead({ write }, 2), begun };
+}
+
+it('lets the caller go on while so many writes are under way, and waits for the first of them then', async () => {
+  const { writes, begun } = staged();
+  await writes.write([]);
+  await writes.write([]);
+  let isFree = false;
+  const third = writes.write([]).then(() => {
+    isFree = true;
+  });
+  begun[1]?.resolve();
+  await new Promise((done) => void setImmediate(done));
+  expect([begun.length, isFree]).toEqual([3, false]);
+  begun[0]?.resolve();
+  await third;
+  begun[2]?.resolve();
+  await writes.end();
+});
+
+it('tells of a write that has failed, again and again', async () => {
+  const { writes, begun } = staged();
+  await writes.write([]);
+  const failure = new EngineError('IO', 'no disk');
+  begun[0]?.reject(failure);
+  await writes.write([]);
+  await expect(writes.write([])).rejects.toBe(failure);
+  await expect(writes.write([])).rejects.toBe(failure);
+  await expect(writes.end()).rejects.toBe(failure);
+});

@@ -1,0 +1,88 @@
+/** A backup at any moment of any history says what the member knew, also while old versions are being removed. */
+import { expect, it } from 'vitest';
+import type { StateMachine } from '../../../../server/state/state-machine.js';
+import type { MemberStore } from '../../../../server/storage/member-store.js';
+import { mulberry } from '../../../client/mulberry.js';
+import { firstSeed, runs } from '../../../harness/seed.js';
+import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
+import { compact, del, getAll, put, txn } from '../../node/requests.js';
+import { acquire } from '../../state/grant-wishes.js';
+import { readerOf, restoredFrom } from './backup-kit.js';
+
+const HISTORIES = runs({ always: 10, exploring: 3_000 });
+const STEPS = 120;
+const BACKUPS = 3;
+type Random = (bound: number) => number;
+
+async function step({ kv, leases, grants, node }: RunningMember, random: Random, attempt: string): Promise<unknown> {
+  const key = (): string => `k${random(12)}`;
+  const id = BigInt(1 + random(5));
+  const { machine } = node;
+  const lease = machine.leases.get(id) !== undefined && random(3) === 0 ? id : 0n;
+  switch (random(10)) {
+    case 0:
+      return kv.deleteRange(del(key(), random(4) === 0 ? 'k5' : ''));
+    case 1:
+      return kv.txn(txn({ success: [put('a', attempt, { lease }), del(key()), put('b', attempt)] }));
+    case 2:
+      return machine.leases.get(id) === undefined ? leases.grant({ id, ttl: 600n }) : leases.revoke(id);
+    case 3:
+      return lease === 0n ? undefined : grants.acquire(acquire(attempt, lease, { names: [`m${random(3)}`] }));
+    case 4: {
+      const revision = machine.revision - random(20);
+      return revision > Math.max(machine.compactedRevision, 0) ? kv.compact(compact(revision), false) : undefined;
+    }
+    default:
+      return kv.put(put(key(), attempt, { lease }));
+  }
+}
+
+/** Everything that a client can find out, but not who waits for a lock. */
+async function seen(machine: StateMachine, store: MemberStore): Promise<unknown> {
+  const history: unknown[] = [];
+  for (let revision = Math.max(machine.compactedRevision, 1); revision <= machine.revision; revision += 1) {
+    const opened = machine.openRange(getAll({ revision }));
+    if (!opened.ok) throw new Error(opened.code);
+    const { cursor } = opened;
+    for (let { progress } = cursor; progress !== 'done'; progress = cursor.step(Infinity)) {
+      if (progress === 'missing') cursor.supply(await store.readRevisions(cursor.missing()));
+    }
+    history.push([revision, cursor.result().kvs]);
+    cursor.close();
+  }
+  const leases = [...machine.leases.all()].map(
+    ({ id, ttlMs }) => [id, { ttlMs, keys: machine.leases.keysOf(id) }] as const,
+  );
+  const held = machine.grants.names().flatMap((name) => [...(machine.grants.queue(name)?.granted ?? [])]);
+  return {
+    history,
+    leases: new Map(leases),
+    held: held.map(({ names, lease, token }) => ({ names, lease, token })),
+  };
+}
+
+it(`restores what was there in ${HISTORIES} histories`, async () => {
+  for (let seed = firstSeed(), last = seed + HISTORIES; seed < last; seed += 1) {
+    const random = mulberry(seed);
+    const cluster = new NodeCluster(1, { seed });
+    await cluster.startAll();
+    const member = await cluster.untilLeader();
+    for (let backup = 0; backup < BACKUPS; backup += 1) {
+      // Somebody reads slowly, and no compaction removes what is older.
+      const { machine: known } = member.node;
+      const slow = known.openRange(getAll({ revision: Math.max(known.compactedRevision, 1) }));
+      for (let at = 0; at < STEPS / BACKUPS; at += 1) {
+        await cluster.run(Promise.resolve(step(member, random, `${backup}.${at}`)));
+      }
+      const reader = await cluster.run(member.kv.openBackup());
+      const file: Buffer[] = [];
+      for await (const piece of reader.pieces) file.push(piece);
+      await reader.close();
+      if (slow.ok) slow.cursor.close();
+      const { machine, store } = await restoredFrom(readerOf(Buffer.concat(file)), { bumpRevision: 0 });
+      const expected = await seen(known, member.store);
+      expect(await seen(machine, store), `seed ${seed}, backup ${backup}`).toEqual(expected);
+    }
+    expect(cluster.fatals).toEqual([]);
+  }
+});

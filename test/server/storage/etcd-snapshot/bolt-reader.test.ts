@@ -1,0 +1,70 @@
+/** What is written reads back; what is damaged is refused by name, whatever the damage. */
+import { describe, expect, it } from 'vitest';
+import { number64 } from '../../../../server/storage/etcd-snapshot/etcd-records.js';
+import { BackupError } from '../../../../server/storage/storage-errors.js';
+import { mulberry } from '../../../client/mulberry.js';
+import { fileOf, readerOf } from './backup-kit.js';
+
+const entries = Array.from({ length: 1_000 }, (_, number) => ({
+  key: number64(number),
+  value: Buffer.alloc(number % 100 === 7 ? 9_000 : 100, number),
+}));
+
+const readAll = (file: Buffer, bucket = 'key') =>
+  Array.from(readerOf(file).entries(bucket), (page) =>
+    page.map(({ key, value }) => ({ key: Buffer.from(key), value: Buffer.from(value) })),
+  ).flat();
+
+describe('a backup', async () => {
+  const file = await fileOf({ key: entries, meta: [] });
+
+  it('reads back as it was written', () => {
+    const read = readAll(file);
+    expect(read.map(({ key }) => key.toString('hex'))).toEqual(entries.map(({ key }) => key.toString('hex')));
+    expect(read.every(({ value }, place) => value.equals(entries[place]?.value ?? Buffer.alloc(0)))).toBe(true);
+    expect(readAll(file, 'meta')).toEqual([]);
+    expect(readAll(file, 'nothing')).toEqual([]);
+  });
+
+  it('is read by its second first page when the first one is damaged', () => {
+    const damaged = Buffer.from(file);
+    damaged.fill(0, 0, 100);
+    expect(readAll(damaged)).toHaveLength(entries.length);
+    damaged.fill(0, 4_096, 4_196);
+    expect(() => readAll(damaged)).toThrow('it is no backup of etcd or Quorate');
+  });
+
+  it('that was cut short is refused', () => {
+    expect(() => readAll(file.subarray(0, file.length / 2))).toThrow('it was cut short');
+  });
+
+  it('whose pages lead in a circle is refused', () => {
+    const damaged = Buffer.from(file);
+    const branch = Array.from({ length: file.length / 4_096 }, (_, page) => page * 4_096).find(
+      (at) => at > 8_192 && damaged.readUInt16LE(at + 8) === 1,
+    );
+    expect(branch).toBeDefined();
+    const at = branch ?? 0;
+    damaged.writeBigUInt64LE(damaged.readBigUInt64LE(at), at + 16 + 8);
+    expect(() => readAll(damaged)).toThrow('is there twice');
+  });
+
+  it('with any other damage ends in an error that says so, or in no damage to what was read', () => {
+    const random = mulberry(20_261_221);
+    let refused = 0;
+    for (let trial = 0; trial < 1_000; trial += 1) {
+      const damaged = Buffer.from(file);
+      // Headers, elements and the list of buckets: what leads the reader.
+      const page = random(file.length / 4_096) * 4_096;
+      const at = page + random(100);
+      damaged[at] = (damaged[at] ?? 0) ^ (1 << random(8));
+      try {
+        readAll(damaged);
+      } catch (error) {
+        expect(error, `byte ${at}`).toBeInstanceOf(BackupError);
+        refused += 1;
+      }
+    }
+    expect(refused).toBeGreaterThan(200);
+  });
+});

@@ -1,0 +1,45 @@
+/** Two ways to the same bytes, and back. */
+import { expect, it } from 'vitest';
+import {
+  packedElement,
+  revisionElement,
+  revisionFrom,
+  revisionKey,
+} from '../../../../server/storage/etcd-snapshot/etcd-records.js';
+import { WireWriter } from '../../../../server/lib/wire-writer.js';
+import type { StoredRevision } from '../../../../server/storage/member-store.js';
+import { CRC_BYTES } from '../../../../server/storage/codec/record.js';
+import { revisionSizeMax, writeRevision } from '../../../../server/storage/codec/revision-codec.js';
+
+const revision = { main: 300, sub: 2 };
+const kv = { key: 'a\xff', value: 'v'.repeat(200), createRevision: 7, modRevision: 300, version: 3, lease: -5n };
+const gone = { ...kv, value: '', createRevision: 0, version: 0, lease: 0n };
+
+it.each<readonly [string, StoredRevision]>([
+  ['put', { revision, tombstone: false, kv }],
+  ['put without value and lease', { revision, tombstone: false, kv: { ...kv, value: '', lease: 0n } }],
+  ['deletion', { revision, tombstone: true, kv: gone }],
+  ['deletion with its cause', { revision, tombstone: true, kv: gone, cause: 'leaseExpired' }],
+])('a stored %s is that of etcd without being decoded', (_, stored) => {
+  const writer = new WireWriter();
+  const write = { kind: 'putRevision', ...stored } as const;
+  writer.begin(revisionSizeMax(write));
+  writeRevision(writer, write);
+  const packed = { revision, record: Buffer.concat([Buffer.alloc(CRC_BYTES), writer.take()]) };
+  const element = revisionElement(stored);
+  const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
+  expect(hex(packedElement(packed, false).value)).toBe(hex(element.value));
+  expect(packedElement(packed, true).value).toHaveLength(element.value.length);
+  const read = { key: Buffer.from(element.key), value: Buffer.from(element.value) };
+  expect(revisionFrom(read)).toEqual({ revision, stored });
+});
+
+it('what is no revision is refused', () => {
+  const put = revisionElement({ revision, tombstone: false, kv });
+  const value = Buffer.from(put.value);
+  expect(() => revisionFrom({ key: Buffer.from('short'), value })).toThrow('it is no revision');
+  expect(() => revisionFrom({ key: revisionKey({ main: 300, sub: 2 ** 32 }), value })).toThrow('it is no revision');
+  expect(() => revisionFrom({ key: revisionKey({ main: 5, sub: 0 }), value })).toThrow(
+    'it says that it is revision 300',
+  );
+});

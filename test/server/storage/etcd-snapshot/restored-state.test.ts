@@ -1,0 +1,191 @@
+/** What a cluster knows that begins with a backup. */
+import { describe, expect, it, vi } from 'vitest';
+import type { StateMachine } from '../../../../server/state/state-machine.js';
+import { compactedSubkey, stateKey, stateTable, tableOf } from '../../../../server/storage/codec/keys.js';
+import { MemoryDisk } from '../../../../server/storage/engine/memory-disk.js';
+import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.js';
+import { MemoryIdentityFile, readIdentity, writeIdentity } from '../../../../server/storage/data-dir/identity.js';
+import type { LeafElement } from '../../../../server/storage/etcd-snapshot/bolt-page.js';
+import {
+  leaseElement,
+  revisionElement,
+  revisionKey,
+  settingElement,
+} from '../../../../server/storage/etcd-snapshot/etcd-records.js';
+import { appliedElement, ownElement } from '../../../../server/storage/etcd-snapshot/own-state.js';
+import { RESTORED_RECORDS_MAX } from '../../../../server/storage/etcd-snapshot/restored-state.js';
+import { range } from '../../state/commands.js';
+import { applied, kv } from '../member-kit.js';
+import { backupOf, restoredFrom } from './backup-kit.js';
+
+const put = (main: number, key: string): LeafElement =>
+  revisionElement({ revision: { main, sub: 0 }, tombstone: false, kv: kv(key, 'v', main) });
+const del = (main: number, key: string): LeafElement =>
+  revisionElement({ revision: { main, sub: 0 }, tombstone: true, kv: kv(key, '', main) });
+const compacted = (finished: number, scheduled = finished): readonly LeafElement[] => [
+  settingElement('finishedCompactRev', revisionKey({ main: finished, sub: 0 })),
+  settingElement('scheduledCompactRev', revisionKey({ main: scheduled, sub: 0 })),
+];
+
+function keysOf(machine: StateMachine): readonly string[] {
+  const opened = machine.openRange(range('\0', '\0'));
+  return opened.ok ? opened.cursor.result().kvs.map(({ key }) => key) : [];
+}
+
+it.each(['lease', 'authUsers', 'authRoles'])(
+  'refuses a backup with too many records in the bucket %s',
+  async (name) => {
+    const backup = await backupOf({ key: [put(2, 'a')] });
+    const page = Array.from({ length: 1_000 }, () => ({ key: Buffer.alloc(8), value: Buffer.alloc(0) }));
+    const entries = backup.entries.bind(backup);
+    vi.spyOn(backup, 'entries').mockImplementation(function* (bucket) {
+      if (bucket !== name) yield* entries(bucket);
+      else for (let count = 0; count <= RESTORED_RECORDS_MAX; count += page.length) yield page;
+    });
+    const message = expect.stringContaining(`"${name}" has 4001000 records, at most 4000000`);
+    await expect(restoredFrom(backup)).rejects.toMatchObject({ code: 'TOO_LARGE', message });
+  },
+);
+
+describe('a key that was deleted', () => {
+  it('stays so when the compaction had not removed its older versions yet', async () => {
+    const backup = await backupOf({ key: [put(2, 'a'), del(3, 'a'), put(4, 'b')], meta: compacted(4) });
+    expect(keysOf((await restoredFrom(backup, { bumpRevision: 0 })).machine)).toEqual(['b']);
+    expect(keysOf((await restoredFrom(backup)).machine)).toEqual(['b']);
+  });
+
+  it('stays so when only its deletion is left', async () => {
+    const backup = await backupOf({ key: [del(3, 'a'), put(4, 'b'), del(5, 'c')], meta: compacted(2, 4) });
+    expect(keysOf((await restoredFrom(backup, { bumpRevision: 0 })).machine)).toEqual(['b']);
+  });
+});
+
+it('what stands before or behind the keys on the disk is written after them, so that no table spans all others', async () => {
+  const lease = leaseElement({ id: 5n, ttlMs: 60_000, remainingMs: 60_000, grantedIndex: 3 });
+  const backup = await backupOf({ key: [put(2, 'a'), put(3, 'b')], lease: [lease], meta: compacted(1) });
+  const write = vi.spyOn(MemoryEngine.prototype, 'write');
+  await restoredFrom(backup, { bumpRevision: 0 });
+  const [state = [], head = []] = write.mock.calls.map(([ops]) => ops.map(({ key }) => key));
+  write.mockRestore();
+  const tables = state.map(tableOf);
+  expect(tables.slice(0, 3)).toEqual([stateTable.revision, stateTable.revision, stateTable.lease]);
+  expect(Math.min(...tables)).toBe(stateTable.revision);
+  expect(head).toContainEqual(stateKey(1, compactedSubkey));
+});
+
+it('a lease lives for its whole time again, because its holder may have renewed it after the backup', async () => {
+  const lease = leaseElement({ id: 5n, ttlMs: 3_600_000, remainingMs: 60_000, grantedIndex: 3 });
+  const { machine } = await restoredFrom(await backupOf({ key: [put(2, 'a')], lease: [lease] }));
+  expect(machine.leases.get(5n)).toMatchObject({ ttlMs: 3_600_000, remainingMs: 0 });
+});
+
+it('fencing tokens and sessions never come again, however little the revisions go on', async () => {
+  const backup = await backupOf({
+    key: [put(2, 'a')],
+    quorate: [
+      appliedElement(applied(9, 1, 2)),
+      ownElement({ kind: 'sessionClock', clock: { timeMs: 5, lastId: 7 } }),
+      ownElement({ kind: 'grantClock', clock: { lastPlace: 8, lastToken: 1_000, changes: 9 } }),
+    ],
+  });
+  for (const bumpRevision of [0, 10]) {
+    const { revision, machine } = await restoredFrom(backup, { bumpRevision });
+    expect(revision).toBe(2 + bumpRevision);
+    expect(machine.grants.clock.lastToken).toBeGreaterThan(1_000_000_000);
+    expect(machine.sessions.lastId).toBeGreaterThan(1_000_000_000);
+  }
+});
+
+it('a cluster that is moved every day with its revisions does not come to the end of the numbers', async () => {
+  let grants = { lastPlace: 1, lastToken: 1, changes: 1 };
+  const first = Date.UTC(2027, 0);
+  const days = 365;
+  for (let day = 0; day < days; day += 1) {
+    const backup = await backupOf({
+      key: [put(2, 'a')],
+      quorate: [appliedElement(applied(9, 1, 2)), ownElement({ kind: 'grantClock', clock: grants })],
+    });
+    const { machine } = await restoredFrom(backup, { bumpRevision: 0, nowMs: first + day * 86_400_000 });
+    expect(machine.grants.clock.lastToken).toBeGreaterThan(grants.lastToken);
+    grants = machine.grants.clock;
+  }
+  expect(grants.lastToken).toBeLessThan(Number.MAX_SAFE_INTEGER / 10);
+});
+
+it('a cluster whose clock was far ahead can be restored again and again', async () => {
+  const first = await restoredFrom(await backupOf({ key: [put(2, 'a')] }), { nowMs: Date.UTC(2200, 0) });
+  let { revision } = first;
+  for (let time = 0; time < 3; time += 1) {
+    const backup = await backupOf({ key: [put(revision + 1, 'a')], meta: compacted(revision) });
+    const again = await restoredFrom(backup);
+    expect(again.revision).toBeGreaterThan(revision + 1);
+    ({ revision } = again);
+  }
+});
+
+describe('a backup of etcd', () => {
+  const skipped = (main: number): LeafElement => ({ key: revisionKey({ main, sub: 0 }), value: new Uint8Array() });
+
+  it('whose revisions were skipped goes on after the last one', async () => {
+    const key = [put(2, 'a'), put(3, 'b'), skipped(1_003), put(1_004, 'c')];
+    for (const meta of [[], compacted(0, 1_003), compacted(1_003)]) {
+      const { revision, machine } = await restoredFrom(await backupOf({ key, meta }), { bumpRevision: 0 });
+      expect([revision, machine.compactedRevision]).toEqual([1_004, 1_003]);
+      expect(keysOf(machine)).toEqual(['a', 'b', 'c']);
+    }
+    const last = await restoredFrom(await backupOf({ key: key.slice(0, 3) }), { bumpRevision: 0 });
+    expect([last.revision, keysOf(last.machine)]).toEqual([1_003, ['a', 'b']]);
+  });
+
+  it('with changes missing in the middle is refused', async () => {
+    const backup = await backupOf({ key: [put(2, 'a'), put(4, 'b')] });
+    await expect(restoredFrom(backup)).rejects.toThrow('revision 4.0 comes after 2.0');
+  });
+
+  it('with a put that no cluster has made is refused', async () => {
+    const kvs = [{ version: 0 }, { createRevision: 0 }, { createRevision: 3 }];
+    for (const wrong of kvs) {
+      const element = revisionElement({
+        revision: { main: 2, sub: 0 },
+        tombstone: false,
+        kv: { ...kv('a', 'v', 2), ...wrong },
+      });
+      await expect(restoredFrom(await backupOf({ key: [element] }))).rejects.toMatchObject({ code: 'DAMAGED' });
+    }
+  });
+
+  it('keeps a key whose lease is gone, without the lease', async () => {
+    const onLease = revisionElement({
+      revision: { main: 2, sub: 0 },
+      tombstone: false,
+      kv: { ...kv('a', 'v', 2), lease: 5n },
+    });
+    const { machine, warnings } = await restoredFrom(await backupOf({ key: [onLease] }));
+    expect(keysOf(machine)).toEqual(['a']);
+    expect(warnings).toEqual([expect.stringContaining('1 keys name leases that the backup does not have')]);
+  });
+});
+
+it('a second restore into the same directory is refused while the first one is at work', async () => {
+  const backup = await backupOf({ key: [put(2, 'a')] });
+  const identityFile = new MemoryIdentityFile();
+  const clear = vi.fn<() => Promise<void>>(() => Promise.resolve());
+  let second: Promise<unknown> | undefined;
+  const beforeWrite = async (): Promise<void> => {
+    second ??= restoredFrom(backup, { disk, identityFile, clear }).catch((error: unknown) => error);
+    await second;
+  };
+  const disk = new MemoryDisk({ beforeWrite });
+  expect(keysOf((await restoredFrom(backup, { disk, identityFile, clear })).machine)).toEqual(['a']);
+  expect(await second).toMatchObject({ code: 'LOCKED' });
+  expect(clear).toHaveBeenCalledTimes(1);
+});
+
+it('of two restores that begin in the same moment the first one does not end well', async () => {
+  const identityFile = new MemoryIdentityFile();
+  const other = { clusterId: 8n, memberId: 9n, engine: 'memory', founders: new Map(), isAlone: false } as const;
+  const disk = new MemoryDisk({ beforeWrite: () => writeIdentity(identityFile, { ...other, phase: 'restoring' }) });
+  const restoring = restoredFrom(await backupOf({ key: [put(2, 'a')] }), { disk, identityFile });
+  await expect(restoring).rejects.toMatchObject({ code: 'IN_USE' });
+  expect(await readIdentity(identityFile)).toMatchObject({ memberId: 9n, phase: 'restoring' });
+});

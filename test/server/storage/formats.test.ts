@@ -1,0 +1,94 @@
+/** What one release has stored, read by another: at a higher feature level, and in a newer format. */
+import { beforeEach, describe, expect, test } from 'vitest';
+import { decodeIdentity } from '../../../server/storage/codec/codec.js';
+import { metaKey } from '../../../server/storage/codec/keys.js';
+import { openRecord } from '../../../server/storage/codec/record.js';
+import type { Engine } from '../../../server/storage/engine/engine.js';
+import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
+import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
+import type { Migration } from '../../../server/storage/formats.js';
+import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
+import type { MemberStore } from '../../../server/storage/member-store.js';
+import { applied, entries, failureOf, hard, openStore, type OpenOptions, SYNC } from './member-kit.js';
+
+let disk: MemoryDisk;
+let identityFile: MemoryIdentityFile;
+
+beforeEach(() => {
+  disk = new MemoryDisk();
+  identityFile = new MemoryIdentityFile();
+});
+
+const open = (options: OpenOptions = {}): Promise<MemberStore> =>
+  openStore(new MemoryEngine(disk), { identityFile, ...options });
+
+/** Applies the next entry, at `level`. */
+async function storeAt(level: number): Promise<void> {
+  const store = await open();
+  const index = (await store.load()).applied.index + 1;
+  const state = { writes: [], applied: { ...applied(index, 1, 1), level } };
+  await store.save({ hardState: hard(1, index), entries: entries(index, index, 1), state }, SYNC);
+  await store.close();
+}
+
+async function stored() {
+  const engine = new MemoryEngine(disk);
+  await engine.open();
+  const record = await engine.get(metaKey.identity);
+  await engine.close();
+  const { format, level } = decodeIdentity(openRecord(metaKey.identity, record ?? Buffer.alloc(0), 'the identity'));
+  return { format, level };
+}
+
+test('the format stays that of the first release until the level rises', async () => {
+  await storeAt(0);
+  expect(await stored()).toEqual({ format: 1, level: 0 });
+  await (await open({ knownLevel: 0 })).close();
+});
+
+test('a release that does not know the level refuses the data, with the way out', async () => {
+  await storeAt(1);
+  expect(await stored()).toEqual({ format: 2, level: 1 });
+  const failure = await failureOf(open({ knownLevel: 0 }));
+  expect(failure).toMatchObject({ code: 'FORMAT_UNKNOWN' });
+  expect(failure.message).toBe(
+    'the data directory has feature level 1, this release reads up to level 0: start the release that wrote it, or a newer one',
+  );
+  const store = await open({ knownLevel: 1 });
+  expect((await store.load()).applied.level).toBe(1);
+});
+
+describe('a migration', () => {
+  const runs: string[] = [];
+  const step = (to: number, level: number, run: (engine: Engine) => Promise<void>): Migration => ({ to, level, run });
+  const third = step(3, 1, async () => void runs.push('third'));
+  const fourth = step(4, 2, async () => void runs.push('fourth'));
+  beforeEach(() => runs.splice(0));
+
+  test('waits for its level, and runs once', async () => {
+    await storeAt(0);
+    await (await open({ migrations: [third, fourth] })).close();
+    expect(runs).toEqual([]);
+    await storeAt(1);
+    for (let start = 0; start < 2; start += 1) await (await open({ migrations: [third, fourth] })).close();
+    expect(runs).toEqual(['third']);
+    expect(await stored()).toEqual({ format: 3, level: 1 });
+  });
+
+  test('runs again when it was interrupted', async () => {
+    await storeAt(1);
+    const broken = step(3, 1, async () => {
+      throw new Error('a crash');
+    });
+    expect((await failureOf(open({ migrations: [broken] }))).message).toBe('a crash');
+    expect(await stored()).toEqual({ format: 2, level: 1 });
+    await (await open({ migrations: [third] })).close();
+    expect(runs).toEqual(['third']);
+  });
+
+  test('makes data that older releases refuse', async () => {
+    await storeAt(1);
+    await (await open({ migrations: [third] })).close();
+    expect((await failureOf(open())).message).toMatch(/has format 3, this release reads up to format 2/);
+  });
+});

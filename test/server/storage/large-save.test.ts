@@ -1,0 +1,80 @@
+/** A save of many or large writes is encoded in slices, and others run meanwhile. */
+import { expect, it } from 'vitest';
+import { encodeInSlices } from '../../../server/storage/codec/large-batch.js';
+import { encode } from '../../../server/storage/codec/state-ops.js';
+import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
+import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
+import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
+import type { StateWrite } from '../../../server/state/model/result.js';
+import { applied, dumpState, entries, hard, NO_SYNC, openStore, putRevision, SYNC } from './member-kit.js';
+
+const MANY = 5_001;
+const MEBIBYTE = 1024 * 1024;
+const LARGE: readonly StateWrite[] = Array.from({ length: MANY }, (_, sub) => putRevision(2, sub, `k${sub}`));
+
+function reply(sequence: number): StateWrite {
+  const outcome = { ok: true, result: { kind: 'put', prevKv: undefined } } as const;
+  return { kind: 'putReply', reply: { session: 3, sequence, settled: 0, contactMs: 5, revision: sequence, outcome } };
+}
+
+it('is encoded as in one go, also where replies of one run stand in two slices', async () => {
+  const clock = { lastPlace: 1, lastToken: 1, changes: 1 };
+  const writes = [
+    ...LARGE,
+    { kind: 'grantClock', clock } as const,
+    ...Array.from({ length: MANY }, (_, i) => reply(i)),
+  ];
+  expect((await encodeInSlices(1, { entries: [], writes })).state).toEqual(encode(1, writes));
+});
+
+it('comes before the saves after it, and reads wait for all of them', async () => {
+  let pauses = 0;
+  const pause = (): Promise<void> => {
+    pauses += 1;
+    return new Promise((done) => void setImmediate(done));
+  };
+  const store = await openStore(new MemoryEngine(new MemoryDisk()), { pause });
+  await store.load();
+  await store.save({ hardState: hard(1), entries: entries(1, 3, 1) }, SYNC);
+  const ended: string[] = [];
+  const saves = [
+    store.save({ state: { writes: LARGE, applied: applied(1, 1, 2) } }, NO_SYNC).then(() => ended.push('large')),
+    store
+      .save({ state: { writes: [putRevision(3)], applied: applied(2, 1, 3) } }, NO_SYNC)
+      .then(() => ended.push('next')),
+    store.save({ state: { writes: [putRevision(4)], applied: applied(3, 1, 4) } }, SYNC).then(() => ended.push('last')),
+  ];
+  const state = await dumpState(await store.openState(), 1_000);
+  await Promise.all(saves);
+  expect(state).toMatchObject({ applied: { index: 3 }, revisions: { length: MANY + 2 } });
+  expect(ended).toEqual(['large', 'next', 'last']);
+  expect(pauses).toBe(3);
+});
+
+it('pauses after each large entry and each large value, and loses none', async () => {
+  let pauses = 0;
+  const pause = async (): Promise<void> => {
+    pauses += 1;
+  };
+  const disk = new MemoryDisk();
+  const identityFile = new MemoryIdentityFile();
+  const store = await openStore(new MemoryEngine(disk), { identityFile, pause });
+  await store.load();
+  const large = entries(1, 3, 1).map((entry) => ({ ...entry, data: Buffer.alloc(MEBIBYTE, entry.index) }));
+  await store.save({ hardState: hard(1), entries: large }, SYNC);
+  expect(pauses).toBe(3);
+  const writes = [2, 3].map((main) => putRevision(main, 0, `k${main}`, String(main).repeat(MEBIBYTE)));
+  await store.save({ state: { writes, applied: applied(2, 1, 3) } }, SYNC);
+  expect(pauses).toBe(5);
+  await store.close();
+
+  const again = await openStore(new MemoryEngine(disk), { identityFile });
+  const { entries: loaded } = await again.load();
+  expect(loaded.map(({ index, data }, place) => [index, large[place]?.data.equals(data)])).toEqual([
+    [1, true],
+    [2, true],
+    [3, true],
+  ]);
+  const state = await dumpState(await again.openState(), 1_000);
+  expect(state.revisions.map(({ kv }) => kv.value.length)).toEqual([MEBIBYTE, MEBIBYTE]);
+});

@@ -1,0 +1,177 @@
+/** Fuzzes the parsers of stored data. Checksums would reject most mutations, so some tests compute them after the mutation. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import fc from 'fast-check';
+import { afterAll, describe, expect, test } from 'vitest';
+import { everyKey } from '../../../server/storage/codec/keys.js';
+import { EngineError } from '../../../server/storage/engine/engine.js';
+import { BlockMemory } from '../../../server/storage/engine/files/block-memory.js';
+import { storedCrcOf } from '../../../server/storage/engine/files/crc32c.js';
+import { LogChain } from '../../../server/storage/engine/files/wal-sequence.js';
+import { readLogEntries } from '../../../server/storage/engine/files/wal-entries.js';
+import { readManifest } from '../../../server/storage/engine/files/manifest.js';
+import { contentOf } from '../../../server/storage/engine/files/table-block.js';
+import { TableCursor } from '../../../server/storage/engine/files/table-cursor.js';
+import { EntryReader, type TableEntry } from '../../../server/storage/engine/files/table-entries.js';
+import { damageInTable } from '../../../server/storage/engine/files/table-file.js';
+import { BackupError } from '../../../server/storage/storage-errors.js';
+import { fuzz, mutationsOf } from '../../harness/fuzz.js';
+import { fileOf, readerOf } from './etcd-snapshot/backup-kit.js';
+
+const corruption = { rejection: EngineError };
+const folder = mkdtempSync(join(tmpdir(), 'quorate-fuzz-'));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');
+const TABLE_BLOCK = hex('000a01 6162 0101000000000000 76 010901 63 0102000000000000 77 00000000 01000000');
+
+function saved(bytes: Buffer): string {
+  const path = join(folder, 'input');
+  rmSync(path, { force: true });
+  writeFileSync(path, bytes);
+  return path;
+}
+
+function checksumOf(bytes: Buffer): Buffer {
+  const checksum = Buffer.alloc(4);
+  checksum.writeInt32LE(storedCrcOf(bytes, 0, bytes.length));
+  return checksum;
+}
+
+/** A fragment of a log or manifest. Its type is 1 for a whole record, or 2, 3 and 4 for the first, middle and last part. */
+function fragment(payload: Buffer, type = 1): Buffer {
+  const checked = Buffer.concat([Buffer.of(type), payload]);
+  return Buffer.concat([checksumOf(checked), Buffer.of(payload.length & 0xff, payload.length >> 8), checked]);
+}
+
+function fragmented(payload: Buffer): Buffer {
+  return Buffer.concat(
+    [payload.subarray(0, 3), payload.subarray(3, 9), payload.subarray(9)].map((part, at) => fragment(part, 2 + at)),
+  );
+}
+
+describe('table blocks', () => {
+  const decompress = (stored: Buffer): Buffer =>
+    contentOf(Buffer.concat([stored, Buffer.of(1, 0, 0, 0, 0)]), (bytes) => {
+      expect(bytes).toBeLessThanOrEqual(stored.length * 64);
+      return Buffer.alloc(bytes);
+    });
+
+  test('the Snappy decoder rejects a copy with offset 0, which would never end', () => {
+    const input = hex('c101 0061 fe0000 fe0000 fe0000');
+    expect(() => decompress(input)).toThrow('has offset 0');
+  });
+
+  // A literal, three copies of 64 bytes, and a short copy.
+  test('the Snappy decoder survives mutations', () =>
+    fuzz(hex('c801 0c61626364 fe0400 fe0400 fe0400 0104'), decompress, corruption));
+
+  test('the entry reader survives mutations', () => {
+    const read = (input: Buffer): void => {
+      const entries: TableEntry[] = [];
+      new EntryReader().read(input, entries);
+      for (const { key } of entries) expect(key.length).toBeLessThanOrEqual(input.length);
+    };
+    return fuzz(TABLE_BLOCK, read, corruption);
+  });
+});
+
+describe.each([
+  {
+    engine: 'LevelDB',
+    index: '000902 62 0100000000000000 0023 00000000 01000000',
+    before: '',
+    after: '57fb808b247547db',
+  },
+  { engine: 'RocksDB', index: '0001 62 0023 00000000 01000000', before: '01', after: '04000000 f7cff485b741e288' },
+])('tables of $engine', ({ index, before, after }) => {
+  function block(content: Buffer): Buffer {
+    const checked = Buffer.concat([content, Buffer.of(0)]);
+    return Buffer.concat([checked, checksumOf(checked)]);
+  }
+
+  /** A data block, an empty meta index, the index and the footer. `size` is the footer's varint for the size of the index. */
+  function table(
+    content: Buffer,
+    size: Buffer = Buffer.of(0x80 | (content.length & 0x7f), content.length >> 7),
+  ): Buffer {
+    const places = Buffer.concat([Buffer.of(40, 0, 45), size], 40);
+    return Buffer.concat([block(TABLE_BLOCK), block(hex('')), block(content), hex(before), places, hex(after)]);
+  }
+
+  async function read(bytes: Buffer): Promise<void> {
+    const path = saved(bytes);
+    await damageInTable(path);
+    const place = { path, size: bytes.length, firstKey: hex('00'), lastKey: hex('ff') };
+    const cursor = await TableCursor.open(place, everyKey, new BlockMemory(true));
+    try {
+      while ((await cursor.next()).length > 0);
+    } finally {
+      await cursor.close();
+    }
+  }
+
+  test('an index size beyond the end of the file is reported as corruption', async () => {
+    const path = saved(table(hex(index), hex('ffffffffffffff07')));
+    expect(await damageInTable(path)).toBe(50 + hex(index).length);
+  });
+
+  test.each(['', '0000', '00ff 00000000', 'ff000000'])(
+    'the malformed index "%s" is reported as corruption',
+    async (content) => {
+      await expect(read(table(hex(content)))).rejects.toMatchObject({ code: 'CORRUPTION' });
+    },
+  );
+
+  test('the readers survive mutated indexes', () => fuzz(hex(index), (input) => read(table(input)), corruption));
+  test('the readers survive mutated files', () => fuzz(table(hex(index)), read, corruption));
+  test('the readers survive mutated footers', () =>
+    fuzz(Buffer.of(hex(index).length), (size) => read(table(hex(index), size)), corruption));
+});
+
+describe('manifests', () => {
+  const key = '09 61 0101000000000000';
+  // Comparator, log number, next file, last sequence, compaction pointer, a new file of each engine, a deleted file, an optional field.
+  const edit = hex(
+    `010161 0205 0309 0407 0500${key} 07000764${key}${key} 67000864${key}${key}0102 020100 01 060007 81400100`,
+  );
+  const read = (bytes: Buffer): Promise<unknown> => readManifest(saved(bytes));
+
+  test('the reader survives mutated edits', () => fuzz(edit, (input) => read(fragment(input)), corruption));
+  test('the reader survives mutated files', () =>
+    fuzz(Buffer.concat([fragment(edit), fragmented(edit)]), read, corruption));
+});
+
+describe('write-ahead logs', () => {
+  // The first sequence number, the count, a put and a deletion.
+  const write = (first: string, count = '02000000'): Buffer =>
+    hex(`${first}00000000000000 ${count} 01 0161 0176 00 0162`);
+  const log = Buffer.concat([fragment(write('01')), fragmented(write('03'))]);
+  const readEntries = async (bytes: Buffer): Promise<unknown> =>
+    (await readLogEntries([saved(bytes)], everyKey)).slice(0, Infinity);
+  const follow = (bytes: Buffer): Promise<void> => new LogChain(0).follow(saved(bytes));
+
+  test('a write that claims four billion operations is reported as corruption', async () => {
+    await expect(readEntries(fragment(write('01', 'ffffffff')))).rejects.toMatchObject({ code: 'CORRUPTION' });
+  });
+
+  describe.each([
+    ['the entry reader', readEntries],
+    ['the sequence check', follow],
+  ])('%s', (_, read) => {
+    test('survives mutated writes', () => fuzz(write('01'), (input) => read(fragment(input)), corruption));
+    test('survives mutated files', () => fuzz(log, read, corruption));
+  });
+});
+
+test('the bbolt reader survives mutated databases', async () => {
+  const key = Array.from({ length: 30 }, (_, place) => ({ key: Buffer.of(place), value: Buffer.alloc(400, place) }));
+  const valid = await fileOf({ key });
+  // The structure of a 4 KiB page is in its first bytes.
+  const offset = fc.tuple(fc.nat(valid.length >> 12), fc.nat(95)).map(([page, at]) => page * 4_096 + at);
+  await fuzz(valid, (input) => [...readerOf(input).entries('key')], {
+    rejection: BackupError,
+    mutations: mutationsOf(valid, offset),
+  });
+});

@@ -1,0 +1,53 @@
+import { expect, it } from 'vitest';
+import { silentLogger } from '../../../server/lib/logger.js';
+import { FileCheck } from '../../../server/storage/scrubber.js';
+import { EngineError } from '../../../server/storage/engine/engine.js';
+import { VirtualClock } from '../node/virtual-clock.js';
+
+const MIB_A_ROUND = 60;
+
+/** A store of so many MiB, the reading of which fails with what `fault` gives. */
+function setup(fault: (round: number) => Error | undefined) {
+  const clock = new VirtualClock();
+  const seen = { rounds: 0, mib: 0, failures: [] as unknown[] };
+  const check = new FileCheck({
+    store: {
+      async checkFiles(pause) {
+        seen.rounds += 1;
+        for (let mib = 0; mib < MIB_A_ROUND; mib += 1) {
+          await pause();
+          seen.mib += 1;
+        }
+        const error = fault(seen.rounds);
+        if (error !== undefined) throw error;
+      },
+    },
+    clock,
+    logger: silentLogger,
+  });
+  void check.damage.then((error) => seen.failures.push(error));
+  check.start();
+  return { clock, seen, check };
+}
+
+it('reads all files within a minute, and again', async () => {
+  const { clock, seen, check } = setup(() => undefined);
+  await clock.advance(59_000);
+  expect(seen).toMatchObject({ rounds: 1, mib: MIB_A_ROUND });
+  await clock.advance(60_000);
+  expect(seen.rounds).toBeGreaterThan(1);
+  check.stop();
+  const { mib } = seen;
+  await clock.advance(60_000);
+  expect(seen.mib).toBe(mib);
+  expect(seen.failures).toEqual([]);
+});
+
+it('stops the member for damage, and for nothing else', async () => {
+  const damage = new EngineError('CORRUPTION', '8.sst is damaged');
+  const { clock, seen } = setup((round) => (round === 3 ? damage : new EngineError('IO', 'too many open files')));
+  await clock.advance(2 * 60_000);
+  expect(seen.failures).toEqual([]);
+  await clock.advance(10 * 60_000);
+  expect(seen).toMatchObject({ rounds: 3, failures: [damage] });
+});

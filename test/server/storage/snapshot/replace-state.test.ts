@@ -1,0 +1,131 @@
+/** A state that was refuted makes room for the leader's; log and vote stay, because the cluster counts on them. */
+import { describe, expect, test } from 'vitest';
+import type { Entry, HardState } from '../../../../server/raft/types.js';
+import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.js';
+import { MemoryIdentityFile } from '../../../../server/storage/data-dir/identity.js';
+import type { LoadedMember, MemberStore } from '../../../../server/storage/member-store.js';
+import {
+  allChunks,
+  dumpMember,
+  dumpState,
+  entries,
+  failureOf,
+  hard,
+  meta,
+  openStore,
+  putRevision,
+  stateUpTo,
+  SYNC,
+} from '../member-kit.js';
+
+/** Of the leader: 40 entries of term 3. */
+async function leader(): Promise<MemberStore> {
+  const store = await openStore(new MemoryEngine(), { memberId: 1n });
+  await store.load();
+  await store.save({ hardState: hard(3, 40), entries: entries(1, 40, 3), state: stateUpTo(0, 40, 3) }, SYNC);
+  return store;
+}
+
+interface Refuted {
+  readonly loaded: LoadedMember;
+  readonly store: MemberStore;
+  /** What the next start finds. */
+  readonly again: () => ReturnType<typeof dumpMember>;
+}
+
+/** A member that has applied another value than the others, and was started again. */
+async function refuted(hardState: HardState, log: readonly Entry[], applied = 3, trimmedTo = 0): Promise<Refuted> {
+  const identityFile = new MemoryIdentityFile();
+  let engine = new MemoryEngine();
+  const open = async (): Promise<MemberStore> => openStore(engine, { identityFile, memberId: 2n });
+  const first = await open();
+  await first.load();
+  const term = log[applied - 1]?.term ?? 0;
+  const state = stateUpTo(0, applied, term);
+  const wrong = { ...state, writes: [putRevision(2, 0, 'k2', 'wrong'), ...state.writes.slice(1)] };
+  await first.save({ hardState, entries: log, state: wrong }, SYNC);
+  if (trimmedTo > 0) await first.save({ trimTo: meta(trimmedTo, term) }, SYNC);
+  await first.refute(applied);
+  engine = engine.crash();
+  const store = await open();
+  const loaded = await store.load();
+  expect(loaded.refutedIndex).toBe(applied);
+  const again = async (): ReturnType<typeof dumpMember> => {
+    engine = engine.crash();
+    const next = await open();
+    return dumpMember(await next.load(), next);
+  };
+  return { loaded, store, again };
+}
+
+async function receive(store: MemberStore, from: MemberStore): Promise<void> {
+  const writer = await store.receiveSnapshot();
+  for (const chunk of await allChunks(from)) await writer.writeChunk(chunk);
+  await writer.finish();
+}
+
+const voted = (term: number, commit: number): HardState => ({ term, vote: 2n, commit });
+
+const cases: readonly {
+  readonly name: string;
+  readonly before: Parameters<typeof refuted>;
+  readonly left: readonly Entry[];
+  readonly hardState: HardState;
+}[] = [
+  {
+    name: 'of a log that ends before it, nothing is left, and in a new term the member has not voted',
+    before: [voted(2, 3), entries(1, 9, 1)],
+    left: [],
+    hardState: hard(3, 40),
+  },
+  {
+    name: 'what the log has beyond it stays, and so does the vote',
+    before: [voted(5, 44), [...entries(1, 40, 3), ...entries(41, 45, 4)], 42],
+    left: entries(41, 45, 4),
+    hardState: voted(5, 44),
+  },
+  {
+    name: 'a log that has ended there as well goes on',
+    before: [voted(3, 40), entries(1, 40, 3), 40, 20],
+    left: [],
+    hardState: voted(3, 40),
+  },
+  {
+    name: 'what contradicts it goes',
+    before: [voted(3, 3), entries(1, 45, 2)],
+    left: [],
+    hardState: voted(3, 40),
+  },
+];
+
+describe("the leader's state in the place of a refuted one", () => {
+  test.each(cases)('$name', async ({ before, left, hardState }) => {
+    const sender = await leader();
+    const { loaded, store, again } = await refuted(...before);
+    await receive(store, sender);
+    const next = await store.replaceState(loaded);
+    expect(next).toMatchObject({ boot: loaded.boot, hardState, logStart: meta(40, 3), entries: left });
+    expect(next.refutedIndex).toBeUndefined();
+    expect(store.sums.latest).toEqual(sender.sums.latest);
+    // The log goes on where it ends.
+    const last = left.at(-1)?.index ?? 40;
+    const later = { ...hardState, term: 6, vote: 0n };
+    const more = entries(last + 1, last + 1, 6);
+    await store.save({ hardState: later, entries: more }, SYNC);
+    const state = await dumpState(await sender.openState());
+    const found = { hardState: later, logStart: meta(40, 3), entries: [...left, ...more], state };
+    expect(await again()).toEqual(found);
+  });
+
+  test('a state from before the log is refused, and another one is taken', async () => {
+    const { loaded, store } = await refuted(voted(3, 45), entries(1, 45, 3), 45, 42);
+    const old = await leader();
+    await receive(store, old);
+    expect((await failureOf(store.replaceState(loaded))).message).toBe(
+      'a state of index 40, and the log begins after 42',
+    );
+    await old.save({ entries: entries(41, 43, 3), state: stateUpTo(40, 43, 3) }, SYNC);
+    await receive(store, old);
+    expect((await store.replaceState(loaded)).entries).toEqual(entries(44, 45, 3));
+  });
+});

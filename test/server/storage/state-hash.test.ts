@@ -1,0 +1,255 @@
+/** The rolling hash over the state: the same whatever members do each at its own pace, and another one for every difference. */
+import { describe, expect, it } from 'vitest';
+import type { SessionOutcome, StateWrite } from '../../../server/state/model/result.js';
+import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
+import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
+import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
+import type { MemberStore } from '../../../server/storage/member-store.js';
+import { openMemberStore } from '../../../server/storage/open-member-store.js';
+import { StateSums } from '../../../server/storage/state-hash.js';
+import {
+  allChunks,
+  applied,
+  CLUSTER,
+  entries,
+  hard,
+  kv,
+  MEMBER,
+  MEMBERS,
+  NO_SYNC,
+  openStore,
+  putRevision,
+  SYNC,
+  tombstone,
+} from './member-kit.js';
+
+const PUT: SessionOutcome = { ok: true, result: { kind: 'put', prevKv: undefined } };
+
+function reply(sequence: number, outcome = PUT): StateWrite {
+  return {
+    kind: 'putReply',
+    reply: { session: 3, sequence, settled: 0, contactMs: 5, revision: 8 + sequence, outcome },
+  };
+}
+
+function refusal(detail: string): SessionOutcome {
+  return { ok: false, code: 'LEASE_NOT_FOUND', detail };
+}
+
+const [member] = MEMBERS;
+if (member === undefined) throw new Error('no member');
+const lease = { id: -5n, ttlMs: 9000, remainingMs: 0, grantedIndex: 4 };
+const session = { id: 3, clientName: 'c', ttlMs: 300_000, settled: 0, applied: 0, contactMs: 5, user: 0 };
+const wish = { attempt: 'a', names: ['n'], owner: 'o', lease: -5n, mode: 'exclusive', weight: 1, capacity: 0 } as const;
+const grant = { ...wish, priority: 0, lockDelayMs: 0, tokens: 1, metadata: '', value: '', place: 7, isFirst: false };
+
+/** One write of each kind, or several where they differ in how they are counted. */
+const WRITES: readonly StateWrite[] = [
+  putRevision(2),
+  tombstone(3),
+  { kind: 'deleteRevision', revision: { main: 2, sub: 0 } },
+  { kind: 'compacted', revision: 2 },
+  { kind: 'member', member },
+  { kind: 'putLease', lease },
+  { kind: 'deleteLease', id: lease.id },
+  { kind: 'sessionClock', clock: { timeMs: 2 ** 40, lastId: 3 } },
+  { kind: 'putSession', session },
+  { kind: 'deleteSession', id: 3 },
+  reply(1),
+  reply(2, refusal('lease 7')),
+  reply(3, { ok: true, result: { kind: 'put', prevKv: kv('k', 'v', 2) } }),
+  { kind: 'deleteReply', session: 3, sequence: 1 },
+  { kind: 'grantClock', clock: { lastPlace: 7, lastToken: 8, changes: 9 } },
+  { kind: 'putGrant', entry: { ...grant, cameMs: 1, grantedMs: 0, token: 0, slots: [], barsUntilMs: 0 } },
+  { kind: 'deleteGrant', place: 7 },
+  { kind: 'authSettings', settings: { isEnabled: true, revision: 1, lastId: 2, tokenKey: 'k' } },
+  { kind: 'putUser', user: { name: 'u', id: 1, login: 2, password: 'p', roles: [] } },
+  { kind: 'deleteUser', name: 'u' },
+  { kind: 'putRole', role: { name: 'r', permissions: [] } },
+  { kind: 'deleteRole', name: 'r' },
+  { kind: 'putAlarm', alarm: { member: 1n, type: 'noSpace', isOwn: true } },
+  { kind: 'deleteAlarm', alarm: { member: 1n, type: 'noSpace', isOwn: true } },
+];
+
+/** What each of them adds. A line that changes would have members of two releases refute each other. */
+const COUNTED: readonly (readonly [StateWrite['kind'], number])[] = [
+  ['putRevision', 3_994_195_780],
+  ['putRevision', 249_927_568],
+  ['deleteRevision', 2_663_089_364],
+  ['compacted', 2_609_387_984],
+  ['member', 2_755_615_542],
+  ['putLease', 1_264_978_966],
+  ['deleteLease', 3_466_279_830],
+  ['sessionClock', 3_323_070_047],
+  ['putSession', 1_502_660_442],
+  ['deleteSession', 1_886_808_847],
+  ['putReply', 2_810_389_369],
+  ['putReply', 3_824_984_961],
+  ['putReply', 3_121_111_522],
+  ['deleteReply', 2_246_107_056],
+  ['grantClock', 2_308_261_436],
+  ['putGrant', 3_898_501_468],
+  ['deleteGrant', 4_044_363_738],
+  ['authSettings', 3_386_055_159],
+  ['putUser', 2_752_540_141],
+  ['deleteUser', 3_877_698_413],
+  ['putRole', 1_977_645_373],
+  ['deleteRole', 215_397_191],
+  ['putAlarm', 3916435883],
+  ['deleteAlarm', 1633760513],
+];
+
+interface Disk {
+  readonly disk: MemoryDisk;
+  readonly identityFile: MemoryIdentityFile;
+}
+
+function newDisk(): Disk {
+  return { disk: new MemoryDisk({}), identityFile: new MemoryIdentityFile() };
+}
+
+async function open({ disk, identityFile }: Disk, entryCount = 0): Promise<MemberStore> {
+  const store = await openStore(new MemoryEngine(disk), { identityFile });
+  await store.load();
+  if (entryCount > 0) await store.save({ hardState: hard(1, entryCount), entries: entries(1, entryCount, 1) }, SYNC);
+  return store;
+}
+
+/** Applies what each of the entries writes, several of them in a batch. */
+async function apply(store: MemberStore, written: readonly (readonly StateWrite[])[], perBatch: number): Promise<void> {
+  for (let from = store.sums.index; from < written.length; from += perBatch) {
+    const batch = written.slice(from, from + perBatch);
+    let writes = 0;
+    const ends = batch.map((some, place) => ({ writes: (writes += some.length), revision: 1 + from + place }));
+    const point = applied(from + batch.length, 1);
+    await store.save({ state: { writes: batch.flat(), ends, applied: point } }, NO_SYNC);
+  }
+}
+
+async function sumOf(written: readonly (readonly StateWrite[])[], perBatch = 1): Promise<number> {
+  const store = await open(newDisk(), written.length);
+  await apply(store, written, perBatch);
+  return store.sums.latest.sum;
+}
+
+describe('the sum over a state', () => {
+  const each = WRITES.map((write) => [write]);
+
+  it('is the same at each index, however the writes are batched, and after a restart', async () => {
+    const one = await open(newDisk(), each.length);
+    await apply(one, each, 1);
+    const disk = newDisk();
+    const other = await open(disk, each.length);
+    await apply(other, each.slice(0, 14), 7);
+    await other.close();
+    const again = await open(disk);
+    await apply(again, each, 5);
+    expect(again.sums.latest).toEqual(one.sums.latest);
+    for (let index = 14; index <= each.length; index += 1) expect(again.sums.at(index)).toEqual(one.sums.at(index));
+    expect(again.sums.at(13)).toBeUndefined();
+    expect(one.sums.revisionAt(9)).toBe(9);
+  });
+
+  it('changes with every kind of write', async () => {
+    const store = await open(newDisk(), each.length);
+    await apply(store, each, 4);
+    const sums = Array.from({ length: each.length + 1 }, (_, index) => store.sums.at(index)?.sum);
+    expect(new Set(sums).size).toBe(each.length + 1);
+  });
+
+  it('tells values, replies and clocks apart that differ in the last bit', async () => {
+    const pairs: readonly (readonly [StateWrite, StateWrite])[] = [
+      [putRevision(2, 0, 'k', 'a'), putRevision(2, 0, 'k', 'b')],
+      [reply(1), reply(1 + 2 ** 32)],
+      [reply(1), reply(1, refusal(''))],
+      [
+        { kind: 'grantClock', clock: { lastPlace: 1, lastToken: 2, changes: 3 } },
+        { kind: 'grantClock', clock: { lastPlace: 2, lastToken: 1, changes: 3 } },
+      ],
+    ];
+    for (const [a, b] of pairs) expect(await sumOf([[a]])).not.toBe(await sumOf([[b]]));
+  });
+
+  it('does not depend on the words of a refusal, which a later release may choose better', async () => {
+    expect(await sumOf([[reply(1, refusal('lease 7'))]])).toBe(
+      await sumOf([[reply(1, refusal('there is no lease 7'))]]),
+    );
+  });
+
+  it('does not depend on what founding members know of each other from their flags', async () => {
+    const other = { ...member, name: 'else', peerUrls: ['http://b', 'http://a'] };
+    const one = { ...member, peerUrls: ['http://a', 'http://b'] };
+    expect(await sumOf([[{ kind: 'member', member: other }]])).toBe(await sumOf([[{ kind: 'member', member: one }]]));
+    const removed = { ...other, isRemoved: true } as const;
+    expect(await sumOf([[{ kind: 'member', member: removed }]])).not.toBe(
+      await sumOf([[{ kind: 'member', member: one }]]),
+    );
+  });
+
+  it('has an origin of its own where the count does not begin with the cluster', async () => {
+    const origins = new Set<number>();
+    for (const memberId of [MEMBER, 2n]) {
+      const disk = new MemoryDisk({});
+      const identityFile = new MemoryIdentityFile();
+      for (let boot = 1; boot <= 2; boot += 1) {
+        const bootstrap = { conf: { voters: [], learners: [] }, members: MEMBERS };
+        const identity = { clusterId: CLUSTER, memberId };
+        const store = await openMemberStore({ engine: new MemoryEngine(disk), identityFile, identity, bootstrap });
+        await store.load();
+        origins.add(store.sums.latest.origin);
+        await store.close();
+      }
+    }
+    expect(origins.size).toBe(4);
+    expect([...origins].every((origin) => origin > 0 && Number.isSafeInteger(origin))).toBe(true);
+    expect((await open(newDisk())).sums.latest).toEqual({ origin: 0, sum: 0 });
+  });
+
+  it('is counted as in the last release: another way to count needs a field of its own, see storage.proto', async () => {
+    const sums = await Promise.all(each.map(async (written) => [written[0]?.kind, await sumOf([written])]));
+    expect(sums).toEqual(COUNTED);
+  });
+
+  it('comes with a snapshot', async () => {
+    const sender = await open(newDisk(), each.length);
+    await apply(sender, each, 3);
+    const disk = newDisk();
+    const receiver = await open(disk);
+    const writer = await receiver.receiveSnapshot();
+    for (const chunk of await allChunks(sender)) await writer.writeChunk(chunk);
+    await receiver.installSnapshot(await writer.finish(), hard(1, each.length));
+    expect(receiver.sums.latest).toEqual(sender.sums.latest);
+    await receiver.close();
+    expect((await open(disk)).sums.latest).toEqual(sender.sums.latest);
+  });
+});
+
+describe('a sum that began elsewhere', () => {
+  const entry = (term: number): readonly [readonly number[], readonly { writes: number; revision: number }[]] => [
+    [term],
+    [{ writes: 1, revision: 1 }],
+  ];
+
+  it('counts on as the other one, at every index that it knows', () => {
+    const old = new StateSums();
+    for (const [index, term] of [5, 2 ** 32 - 1, 7, 9].entries()) old.add(...entry(term), index + 1);
+    const young = new StateSums();
+    young.restart({ index: 2, revision: 1 }, { origin: 8, sum: 0 });
+    young.add(...entry(7), 3);
+    young.add(...entry(9), 4);
+    expect(young.at(3)).toEqual({ origin: 8, sum: 7 });
+    young.follow(3, old.at(3) ?? { origin: 0, sum: 0 });
+    for (const index of [2, 3, 4]) expect(young.at(index)).toEqual(old.at(index));
+    old.add(...entry(1), 5);
+    young.add(...entry(1), 5);
+    expect(young.latest).toEqual(old.latest);
+  });
+
+  it('is known for the last 8,192 indexes', () => {
+    const sums = new StateSums();
+    for (let index = 1; index <= 10_000; index += 1) sums.add(...entry(1), index);
+    expect(sums.at(10_000 - 8191)).toEqual({ origin: 0, sum: 10_000 - 8191 });
+    expect(sums.at(10_000 - 8192)).toBeUndefined();
+    expect(sums.at(10_001)).toBeUndefined();
+  });
+});

@@ -1,0 +1,80 @@
+/** The order in which a real member writes, syncs and answers, as the kernel sees it. */
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { type Client, connect, get, put } from '../../../client/index.js';
+import { until } from '../../harness/cluster.js';
+import {
+  memberArguments,
+  type MemberSpec,
+  planMembers,
+  quorateMain,
+  requirePeer,
+  untilServing,
+} from '../../harness/etcd.js';
+import { type RunningProcess, startProcess } from '../../harness/process.js';
+import { orderOf, TRACED_CALLS } from './system-calls.js';
+
+/** So many at once, so that they share batches and syncs. */
+const AT_ONCE = 8;
+const ROUNDS = 6;
+const VALUE_CHARS_MAX = 65_536;
+
+describe.runIf(requirePeer('quorate', 'strace'))('what a member has answered', () => {
+  let root: string;
+  let spec: MemberSpec;
+  let running: RunningProcess | undefined;
+
+  beforeEach(async () => {
+    root = await mkdtemp(join(tmpdir(), 'quorate-calls-'));
+    [spec] = (await planMembers(1, root)) as [MemberSpec];
+  });
+  afterEach(async () => {
+    await running?.stop();
+    await rm(root, { recursive: true });
+  });
+
+  /** The tracer is a process of its own, so the member has the id that it is ended by. */
+  const start = async (trace: string, engine: string): Promise<RunningProcess> => {
+    const tracer = ['-D', '-f', '-yy', '-s', String(VALUE_CHARS_MAX), '-e', `trace=${TRACED_CALLS}`, '-o', trace];
+    const member = [process.execPath, quorateMain, ...memberArguments(spec), `--storage-engine=${engine}`];
+    running = await startProcess({ command: 'strace', args: [...tracer, ...member], logFile: spec.logFile });
+    await untilServing(running, spec.endpoint);
+    return running;
+  };
+
+  /** Each answer shows the value that it has written. */
+  const write = async (client: Client, life: number): Promise<void> => {
+    for (let round = 0; round < ROUNDS; round += 1) {
+      const values = Array.from({ length: AT_ONCE }, (_, place) => `value-${life}${round}${place}-end`);
+      await Promise.all(
+        values.map((value, place) =>
+          client
+            .txn()
+            .then(put(`k${place}`, value), get(`k${place}`))
+            .commit(),
+        ),
+      );
+    }
+  };
+
+  it.each(['rocksdb', 'classic-level'])('is on the disk, also after a kill: %s', async (engine) => {
+    for (const [life, signal] of (['SIGKILL', 'SIGTERM'] as const).entries()) {
+      const trace = join(root, `trace-${life}`);
+      const member = await start(trace, engine);
+      const client = await connect(spec.endpoint);
+      await write(client, life);
+      await client.close();
+      member.signal(signal);
+      await member.exited;
+      const whole = await until('the end of the trace', 60_000, async () => {
+        const text = await readFile(trace, 'utf8');
+        return new RegExp(`^${member.pid} +\\+{3} `, 'm').test(text) ? text : undefined;
+      });
+      const { problems, answered } = orderOf(whole.split('\n'), spec.dataDir, new RegExp(`value-${life}\\d+-end`));
+      expect(problems).toEqual([]);
+      expect(answered.size).toBe(AT_ONCE * ROUNDS);
+    }
+  });
+});

@@ -1,0 +1,227 @@
+/** The files of a port while a member runs: new ones are taken, bad ones are not, and none ends unnoticed. */
+import {
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { X509Certificate } from 'node:crypto';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { createConfig } from '../../../server/config/config.js';
+import { type Clock, systemClock } from '../../../server/lib/clock.js';
+import type { Logger } from '../../../server/lib/logger.js';
+import { Certificates } from '../../../server/tls/certificates.js';
+import { readCredentials } from '../../../server/tls/credentials.js';
+import { ensureSelfSigned } from '../../../server/tls/self-signed.js';
+import type { TlsSettings } from '../../../server/tls/tls-settings.js';
+import { Authority, type Issued } from '../../harness/certificates.js';
+
+const DAY_MS = 86_400_000;
+const LOOK_MS = 10;
+
+let authority: Authority;
+let one: Issued;
+let two: Issued;
+let folder: string;
+let said: string[];
+let laterMs: number;
+const open: Certificates[] = [];
+
+beforeAll(() => {
+  authority = new Authority();
+  [one, two] = [authority.issue('one'), authority.issue('two')];
+});
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'quorate-files-'));
+  said = [];
+  laterMs = 0;
+});
+afterEach(() => {
+  for (const certificates of open.splice(0)) certificates.close();
+  rmSync(folder, { recursive: true });
+});
+
+/** Looks at the files all the time, and can be days ahead. */
+const clock: Clock = {
+  ...systemClock,
+  now: () => systemClock.now() + laterMs,
+  wallTime: () => systemClock.wallTime() + laterMs,
+  setTimer: (callback) => systemClock.setTimer(callback, LOOK_MS),
+};
+
+function settingsOf(certFile: string, keyFile: string): TlsSettings {
+  const own = { 'cert-file': certFile, 'key-file': keyFile };
+  return createConfig({ 'listen-client-urls': 'https://127.0.0.1:0', ...own }).clientTls;
+}
+
+function watched(certFile: string, keyFile: string, more: Partial<TlsSettings> = {}): Certificates {
+  const say = (text: string, facts?: object): void =>
+    void said.push(`${text}: ${Object.values(facts ?? {}).join(' ')}`);
+  const logger: Logger = { debug: say, info: say, warn: say, error: say };
+  const certificates = new Certificates({ settings: { ...settingsOf(certFile, keyFile), ...more }, clock, logger });
+  open.push(certificates);
+  return certificates;
+}
+
+const nameIn = (certificates: Certificates): string => certificates.current.certificate?.subject ?? '';
+const several = (): Promise<void> => delay(20 * LOOK_MS);
+
+describe('new files', () => {
+  it('are taken once both are there, and each reader is told once', async () => {
+    const [cert, key] = [join(folder, 'cert'), join(folder, 'key')];
+    copyFileSync(one.certFile, cert);
+    copyFileSync(one.keyFile, key);
+    const certificates = watched(cert, key);
+    let changes = 0;
+    certificates.onChange(() => (changes += 1));
+    copyFileSync(two.certFile, cert);
+    await expect.poll(() => said, { timeout: 5_000 }).toHaveLength(1);
+    await several();
+    expect(said).toEqual([expect.stringContaining(`the former ones stay in use: ${key}: is not the key of`)]);
+    expect([nameIn(certificates), changes]).toEqual(['CN=one', 0]);
+    copyFileSync(two.keyFile, key);
+    await expect.poll(() => nameIn(certificates), { timeout: 5_000 }).toBe('CN=two');
+    await several();
+    expect(changes).toBe(1);
+    expect(said).toHaveLength(2);
+    for (const content of ['', readFileSync(one.certFile, 'utf8').slice(0, 200)]) {
+      writeFileSync(cert, content);
+      await several();
+    }
+    rmSync(cert);
+    await several();
+    expect(nameIn(certificates)).toBe('CN=two');
+  });
+
+  it.each([
+    ['trustedCaFile', () => authority.certFile],
+    ['certFile', () => one.certFile],
+    ['crlFile', () => authority.crlFile],
+  ] as const)('are not taken while the second part of %s is half written', (name, fileOf) => {
+    const file = join(folder, name);
+    const whole = readFileSync(fileOf(), 'utf8');
+    const settings = { ...settingsOf(one.certFile, one.keyFile), [name]: file };
+    for (const missing of [whole.length - 40, 12]) {
+      writeFileSync(file, whole + whole.slice(0, -missing));
+      expect(() => readCredentials(settings)).toThrow(`${file}: `);
+    }
+    writeFileSync(file, whole + whole);
+    expect(readCredentials(settings).certificate?.subject).toBe('CN=one');
+  });
+
+  it('do not take the place of valid ones before they begin, nor after they have ended', async () => {
+    const [cert, key] = [join(folder, 'cert'), join(folder, 'key')];
+    const put = async ({ certFile, keyFile }: Issued): Promise<void> => {
+      copyFileSync(certFile, cert);
+      copyFileSync(keyFile, key);
+      await several();
+    };
+    await put(one);
+    const certificates = watched(cert, key);
+    await put(authority.issue('old', { fromDays: -9, toDays: -1 }));
+    expect(said).toEqual([expect.stringMatching(/the former ones stay in use: .*cert: has expired: it was valid to /)]);
+    await put(authority.issue('early', { fromDays: 1, toDays: 300 }));
+    expect(said[1]).toMatch(/the former ones stay in use: .*cert: is not valid yet: it begins /);
+    expect([nameIn(certificates), said.length]).toEqual(['CN=one', 2]);
+    laterMs = 2 * DAY_MS;
+    await expect.poll(() => nameIn(certificates), { timeout: 5_000 }).toBe('CN=early');
+  });
+
+  it('revoke others also while the own one cannot be used', async () => {
+    const [cert, key, crl] = ['cert', 'key', 'crl'].map((name) => join(folder, name)) as [string, string, string];
+    copyFileSync(one.certFile, cert);
+    copyFileSync(one.keyFile, key);
+    copyFileSync(authority.crlFile, crl);
+    const certificates = watched(cert, key, { crlFile: crl });
+    const before = certificates.current.revoked.size;
+    authority.revoke(authority.issue('thief'));
+    copyFileSync(authority.crlFile, crl);
+    const old = authority.issue('old', { fromDays: -9, toDays: -1 });
+    copyFileSync(old.certFile, cert);
+    copyFileSync(old.keyFile, key);
+    await expect.poll(() => certificates.current.revoked.size, { timeout: 5_000 }).toBe(before + 1);
+    expect(nameIn(certificates)).toBe('CN=one');
+  });
+
+  it('are taken when Kubernetes puts another folder in their place', async () => {
+    for (const [version, issued] of [one, two].entries()) {
+      mkdirSync(join(folder, `v${version}`));
+      copyFileSync(issued.certFile, join(folder, `v${version}`, 'tls.crt'));
+      copyFileSync(issued.keyFile, join(folder, `v${version}`, 'tls.key'));
+    }
+    symlinkSync('v0', join(folder, '..data'));
+    for (const file of ['tls.crt', 'tls.key']) symlinkSync(`..data/${file}`, join(folder, file));
+    const certificates = watched(join(folder, 'tls.crt'), join(folder, 'tls.key'));
+    expect(nameIn(certificates)).toBe('CN=one');
+    symlinkSync('v1', join(folder, '..data_tmp'));
+    renameSync(join(folder, '..data_tmp'), join(folder, '..data'));
+    await expect.poll(() => nameIn(certificates), { timeout: 5_000 }).toBe('CN=two');
+    expect(said).toEqual([expect.stringContaining('certificate files read again')]);
+  });
+});
+
+it('a certificate is warned of a month before its end, and after it, once a day', async () => {
+  const issued = authority.issue('short', { toDays: 40 });
+  watched(issued.certFile, issued.keyFile);
+  await several();
+  expect(said).toEqual([]);
+  const heard: number[] = [];
+  for (const days of [11, 11.5, 12.5, 40.1, 40.2]) {
+    laterMs = days * DAY_MS;
+    await several();
+    heard.push(said.length);
+  }
+  expect(heard).toEqual([1, 1, 2, 3, 3]);
+  expect(said[1]).toContain(`the certificate of this member ends soon: ${issued.certFile}`);
+  expect(said[2]).toContain('the certificate of this member has ended');
+});
+
+it('a certificate ends with its authority', async () => {
+  const [short, other, longer] = [new Authority('short', 20), new Authority('other', 5), new Authority('longer', 90)];
+  const { certFile, keyFile } = short.issue('member', { toDays: 40 });
+  const daysWith = (...trusted: readonly Authority[]): number => {
+    const trustedCaFile = join(folder, 'ca');
+    writeFileSync(trustedCaFile, trusted.map(({ cert }) => cert).join(''));
+    return Math.round((Number(watched(certFile, keyFile, { trustedCaFile }).endsAt) - Date.now()) / DAY_MS);
+  };
+  expect([daysWith(other, longer), said]).toEqual([40, []]);
+  expect(daysWith(other, short)).toBe(20);
+  expect(said).toEqual([expect.stringMatching(/^an authority of the certificate of this member ends soon.*CN=short/)]);
+});
+
+it('a certificate that is not valid yet is told of at the start', () => {
+  const early = authority.issue('next', { fromDays: 1, toDays: 300 });
+  watched(early.certFile, early.keyFile);
+  expect(said).toEqual([expect.stringContaining(`is not valid yet: others refuse to talk to it: ${early.certFile}`)]);
+});
+
+describe('a certificate that a member makes for itself', () => {
+  const hosts = ['localhost', 'm1.test', '127.0.0.1', '::1'];
+
+  it('has all its names, and is kept until it ends', async () => {
+    const settings: TlsSettings = {
+      ...createConfig({ 'auto-tls': true, 'data-dir': folder }).clientTls,
+      isSelfSigned: true,
+    };
+    const make = (years = 1): Promise<boolean> =>
+      ensureSelfSigned(settings, { hosts, validYears: years, wallTime: clock.wallTime() });
+    expect(await make()).toBe(true);
+    const certificate = new X509Certificate(readFileSync(settings.certFile));
+    for (const host of hosts) expect(certificate.checkHost(host) ?? certificate.checkIP(host)).toBe(host);
+    expect(await make()).toBe(false);
+    laterMs = 366 * DAY_MS;
+    expect(await make(2)).toBe(true);
+    const years =
+      (Date.parse(new X509Certificate(readFileSync(settings.certFile)).validTo) - Date.now()) / 365 / DAY_MS;
+    expect(years).toBeCloseTo(3, 1);
+    writeFileSync(settings.keyFile, 'damaged');
+    expect(await make()).toBe(true);
+  });
+});

@@ -1,0 +1,23 @@
+import type { PeerCertificate } from 'node:tls';
+import { expect, it } from 'vitest';
+import { identityProblem as inClient } from '../../../client/transport/server-identity.js';
+import { identityProblem as inServer } from '../../../server/tls/server-identity.js';
+
+const shown = (subjectaltname: string): PeerCertificate => ({ subject: {}, subjectaltname }) as PeerCertificate;
+
+const cases = [
+  { host: 'quorate-0.quorate-headless', names: 'DNS:*.quorate-headless', isFor: true },
+  { host: 'Quorate-0.quorate-headless', names: 'DNS:quorate, DNS:*.Quorate-Headless', isFor: true },
+  { host: 'quorate-0.quorate-headless.default.svc', names: 'DNS:*.quorate-headless.default.svc', isFor: true },
+  { host: 'quorate-0.other', names: 'DNS:*.quorate-headless', isFor: false },
+  { host: 'a.quorate-0.quorate-headless', names: 'DNS:*.quorate-headless', isFor: false },
+  { host: 'quorate-headless', names: 'DNS:*.quorate-headless', isFor: false },
+  { host: '10.0.0.1', names: 'DNS:*.quorate-headless', isFor: false },
+  { host: 'quorate-0.quorate-headless', names: 'URI:x, DNS:"a, DNS:*.quorate-headless, DNS:b"', isFor: false },
+];
+
+it.each(cases)('a certificate for $names is for $host: $isFor', ({ host, names, isFor }) => {
+  for (const identityProblem of [inClient, inServer]) {
+    expect(identityProblem(host, shown(names)) === undefined).toBe(isFor);
+  }
+});

@@ -1,0 +1,64 @@
+/** Which exit code the errors of a disk end in: a damaged one is not a failed write, and says what to do. */
+import { expect, test } from 'vitest';
+import { reasonOf, startFailure } from '../../../server/wiring/exit-mapping.js';
+import { InvariantError } from '../../../server/lib/assert.js';
+import { diskFailure, turnFailure } from '../../../server/node/fatal.js';
+import { LostEntriesError } from '../../../server/raft/log.js';
+import { EngineError } from '../../../server/storage/engine/engine.js';
+import { DAMAGE_ADVICE, DataDirectoryError, StorageCorruptionError } from '../../../server/storage/storage-errors.js';
+
+const corrupt = new StorageCorruptionError('log entry 7 is corrupt', 7);
+const damaged = new EngineError('CORRUPTION', '/data/rocksdb/000004.log is damaged');
+
+test.each([
+  [corrupt, 'badDataDir', `log entry 7 is corrupt. ${DAMAGE_ADVICE}`],
+  [damaged, 'badDataDir', `/data/rocksdb/000004.log is damaged. ${DAMAGE_ADVICE}`],
+  [new DataDirectoryError('FORMAT_UNKNOWN', 'it is newer'), 'badDataDir', 'it is newer'],
+  [new EngineError('LOCKED', 'rocksdb'), 'dataDirLocked', 'the data directory is in use by another process (rocksdb)'],
+  [new EngineError('UNSUPPORTED', 'no binding'), 'storageUnavailable', 'no binding'],
+  [new EngineError('IO', 'EIO'), 'storageWriteFailed', 'EIO'],
+])('a start that fails with %s', (error, reason, message) => {
+  expect(startFailure(error)).toMatchObject({ name: 'FatalError', reason, message, cause: error });
+});
+
+test('damage has a way out with a majority, without one, and without any whole member', () => {
+  expect(DAMAGE_ADVICE).toMatch(
+    /majority without this member, remove it .* --force-new-cluster\. .* `quorate restore`/,
+  );
+});
+
+const forbidden = Object.assign(new Error("EACCES: permission denied, open '/data/identity.json'"), {
+  code: 'EACCES',
+  path: '/data/identity.json',
+});
+
+test.each([
+  forbidden,
+  new EngineError('IO', `the engine failed: ${forbidden}`, { cause: forbidden }),
+  new EngineError('IO', 'rocksdb: IO error: while open a file for lock: /data/rocksdb/LOCK: Permission denied'),
+])('data of another user is no failed write and no bug: %s', (error) => {
+  expect(startFailure(error)).toMatchObject({
+    reason: 'badDataDir',
+    message: expect.stringMatching(/\/data\/.* must belong to user \d+, who runs this: see chown -R$/),
+  });
+});
+
+test('an error without a number of its own stays as it is', () => {
+  const error = new InvariantError('a bug');
+  expect(startFailure(error)).toBe(error);
+});
+
+test.each([
+  [corrupt, 'badDataDir'],
+  [damaged, 'badDataDir'],
+  [new EngineError('IO', 'EIO'), 'storageWriteFailed'],
+  [new InvariantError('a bug'), 'invariantBroken'],
+])('a member that served and meets %s', (error, reason) => {
+  expect(reasonOf(diskFailure(error))).toBe(reason);
+});
+
+test('a member that has forgotten what it confirmed has an old copy of its data', () => {
+  const fatal = turnFailure(new LostEntriesError(46, 5));
+  expect(reasonOf(fatal)).toBe('badDataDir');
+  expect(fatal.error).toMatchObject({ message: expect.stringMatching(/entry 46, and its log ends at 5: .* old copy/) });
+});

@@ -1,0 +1,21 @@
+import { expect, it } from 'vitest';
+import type { ServerConfig } from '../../../server/config/config.js';
+import { exposuresOf } from '../../../server/wiring/security-warnings.js';
+import { parseEndpointUrl } from '../../../server/lib/endpoint-url.js';
+
+function told(url: string, hasUsers: boolean, requiresCallerCert = false): readonly string[] {
+  const clientTls = { requiresCallerCert } as ServerConfig['clientTls'];
+  return exposuresOf({ listenClientUrls: [parseEndpointUrl(url)], clientTls }, hasUsers);
+}
+
+it('a member says who else could use it, and nothing on loopback', () => {
+  expect(told('http://127.0.0.1:2379', false)).toEqual([]);
+  expect(told('http://0.0.0.0:2379', false)).toEqual([
+    'http://0.0.0.0:2379 has no TLS: others on the network can read passwords and data',
+    'http://0.0.0.0:2379 lets everybody in: see etcdctl auth enable',
+  ]);
+  expect(told('http://0.0.0.0:2379', true)).toHaveLength(1);
+  expect(told('https://0.0.0.0:2379', true)).toEqual([]);
+  expect(told('https://0.0.0.0:2379', false)).toHaveLength(1);
+  expect(told('https://0.0.0.0:2379', false, true)).toEqual([]);
+});

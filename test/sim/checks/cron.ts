@@ -1,0 +1,34 @@
+/** What the committed log holds of schedules. It is judged at the end: see ../checkers/cron-checker.ts. */
+import type { CronWrite } from '../../checkers/cron-record.js';
+import { WALL_START } from '../world/member-clock.js';
+import type { ReferenceEntry, ReferenceState } from './reference-state.js';
+import type { CronRecords } from '../world/workload-ports.js';
+
+/** Out of sight of those who read all keys, or sweep what stands behind their own: what they know of values is not so here. */
+export const CRON_NAMESPACE = '\0';
+const ROOT = `${CRON_NAMESPACE}cron/`;
+
+export class CronChecks implements CronRecords {
+  readonly writes: CronWrite[] = [];
+  readonly revisions = new Set<number>();
+  readonly isKey = (key: string): boolean => key.startsWith(ROOT);
+
+  constructor(reference: ReferenceState) {
+    reference.follow((entry) => this.#follow(entry));
+  }
+
+  #follow({ applied: { events }, atMs }: ReferenceEntry): void {
+    for (const { type, kv, revision } of events) {
+      if (!this.isKey(kv.key)) continue;
+      const end = kv.key.indexOf('/', ROOT.length);
+      this.revisions.add(revision.main);
+      this.writes.push({
+        schedule: kv.key.slice(ROOT.length, end),
+        revision: revision.main,
+        at: WALL_START + atMs,
+        key: kv.key.slice(end + 1),
+        value: type === 'put' ? kv.value : undefined,
+      });
+    }
+  }
+}

@@ -1,0 +1,16 @@
+/** Every configuration that may be in force, now or when all is sorted out. */
+import type { ConfState } from '../../../server/raft/types.js';
+import type { World } from '../world/world.js';
+
+/** The committed one, and those that stand behind it in anybody's log or are on their way into one. */
+export function possibleConfs({ checks, slots, running }: World): readonly ConfState[] {
+  const confs = [checks.reference.now.conf, ...running.map(({ running: { node } }) => node.core.conf)];
+  for (const { disk } of slots.values()) {
+    for (let { lastIndex: index } = disk.image; index > checks.committed.index; index -= 1) {
+      const entry = checks.entries.get({ index, term: disk.image.termAt(index) ?? 0 });
+      if (entry?.kind === 'conf') confs.push(entry.conf);
+    }
+  }
+  for (const { index, conf } of checks.confsSent) if (index > checks.committed.index) confs.push(conf);
+  return confs.filter(({ voters }) => voters.length > 0);
+}

@@ -1,0 +1,185 @@
+/**
+ * The state after each committed entry, from a state machine that no disk, no crash and no snapshot has ever touched:
+ * every entry of the committed log, in order, each once. What any member shows at an index must equal it.
+ */
+import { decodeCommand } from '../../../server/node/codec/command-codec.js';
+import { commandsIn } from '../../../server/node/codec/entry-batch.js';
+import type { ConfState, LogIndex, Term } from '../../../server/raft/types.js';
+import type { AuthView } from '../../../server/state/auth/auth-table.js';
+import type { Caller } from '../../../server/state/model/caller.js';
+import type { Command, Stamp } from '../../../server/state/model/command.js';
+import type { RevisionRecord } from '../../../server/state/mvcc/revision.js';
+import type { Applied, Event, MemberInfo, Revision } from '../../../server/state/model/result.js';
+import { StateMachine } from '../../../server/state/state-machine.js';
+import { StateRebuild } from '../../../server/state/state-rebuild.js';
+import type { MemberBootstrap } from '../../../server/storage/open-member-store.js';
+import type { WatchHistory } from '../../checkers/watch-record.js';
+import type { Committed } from './committed.js';
+import type { Entries } from './entries.js';
+import type { Report } from './check-report.js';
+import { describeAlarms, hashOfAuth, hashOfGrants, hashOfLeases, hashOfSessions, StateHash } from './state-hash.js';
+
+const COMPACTION_KEYS = 1000;
+
+export interface StatePoint {
+  readonly revision: number;
+  readonly compactedRevision: number;
+  readonly hash: number;
+  readonly leases: number;
+  readonly sessions: number;
+  readonly grants: number;
+  readonly auth: number;
+  readonly alarms: string;
+  /** The feature level. */
+  readonly level: number;
+  readonly conf: ConfState;
+}
+
+/** A command of the committed log, and what an untouched state machine made of it. */
+export interface ReferenceEntry {
+  readonly index: LogIndex;
+  readonly term: Term;
+  /** When anybody first knew it to be committed, in true ms. */
+  readonly atMs: number;
+  readonly command: Command;
+  /** Of a write of a session. */
+  readonly stamp: Stamp | undefined;
+  readonly caller: Caller;
+  readonly applied: Applied;
+  /** The state after it. */
+  readonly machine: StateMachine;
+}
+
+export function describeMembers(machine: StateMachine): string {
+  const texts = machine
+    .memberRecords()
+    .map(({ id, name, peerUrls, clientUrls }) => `m${id} ${name} ${peerUrls.join()} ${clientUrls.join()}`);
+  return texts.join('; ');
+}
+
+export class ReferenceState {
+  /** What the cluster begins with: its revision, and what other numbers an older cluster had come to. */
+  readonly first: { readonly revision: number; readonly counted: number };
+  readonly #committed: Committed;
+  readonly #entries: Entries;
+  readonly #report: Report;
+  #machine: StateMachine;
+  readonly #hash = new StateHash((revision) => this.recordOf(revision));
+  readonly #records = new Map<string, RevisionRecord>();
+  /** Place i: after index i. */
+  readonly #points: StatePoint[];
+  readonly #events: Event[] = [];
+  readonly #followers: ((entry: ReferenceEntry) => void)[] = [];
+
+  constructor(
+    parts: { readonly committed: Committed; readonly entries: Entries; readonly report: Report },
+    { conf, members, firstNumber = 1 }: MemberBootstrap,
+  ) {
+    this.#committed = parts.committed;
+    this.#entries = parts.entries;
+    this.#report = parts.report;
+    this.#machine = StateMachine.create({ members });
+    this.#points = [this.#point(conf)];
+    this.first = { revision: firstNumber, counted: firstNumber === 1 ? 0 : firstNumber };
+    if (firstNumber === 1) return;
+    this.#machine = countedOn(firstNumber, members);
+    this.#points.push(this.#point(conf));
+  }
+
+  /** Is told of every command of the log, in order, each once. */
+  follow(follower: (entry: ReferenceEntry) => void): void {
+    this.#followers.push(follower);
+  }
+
+  /** Applies everything that is committed by now: its followers hear of it at once. */
+  catchUp(): void {
+    this.at(this.#committed.index);
+  }
+
+  /** What the log has written there. */
+  recordOf({ main, sub }: Revision): RevisionRecord {
+    const record = this.#records.get(`${main}.${sub}`);
+    if (record === undefined) throw new Error(`the log has not written revision ${main}.${sub}`);
+    return record;
+  }
+
+  /** Of everything committed up to now. */
+  get now(): StatePoint {
+    return this.at(this.#committed.index);
+  }
+
+  /** As a text: those that were removed as well. */
+  get members(): string {
+    this.catchUp();
+    return describeMembers(this.#machine);
+  }
+
+  /** As of everything committed up to now. */
+  get auth(): AuthView {
+    this.catchUp();
+    return this.#machine.auth;
+  }
+
+  /** Everything that has happened up to now. */
+  get history(): WatchHistory {
+    const { compactedRevision } = this.now;
+    return { events: this.#events, compactedRevision };
+  }
+
+  /** Nothing beyond what is committed. */
+  at(index: LogIndex): StatePoint {
+    while (this.#points.length <= Math.min(index, this.#committed.index)) this.#applyNext();
+    const point = this.#points[Math.min(index, this.#points.length - 1)];
+    if (point === undefined) throw new Error('the reference has no first point');
+    return point;
+  }
+
+  #applyNext(): void {
+    const index = this.#points.length;
+    const before = this.at(index - 1);
+    const entry = this.#entries.get({ index, term: this.#committed.termAt(index) ?? 0 });
+    if (entry === undefined) {
+      this.#report('commit-durable', `entry ${index} is committed and was never durable anywhere`);
+      this.#points.push(before);
+      return;
+    }
+    for (const data of entry.data.length > 0 ? commandsIn(entry.data) : []) {
+      const { command, stamp, caller } = decodeCommand(data);
+      const applied = this.#machine.apply(command, entry.term, index, stamp, caller);
+      this.#hash.take(applied.events);
+      for (const write of applied.writes)
+        if (write.kind === 'putRevision') this.#records.set(`${write.revision.main}.${write.revision.sub}`, write);
+      const atMs = this.#committed.knownAtMs(index) ?? 0;
+      const machine = this.#machine;
+      const { term } = entry;
+      for (const follower of this.#followers) follower({ index, term, atMs, command, stamp, caller, applied, machine });
+      for (const event of applied.events) this.#events.push(event);
+      this.#machine.compactionStep(COMPACTION_KEYS);
+    }
+    this.#points.push(this.#point(entry.kind === 'conf' ? entry.conf : before.conf));
+  }
+
+  #point(conf: ConfState): StatePoint {
+    const { revision, compactedRevision, leases, sessions, grants, auth, alarms, level } = this.#machine;
+    return {
+      revision,
+      compactedRevision,
+      hash: this.#hash.value,
+      leases: hashOfLeases(leases),
+      sessions: hashOfSessions(sessions),
+      grants: hashOfGrants(grants),
+      auth: hashOfAuth(auth),
+      alarms: describeAlarms(alarms),
+      level,
+      conf,
+    };
+  }
+}
+
+/** What a cluster begins with that counts on from an older one. */
+function countedOn(number: number, members: readonly MemberInfo[]): StateMachine {
+  const rebuild = new StateRebuild({ revision: number, compactedRevision: number, members, level: 0 });
+  rebuild.addSessions([{ kind: 'sessionClock', clock: { timeMs: 0, lastId: number } }]);
+  rebuild.addGrants([{ kind: 'grantClock', clock: { lastPlace: number, lastToken: number, changes: number } }]);
+  return rebuild.finish();
+}

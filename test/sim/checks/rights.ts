@@ -1,0 +1,149 @@
+/**
+ * Rights: who was allowed what at each entry of the log, by a look at every permission that makes nothing of its own. An entry is refused
+ * for want of rights exactly where this says so, and nobody is answered a read that it might not make at any moment of the call.
+ */
+import type { Caller } from '../../../server/state/model/caller.js';
+import { MEMBER } from '../../../server/state/model/caller.js';
+import type { Permission } from '../../../server/state/model/auth-records.js';
+import type { Compare, RangeQuery, TxnCommand, TxnOp } from '../../../server/state/model/command.js';
+import type { KeyRange } from '../../../server/state/model/key-range.js';
+import type { StateMachine } from '../../../server/state/state-machine.js';
+import type { Report } from './check-report.js';
+import type { ReferenceEntry, ReferenceState } from './reference-state.js';
+
+/** What a user may do, in the words of its roles. */
+interface Held {
+  readonly isRoot: boolean;
+  readonly permissions: readonly Permission[];
+}
+
+/** As things stood after one change of users. */
+interface Standing {
+  readonly isEnabled: boolean;
+  readonly users: ReadonlyMap<Caller, Held>;
+}
+
+export type Judged = RangeQuery | TxnCommand | Exclude<TxnOp, TxnCommand>;
+
+const REFUSALS: ReadonlySet<string> = new Set(['PERMISSION_DENIED', 'USER_EMPTY', 'INVALID_AUTH_TOKEN']);
+
+export function isRightsRefusal(code: string): boolean {
+  return REFUSALS.has(code);
+}
+
+export class RightsChecks {
+  readonly #report: Report;
+  readonly #reference: ReferenceState;
+  /** After each change of users, in order. */
+  readonly #standings: Standing[] = [{ isEnabled: false, users: new Map() }];
+  readonly #counts = { allowed: 0, refused: 0 };
+
+  constructor(report: Report, reference: ReferenceState) {
+    this.#report = report;
+    this.#reference = reference;
+    reference.follow((entry) => this.#follow(entry));
+  }
+
+  get counts(): Readonly<Record<string, number>> {
+    const { allowed, refused } = this.#counts;
+    return {
+      'writes of users': allowed,
+      'writes of users refused': refused,
+      'changes of users': this.#standings.length - 1,
+    };
+  }
+
+  /** How often users have changed by now. */
+  get now(): number {
+    this.#reference.catchUp();
+    return this.#standings.length - 1;
+  }
+
+  /** Whether the caller might do that at some moment since then, and whether it might not. */
+  since(from: number, caller: Caller, asked: Judged): { readonly allowed: boolean; readonly refused: boolean } {
+    this.#reference.catchUp();
+    const answers = this.#standings.slice(from).map((standing) => mayDo(standing, caller, asked));
+    return { allowed: answers.includes(true), refused: answers.includes(false) };
+  }
+
+  #follow({ index, command, caller, applied, machine }: ReferenceEntry): void {
+    if (command.kind === 'changeAuth') this.#standings.push(standingOf(machine));
+    const isJudged = command.kind === 'put' || command.kind === 'deleteRange' || command.kind === 'txn';
+    const standing = this.#standings.at(-1);
+    if (!isJudged || caller === MEMBER || standing?.isEnabled !== true || hasLease(command)) return;
+    const allowed = mayDo(standing, caller, command);
+    const isRefused = !applied.outcome.ok && isRightsRefusal(applied.outcome.code);
+    this.#counts[allowed ? 'allowed' : 'refused'] += 1;
+    if (allowed !== isRefused) return;
+    const text = `entry ${index}, a ${command.kind} of caller ${caller}, ${allowed ? 'is refused' : 'takes effect'}`;
+    this.#report('rights-of-the-log', text);
+  }
+}
+
+function standingOf({ auth }: StateMachine): Standing {
+  const users = new Map<Caller, Held>();
+  for (const name of auth.users()) {
+    const user = auth.user(name);
+    if (user === undefined) continue;
+    const permissions = user.roles.flatMap((role) => auth.role(role)?.permissions ?? []);
+    users.set(user.login, { isRoot: user.roles.includes('root'), permissions });
+  }
+  return { isEnabled: auth.isEnabled, users };
+}
+
+function mayDo({ isEnabled, users }: Standing, caller: Caller, asked: Judged): boolean {
+  if (!isEnabled || caller === MEMBER) return true;
+  const held = users.get(caller);
+  if (held === undefined) return false;
+  return held.isRoot || allows(held.permissions, asked);
+}
+
+function allows(permissions: readonly Permission[], asked: Judged): boolean {
+  const may = (right: 'read' | 'write', range: KeyRange): boolean =>
+    isCovered(
+      range,
+      permissions.filter((known) => known.right === right || known.right === 'readWrite'),
+    );
+  switch (asked.kind) {
+    case 'range':
+      return may('read', asked);
+    case 'put': {
+      const key = { key: asked.key, rangeEnd: '' };
+      return may('write', key) && (!asked.prevKv || may('read', key));
+    }
+    case 'deleteRange':
+      return may('write', asked) && (!asked.prevKv || may('read', asked));
+    case 'fence':
+      return may('write', { key: asked.key, rangeEnd: '' });
+    case 'txn':
+      return (
+        asked.compares.every((compare: Compare) => may('read', compare)) &&
+        [...asked.success, ...asked.failure].every((op) => allows(permissions, op))
+      );
+  }
+}
+
+/** Wherever one permission ends within the range, another one has to go on. */
+function isCovered(range: KeyRange, permissions: readonly Permission[]): boolean {
+  const end = endOf(range);
+  const ends = permissions.map(endOf).filter((one) => one !== undefined && one > range.key && isBefore(one, end));
+  const holds = (key: string): boolean => permissions.some((one) => one.key <= key && isBefore(key, endOf(one)));
+  const isOpen = end === undefined && !permissions.some((one) => endOf(one) === undefined);
+  return !isOpen && [range.key, ...ends].every((key) => key !== undefined && holds(key));
+}
+
+/** Undefined: there is none. */
+function endOf({ key, rangeEnd }: KeyRange): string | undefined {
+  if (rangeEnd === '\0') return undefined;
+  return rangeEnd > key ? rangeEnd : `${key}\0`;
+}
+
+function isBefore(key: string, end: string | undefined): boolean {
+  return end === undefined || key < end;
+}
+
+/** What hangs on a lease decides as well, and is nothing that this check knows. */
+function hasLease(asked: Judged): boolean {
+  if (asked.kind === 'put') return asked.lease !== 0n;
+  return asked.kind === 'txn' && [...asked.success, ...asked.failure].some(hasLease);
+}

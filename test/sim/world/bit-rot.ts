@@ -1,0 +1,60 @@
+/** A disk that changes one bit of what it holds: the member that starts on it has to say so, and must not go on from there. */
+import { type ByteString, byteStringFrom } from '../../../server/lib/bytes.js';
+import type { Random } from '../../../server/lib/random.js';
+import { rebuildState } from '../../../server/node/apply/rebuild.js';
+import { decodeActive } from '../../../server/storage/codec/codec.js';
+import { logRange, metaKey, stateRange } from '../../../server/storage/codec/keys.js';
+import { openRecord } from '../../../server/storage/codec/record.js';
+import { openMemberStore } from '../../../server/storage/open-member-store.js';
+import { isDamage } from '../../../server/storage/storage-errors.js';
+import { pick, streamOf } from '../plan/draws.js';
+import type { Slot } from './life.js';
+import { MemberProcess } from './member-clock.js';
+import type { SimDisk } from './sim-disk.js';
+import { simEngine } from './sim-engine.js';
+import { CLUSTER_ID, type World } from './world.js';
+
+/** The member has ended and is given up for good: whatever comes of this start reaches nobody. */
+export function startOnRottenDisk(world: World, slot: Slot): void {
+  const { id, disk } = slot;
+  const random = streamOf(world.plan.seed, `bit rot ${id}`);
+  const key = drawRecord(disk, random);
+  if (key === undefined) return;
+  disk.rot(key, random);
+  world.trace.event(() => `m${id} starts once more, with a flipped bit under ${JSON.stringify(key)}`, Number(id), 14);
+  const process = new MemberProcess(world.time, { ran: () => undefined }, { rate: 1000, start: 0 });
+  const end = (checker: string | undefined, message: string): void => {
+    process.end();
+    if (checker !== undefined) world.report(checker, message);
+  };
+  process.run(() => {
+    readAll(slot, process).then(
+      () => end('damage-noticed', `m${id} takes a record with a flipped bit for a good one: ${JSON.stringify(key)}`),
+      (error: unknown) => end(isDamage(error) || disk.hasFailed ? undefined : 'start', `m${id}: ${String(error)}`),
+    );
+  });
+}
+
+async function readAll({ id, disk, identityFile }: Slot, process: MemberProcess): Promise<void> {
+  const store = await openMemberStore({
+    engine: simEngine(disk, process),
+    identityFile: identityFile.as(process, disk),
+    identity: { clusterId: CLUSTER_ID, memberId: id },
+    bootstrap: { conf: { voters: [], learners: [] }, members: [] },
+  });
+  await store.load();
+  await rebuildState(store);
+}
+
+/** One that a start needs: not what an older state has left behind. */
+function drawRecord(disk: SimDisk, random: Random): ByteString | undefined {
+  const own = Object.values(metaKey).map(byteStringFrom);
+  const active = disk.stored(byteStringFrom(metaKey.active));
+  if (active === undefined) return undefined;
+  const { generation, logStart } = decodeActive(openRecord(metaKey.active, active, 'the active generation'));
+  const ranges = [stateRange(generation), logRange(generation, logStart.index + 1)];
+  const keys = ranges.flatMap(({ gte, lt }) =>
+    disk.entries(byteStringFrom(gte), byteStringFrom(lt)).map(([key]) => key),
+  );
+  return pick(random, [...own, ...keys]);
+}

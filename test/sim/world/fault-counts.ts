@@ -1,0 +1,14 @@
+/** How often each fault really happened. */
+import { FAULT_KINDS, type FaultKind } from '../plan/plan-types.js';
+
+export class FaultCounts {
+  readonly #counts = new Map<FaultKind, number>(FAULT_KINDS.map((kind) => [kind, 0]));
+
+  add(kind: FaultKind): void {
+    this.#counts.set(kind, (this.#counts.get(kind) ?? 0) + 1);
+  }
+
+  all(): Readonly<Record<FaultKind, number>> {
+    return Object.fromEntries(this.#counts) as Record<FaultKind, number>;
+  }
+}

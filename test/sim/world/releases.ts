@@ -1,0 +1,95 @@
+/**
+ * Members of two releases in one cluster, updated and rolled back while it runs. A compaction stands for the command that
+ * only the newer one knows: an older member must never have to apply it.
+ */
+import type { Random } from '../../../server/lib/random.js';
+import { LEVEL_RAISED } from '../../../server/node/propose/cluster-level.js';
+import { type Features, FEATURES } from '../../../server/node/features.js';
+import type { NodeId } from '../../../server/raft/types.js';
+import type { Report } from '../checks/check-report.js';
+import { chance, streamOf } from '../plan/draws.js';
+import type { FaultCounts } from './fault-counts.js';
+import type { Life, Slot } from './life.js';
+import type { Plan } from '../plan/plan-types.js';
+import type { ReferenceState } from '../checks/reference-state.js';
+import type { Trace } from './trace.js';
+
+const OLD_LEVEL = 0;
+const NEW_LEVEL = 1;
+
+/** What there is to see of the world. */
+export interface ReleasesWorld {
+  readonly plan: Plan;
+  readonly slots: ReadonlyMap<NodeId, Slot>;
+  readonly checks: { readonly reference: ReferenceState };
+  readonly faults: FaultCounts;
+  readonly trace: Trace;
+  readonly report: Report;
+  readonly counts: { readonly boots: number };
+  readonly isFaulty: boolean;
+}
+
+export class Releases {
+  readonly #world: ReleasesWorld;
+  readonly #strength: number | undefined;
+
+  constructor(world: ReleasesWorld) {
+    this.#world = world;
+    this.#strength = world.plan.faults.releaseChange;
+    if (this.#strength === undefined) return;
+    const { report } = world;
+    const { reference } = world.checks;
+    reference.follow(({ index, command, machine }) => {
+      if (levelOf(command) <= machine.level) return;
+      report('level-before-use', `entry ${index} is a ${command.kind} at level ${machine.level}`);
+    });
+  }
+
+  /** Of a member that was never started. */
+  firstLevel(id: NodeId): number {
+    return this.#strength === undefined ? NEW_LEVEL : drawLevel(streamOf(this.#world.plan.seed, `release ${id}`));
+  }
+
+  /** A start is the moment at which an operator changes the release. */
+  atStart(slot: Slot): Features {
+    if (this.#strength === undefined) return FEATURES;
+    const random = streamOf(this.#world.plan.seed, `release ${slot.id} ${this.#world.counts.boots}`);
+    if (!this.#world.isFaulty) slot.level = NEW_LEVEL;
+    else if (chance(random, this.#strength)) {
+      const level = drawLevel(random);
+      if (level !== slot.level) this.#world.faults.add('releaseChange');
+      slot.level = level;
+    }
+    const { level } = slot;
+    this.#world.trace.event(() => `m${slot.id} has the release of level ${level}`, Number(slot.id), 11, level);
+    return { known: level, levelOf };
+  }
+
+  /** It was rolled back too late: its operator reads why it has stopped, and updates it. */
+  isTooOld({ slot, features }: Life, error: unknown): boolean {
+    const isRefusal = error instanceof Error && /feature level/.test(error.message);
+    if (features.known === NEW_LEVEL || !isRefusal) return false;
+    slot.level = NEW_LEVEL;
+    return true;
+  }
+
+  /** Counts anew, at the moment at which a leader raises the level, whether every member knows it. */
+  logged(id: NodeId, message: string): void {
+    if (this.#strength === undefined || message !== LEVEL_RAISED) return;
+    const { slots, report } = this.#world;
+    const conf = slots.get(id)?.life?.running?.node.core.conf;
+    for (const member of [...(conf?.voters ?? []), ...(conf?.learners ?? [])]) {
+      const known = slots.get(member)?.life?.features.known;
+      if (known !== NEW_LEVEL) report('level-known', `m${id} raises the level, m${member} knows ${known ?? 'nothing'}`);
+    }
+  }
+}
+
+/** Mostly the newer one: what it brings is used only while all members have it. */
+function drawLevel(random: Random): number {
+  return random.below(4) === 0 ? OLD_LEVEL : NEW_LEVEL;
+}
+
+function levelOf({ kind }: { readonly kind: string }): number {
+  return kind === 'compact' ? NEW_LEVEL : OLD_LEVEL;
+}
