@@ -9,6 +9,6 @@ POST    /locks/NAME             a lock for a script
 POST    /v3/...                 the JSON gateway of etcd
 ${paths.map((path) => `GET     ${path}`).join('\n')}
 
-docs/http.md describes them. etcd's clients speak gRPC with this port.
+docs/reference/http.md describes them. etcd's clients speak gRPC with this port.
 `;
 }

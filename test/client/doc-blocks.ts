@@ -13,12 +13,10 @@ export interface DocBlock {
 }
 
 export async function allDocuments(): Promise<readonly string[]> {
-  const pagesOf = async (folder: string): Promise<readonly string[]> =>
-    (await readdir(join(root, folder))).toSorted().map((page) => join(folder, page));
+  const pages = (await readdir(join(root, 'docs'), { recursive: true })).filter((page) => page.endsWith('.md'));
   const files = [
     ...['README.md', 'ARCHITECTURE.md', 'CONTRIBUTING.md', 'examples/README.md', 'client/README.md'],
-    ...(await pagesOf('docs')),
-    ...(await pagesOf('client/docs')),
+    ...pages.toSorted().map((page) => join('docs', page)),
   ];
   return files.map((file) => join(root, file));
 }

@@ -6,7 +6,7 @@ import { allDocuments, runnableBlocks } from './doc-blocks.js';
 
 describe('the documents', () => {
   it('have every error code, as the code knows it (npm run docs:errors)', async () => {
-    const page = await readFile(resolve(import.meta.dirname, '../../client/docs/errors.md'), 'utf8');
+    const page = await readFile(resolve(import.meta.dirname, '../../docs/reference/errors.md'), 'utf8');
     expect(page).toBe(errorReference());
   });
 

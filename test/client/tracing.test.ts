@@ -196,7 +196,7 @@ const watch: Fields<WatchTrace> = { kind: true, watch: true, revision: true };
 const history: Fields<HistoryChange> = { kind: true, revision: true, seenRevision: true };
 
 it('is listed in the documents, every field of every channel', async () => {
-  const page = await readFile(resolve(import.meta.dirname, '../../client/docs/tracing.md'), 'utf8');
+  const page = await readFile(resolve(import.meta.dirname, '../../docs/guides/tracing.md'), 'utf8');
   const rows = [...page.matchAll(/^\| `(?:tracing:)?(quorate:\w+)[^|]*\|[^|]*\|([^|]*)\|$/gm)];
   const listed = rows.map(([, name = '', fields = '']) => [
     name,

@@ -11,7 +11,7 @@ import { withReference } from '../../scripts/command-reference.js';
 describe('the page about quoratectl', () => {
   let page = '';
   beforeAll(async () => {
-    page = await readFile(resolve(import.meta.dirname, '../../docs/quoratectl.md'), 'utf8');
+    page = await readFile(resolve(import.meta.dirname, '../../docs/reference/quoratectl.md'), 'utf8');
   });
 
   it('has every command, as the command table knows it (npm run docs:commands)', () => {

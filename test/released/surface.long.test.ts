@@ -56,7 +56,7 @@ describe.runIf(requirePeer('quorate'))('the names of febb792a', () => {
   const released = readFileSync(releasedFile('febb792a', 'surface.txt'), 'utf8');
   const offered: Record<string, () => string[] | Promise<string[]>> = {
     entry: () => Object.keys(entries),
-    error: () => matches(read('client/docs/errors.md'), /^\| `(\w+)`/gm),
+    error: () => matches(read('docs/reference/errors.md'), /^\| `(\w+)`/gm),
     export: exportedNames,
     flag: flagsOf,
     'helm-value': () => Object.keys(parse(read('deploy/helm/quorate/values.yaml'))),

@@ -20,13 +20,13 @@ const run = promisify(execFile);
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const documents = [
   'README.md',
-  'docs/running.md',
-  'docs/http.md',
-  'docs/metrics.md',
-  'docs/quoratectl.md',
-  'docs/backup.md',
-  'docs/permissions.md',
-  'docs/security.md',
+  'docs/operations/configuration.md',
+  'docs/reference/http.md',
+  'docs/operations/monitoring.md',
+  'docs/reference/quoratectl.md',
+  'docs/operations/backup.md',
+  'docs/operations/authentication.md',
+  'docs/operations/security.md',
   'examples/README.md',
   'CONTRIBUTING.md',
 ];

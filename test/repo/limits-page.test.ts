@@ -1,4 +1,4 @@
-/** Every number in the tables of docs/limits.md equals the constant that enforces it. */
+/** Every number in the tables of docs/reference/limits.md equals the constant that enforces it. */
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { optionsSchema } from '../../server/config/config-options.js';
@@ -122,7 +122,7 @@ const expected: Record<string, () => number[]> = {
 };
 
 it('the limits page has one row for each limit, with the values of the constants', () => {
-  const rows = [...read('docs/limits.md').matchAll(/^\| (?!subject|-)(.+?) +\| (.+?) +\|/gm)];
+  const rows = [...read('docs/reference/limits.md').matchAll(/^\| (?!subject|-)(.+?) +\| (.+?) +\|/gm)];
   const documented = rows.map(([, subject, limit = '']) => [subject, numbersIn(limit)]);
   const enforced = Object.entries(expected).map(([subject, values]) => [subject, values()]);
   expect(Object.fromEntries(documented)).toEqual(Object.fromEntries(enforced));

@@ -43,7 +43,7 @@ podDisruptionBudget:
   enabled: true
 livenessProbe:
   enabled: true
-# For the Prometheus operator: it scrapes the members. See docs/metrics.md.
+# For the Prometheus operator: it scrapes the members. See docs/operations/monitoring.md.
 serviceMonitor:
   enabled: false
   labels: {} # those by which your Prometheus chooses
