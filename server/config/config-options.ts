@@ -134,6 +134,9 @@ export const optionsSchema = z.object({
   'storage-engine': word(['auto', 'rocksdb', 'classic-level'], 'must be auto, rocksdb or classic-level')
     .prefault('auto')
     .describe('rocksdb or classic-level; auto: rocksdb where its binding can load'),
+  'grpc-server': word(['builtin', 'grpc-js'], 'must be builtin or grpc-js')
+    .prefault('builtin')
+    .describe('gRPC server: builtin (faster) or grpc-js (@grpc/grpc-js)'),
   'log-level': word(['debug', 'info', 'warn', 'error'], 'must be debug, info, warn or error', etcdLevels)
     .prefault('info')
     .describe('least severity that is logged, to stderr'),

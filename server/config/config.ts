@@ -75,6 +75,8 @@ export interface ServerConfig {
   readonly quotaBackendBytes: number;
   /** auto: RocksDB where its binding can load, classic-level elsewhere. */
   readonly storageEngine: 'auto' | 'rocksdb' | 'classic-level';
+  /** The gRPC server that handles client and peer calls. Absent means `builtin`; `grpc-js` is `@grpc/grpc-js`. */
+  readonly grpcServer?: 'builtin' | 'grpc-js';
   readonly logLevel: 'debug' | 'info' | 'warn' | 'error';
   readonly enableReflection: boolean;
   readonly checkInvariants: boolean;
@@ -199,6 +201,7 @@ function configFrom(given: ReadonlyMap<OptionName, GivenValue>, earlier: readonl
     keptHistory: keptHistory(values),
     quotaBackendBytes: Math.max(values['quota-backend-bytes'], 0),
     storageEngine: values['storage-engine'],
+    grpcServer: values['grpc-server'],
     logLevel: values['log-level'],
     enableReflection: values['enable-reflection'],
     checkInvariants: values['check-invariants'],

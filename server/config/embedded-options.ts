@@ -9,7 +9,7 @@ const CLOCK_METHODS = ['now', 'wallTime', 'setTimer', 'defer'] as const satisfie
 const LOGGER_METHODS = ['debug', 'info', 'warn', 'error'] as const satisfies readonly (keyof Logger)[];
 
 /** Of fields that are made of one option in two ways. */
-const otherKinds: Readonly<Record<string, string>> = { authToken: 'object' } satisfies Partial<
+const otherKinds: Readonly<Record<string, string>> = { authToken: 'object', grpcServer: 'undefined' } satisfies Partial<
   Record<keyof ServerConfig, string>
 >;
 
@@ -20,7 +20,10 @@ export function checkServerConfig(given: unknown): void {
   const names = Object.keys(example);
   const unknown = Object.keys(given).filter((name) => !names.includes(name));
   const wrong = names.filter((name) => ![kindOf(example[name]), otherKinds[name]].includes(kindOf(given[name])));
+  const { grpcServer } = given;
+  const isUnknownServer = typeof grpcServer === 'string' && grpcServer !== 'builtin' && grpcServer !== 'grpc-js';
   throwIfAny([
+    ...(isUnknownServer ? [`grpcServer: ${inspect(grpcServer)}: must be builtin or grpc-js`] : []),
     ...unknown.map((name) => `${name} is no field of a configuration${suggestion(name, names)}`),
     ...wrong.map((name) => `${name}: ${inspect(given[name])}: must be of type ${kindOf(example[name])}`),
   ]);

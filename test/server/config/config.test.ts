@@ -54,6 +54,7 @@ describe('defaults', () => {
       watchProgressIntervalMs: 60_000,
       quotaBackendBytes: 0,
       storageEngine: 'auto',
+      grpcServer: 'builtin',
       logLevel: 'info',
       enableReflection: false,
       checkInvariants: false,
@@ -178,6 +179,7 @@ const goodValues: readonly GoodValue[] = [
   { flag: 'auto-compaction-retention', value: '1h30m', expected: { keptHistory: { ms: 5_400_000, revisions: 0 } } },
   { flag: 'quota-backend-bytes', value: '2000000000', expected: { quotaBackendBytes: 2_000_000_000 } },
   { flag: 'storage-engine', value: 'classic-level', expected: { storageEngine: 'classic-level' } },
+  { flag: 'grpc-server', value: 'grpc-js', expected: { grpcServer: 'grpc-js' } },
   { flag: 'log-level', value: 'debug', expected: { logLevel: 'debug' } },
   { flag: 'enable-reflection', value: 'true', expected: { enableReflection: true } },
   { flag: 'check-invariants', value: 'false', expected: { checkInvariants: false } },
@@ -197,6 +199,12 @@ describe('good values', () => {
 
   it.each(goodValues)('a member starts with --$flag $value', ({ flag, value }) => {
     expect(() => checkServerConfig(configOf([`--${flag}=${value}`]))).not.toThrow();
+  });
+
+  it('a ServerConfig may omit grpcServer, but may not name an unknown server', () => {
+    const older = Object.fromEntries(Object.entries(createConfig()).filter(([field]) => field !== 'grpcServer'));
+    expect(() => checkServerConfig(older)).not.toThrow();
+    expect(() => checkServerConfig({ ...older, grpcServer: 'node' })).toThrow('must be builtin or grpc-js');
   });
 
   it('a switch needs no value, a flag may stand apart from its value', () => {
@@ -298,6 +306,7 @@ const badValues: readonly (readonly [flag: string, value: string, complaint: str
   ['quota-backend-bytes', '2G', 'must be an integer from -9007199254740991 to 9007199254740991'],
   ['quota-backend-bytes', '99999999999999999999', 'must be an integer from -9007199254740991'],
   ['storage-engine', 'leveldb', 'must be auto, rocksdb or classic-level'],
+  ['grpc-server', 'node', 'must be builtin or grpc-js'],
   ['log-level', 'trace', 'must be debug, info, warn or error'],
   ['enable-reflection', 'yes', 'must be true or false'],
   ['check-invariants', '1', 'must be true or false'],
