@@ -26,6 +26,9 @@ export function crcTables(polynomial: number): CrcTables {
   return tables;
 }
 
+/** Tables for the CRC-32 of zlib and PNG. */
+export const CRC32 = crcTables(0xedb8_8320);
+
 /** The state after one more byte. */
 export function crcWith(tables: CrcTables, state: number, byte: number): number {
   return (tables[(state ^ byte) & 0xff] ?? 0) ^ (state >>> 8);

@@ -15,10 +15,9 @@ import type {
   RangeQuery,
   TxnCommand,
 } from '../state/model/command.js';
-import { keyQuery } from '../state/key-query.js';
 import type { HashCursor } from '../state/mvcc/hash-cursor.js';
 import { isReadOnlyTxn, isSerializableTxn } from '../state/read-only-txn.js';
-import type { MemberInfo, UnreadKeyValue } from '../state/model/result.js';
+import type { MemberInfo } from '../state/model/result.js';
 import type { MemberStore } from '../storage/member-store.js';
 import type { WatchLoad } from '../watch/watch-hub.js';
 import type { WatchLimits } from '../watch/watch-limits.js';
@@ -45,12 +44,10 @@ import type {
   WatchStream,
 } from './member.js';
 import { RangeReader } from './range-reader.js';
-import { ReadAhead } from './maintenance/value-prefetch.js';
 import type { RaftNode } from '../node/raft-node.js';
-import { partsOf } from '../node/apply/value-reader.js';
 import { BusyFolders, type FolderLoad } from '../stats/hot-prefixes.js';
 import { firstKeyOf } from './first-key.js';
-import { cursorOf, errorOf, type Maybe, Requests, resultOf } from './requests.js';
+import { cursorOf, errorOf, Requests, resultOf } from './requests.js';
 import { WatchFeeder } from './watch/watch-feeder.js';
 
 /** It reads all history. Whoever asks may lose patience sooner. */
@@ -94,7 +91,6 @@ export class KvMember implements Member, WatchSource {
     this.#clock = clock;
     this.ranges = new RangeReader(node, store, clock, heap);
     this.#folders = new BusyFolders(clock);
-    new ReadAhead({ node, store, clock, heap });
     this.#watches = new WatchFeeder(node, store, clock, { limits: watchLimits, heap });
     this.#requests = new Requests(node, clock, clusterId);
     this.#answers = new Answers(node, this.ranges, (revision) => this.header(revision));
@@ -116,23 +112,10 @@ export class KvMember implements Member, WatchSource {
     if (!isRead) return this.#requests.propose(command, options, (applied) => this.#answers.txn(applied));
     return this.#requests.read(command, isSerializableTxn(command) ? SERIALIZABLE : LINEARIZABLE, options, () => {
       this.#requests.assertQuick(command);
-      return this.#readTxn(command);
+      const applied = this.#node.machine.readTxn(command);
+      if (!applied.outcome.ok) throw errorOf(applied.outcome);
+      return this.#answers.txn(applied);
     });
-  }
-
-  /** Values that it compares are read before, where they are on the disk only. */
-  #readTxn(command: TxnCommand): Maybe<TxnAnswer> {
-    const unread = this.#node.machine.unreadValuesOf(command);
-    if (unread.length > 0) return this.#readValues(unread).then(() => this.#readTxn(command));
-    const applied = this.#node.machine.readTxn(command);
-    if (!applied.outcome.ok) throw errorOf(applied.outcome);
-    return this.#answers.txn(applied);
-  }
-
-  async #readValues(unread: readonly UnreadKeyValue[]): Promise<void> {
-    const read = async ({ key }: UnreadKeyValue) =>
-      this.ranges.read(cursorOf(this.#node.machine.openRange(keyQuery(key))));
-    for (const part of partsOf(unread)) await Promise.all(part.map(read));
   }
 
   range(query: RangeQuery, options?: RequestOptions): Promise<RangeAnswer> {

@@ -87,14 +87,8 @@ export class RangeReader {
       if (this.#node.machine !== machine || !this.#node.isServing) {
         throw new QuorateError('LEADER_CHANGED', 'a snapshot replaced the state under this read');
       }
-      let bytes = 0;
-      for (const record of part) {
-        // Those of the keys of the moment have their room in memory, and all who read them share it.
-        const kept = record && machine.keepValue(record);
-        records.push(record && kept ? { ...record, kv: kept } : record);
-        if (kept === undefined) bytes += record?.kv.value.length ?? 0;
-      }
-      count(bytes);
+      records.push(...part);
+      count(part.reduce((bytes, record) => bytes + (record?.kv.value.length ?? 0), 0));
     }
     cursor.supply(records);
   }

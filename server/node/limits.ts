@@ -45,8 +45,6 @@ export const LIMITS = {
   stateDoubtMs: 30_000,
   /** Revision records read in one slice while the state is rebuilt. */
   rebuildSliceRecords: 2_000,
-  /** Larger values stay on the disk at a start until somebody needs them. */
-  rebuiltValueBytesMax: 4_096,
   /** Keys that one slice of a compaction looks at. */
   compactionSliceKeys: 1_000,
   /** A deletion of more keys is prepared in slices of so many. */
@@ -56,8 +54,6 @@ export const LIMITS = {
   /** Bytes of old versions that reads fetch from the disk: one read, and all at a time. */
   fetchedBytesMax: 128 * 1024 * 1024,
   fetchedBytesTogetherMax: 256 * 1024 * 1024,
-  /** Values that were left on the disk, read in one go: no more once they have so many bytes. */
-  fetchedPartBytes: 256 * 1024,
   /** Old versions fetched in one go. Each may be as large as a request. */
   fetchedVersions: 64,
   /** Above it the older half of the log goes even if a follower that is on its way still needs it. */

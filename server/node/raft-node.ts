@@ -101,9 +101,6 @@ export class RaftNode implements PeerReceiver {
       knownLevel: this.#features.known,
       publish: (events) => this.#listeners.forEach(({ applied }) => applied(events)),
       changes: this.stateListeners,
-      isCurrent: (machine) => this.isServing && this.machine === machine,
-      resume: () => this.#turns.ask(),
-      failed: (error) => this.#stopFor(diskFailure(error)),
     });
     // The answer to a follower takes two round trips: asked anew any sooner, a leader far away would never be heard.
     this.#reads = new Reads(this.#raft, options.electionMs);
@@ -363,7 +360,7 @@ export class RaftNode implements PeerReceiver {
   }
 
   get #canApply(): boolean {
-    return !this.#isReloading && !this.#lane.isFull && this.#applier.readingSince === undefined;
+    return !this.#isReloading && !this.#lane.isFull;
   }
 
   /** See ready.ts: send, save, apply, answer. */
@@ -436,7 +433,7 @@ export class RaftNode implements PeerReceiver {
 
   #tick(ticks: number, now: number): void {
     for (let tick = ticks; tick > 0; tick -= 1) this.#raft.tick();
-    this.#housekeeping.checkDisk(now, this.#applier.readingSince);
+    this.#housekeeping.checkDisk(now);
     this.#proposals.expire(now);
     this.#placement.tick(now);
     this.#reads.tick(now);

@@ -34,27 +34,23 @@ import type { LeaseView } from './lease/lease-table.js';
 import { MemberTable } from './members.js';
 import { Compaction, type CompactionSlice } from './mvcc/compaction.js';
 import { HashCursor } from './mvcc/hash-cursor.js';
-import { wholeOf } from './model/held-value.js';
 import type { Pin } from './mvcc/pins.js';
-import { PreparedDeletion } from './mvcc/prepared-deletion.js';
+import { PreparedDeletion } from './prepared-deletion.js';
 import { RANGE_SLICE_KEYS, RangeCursor } from './mvcc/range-cursor.js';
-import { afterAllOf, type RevisionRecord } from './mvcc/revision.js';
+import { afterAllOf } from './mvcc/revision.js';
 import { type PreparedKeys, RevisionWriter } from './mvcc/revision-writer.js';
 import { Store } from './mvcc/store.js';
 import { comparedKeys, decidePath, executePath, validateDeleteRange, validatePath, validatePut } from './mvcc/txn.js';
-import { type IsTold, unreadFrom, type UnreadSlice, unreadValuesOf } from './mvcc/unread-values.js';
 import { isReadOnlyTxn } from './read-only-txn.js';
 import { type Refusal, refuse } from './model/refusal.js';
 import type {
   Applied,
   CommandResult,
   Event,
-  KeyValue,
   MemberInfo,
   MemberRecord,
   Revision,
   StateWrite,
-  UnreadKeyValue,
 } from './model/result.js';
 import { checkAge } from './session/reply-age.js';
 import { isSessionOutcome } from './session/session-outcome.js';
@@ -117,31 +113,6 @@ export class StateMachine {
   /** What the keys of the moment take of it. */
   get liveBytes(): number {
     return this.#store.liveBytes;
-  }
-
-  /** Values of the keys of the moment that are on the disk only: they come into memory with the first who needs them. */
-  get unreadBytes(): number {
-    return this.#store.unreadBytes;
-  }
-
-  /** What they will take of the heap. */
-  get unreadHeapBytes(): number {
-    return this.#store.unreadHeapBytes;
-  }
-
-  /** What `command` looks at of them, or ends before watchers. It is applied once keepValue() was given each, and readTxn likewise. */
-  unreadValuesOf(command: Command, isTold: IsTold = () => false): readonly UnreadKeyValue[] {
-    return this.unreadBytes === 0 ? [] : unreadValuesOf(this.#store, command, isTold, this.#prepared(command));
-  }
-
-  /** For whoever goes through all keys, from '' on. */
-  unreadFrom(from: ByteString, maxKeys: number): UnreadSlice {
-    return unreadFrom(this.#store, from, maxKeys);
-  }
-
-  /** Takes what the disk has of a key. If that is the key of the moment, its value is in memory from now on, and it is returned. */
-  keepValue(record: RevisionRecord): KeyValue | undefined {
-    return this.#store.keepValue(record);
   }
 
   /** Keys that exist, and those that were deleted and whose history is kept. */
@@ -355,7 +326,7 @@ export class StateMachine {
     if (refusal !== undefined) return this.#refused(refusal);
     const writer = new RevisionWriter(this.#store, 'delete');
     const prevKv = writer.put(command);
-    return this.#applied({ kind: 'put', prevKv: command.prevKv && prevKv ? wholeOf(prevKv) : undefined }, writer);
+    return this.#applied({ kind: 'put', prevKv: command.prevKv ? prevKv : undefined }, writer);
   }
 
   #applyDeleteRange(command: DeleteRangeCommand): Applied {
@@ -364,7 +335,7 @@ export class StateMachine {
     if (refusal !== undefined) return this.#refused(refusal);
     const writer = new RevisionWriter(this.#store, 'delete', prepared);
     const deleted = writer.deleteRange(command);
-    const prevKvs = command.prevKv ? deleted.map(wholeOf) : [];
+    const prevKvs = command.prevKv ? deleted : [];
     return this.#applied({ kind: 'deleteRange', deleted: deleted.length, prevKvs }, writer);
   }
 

@@ -6,7 +6,7 @@ import { AuthTable } from './auth/auth-table.js';
 import type { Alarm } from './model/command.js';
 import type { GrantRecord } from './grant/grant-table.js';
 import { KeyHistory } from './mvcc/key-history.js';
-import type { HeldRecord } from './mvcc/revision.js';
+import type { RevisionRecord } from './mvcc/revision.js';
 import { tombstone } from './mvcc/revision-writer.js';
 import { Store, type StorePoint } from './mvcc/store.js';
 import type { LeaseInfo, MemberRecord } from './model/result.js';
@@ -30,7 +30,7 @@ export class StateRebuild {
   }
 
   /** All records on disk, ascending by revision; those that a compaction had not yet removed do no harm. */
-  add(records: readonly HeldRecord[]): void {
+  add(records: readonly RevisionRecord[]): void {
     for (const record of records) this.#addOne(record);
   }
 
@@ -78,7 +78,7 @@ export class StateRebuild {
     });
   }
 
-  #addOne({ revision: { main, sub }, tombstone: isTombstone, kv }: HeldRecord): void {
+  #addOne({ revision: { main, sub }, tombstone: isTombstone, kv }: RevisionRecord): void {
     const isNext = main > this.#lastMain || (main === this.#lastMain && sub > this.#lastSub);
     assert(isNext, 'records out of order', { main, sub });
     assert(main <= this.#store.revision, 'a record beyond the store revision', {

@@ -7,7 +7,6 @@ import type { DeleteCause, KeyValue, LeaseInfo, MemberRecord, Revision, StateWri
 import type { AuthRecord } from '../state/model/auth-records.js';
 import type { Alarm } from '../state/model/command.js';
 import type { GrantRecord } from '../state/grant/grant-table.js';
-import type { HeldRecord } from '../state/mvcc/revision.js';
 import type { SessionRecord } from '../state/session/session-table.js';
 import type { EntryEnd, StateSums } from './state-hash.js';
 import type { Pause } from './engine/engine.js';
@@ -77,8 +76,6 @@ export interface StateRecords {
    * StorageCorruptionError on a damaged record and on a missing one: after the compacted revision there are no gaps.
    */
   nextRevisions(maxRecords: number): Promise<readonly StoredRevision[]>;
-  /** As nextRevisions, but values of more than `valueBytesMax` bytes are left on the disk. */
-  nextHeld(maxRecords: number, valueBytesMax: number): Promise<readonly HeldRecord[]>;
   /** The leases, up to `maxRecords` at a time; empty only at the end. They come after the last revision. */
   nextLeases(maxRecords: number): Promise<readonly LeaseInfo[]>;
   /** All of sessions, after the last lease: each one before its replies. As many at a time; empty only at the end. */
@@ -132,7 +129,7 @@ export interface MemberStore {
   save(batch: SaveBatch, options: { readonly sync: boolean }): Promise<void>;
   /** Opens the replicated state for a rebuild. */
   openState(): Promise<StateRecords>;
-  /** Values of older revisions, and those that a start has left on the disk; undefined for one that a compaction has removed. Positional. */
+  /** Values of older revisions; undefined for one that a compaction has removed. Positional. */
   readRevisions(revisions: readonly Revision[]): Promise<readonly (StoredRevision | undefined)[]>;
   /**
    * Every revision record up to and including main revision `upTo`, ascending, at the moment of the call. With `from`,

@@ -7,10 +7,9 @@ import type { LeaseInfo, MemberRecord, Revision } from '../state/model/result.js
 import type { AuthRecord } from '../state/model/auth-records.js';
 import type { Alarm } from '../state/model/command.js';
 import type { GrantRecord } from '../state/grant/grant-table.js';
-import type { HeldRecord } from '../state/mvcc/revision.js';
 import type { SessionRecord } from '../state/session/session-table.js';
 import { decodeApplied, decodeLease, decodeMember, decodeNumber, decodeStored } from './codec/codec.js';
-import { decodeRevision, decodeUnread } from './codec/revision-codec.js';
+import { decodeRevision } from './codec/revision-codec.js';
 import type { EngineIterator, Pair } from './engine/engine.js';
 import { decodeAlarmRecord } from './codec/alarm-records.js';
 import { decodeAuthRecord } from './codec/auth-records.js';
@@ -52,13 +51,6 @@ export function unpacked({ revision, record }: PackedRevision): StoredRevision {
     throw new StorageCorruptionError(`${nameOf(revision)} is corrupt: it says it is ${kv.modRevision}`);
   }
   return cause === undefined ? { revision, tombstone, kv } : { revision, tombstone, kv, cause };
-}
-
-function held(packed: PackedRevision, valueBytesMax: number): HeldRecord {
-  const { revision, record } = packed;
-  if (record.length <= valueBytesMax) return unpacked(packed);
-  const kv = decodeUnread(record.subarray(CRC_BYTES), revision.sub, valueBytesMax);
-  return kv?.modRevision === revision.main ? { revision, tombstone: false, kv } : unpacked(packed);
 }
 
 function decodedRevision(revision: Revision, record: Buffer): Omit<StoredRevision, 'revision'> {
@@ -132,10 +124,6 @@ export class StateScan implements StateRecords {
 
   async nextRevisions(maxRecords: number): Promise<readonly StoredRevision[]> {
     return (await this.nextPacked(maxRecords)).map(unpacked);
-  }
-
-  async nextHeld(maxRecords: number, valueBytesMax: number): Promise<readonly HeldRecord[]> {
-    return (await this.nextPacked(maxRecords)).map((packed) => held(packed, valueBytesMax));
   }
 
   /** As nextRevisions, for whoever does not look into them. `isChecked` false: somebody reads the same records once more. */

@@ -3,7 +3,6 @@
  * made of it, such as its bytes on the wire, is made once: with() makes the longer run for the first who asks, and the
  * others get that one.
  */
-import { valueBytesOf } from '../state/model/held-value.js';
 import type { Event } from '../state/model/result.js';
 
 export class EventRun {
@@ -57,6 +56,6 @@ export class EventRun {
 const EVENT_OVERHEAD_BYTES = 96;
 
 export function bytesOf({ kv, prevKv }: Event, withPrevKv: boolean): number {
-  const before = withPrevKv && prevKv !== undefined ? prevKv.key.length + valueBytesOf(prevKv) : 0;
+  const before = withPrevKv && prevKv !== undefined ? prevKv.key.length + prevKv.value.length : 0;
   return EVENT_OVERHEAD_BYTES + kv.key.length + kv.value.length + before;
 }

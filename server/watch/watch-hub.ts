@@ -6,9 +6,7 @@
  * Invariant: for every watcher, what it wanted below its position is in its stream once, and nothing from there on.
  */
 import { assert } from '../lib/assert.js';
-import type { ByteString } from '../lib/bytes.js';
 import { isFull, type MeasuredHeap } from '../lib/heap-room.js';
-import { isInMemory } from '../state/model/held-value.js';
 import type { Event } from '../state/model/result.js';
 import { EventRun } from './event-run.js';
 import { RecentEvents } from './recent-events.js';
@@ -105,15 +103,6 @@ export class WatchHub {
     return stream;
   }
 
-  /** Whether anybody is told what this key was before. Then that must be in memory when an event is published. */
-  tellsPrevKv(key: ByteString): boolean {
-    let isTold = false;
-    this.#index.forEachOf(key, ({ spec }) => {
-      isTold ||= spec.prevKv;
-    });
-    return isTold;
-  }
-
   /** The events of one applied entry: whole revisions, each one higher than the last. */
   publish(events: readonly Event[]): void {
     for (let at = 0; at < events.length; ) {
@@ -183,10 +172,6 @@ export class WatchHub {
   feedRecent(from: number): boolean {
     if (from < this.#recent.first) return false;
     const { events, to } = this.#recent.slice(from);
-    const partial = events.filter(({ prevKv }) => prevKv !== undefined && !isInMemory(prevKv));
-    // Where somebody was told at once what a key was before, that is in memory, and by now it may be nowhere else.
-    const isMissed = partial.length > 0 && this.wantsPrevKv(from, to);
-    if (isMissed && partial.some(({ kv }) => this.tellsPrevKv(kv.key))) return false;
     this.feed(from, to, events);
     return true;
   }

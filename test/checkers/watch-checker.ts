@@ -2,7 +2,6 @@
  * Holds what watchers were told against the full history: ordered, unique, reliable, atomic, resumable, bookmarkable,
  * filtered, the key before, the key's creation; and that the answers around the events stand in their places.
  */
-import { wholeOf } from '../../server/state/model/held-value.js';
 import type { Event, KeyValue } from '../../server/state/model/result.js';
 import type { WatchSpec } from '../../server/watch/watch-output.js';
 import type { WatchHistory, WatchProperty, WatchRecord, WatchSaid, WatchViolation } from './watch-record.js';
@@ -183,7 +182,7 @@ class RecordCheck {
   #checkPrevKv(event: Event): void {
     const place = placeOf(event);
     if (!this.#record.spec.prevKv) return;
-    const prevKv = event.prevKv && wholeOf(event.prevKv);
+    const prevKv = event.prevKv;
     const before = this.#index.before(event);
     const mayLack = before === undefined || event.revision.main - 1 < this.#compactedRevision;
     if (prevKv === undefined ? !mayLack : before === undefined || !isSameKeyValue(prevKv, before)) {

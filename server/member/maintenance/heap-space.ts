@@ -63,9 +63,7 @@ export class HeapSpace {
     this.#machine = machine;
     if (measured !== undefined && measured !== this.#measured) {
       this.#measured = measured;
-      // What is still on the disk comes into memory with the first who reads it.
-      const usedBytes = measured.usedBytes + machine.unreadHeapBytes;
-      if (isOfOne) this.#heap = { ...measured, usedBytes, stateBytes: stateBytes(machine) };
+      if (isOfOne) this.#heap = { ...measured, stateBytes: stateBytes(machine) };
     }
     const isFull = this.share >= (this.#fullLooks > 0 ? ENOUGH : 1);
     this.#fullLooks = isFull ? this.#fullLooks + 1 : 0;

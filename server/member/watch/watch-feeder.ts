@@ -30,7 +30,6 @@ export class WatchFeeder {
       (events) => this.#hub.publish(events),
       () => this.#hub.reload(node.machine.revision),
     );
-    node.stateListeners.isTold = (key) => this.#hub.tellsPrevKv(key);
     node.stateListeners.onAuth(() => {
       for (const stream of this.#hub.streams) stream.checkRights();
     });

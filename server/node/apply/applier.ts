@@ -18,9 +18,8 @@ import type { NodeOptions } from '../options.js';
 import type { Proposals } from '../propose/proposals.js';
 import type { SaveLane } from '../persist/save-queue.js';
 import type { StateListeners } from './state-listeners.js';
-import { ValueReader, type ValueReaderParts } from './value-reader.js';
 
-export interface ApplierParts extends ValueReaderParts {
+export interface ApplierParts {
   readonly raft: Raft;
   readonly lane: SaveLane;
   readonly proposals: Proposals;
@@ -31,14 +30,13 @@ export interface ApplierParts extends ValueReaderParts {
   readonly leases: Pick<Leases, 'applied'>;
   /** Events of one revision, in order. */
   readonly publish: (events: readonly Event[]) => void;
-  readonly changes: Pick<StateListeners, 'applied' | 'grantsChanged' | 'authChanged' | 'isTold'>;
+  readonly changes: Pick<StateListeners, 'applied' | 'grantsChanged' | 'authChanged'>;
   readonly options: Pick<NodeOptions, 'deletionSliceKeys'>;
   readonly observer?: NodeObserver | undefined;
 }
 
 export class Applier {
   readonly #parts: ApplierParts;
-  readonly #values: ValueReader;
   #machine: StateMachine;
   #point: AppliedPoint;
   #lastIndex: LogIndex;
@@ -52,7 +50,6 @@ export class Applier {
     this.#point = point;
     this.#lastIndex = point.index;
     this.#parts = parts;
-    this.#values = new ValueReader(parts);
     this.#removedRevision = machine.removedRevision;
   }
 
@@ -72,18 +69,13 @@ export class Applier {
     return this.#removedRevision;
   }
 
-  /** From when on the disk could have answered with values that the next entry needs; undefined when it needs none. */
-  get readingSince(): number | undefined {
-    return this.#values.since;
-  }
-
-  /** Stops early when the disk is behind or must be asked first, and at a large deletion; the core hands out the rest again. */
+  /** Stops early when the disk is behind and at a large deletion; the core hands out the rest again. */
   apply(entries: readonly Entry[]): void {
     const { raft, lane } = this.#parts;
     const before = this.#point;
     for (const entry of entries) {
       const commands = this.#takeCommands(entry);
-      if (this.#mustPrepare(commands) || lane.isFull || this.#mustRead(commands)) {
+      if (this.#mustPrepare(commands) || lane.isFull) {
         this.#waiting = { index: entry.index, commands };
         break;
       }
@@ -107,7 +99,6 @@ export class Applier {
 
   /** A snapshot became the state: `machine` was rebuilt from it. */
   replace(machine: StateMachine, point: Omit<AppliedPoint, 'revision' | 'level'>): void {
-    this.#values.giveUp();
     this.#waiting = undefined;
     this.#machine = machine;
     this.#point = { ...point, revision: machine.revision, level: machine.level };
@@ -141,15 +132,6 @@ export class Applier {
     const command = commands[0]?.command;
     if (command === undefined || command.kind === 'put') return false;
     return this.#machine.prepareDeletion(command, this.#parts.options.deletionSliceKeys ?? LIMITS.deletionSliceKeys);
-  }
-
-  /** Whether values that the entry looks at are on the disk only. They are on their way then. */
-  #mustRead(commands: readonly LoggedCommand[]): boolean {
-    if (this.#machine.unreadBytes === 0) return false;
-    const { isTold } = this.#parts.changes;
-    const unread = new Set(commands.flatMap(({ command }) => this.#machine.unreadValuesOf(command, isTold)));
-    if (unread.size > 0) this.#values.start(this.#machine, unread);
-    return unread.size > 0;
   }
 
   #applyCommand(entry: Entry, { id, command, stamp, caller }: LoggedCommand): void {

@@ -8,14 +8,12 @@ import { LIMITS } from '../limits.js';
 export interface RebuildOptions {
   /** Where the state comes into. */
   readonly heap?: MeasuredHeap;
-  /** Larger values stay on the disk until somebody needs them. */
-  readonly valueBytesMax?: number;
 }
 
 /** Rejects with HeapError when the state does not fit into memory. */
 export async function rebuildState(
   store: MemberStore,
-  { heap, valueBytesMax = LIMITS.rebuiltValueBytesMax }: RebuildOptions = {},
+  { heap }: RebuildOptions = {},
 ): Promise<StateMachine> {
   const records = await store.openState();
   const inSlices = async <T>(
@@ -34,7 +32,7 @@ export async function rebuildState(
     const { revision, level } = applied;
     const rebuild = new StateRebuild({ revision, level, compactedRevision, members });
     await inSlices(
-      (most) => records.nextHeld(most, valueBytesMax),
+      (most) => records.nextRevisions(most),
       (slice) => rebuild.add(slice),
     );
     await inSlices(

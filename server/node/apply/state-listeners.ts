@@ -2,7 +2,6 @@
 import type { ByteString } from '../../lib/bytes.js';
 import type { Caller } from '../../state/model/caller.js';
 import type { Command } from '../../state/model/command.js';
-import type { IsTold } from '../../state/mvcc/unread-values.js';
 import type { Applied } from '../../state/model/result.js';
 
 type AppliedListener = (command: Command, applied: Applied, caller: Caller) => void;
@@ -11,8 +10,6 @@ export class StateListeners {
   readonly #byName = new Map<ByteString, Set<() => void>>();
   readonly #onAuth = new Set<() => void>();
   readonly #onApplied = new Map<Command['kind'], AppliedListener>();
-  /** Whether somebody is told what a key was before a change: a watcher that wants to know. */
-  isTold: IsTold = () => false;
 
   /** When the holders or waiters of a name are others. Returns how to stop. */
   onGrants(name: ByteString, listener: () => void): () => void {

@@ -25,12 +25,12 @@ export class Housekeeping {
   }
 
   /**
-   * Heartbeats must not keep a leader in office whose disk no longer takes its entries, or does not answer what the next one needs.
+   * Heartbeats must not keep a leader in office whose disk no longer takes its entries.
    * What counts is how long it had been waiting at the last check: after a pause of the process its answer is there, and is heard next.
    */
-  checkDisk(now: number, readingSince: number | undefined): void {
+  checkDisk(now: number): void {
     const { raft, lane, options, logger } = this.#parts;
-    const waitingMs = this.#checkedAt - Math.min(lane.writingSince ?? now, readingSince ?? now);
+    const waitingMs = this.#checkedAt - (lane.writingSince ?? now);
     this.#checkedAt = now;
     if (waitingMs < options.electionMs + lane.allowedMs || raft.role !== 'leader') return;
     logger.warn('disk too slow to lead', { waitingMs: Math.round(waitingMs) });

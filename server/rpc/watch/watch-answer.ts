@@ -8,7 +8,6 @@ import { Event as WireEvent, Event_DeleteCause, Event_EventType } from '@quorate
 import { WatchResponse } from '@quorate/proto/etcd/watch.js';
 import { isWatchFault } from '../../member/member.js';
 import type { Header, WatchBatch, WatchFault, WatchOutput, WatchRefusal, WatchSpec } from '../../member/member.js';
-import { wholeOf } from '../../state/model/held-value.js';
 import type { DeleteCause, Event } from '../../state/model/result.js';
 import { encodeWith } from '../framing/codec.js';
 import { wireErrors } from '../call/errors.js';
@@ -144,7 +143,7 @@ function eventToWire({ type, kv, prevKv, cause }: Event, withPrevKv: boolean): W
   return {
     type: type === 'put' ? Event_EventType.PUT : Event_EventType.DELETE,
     kv: keyValueToWire(kv),
-    prevKv: withPrevKv && prevKv !== undefined ? keyValueToWire(wholeOf(prevKv)) : undefined,
+    prevKv: withPrevKv && prevKv !== undefined ? keyValueToWire(prevKv) : undefined,
     deleteCause: cause === undefined ? Event_DeleteCause.UNSPECIFIED : wireCauses[cause],
   };
 }

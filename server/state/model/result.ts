@@ -21,16 +21,6 @@ export interface KeyValue {
   readonly lease: bigint;
 }
 
-/** A key whose value is on the disk only: it is large, and nobody has needed it since the member started. */
-export interface UnreadKeyValue extends Omit<KeyValue, 'value'> {
-  readonly valueBytes: number;
-  /** The place of its write inside modRevision. */
-  readonly sub: number;
-}
-
-/** A key of the moment, as it is in memory. */
-export type HeldKeyValue = KeyValue | UnreadKeyValue;
-
 /** Why a key was deleted. A client that sees its key go learns whether somebody wanted that or its time ran out. */
 export type DeleteCause = 'delete' | 'txn' | 'leaseExpired' | 'leaseRevoked';
 
@@ -39,7 +29,7 @@ export interface Event {
   readonly type: 'put' | 'delete';
   readonly kv: KeyValue;
   readonly revision: Revision;
-  readonly prevKv: HeldKeyValue | undefined;
+  readonly prevKv: KeyValue | undefined;
   /** Of no put, and of every delete that was stored since causes are. */
   readonly cause?: DeleteCause;
 }

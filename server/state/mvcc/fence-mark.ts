@@ -4,7 +4,6 @@
  */
 import type { ByteString } from '../../lib/bytes.js';
 import type { FenceOp, PutCommand } from '../model/command.js';
-import { wholeOf } from '../model/held-value.js';
 import type { Store } from './store.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 
@@ -25,6 +24,5 @@ export function raiseFence(store: Store, { key, token }: FenceOp): PutCommand | 
 }
 
 function markAt(store: Store, key: ByteString): ByteString | undefined {
-  const kv = store.live(key);
-  return kv && wholeOf(kv).value;
+  return store.live(key)?.value;
 }

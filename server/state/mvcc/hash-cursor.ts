@@ -3,7 +3,8 @@
  * compactedRevision) alone: what compaction drops does not count, whether this member has removed it yet or not.
  */
 import { assert } from '../../lib/assert.js';
-import { Crc32 } from './crc32.js';
+import type { ByteString } from '../../lib/bytes.js';
+import { CRC32, CRC_START, crcWith } from '../../lib/crc.js';
 import type { Pin } from './pins.js';
 import type { RevisionRecord } from './revision.js';
 import type { Store } from './store.js';
@@ -14,7 +15,7 @@ export class HashCursor {
   /** As it was when the hash was opened; -1 when never compacted. */
   readonly compactedRevision: number;
   readonly #store: Store;
-  readonly #crc = new Crc32();
+  #crc = CRC_START;
   /** Which records compaction keeps is asked of the histories in memory, so they must not be thinned any further. */
   readonly #pin: Pin;
   #lastMain = 0;
@@ -36,20 +37,21 @@ export class HashCursor {
     this.#lastMain = main;
     this.#lastSub = sub;
     if (this.#store.keys.get(kv.key)?.keeps(revision, this.compactedRevision) !== true) return;
-    this.#crc.integer(main);
-    this.#crc.integer(sub);
-    this.#string(kv.key);
-    this.#crc.integer(tombstone ? 0 : kv.version);
+    this.#addInteger(main);
+    this.#addInteger(sub);
+    this.#addString(kv.key);
+    this.#addInteger(tombstone ? 0 : kv.version);
     if (tombstone) return;
-    this.#crc.integer(kv.createRevision);
-    this.#crc.bigint(kv.lease);
-    this.#string(kv.value);
+    this.#addInteger(kv.createRevision);
+    this.#addWord(Number(BigInt.asUintN(32, kv.lease)));
+    this.#addWord(Number(BigInt.asUintN(32, kv.lease >> 32n)));
+    this.#addString(kv.value);
   }
 
   /** CRC-32, unsigned. Closes. */
   result(): number {
     this.close();
-    return this.#crc.value;
+    return ~this.#crc >>> 0;
   }
 
   /** Idempotent. Required when a hash is abandoned. */
@@ -57,8 +59,20 @@ export class HashCursor {
     this.#pin.release();
   }
 
-  #string(text: string): void {
-    this.#crc.integer(text.length);
-    this.#crc.bytes(text);
+  #addString(text: ByteString): void {
+    this.#addInteger(text.length);
+    let crc = this.#crc;
+    for (let at = 0; at < text.length; at += 1) crc = crcWith(CRC32, crc, text.charCodeAt(at));
+    this.#crc = crc;
+  }
+
+  /** Hashes a non-negative safe integer as eight bytes, little-endian. */
+  #addInteger(value: number): void {
+    this.#addWord(value % 2 ** 32);
+    this.#addWord(Math.floor(value / 2 ** 32));
+  }
+
+  #addWord(word: number): void {
+    for (let shift = 0; shift < 32; shift += 8) this.#crc = crcWith(CRC32, this.#crc, word >>> shift);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * One key's life. The newest version is in memory as a whole, but for a large value that nobody has needed since the
- * start; of older ones only what is needed to find, filter and sort them. A key with a single version costs this object and its KeyValue.
+ * One key's life. The newest version is in memory as a whole;
+ * of older ones only what is needed to find, filter and sort them. A key with a single version costs this object and its KeyValue.
  *
  *   put@4  put@6  delete@7  put@9       older:  [4,0,1,50,  6,0,2,50,  7,0,0,49]     latest: put@9, version 1
  *
@@ -9,8 +9,7 @@
  * #firstCreated remembers its revision.
  */
 import type { ByteString } from '../../lib/bytes.js';
-import type { HeldKeyValue, KeyValue, Revision } from '../model/result.js';
-import { isInMemory } from '../model/held-value.js';
+import type { KeyValue, Revision } from '../model/result.js';
 import { ChunkedNumbers } from './chunked-numbers.js';
 import { isVisibleAt, storedBytes } from './revision.js';
 
@@ -23,7 +22,11 @@ export interface PastVersion {
   readonly sub: number;
 }
 
-export type SelectedVersion = HeldKeyValue | PastVersion;
+export type SelectedVersion = KeyValue | PastVersion;
+
+export function isInMemory(version: SelectedVersion): version is KeyValue {
+  return 'value' in version;
+}
 
 /** Numbers for each older version. */
 export const STRIDE = 4;
@@ -34,13 +37,13 @@ export const STRIDE = 4;
 export const HISTORY_CHUNK_VERSIONS = 64;
 
 export class KeyHistory {
-  #latest: HeldKeyValue;
+  #latest: KeyValue;
   #sub: number;
   #older: number[] | ChunkedNumbers | undefined;
   /** The createRevision of the first entry of #older. */
   #firstCreated = 0;
 
-  constructor(latest: HeldKeyValue, sub: number) {
+  constructor(latest: KeyValue, sub: number) {
     this.#latest = latest;
     this.#sub = sub;
   }
@@ -50,12 +53,12 @@ export class KeyHistory {
   }
 
   /** Undefined while the key is deleted. */
-  get live(): HeldKeyValue | undefined {
+  get live(): KeyValue | undefined {
     return this.#latest.version === 0 ? undefined : this.#latest;
   }
 
   /** `kv.version` is 0 for a tombstone. Invariant: revisions only rise. */
-  append(kv: HeldKeyValue, sub: number, chunkVersions = HISTORY_CHUNK_VERSIONS): void {
+  append(kv: KeyValue, sub: number, chunkVersions = HISTORY_CHUNK_VERSIONS): void {
     const { modRevision, version, createRevision } = this.#latest;
     const bytes = storedBytes(this.#latest);
     if (this.#older === undefined) {
@@ -72,14 +75,6 @@ export class KeyHistory {
     }
     this.#latest = kv;
     this.#sub = sub;
-  }
-
-  /** The newest version with its value, which comes into memory with `kv` where it is not. Undefined when `kv` is another version. */
-  keep(kv: KeyValue, sub: number): KeyValue | undefined {
-    if (this.#latest.modRevision !== kv.modRevision || this.#sub !== sub) return undefined;
-    const whole = isInMemory(this.#latest) ? this.#latest : kv;
-    this.#latest = whole;
-    return whole;
   }
 
   /** What a read at `at` sees; undefined when the key does not exist there. */

@@ -7,8 +7,7 @@ import { assert } from '../../lib/assert.js';
 import type { ByteString } from '../../lib/bytes.js';
 import type { RangeQuery } from '../model/command.js';
 import type { KeyValue, RangeResult, Revision } from '../model/result.js';
-import { isInMemory } from '../model/held-value.js';
-import type { KeyHistory, PastVersion, SelectedVersion } from './key-history.js';
+import { isInMemory, type KeyHistory, type PastVersion, type SelectedVersion } from './key-history.js';
 import { endOf, isSingleKey } from '../model/key-range.js';
 import type { Pin } from './pins.js';
 import { planRange, type RangePlan } from './range-plan.js';
@@ -151,9 +150,8 @@ export class RangeCursor {
   }
 
   #select(history: KeyHistory): void {
-    const selected = history.at(this.#at);
-    if (selected === undefined) return;
-    const version = this.#query.keysOnly && !this.#plan.needsValues ? withoutValue(selected) : selected;
+    const version = history.at(this.#at);
+    if (version === undefined) return;
     this.#count += 1;
     const { filter, selectMax } = this.#plan;
     if (this.#versions.length >= selectMax || (filter !== undefined && !filter(version))) return;
@@ -205,11 +203,4 @@ export class RangeCursor {
     if (until === this.#versions.length) this.#nextPhase();
     return walked;
   }
-}
-
-/** Where nobody asks for the value, a key of the moment needs no look at the disk. */
-function withoutValue(version: SelectedVersion): SelectedVersion {
-  if (isInMemory(version) || !('lease' in version)) return version;
-  const { key, createRevision, modRevision, version: count, lease } = version;
-  return { key, value: '', createRevision, modRevision, version: count, lease };
 }

@@ -5,8 +5,7 @@
  */
 import { compareByteStrings } from '../../lib/bytes.js';
 import type { RangeQuery, SortTarget } from '../model/command.js';
-import { isInMemory } from '../model/held-value.js';
-import type { SelectedVersion } from './key-history.js';
+import { isInMemory, type SelectedVersion } from './key-history.js';
 
 export type Order = (a: SelectedVersion, b: SelectedVersion) => number;
 

@@ -6,8 +6,7 @@ import { assert } from '../../lib/assert.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
 import type { DeleteRangeCommand, FenceOp, PutCommand } from '../model/command.js';
 import { raiseFence } from './fence-mark.js';
-import type { DeleteCause, Event, HeldKeyValue, KeyValue, Revision, StateWrite } from '../model/result.js';
-import { wholeOf } from '../model/held-value.js';
+import type { DeleteCause, Event, KeyValue, Revision, StateWrite } from '../model/result.js';
 import { KeyHistory } from './key-history.js';
 import { endOf, type KeyRange } from '../model/key-range.js';
 import { afterAllOf } from './revision.js';
@@ -69,14 +68,14 @@ export class RevisionWriter {
   }
 
   /** Returns what the key was before. */
-  put(command: PutCommand): HeldKeyValue | undefined {
+  put(command: PutCommand): KeyValue | undefined {
     const { key } = command;
     let history = this.#store.keys.get(key);
     const prevKv = history?.live;
     const revision = { main: this.#begin + 1, sub: this.#nextSub() };
     const kv: KeyValue = {
       key,
-      value: command.ignoreValue && prevKv !== undefined ? wholeOf(prevKv).value : command.value,
+      value: command.ignoreValue && prevKv !== undefined ? prevKv.value : command.value,
       createRevision: prevKv === undefined ? revision.main : prevKv.createRevision,
       modRevision: revision.main,
       version: prevKv === undefined ? 1 : prevKv.version + 1,
@@ -98,8 +97,8 @@ export class RevisionWriter {
   }
 
   /** Returns what was deleted, in key order. */
-  deleteRange(command: DeleteRangeCommand): readonly HeldKeyValue[] {
-    const deleted: HeldKeyValue[] = [];
+  deleteRange(command: DeleteRangeCommand): readonly KeyValue[] {
+    const deleted: KeyValue[] = [];
     for (const deletion of this.#preparedRange(command) ?? this.#allocateRange(command)) {
       const prevKv = this.#delete(deletion);
       if (prevKv !== undefined) deleted.push(prevKv);
@@ -137,7 +136,7 @@ export class RevisionWriter {
   }
 
   /** Returns the deleted version, or undefined if an earlier operation of this request has already deleted the key. */
-  #delete({ history, event, write }: KeyDeletion): HeldKeyValue | undefined {
+  #delete({ history, event, write }: KeyDeletion): KeyValue | undefined {
     const prevKv = history.live;
     if (prevKv === undefined) return undefined;
     const { kv, revision } = event;

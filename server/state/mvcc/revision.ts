@@ -1,6 +1,5 @@
 /** Points of history: every write stands at one (main, sub), every read looks from one. */
-import type { HeldKeyValue, KeyValue, Revision } from '../model/result.js';
-import { valueBytesOf } from '../model/held-value.js';
+import type { KeyValue, Revision } from '../model/result.js';
 
 /** The store revision of an empty store; the first write makes 2. */
 export const FIRST_REVISION = 1;
@@ -15,17 +14,12 @@ export interface RevisionRecord {
   readonly kv: KeyValue;
 }
 
-/** The same for a rebuild, which leaves large values on the disk. */
-export interface HeldRecord extends Omit<RevisionRecord, 'kv'> {
-  readonly kv: HeldKeyValue;
-}
-
 /** About what a stored write takes besides its key and its value. */
 const RECORD_BYTES = 48;
 
 /** What a write takes on the disk. Every member counts the same. */
-export function storedBytes(kv: HeldKeyValue): number {
-  return RECORD_BYTES + kv.key.length + valueBytesOf(kv);
+export function storedBytes(kv: KeyValue): number {
+  return RECORD_BYTES + kv.key.length + kv.value.length;
 }
 
 /** The point after the last write of `main`. */

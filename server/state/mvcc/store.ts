@@ -7,12 +7,11 @@ import type { ByteString } from '../../lib/bytes.js';
 import { GrantTable } from '../grant/grant-table.js';
 import { LeaseTable } from '../lease/lease-table.js';
 import { type Refusal, refuse } from '../model/refusal.js';
-import type { HeldKeyValue, KeyValue } from '../model/result.js';
-import { heapBytesOf, isInMemory } from '../model/held-value.js';
+import type { KeyValue } from '../model/result.js';
 import type { KeyHistory } from './key-history.js';
 import { endOf, isSingleKey, type KeyRange } from '../model/key-range.js';
 import { Pins } from './pins.js';
-import { FIRST_REVISION, NEVER_COMPACTED, type RevisionRecord, storedBytes } from './revision.js';
+import { FIRST_REVISION, NEVER_COMPACTED, storedBytes } from './revision.js';
 import { SortedKeys } from '../../lib/sorted-keys.js';
 
 export interface StorePoint {
@@ -32,8 +31,6 @@ export class Store {
   #bytes = 0;
   #liveBytes = 0;
   #versions = 0;
-  #unreadBytes = 0;
-  #unreadHeapBytes = 0;
 
   constructor(point: StorePoint = { revision: FIRST_REVISION, compactedRevision: NEVER_COMPACTED }) {
     const { revision, compactedRevision } = point;
@@ -66,40 +63,13 @@ export class Store {
     return this.#versions - this.keys.size;
   }
 
-  /** Values of keys of the moment that are on the disk only. */
-  get unreadBytes(): number {
-    return this.#unreadBytes;
-  }
-
-  /** What they will take of the heap. */
-  get unreadHeapBytes(): number {
-    return this.#unreadHeapBytes;
-  }
-
-  /** Takes what the disk has of a key. If that is the key of the moment, its value is in memory from now on, and it is returned. */
-  keepValue({ revision, kv }: RevisionRecord): KeyValue | undefined {
-    const history = this.keys.get(kv.key);
-    const live = history?.live;
-    const kept = history?.keep(kv, revision.sub);
-    if (kept !== undefined) this.#countUnread(live, -1);
-    return kept;
-  }
-
   /** One more write is kept. `before`: what the key was; undefined when it did not exist. */
-  countWrite(kv: HeldKeyValue, before: HeldKeyValue | undefined): void {
+  countWrite(kv: KeyValue, before: KeyValue | undefined): void {
     const bytes = storedBytes(kv);
     this.#bytes += bytes;
     this.#versions += 1;
     if (kv.version > 0) this.#liveBytes += bytes;
     if (before !== undefined) this.#liveBytes -= storedBytes(before);
-    this.#countUnread(kv, 1);
-    this.#countUnread(before, -1);
-  }
-
-  #countUnread(kv: HeldKeyValue | undefined, sign: 1 | -1): void {
-    if (kv === undefined || isInMemory(kv)) return;
-    this.#unreadBytes += sign * kv.valueBytes;
-    this.#unreadHeapBytes += sign * heapBytesOf(kv);
   }
 
   /** Records that compaction has removed one version, which took `bytes` on disk. */
@@ -114,12 +84,12 @@ export class Store {
     this.#revision = revision;
   }
 
-  live(key: ByteString): HeldKeyValue | undefined {
+  live(key: ByteString): KeyValue | undefined {
     return this.keys.get(key)?.live;
   }
 
   /** Visits the keys of the range that exist now, in order, until `visit` returns false. */
-  everyLive(range: KeyRange, visit: (kv: HeldKeyValue, history: KeyHistory) => boolean): void {
+  everyLive(range: KeyRange, visit: (kv: KeyValue, history: KeyHistory) => boolean): void {
     if (isSingleKey(range)) {
       const history = this.keys.get(range.key);
       if (history?.live !== undefined) visit(history.live, history);

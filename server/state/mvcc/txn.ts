@@ -17,8 +17,7 @@ import type {
 import { validateFence } from './fence-mark.js';
 import { LeaseRoom } from './lease-room.js';
 import { type Refusal, refuse } from '../model/refusal.js';
-import type { HeldKeyValue, PendingRange, TxnOpResult } from '../model/result.js';
-import { wholeOf } from '../model/held-value.js';
+import type { KeyValue, PendingRange, TxnOpResult } from '../model/result.js';
 import { endOf, FROM_KEY_ON, isSingleKey } from '../model/key-range.js';
 import { afterAllOf } from './revision.js';
 import type { PreparedKeys, RevisionWriter } from './revision-writer.js';
@@ -67,10 +66,10 @@ function compareHolds(store: Store, compare: Compare): boolean {
   return isSatisfied(compare.result, compareTarget(compare, MISSING));
 }
 
-const MISSING: HeldKeyValue = { key: '', value: '', createRevision: 0, modRevision: 0, version: 0, lease: 0n };
+const MISSING: KeyValue = { key: '', value: '', createRevision: 0, modRevision: 0, version: 0, lease: 0n };
 
 /** Negative when the key's side is the lower one. */
-function compareTarget(compare: Exclude<Compare, { target: 'grant' }>, kv: HeldKeyValue): number {
+function compareTarget(compare: Exclude<Compare, { target: 'grant' }>, kv: KeyValue): number {
   switch (compare.target) {
     case 'version':
       return kv.version - compare.operand;
@@ -79,7 +78,7 @@ function compareTarget(compare: Exclude<Compare, { target: 'grant' }>, kv: HeldK
     case 'mod':
       return kv.modRevision - compare.operand;
     case 'value':
-      return compareByteStrings(wholeOf(kv).value, compare.operand);
+      return compareByteStrings(kv.value, compare.operand);
     case 'lease':
       return compareBigints(kv.lease, compare.operand);
     default:
@@ -213,11 +212,11 @@ function executeOp(writer: RevisionWriter, op: TakenOp): TxnOpResult {
       return pendingRange(writer, op);
     case 'put': {
       const prevKv = writer.put(op);
-      return { kind: 'put', revision: writer.shownRevision, prevKv: op.prevKv && prevKv ? wholeOf(prevKv) : undefined };
+      return { kind: 'put', revision: writer.shownRevision, prevKv: op.prevKv ? prevKv : undefined };
     }
     case 'deleteRange': {
       const deleted = writer.deleteRange(op);
-      const prevKvs = op.prevKv ? deleted.map(wholeOf) : [];
+      const prevKvs = op.prevKv ? deleted : [];
       return { kind: 'deleteRange', revision: writer.shownRevision, deleted: deleted.length, prevKvs };
     }
     case 'txn':

@@ -5,8 +5,7 @@
  */
 import type { FenceOp, PutCommand } from '../model/command.js';
 import { type Refusal, refuse } from '../model/refusal.js';
-import type { HeldKeyValue } from '../model/result.js';
-import { valueBytesOf } from '../model/held-value.js';
+import type { KeyValue } from '../model/result.js';
 import { isSingleKey, type KeyRange } from '../model/key-range.js';
 import type { PreparedKeys } from './revision-writer.js';
 import type { Store } from './store.js';
@@ -25,7 +24,7 @@ export class WriteSize {
 
   addPut(put: PutCommand): Refusal | undefined {
     const kept = put.ignoreValue ? this.#store.live(put.key) : undefined;
-    return this.#add(put.key.length + (kept === undefined ? put.value.length : valueBytesOf(kept)));
+    return this.#add(put.key.length + (kept ?? put).value.length);
   }
 
   addMark({ key, token }: FenceOp): Refusal | undefined {
@@ -36,7 +35,7 @@ export class WriteSize {
   addDelete(range: KeyRange): Refusal | undefined {
     if (isSingleKey(range)) return this.#add(range.key.length);
     let refusal: Refusal | undefined;
-    const fits = ({ key }: HeldKeyValue): boolean => {
+    const fits = ({ key }: KeyValue): boolean => {
       refusal = this.#add(key.length);
       return refusal === undefined;
     };

@@ -3,13 +3,12 @@
  * verify their own checksums, and a value under the wrong key is as wrong as a flipped bit; both end here.
  */
 import { crc32 } from 'node:zlib';
-import { CRC_START, crcOver, crcTables } from '../../lib/crc.js';
+import { CRC32, CRC_START, crcOver } from '../../lib/crc.js';
 import { writeUint32 } from '../../lib/wire-writer.js';
 import { StorageCorruptionError } from '../storage-errors.js';
 
 export const CRC_BYTES = 4;
 
-const CRC32 = crcTables(0xedb8_8320);
 /** The code of Node.js takes less time for larger ones. */
 const SHORT_BYTES_MAX = 512;
 

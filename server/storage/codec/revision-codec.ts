@@ -5,7 +5,7 @@
 import * as storageProto from '@quorate/proto/quorate/internal/storage.js';
 import { WireReader } from '../../lib/wire-reader.js';
 import type { WireWriter } from '../../lib/wire-writer.js';
-import type { DeleteCause, KeyValue, PutRevision, UnreadKeyValue } from '../../state/model/result.js';
+import type { DeleteCause, KeyValue, PutRevision } from '../../state/model/result.js';
 import type { StoredRevision } from '../member-store.js';
 import { keyValueFrom } from './stored-key-value.js';
 
@@ -96,24 +96,6 @@ export function decodeRevision(bytes: Buffer, start = 0): DecodedRevision {
     lease: reader.has(tag.lease) ? reader.varint64() : 0n,
   };
   return reader.isAt(bytes.length) ? { tombstone: false, kv } : decodeAny(bytes.subarray(start));
-}
-
-/**
- * What a start needs of a put whose value has more than `valueBytesMax` bytes. Undefined: this is none, or decodeRevision reads it. `sub`:
- * the place of the write inside its revision.
- */
-export function decodeUnread(payload: Buffer, sub: number, valueBytesMax: number): UnreadKeyValue | undefined {
-  const reader = new WireReader(payload);
-  const kv = {
-    key: reader.has(tag.key) ? reader.byteString() : '',
-    valueBytes: reader.has(tag.value) ? reader.bytes().length : 0,
-    createRevision: reader.has(tag.createRevision) ? reader.varint() : 0,
-    modRevision: reader.has(tag.modRevision) ? reader.varint() : 0,
-    version: reader.has(tag.version) ? reader.varint() : 0,
-    lease: reader.has(tag.lease) ? reader.varint64() : 0n,
-    sub,
-  };
-  return reader.isAt(payload.length) && kv.valueBytes > valueBytesMax ? kv : undefined;
 }
 
 function decodeAny(payload: Buffer): DecodedRevision {

@@ -7,7 +7,6 @@ import { spec } from '../watch/hub-kit.js';
 import { NodeCluster, type RunningMember } from './node-cluster.js';
 import { del, put, txn } from './requests.js';
 import { Watching } from './watching.js';
-import { wholeOf } from '../../../server/state/model/held-value.js';
 
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));
@@ -45,7 +44,7 @@ async function deleteInEveryWay({ kv, leases, node }: RunningMember): Promise<vo
 function told(watching: Watching): readonly string[] {
   expect(watching.events().filter(({ type, cause }) => type === 'put' && cause !== undefined)).toEqual([]);
   const deleted = watching.events().filter(({ type }) => type === 'delete');
-  expect(deleted.map(({ prevKv }) => prevKv && wholeOf(prevKv).value)).toEqual(deleted.map(() => 'v'));
+  expect(deleted.map(({ prevKv }) => prevKv?.value)).toEqual(deleted.map(() => 'v'));
   return deleted.map(({ kv, cause }) => `${kv.key} ${cause}`);
 }
 

@@ -22,7 +22,7 @@ import { readAppendFrame } from '../../../server/rpc/peer/append-frame.js';
 import { readPlainPuts } from '../../../server/rpc/session/plain-puts.js';
 import { decodeMessage, encodeMessage, MalformedMessage, type MessageType } from '../../../server/rpc/framing/codec.js';
 import { FLAT, type MessageShape } from '../../../server/rpc/framing/wire-check.js';
-import { decodeUnread } from '../../../server/storage/codec/revision-codec.js';
+import { decodeRevision } from '../../../server/storage/codec/revision-codec.js';
 import { fuzz } from '../../harness/fuzz.js';
 
 const key = Buffer.from('key');
@@ -133,22 +133,17 @@ describe('a fast path of the server returns what the generated code returns, or 
     );
   });
 
-  test('stored revisions', () =>
-    compare(
-      encoded(StoredKeyValue, kv),
-      (input) => decodeUnread(input, 0, 0),
-      (input) => {
-        const stored = decodeMessage(StoredKeyValue, input);
-        return {
-          ...stored,
-          value: undefined,
-          tombstone: undefined,
-          deleteCause: undefined,
-          valueBytes: stored.value.length,
-          sub: 0,
-        };
-      },
-    ));
+  test('stored revisions', () => {
+    const read = (input: Buffer): unknown => {
+      const decoded = attempt(() => decodeRevision(input), Error);
+      return decoded instanceof Error || decoded.tombstone ? undefined : decoded.kv;
+    };
+    return compare(encoded(StoredKeyValue, kv), read, (input) => ({
+      ...StoredKeyValue.decode(input),
+      tombstone: undefined,
+      deleteCause: undefined,
+    }));
+  });
 });
 
 describe('a reader of the client returns what the generated code returns, or throws MalformedMessage', () => {

@@ -1,16 +1,13 @@
 /** A state machine together with a disk that takes its writes, so that old values can be fetched and it can restart. */
 import type { Alarm, Command, RangeQuery, Stamp } from '../../../server/state/model/command.js';
 import type { RangeCursor } from '../../../server/state/mvcc/range-cursor.js';
-import { isInMemory } from '../../../server/state/model/held-value.js';
-import type { HeldRecord, RevisionRecord } from '../../../server/state/mvcc/revision.js';
+import type { RevisionRecord } from '../../../server/state/mvcc/revision.js';
 import type {
   Applied,
-  Event,
   LeaseInfo,
   MemberInfo,
   RangeResult,
   StateWrite,
-  UnreadKeyValue,
 } from '../../../server/state/model/result.js';
 import type { SessionRecord } from '../../../server/state/session/session-table.js';
 import { StateMachine, type Opened } from '../../../server/state/state-machine.js';
@@ -38,22 +35,9 @@ export class MachineOnDisk {
   }
 
   apply(command: Command, entryTerm = 0, stamp?: Stamp): Applied {
-    for (const unread of this.#machine.unreadValuesOf(command)) this.#machine.keepValue(this.#recordOf(unread));
     const applied = this.#machine.apply(command, entryTerm, 0, stamp);
     this.save(applied.writes);
-    return { ...applied, events: applied.events.map((event) => this.#whole(event)) };
-  }
-
-  /** As watchers are told it who want to know what was before. */
-  #whole(event: Event): Event {
-    const { prevKv } = event;
-    return prevKv === undefined || isInMemory(prevKv) ? event : { ...event, prevKv: this.#recordOf(prevKv).kv };
-  }
-
-  #recordOf({ modRevision: main, sub }: UnreadKeyValue): RevisionRecord {
-    const record = this.#records.get(keyOf({ main, sub }));
-    if (record === undefined) throw new Error(`${main}/${sub} is not on the disk`);
-    return record;
+    return applied;
   }
 
   save(writes: readonly StateWrite[]): void {
@@ -132,7 +116,6 @@ export class MachineOnDisk {
   step(cursor: RangeCursor, maxKeys: number): boolean {
     if (cursor.progress === 'missing') {
       const records = cursor.missing().map((revision) => this.#records.get(keyOf(revision)));
-      for (const record of records) if (record !== undefined) this.#machine.keepValue(record);
       cursor.supply(records);
     } else {
       cursor.step(maxKeys);
@@ -167,7 +150,6 @@ export class MachineOnDisk {
     return cursor.result();
   }
 
-  /** No value is in memory then that has any bytes. */
   restart(sliceRecords = 5): void {
     const { revision } = this.#machine;
     const rebuild = new StateRebuild({
@@ -176,19 +158,13 @@ export class MachineOnDisk {
       compactedRevision: this.#compacted,
       members: [...this.#members.values()],
     });
-    const records = this.records().map(unread);
+    const records = this.records();
     for (let at = 0; at < records.length; at += sliceRecords) rebuild.add(records.slice(at, at + sliceRecords));
     rebuild.addLeases([...this.#leases.values()]);
     rebuild.addSessions(this.sessionRecords());
     rebuild.addAlarms([...this.#alarms.values()].sort((a, b) => (a.member < b.member ? -1 : 1)));
     this.#machine = rebuild.finish();
   }
-}
-
-function unread(record: RevisionRecord): HeldRecord {
-  const { value, ...kv } = record.kv;
-  if (record.tombstone || value === '') return record;
-  return { ...record, kv: { ...kv, valueBytes: value.length, sub: record.revision.sub } };
 }
 
 export function opened<Cursor>(answer: Opened<Cursor>): Cursor {

@@ -5,7 +5,6 @@ import type { WatchOutput } from '../../../server/watch/watch-output.js';
 import type { WatchStream } from '../../../server/watch/watch-stream.js';
 import { compact, del, put, txn } from '../state/commands.js';
 import { HubKit, silentReader, spec } from './hub-kit.js';
-import { wholeOf } from '../../../server/state/model/held-value.js';
 
 function read(stream: WatchStream): WatchOutput[] {
   const outputs: WatchOutput[] = [];
@@ -200,7 +199,7 @@ describe('a transaction', () => {
     stream.create(spec('k', { prevKv: true }));
     kit.apply(txn([txn([put('k', 'between')]), del('a', '\0')]));
     const told = read(stream).flatMap((output) => (output.kind === 'events' ? output.events : []));
-    expect(told.map(({ type, prevKv }) => [type, prevKv && wholeOf(prevKv).value])).toEqual([
+    expect(told.map(({ type, prevKv }) => [type, prevKv?.value])).toEqual([
       ['put', 'old'],
       ['delete', 'old'],
     ]);

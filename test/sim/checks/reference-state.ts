@@ -8,8 +8,7 @@ import type { ConfState, LogIndex, Term } from '../../../server/raft/types.js';
 import type { AuthView } from '../../../server/state/auth/auth-table.js';
 import type { Caller } from '../../../server/state/model/caller.js';
 import type { Command, Stamp } from '../../../server/state/model/command.js';
-import type { RevisionRecord } from '../../../server/state/mvcc/revision.js';
-import type { Applied, Event, MemberInfo, Revision } from '../../../server/state/model/result.js';
+import type { Applied, Event, MemberInfo } from '../../../server/state/model/result.js';
 import { StateMachine } from '../../../server/state/state-machine.js';
 import { StateRebuild } from '../../../server/state/state-rebuild.js';
 import type { MemberBootstrap } from '../../../server/storage/open-member-store.js';
@@ -64,8 +63,7 @@ export class ReferenceState {
   readonly #entries: Entries;
   readonly #report: Report;
   #machine: StateMachine;
-  readonly #hash = new StateHash((revision) => this.recordOf(revision));
-  readonly #records = new Map<string, RevisionRecord>();
+  readonly #hash = new StateHash();
   /** Place i: after index i. */
   readonly #points: StatePoint[];
   readonly #events: Event[] = [];
@@ -94,13 +92,6 @@ export class ReferenceState {
   /** Applies everything that is committed by now: its followers hear of it at once. */
   catchUp(): void {
     this.at(this.#committed.index);
-  }
-
-  /** What the log has written there. */
-  recordOf({ main, sub }: Revision): RevisionRecord {
-    const record = this.#records.get(`${main}.${sub}`);
-    if (record === undefined) throw new Error(`the log has not written revision ${main}.${sub}`);
-    return record;
   }
 
   /** Of everything committed up to now. */
@@ -147,8 +138,6 @@ export class ReferenceState {
       const { command, stamp, caller } = decodeCommand(data);
       const applied = this.#machine.apply(command, entry.term, index, stamp, caller);
       this.#hash.take(applied.events);
-      for (const write of applied.writes)
-        if (write.kind === 'putRevision') this.#records.set(`${write.revision.main}.${write.revision.sub}`, write);
       const atMs = this.#committed.knownAtMs(index) ?? 0;
       const machine = this.#machine;
       const { term } = entry;

@@ -7,38 +7,21 @@ import type { AuthView } from '../../../server/state/auth/auth-table.js';
 import type { GrantEntry } from '../../../server/state/model/grant-entry.js';
 import type { GrantView } from '../../../server/state/grant/grant-table.js';
 import type { LeaseView } from '../../../server/state/lease/lease-table.js';
-import { isInMemory } from '../../../server/state/model/held-value.js';
-import type { RevisionRecord } from '../../../server/state/mvcc/revision.js';
-import type { Event, HeldKeyValue, KeyValue, Revision, SessionInfo } from '../../../server/state/model/result.js';
+import type { Event, KeyValue, SessionInfo } from '../../../server/state/model/result.js';
 import type { KeptReply } from '../../../server/state/session/session.js';
 import type { SessionView } from '../../../server/state/session/session-table.js';
 import type { StateMachine } from '../../../server/state/state-machine.js';
 import { getAll } from '../../server/node/requests.js';
 
-/** What was written at a place of the history. */
-export type RecordOf = (revision: Revision) => RevisionRecord;
-
 export class StateHash {
   #high = 0;
   #low = 0;
 
-  readonly #recordOf: RecordOf;
-
-  /** `recordOf`: for values that are on the disk only. */
-  constructor(recordOf: RecordOf) {
-    this.#recordOf = recordOf;
-  }
-
-  static of(machine: StateMachine, recordOf: RecordOf): StateHash {
-    const hash = new StateHash(recordOf);
+  static of(machine: StateMachine): StateHash {
+    const hash = new StateHash();
     const opened = machine.openRange(getAll(), undefined, Number.MAX_SAFE_INTEGER);
     if (!opened.ok) throw new Error(`the current state cannot be read: ${opened.code}`);
-    const { cursor } = opened;
-    while (cursor.progress !== 'done') {
-      if (cursor.progress === 'missing') cursor.supply(cursor.missing().map(recordOf));
-      else cursor.step(Number.MAX_SAFE_INTEGER);
-    }
-    for (const kv of cursor.result().kvs) hash.#add(kv, 1);
+    for (const kv of opened.cursor.result().kvs) hash.#add(kv, 1);
     return hash;
   }
 
@@ -48,13 +31,9 @@ export class StateHash {
 
   take(events: readonly Event[]): void {
     for (const { type, kv, prevKv } of events) {
-      if (prevKv !== undefined) this.#add(this.#whole(prevKv), -1);
+      if (prevKv !== undefined) this.#add(prevKv, -1);
       if (type === 'put') this.#add(kv, 1);
     }
-  }
-
-  #whole(kv: HeldKeyValue): KeyValue {
-    return isInMemory(kv) ? kv : this.#recordOf({ main: kv.modRevision, sub: kv.sub }).kv;
   }
 
   #add(kv: KeyValue, sign: 1 | -1): void {

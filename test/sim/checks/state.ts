@@ -42,7 +42,7 @@ export class StateChecks {
     if (!node.isServing) return;
     if (node.machine !== watched.machine) {
       watched.machine = node.machine;
-      watched.hash = this.hashOf(node.machine);
+      watched.hash = StateHash.of(node.machine);
     }
     this.#compare(watched, node.core.appliedIndex, watched.hash);
   }
@@ -50,11 +50,7 @@ export class StateChecks {
   /** Looks at the state itself, not at what its events said. */
   checkVisible(watched: WatchedState): void {
     if (watched.node.isServing)
-      this.#compare(watched, watched.node.core.appliedIndex, this.hashOf(watched.node.machine));
-  }
-
-  hashOf(machine: StateMachine): StateHash {
-    return StateHash.of(machine, (revision) => this.#reference.recordOf(revision));
+      this.#compare(watched, watched.node.core.appliedIndex, StateHash.of(watched.node.machine));
   }
 
   #compare({ id, node }: WatchedState, index: LogIndex, hash: StateHash): void {

@@ -69,6 +69,7 @@ import { MembershipChecks } from './membership.js';
 import { RightsChecks } from './rights.js';
 import { SessionChecks } from './sessions.js';
 import { SpaceChecks } from './space.js';
+import { StateHash } from './state-hash.js';
 import { StateChecks, type WatchedState } from './state.js';
 import { SumChecks } from './sums.js';
 
@@ -162,7 +163,7 @@ export class StepChecks {
       id,
       node,
       machine,
-      hash: this.#states.hashOf(machine),
+      hash: StateHash.of(machine),
       role: 'follower',
       term: 0,
       commitIndex: startIndex,

@@ -3,34 +3,6 @@ import type { Mutant } from './mutant.js';
 
 export const STATE_MUTANTS: readonly Mutant[] = [
   {
-    name: 'older value taken for the one of the moment',
-    hazard:
-      'Whoever reads an old version of a key whose value a start left on the disk puts it in the place of the newest.',
-    replacements: [
-      {
-        file: 'state/mvcc/key-history.ts',
-        find: 'if (this.#latest.modRevision !== kv.modRevision || this.#sub !== sub) return undefined;',
-        replace: 'if (isInMemory(this.#latest)) return undefined;',
-      },
-    ],
-  },
-  {
-    name: 'value on the disk taken for an empty one',
-    hazard: 'A member that was restarted compares with nothing, and decides a transaction otherwise than the others.',
-    replacements: [
-      {
-        file: 'node/apply/applier.ts',
-        find: 'lane.isFull || this.#mustRead(commands)',
-        replace: 'lane.isFull',
-      },
-      {
-        file: 'state/model/held-value.ts',
-        find: "  assert(isInMemory(kv), 'a value is looked at that was not read', { revision: kv.modRevision });\n  return kv;",
-        replace: "  return isInMemory(kv) ? kv : { ...kv, value: '' };",
-      },
-    ],
-  },
-  {
     name: 'compaction drops the newest version',
     hazard: 'The version of a key that is current at the compacted revision is removed from the disk.',
     replacements: [
@@ -113,7 +85,7 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     hazard: 'A deletion of many keys leaves some of them.',
     replacements: [
       {
-        file: 'state/mvcc/prepared-deletion.ts',
+        file: 'state/prepared-deletion.ts',
         find: 'while (next !== undefined && !this.#isTooLarge) {',
         replace: 'while (next !== undefined && deletions.length === 0) {',
       },
@@ -123,7 +95,7 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     name: 'prepared lease end keeps a key',
     hazard: 'The end of a large lease skips its first key.',
     replacements: [
-      { file: 'state/mvcc/prepared-deletion.ts', find: 'const key of sorted', replace: 'const key of sorted.slice(1)' },
+      { file: 'state/prepared-deletion.ts', find: 'const key of sorted', replace: 'const key of sorted.slice(1)' },
     ],
   },
   {
@@ -131,7 +103,7 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     hazard: 'A large range deletion inside a transaction skips its first key.',
     replacements: [
       {
-        file: 'state/mvcc/prepared-deletion.ts',
+        file: 'state/prepared-deletion.ts',
         find: 'this.keys.set(range, deletions);',
         replace: "this.keys.set(range, deletions.slice(cause === 'txn' ? 1 : 0));",
       },

@@ -36,7 +36,6 @@ import { drawSessionTtlMs } from '../plan/draw-session-ttl.js';
 import { drawQuotaBytes } from '../plan/draw-quota.js';
 import { drawFirstNumber } from '../plan/draw-first-number.js';
 import { drawDeletionSliceKeys } from '../plan/draw-deletion-slices.js';
-import { drawValueBytesMax } from '../plan/draw-unread-values.js';
 import { drawWatchLimits } from '../plan/draw-watch-limits.js';
 import { between, chance, longTail, streamOf } from '../plan/draws.js';
 import { FaultCounts } from './fault-counts.js';
@@ -396,7 +395,7 @@ export class World {
     // The older release writes none: such a member counts on from the leader's.
     if (life.features.known === 0) store.sums.restart(loaded.applied, { origin: newOrigin(loaded), sum: 0 });
     const transport = this.#transport(life);
-    const rebuild = () => rebuildState(store, { valueBytesMax: drawValueBytesMax(this.plan.seed) });
+    const rebuild = () => rebuildState(store);
     const node = new RaftNode({
       store,
       loaded,

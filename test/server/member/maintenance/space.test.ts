@@ -44,7 +44,6 @@ it('comes to the end of the memory before the process does, also between two mea
   const machine = {
     bytes: 100 * MIB,
     liveBytes: 100 * MIB,
-    unreadHeapBytes: 0,
     keyCount: 100,
     oldVersions: 0,
     hasCompactionWork: false,
@@ -66,7 +65,7 @@ it('comes to the end of the memory before the process does, also between two mea
 
 it('does not take the memory of two states for that of one, while a snapshot takes the place of the present state', async () => {
   const node = {
-    machine: { bytes: 400 * MIB, liveBytes: 400 * MIB, unreadHeapBytes: 0, keyCount: 100, oldVersions: 0 },
+    machine: { bytes: 400 * MIB, liveBytes: 400 * MIB, keyCount: 100, oldVersions: 0 },
     isServing: true,
   };
   let heap = { usedBytes: 500 * MIB, limitBytes: 1_000 * MIB };
@@ -79,7 +78,7 @@ it('does not take the memory of two states for that of one, while a snapshot tak
   expect(space.heapShare).toBeCloseTo(0.625);
   heap = { ...heap, usedBytes: 900 * MIB };
   Object.assign(node, {
-    machine: { bytes: 420 * MIB, liveBytes: 420 * MIB, unreadHeapBytes: 0, keyCount: 100, oldVersions: 0 },
+    machine: { bytes: 420 * MIB, liveBytes: 420 * MIB, keyCount: 100, oldVersions: 0 },
     isServing: true,
   });
   await space.look();
@@ -90,7 +89,7 @@ it('does not take the memory of two states for that of one, while a snapshot tak
 });
 
 it('leaves memory for a request that deletes many small keys, and knows at once that a compaction frees some', async () => {
-  const machine = { bytes: 20 * MIB, liveBytes: 20 * MIB, unreadHeapBytes: 0, keyCount: 400_000, oldVersions: 0 };
+  const machine = { bytes: 20 * MIB, liveBytes: 20 * MIB, keyCount: 400_000, oldVersions: 0 };
   const heap = { usedBytes: 100 * MIB, limitBytes: 200 * MIB };
   const store = { reclaim: async () => undefined };
   const space = new Space({ node: { machine, isServing: true } as never, quotaBytes: 0, heap: () => heap, store });
@@ -101,7 +100,7 @@ it('leaves memory for a request that deletes many small keys, and knows at once 
 });
 
 it('counts old versions toward the heap between two measurements, and frees them with a compaction', async () => {
-  const machine = { bytes: 500 * MIB, liveBytes: 100, unreadHeapBytes: 0, keyCount: 1, oldVersions: 10_000_000 };
+  const machine = { bytes: 500 * MIB, liveBytes: 100, keyCount: 1, oldVersions: 10_000_000 };
   const heap = { usedBytes: 400 * MIB, limitBytes: 1_000 * MIB };
   const store = { reclaim: async () => undefined };
   const space = new Space({ node: { machine, isServing: true } as never, quotaBytes: 0, heap: () => heap, store });
@@ -114,7 +113,7 @@ it('counts old versions toward the heap between two measurements, and frees them
 });
 
 it('has the memory measured once more where it only seemed full', async () => {
-  const machine = { bytes: 200 * MIB, liveBytes: 20 * MIB, unreadHeapBytes: 0, keyCount: 100, oldVersions: 0 };
+  const machine = { bytes: 200 * MIB, liveBytes: 20 * MIB, keyCount: 100, oldVersions: 0 };
   let heap = { usedBytes: 900 * MIB, limitBytes: 1_000 * MIB };
   let measured = 0;
   const measureHeap = (): void => {

@@ -7,7 +7,6 @@ import { spec } from '../../watch/hub-kit.js';
 import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
 import { compact, del, put, txn } from '../../node/requests.js';
 import { Watching } from '../../node/watching.js';
-import { valueBytesOf } from '../../../../server/state/model/held-value.js';
 
 const everything = (startRevision = 0) => spec('\0', { rangeEnd: '\0', startRevision, prevKv: true });
 
@@ -123,7 +122,7 @@ describe('a watcher on a member', () => {
     await cluster.until(() => watching.revisions().length === 200);
     const batches = watching.outputs.flatMap((output) => (output.kind === 'events' ? [output.events] : []));
     const bytes = batches.map((events) =>
-      events.reduce((sum, { prevKv }) => sum + (prevKv ? valueBytesOf(prevKv) : 0), 0),
+      events.reduce((sum, { prevKv }) => sum + (prevKv?.value.length ?? 0), 0),
     );
     expect(Math.max(...bytes)).toBeLessThan(2 * 1024 * 1024);
     expect(violations(history, watching, again)).toEqual([]);

@@ -1,3 +1,4 @@
+import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import type { RevisionRecord } from '../../../../server/state/mvcc/revision.js';
 import { compact, del, put } from '../commands.js';
@@ -23,6 +24,19 @@ describe('the hash', () => {
     const cursor = opened(machine().machine.openHash(0));
     expect([cursor.revision, cursor.compactedRevision]).toEqual([6, -1]);
     cursor.close();
+  });
+
+  it.each([0n, -1n, -(1n << 63n), (1n << 63n) - 1n, 1n << 40n])('is the CRC-32 of zlib, with lease %d', (lease) => {
+    const int64 = (...values: readonly (number | bigint)[]): Buffer => {
+      const bytes = Buffer.alloc(8 * values.length);
+      values.forEach((value, at) => bytes.writeBigInt64LE(BigInt(value), 8 * at));
+      return bytes;
+    };
+    const [version, createRevision] = [2 ** 32, Number.MAX_SAFE_INTEGER];
+    const kv = { key: 'a', value: '\0\xff\x80', modRevision: 2, version, createRevision, lease };
+    const fields = [int64(2, 0, 1), Buffer.from('a'), int64(version, createRevision, lease, 3), Buffer.of(0, 255, 128)];
+    const record = { revision: { main: 2, sub: 0 }, tombstone: false, kv };
+    expect(hashOf(machine(), [record])).toBe(crc32(Buffer.concat(fields)));
   });
 
   it('differs when anything in it differs', () => {

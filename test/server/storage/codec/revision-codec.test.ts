@@ -6,7 +6,6 @@ import { WireWriter } from '../../../../server/lib/wire-writer.js';
 import type { DeleteCause, PutRevision } from '../../../../server/state/model/result.js';
 import {
   decodeRevision,
-  decodeUnread,
   revisionSizeMax,
   writeRevision,
 } from '../../../../server/storage/codec/revision-codec.js';
@@ -80,17 +79,6 @@ describe('records of revisions', () => {
         const { tombstone: isGone, cause } = written;
         const stored = { tombstone: isGone, kv: kept(written), ...(cause !== undefined && { cause }) };
         expect(decodeRevision(encode(written))).toEqual(stored);
-      }),
-    );
-  });
-
-  it('tell a start all but the value of a put where that is large, and leave the others to be read as a whole', () => {
-    fc.assert(
-      fc.property(write, fc.nat(200), (written, valueBytesMax) => {
-        const { value, ...rest } = written.kv;
-        const isLarge = !written.tombstone && value.length > valueBytesMax;
-        const unread = isLarge ? { ...rest, valueBytes: value.length, sub: 3 } : undefined;
-        expect(decodeUnread(encode(written), 3, valueBytesMax)).toEqual(unread);
       }),
     );
   });

@@ -1,10 +1,10 @@
 /** A deletion does the same, however far it was prepared and whatever has happened since. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { Command, Compare, TxnOp } from '../../../../server/state/model/command.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
-import { compact, del, expire, grant, put, revoke, sessionOpen, txn } from '../commands.js';
-import { MachineOnDisk } from '../machine-on-disk.js';
+import type { Command, Compare, TxnOp } from '../../../server/state/model/command.js';
+import { StateMachine } from '../../../server/state/state-machine.js';
+import { compact, del, expire, grant, put, revoke, sessionOpen, txn } from './commands.js';
+import { MachineOnDisk } from './machine-on-disk.js';
 
 const LEASES = [7n, 8n, 9n];
 const lease = fc.constantFrom(...LEASES);
@@ -54,7 +54,6 @@ it.each(Object.entries(commands))('a prepared %s has the same outcome, events, w
       const [plain, prepared] = [0, slices].map((count) => {
         const disk = new MachineOnDisk();
         for (const one of [sessionOpen(), ...LEASES.map((id) => grant(id)), ...before]) disk.apply(one);
-        // Then the values are on the disk only.
         if (isRestarted) disk.restart();
         const { machine } = disk;
         for (let slice = 0; slice < count && machine.prepareDeletion(command, keys); slice += 1);
@@ -62,7 +61,7 @@ it.each(Object.entries(commands))('a prepared %s has the same outcome, events, w
         const applied = [...between, command, ...LEASES.map(revoke), del('\0', '\0')].map((one) =>
           disk.apply(one, 0, one === command ? stamp : undefined),
         );
-        return { applied, bytes: [machine.bytes, machine.liveBytes, machine.unreadBytes] };
+        return { applied, bytes: [machine.bytes, machine.liveBytes] };
       });
       expect(prepared).toEqual(plain);
     }),

@@ -3,18 +3,17 @@
  * their events and writes. In a single event-loop turn this work would delay heartbeats. The store is only read, and the command has
  * the same effect with and without preparation.
  */
-import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
-import { checkTxn } from '../check-request.js';
-import type { Command, TxnCommand, TxnOp } from '../model/command.js';
-import { leasesEndedBy } from '../lease-commands.js';
-import type { DeleteCause } from '../model/result.js';
-import { endOf, isSingleKey, type KeyRange } from '../model/key-range.js';
-import { allocateDeletion, type KeyDeletion, liveHistoryOf, type PreparedKeys } from './revision-writer.js';
-import { SlicedSort } from './sliced-sort.js';
-import type { Store } from './store.js';
-import { decidePath, type TakenPath } from './txn.js';
-import { comparesUnreadValue } from './unread-values.js';
-import { WriteSize } from './write-size.js';
+import { type ByteString, compareByteStrings } from '../lib/bytes.js';
+import { checkTxn } from './check-request.js';
+import type { Command, TxnCommand, TxnOp } from './model/command.js';
+import { leasesEndedBy } from './lease-commands.js';
+import type { DeleteCause } from './model/result.js';
+import { endOf, isSingleKey, type KeyRange } from './model/key-range.js';
+import { allocateDeletion, type KeyDeletion, liveHistoryOf, type PreparedKeys } from './mvcc/revision-writer.js';
+import { SlicedSort } from './mvcc/sliced-sort.js';
+import type { Store } from './mvcc/store.js';
+import { decidePath, type TakenPath } from './mvcc/txn.js';
+import { WriteSize } from './mvcc/write-size.js';
 
 /** Yields at the end of each slice. */
 type Slices = Generator<void, void>;
@@ -40,14 +39,10 @@ export class PreparedDeletion {
     this.#slices = this.#prepare(command);
   }
 
-  /**
-   * Returns undefined if the command visits at most `sliceKeys` keys, if it is a malformed transaction, and while the branch of a
-   * transaction depends on a value that has not been read from disk.
-   */
+  /** Returns undefined if the command visits at most `sliceKeys` keys or is a malformed transaction. */
   static of(store: Store, command: Command, sliceKeys: number): PreparedDeletion | undefined {
     if (countKeys(store, command, sliceKeys + 1) <= sliceKeys) return undefined;
-    if (command.kind === 'txn' && (checkTxn(command) !== undefined || comparesUnreadValue(store, command)))
-      return undefined;
+    if (command.kind === 'txn' && checkTxn(command) !== undefined) return undefined;
     return new PreparedDeletion(store, command, sliceKeys);
   }
 
