@@ -22,7 +22,6 @@ import { HttpDoor } from './http/probe-server.js';
 import { assert } from './lib/assert.js';
 import { type Clock, systemClock } from './lib/clock.js';
 import { createDeferred } from './lib/deferred.js';
-import { assertFits } from './lib/heap-room.js';
 import { type Logger, silentLogger } from './lib/logger.js';
 import { systemRandom } from './lib/system-random.js';
 import { FirstElection } from './membership/first-election.js';
@@ -58,7 +57,6 @@ import { MemoryDisk } from './storage/engine/memory-disk.js';
 import { MemoryEngine } from './storage/engine/memory-engine.js';
 import { isReplaced } from './bootstrap/replace-corrupt-member.js';
 import { survivorOf } from './bootstrap/force-new-cluster.js';
-import type { StateMachine } from './state/state-machine.js';
 import type { MemberStore } from './storage/member-store.js';
 import { openMemberStore } from './storage/open-member-store.js';
 import { openThreadedBackup } from './backup/open-backup.js';
@@ -247,7 +245,7 @@ async function loadMember(
 ) {
   const found = await store.load();
   const { clusterId, memberId, boot, hardState, applied } = found;
-  const machine = await loadState(store, page);
+  const machine = await rebuildState(store, page);
   const point = { term: hardState.term, applied: applied.index, revision: machine.revision };
   // By these people choose who goes on when the majority is gone: the log may hold confirmed writes that are not applied yet.
   const { term: lastTerm, index: lastIndex } = found.entries.at(-1) ?? found.logStart;
@@ -291,19 +289,7 @@ async function loadMember(
     logger,
     signal,
   });
-  return { loaded, machine: await loadState(store, page), founders };
-}
-
-/** Rejects with HeapError also when only the values that are left on the disk would not fit. */
-async function loadState(store: MemberStore, page: MetricsPage): Promise<StateMachine> {
-  const machine = await rebuildState(store, page);
-  const { unreadHeapBytes } = machine;
-  const { used_heap_size: usedBytes, heap_size_limit: limitBytes } = getHeapStatistics();
-  // Measuring takes time, and this counts garbage as well.
-  if (unreadHeapBytes === 0 || usedBytes + unreadHeapBytes < limitBytes / 2) return machine;
-  const room = page.measureHeap();
-  assertFits({ ...room, usedBytes: room.usedBytes + unreadHeapBytes });
-  return machine;
+  return { loaded, machine: await rebuildState(store, page), founders };
 }
 
 const watchLimits = watchLimitsWithin(getHeapStatistics().heap_size_limit);
@@ -370,9 +356,9 @@ async function startOn(opened: OpenedStore, config: ServerConfig, surroundings: 
   const parts = { store, loaded, machine, transport: overheard, clock, random, logger, observer: page.observer };
   const node = nodeOf(parts, config, page);
   const member = new KvMember(node, store, clock, clusterId, { removed: peers.removed, watchLimits, heap: page.heap });
-  peers.follow(node, member);
+  peers.follow(node, member.admin);
   const { heartbeatMs, electionTimeoutMs: electionMs, quotaBackendBytes: quotaBytes } = config;
-  const space = spaceAlarmOf({ node, store, member, clock, logger }, config, page);
+  const space = spaceAlarmOf({ node, store, member: member.admin, clock, logger }, config, page);
   const known = { config, node, member, space, links: transport, transport: overheard, measures, clock, clusterId };
   const diagnosis = diagnosisOf({ ...opened, ...surroundings, ...known });
   const build = { version: ownVersion(), node: process.versions.node, store: opened.engine };
@@ -389,21 +375,21 @@ async function startOn(opened: OpenedStore, config: ServerConfig, surroundings: 
   measures.loopDelays.start();
   const firstElection = new FirstElection({ node, transport, clock, random, heartbeatMs, electionMs });
   firstElection.start();
-  const promotions = new Promotions(node, member, clock);
+  const promotions = new Promotions(node, member.admin, clock);
   promotions.start();
   space.start();
   diagnosis.start();
   const { keptHistory } = config;
   const compaction = new AutoCompaction({ node, member, clock, logger }, keptHistory);
   if (keptHistory.ms + keptHistory.revisions > 0) compaction.start();
-  const departure = new Departure({ config, node, member, readScale, clock, logger });
+  const departure = new Departure({ config, node, member: member.admin, readScale, clock, logger });
   departure.begin();
   const clientUrls = clients.addresses.map(({ url }) => url);
   const peerUrls = transport.listening.map(({ url }) => url);
   const advertised = config.advertiseClientUrls.map(({ url }) => url);
-  void member.publish(config.name, advertised.length > 0 ? advertised : clientUrls);
+  void member.admin.publish(config.name, advertised.length > 0 ? advertised : clientUrls);
   logger.info('serving', { clientUrls, peerUrls, metricsUrls: probes.urls });
-  const tidying = new Tidying({ node, store, member, clock, random, logger });
+  const tidying = new Tidying({ node, store, member: member.admin, clock, random, logger });
   tidying.start();
   const fileCheck = new FileCheck({ store, clock, logger });
   const ownWork = [firstElection, promotions, space, diagnosis, compaction, tidying, measures.loopDelays];

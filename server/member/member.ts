@@ -120,6 +120,16 @@ export interface Member {
   range(query: RangeQuery, options?: RequestOptions): Promise<RangeAnswer>;
   /** With `physical` it answers only when the old revisions are gone from this member's disk. */
   compact(command: CompactCommand, physical: boolean, options?: RequestOptions): Promise<{ readonly header: Header }>;
+  readonly admin: Admin;
+  /** It has no vote and may be far behind: doors refuse most of what is asked of it. */
+  readonly isLearner: boolean;
+  /** Whether a leader is known and this member serves. Drives the health service. */
+  readonly isReady: boolean;
+  onReadyChange(listener: (isReady: boolean) => void): void;
+}
+
+/** The operations behind etcd's Cluster and Maintenance services. */
+export interface Admin {
   members(linearizable: boolean, options?: RequestOptions): Promise<readonly ListedMember[]>;
   /** Resolves with all members once the change is applied. */
   changeMember(change: MemberChange, options?: RequestOptions): Promise<readonly ListedMember[]>;
@@ -138,11 +148,6 @@ export interface Member {
   defragment(): Promise<void>;
   /** This member's state as a file that etcd restores. Whoever opens it closes it. */
   openBackup(): Promise<Backup>;
-  /** It has no vote and may be far behind: doors refuse most of what is asked of it. */
-  readonly isLearner: boolean;
-  /** Whether a leader is known and this member serves. Drives the health service. */
-  readonly isReady: boolean;
-  onReadyChange(listener: (isReady: boolean) => void): void;
 }
 
 /** What a door needs to serve watches: they are served by every member, from its own state. */

@@ -1,5 +1,5 @@
 /** Lets a process in that wants to be a member. Whoever reaches the peer port may ask: it could speak for any member as well. */
-import { type Member, OWN_ACCOUNT } from '../member/member.js';
+import { type Admin, OWN_ACCOUNT } from '../member/member.js';
 
 export interface Applicant {
   readonly name: string;
@@ -8,7 +8,7 @@ export interface Applicant {
 
 /** `id`: one that nobody has had. Resolves once it is a member. Rejects with what the leader says against that. */
 export async function admit(
-  member: Pick<Member, 'members' | 'changeMember'>,
+  member: Pick<Admin, 'members' | 'changeMember'>,
   { name, peerUrls }: Applicant,
   id: bigint,
 ): Promise<void> {

@@ -1,7 +1,7 @@
 /** Lets members vote that were added to vote, as soon as they have caught up: the leader of the moment sees to it. */
 import type { Clock, Timer } from '../lib/clock.js';
 import type { RaftNode } from '../node/raft-node.js';
-import { type Member, OWN_ACCOUNT } from '../member/member.js';
+import { type Admin, OWN_ACCOUNT } from '../member/member.js';
 
 const LOOK_MS = 200;
 /** Whoever is that close has the rest within a round trip. */
@@ -9,13 +9,13 @@ const ENTRIES_BEHIND_MAX = 100;
 
 export class Promotions {
   readonly #node: Pick<RaftNode, 'id' | 'leader' | 'machine' | 'status'>;
-  readonly #member: Pick<Member, 'changeMember'>;
+  readonly #member: Pick<Admin, 'changeMember'>;
   readonly #clock: Clock;
   #timer: Timer | undefined;
 
   constructor(
     node: Pick<RaftNode, 'id' | 'leader' | 'machine' | 'status'>,
-    member: Pick<Member, 'changeMember'>,
+    member: Pick<Admin, 'changeMember'>,
     clock: Clock,
   ) {
     this.#node = node;

@@ -7,7 +7,7 @@ import type { Clock } from '../lib/clock.js';
 import { memberName } from '../lib/member-name.js';
 import type { Logger } from '../lib/logger.js';
 import { QuorateError } from '../lib/quorate-error.js';
-import { type Member, OWN_ACCOUNT } from '../member/member.js';
+import { type Admin, OWN_ACCOUNT } from '../member/member.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { ReadScale, Scale } from './stateful-set.js';
 
@@ -15,7 +15,7 @@ export interface LeavingParts {
   /** Of its pod. */
   readonly name: string;
   readonly node: Pick<RaftNode, 'id' | 'handOver'>;
-  readonly member: Pick<Member, 'changeMember'>;
+  readonly member: Pick<Admin, 'changeMember'>;
   readonly readScale: ReadScale;
   readonly clock: Clock;
   readonly logger: Logger;

@@ -6,7 +6,7 @@ import type { Logger } from '../lib/logger.js';
 import type { PeerMeasures } from '../stats/peer-stats.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import { admit, type Applicant } from './join-request.js';
-import { type Member, OWN_ACCOUNT } from '../member/member.js';
+import { type Admin, OWN_ACCOUNT } from '../member/member.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { newMemberId } from '../rpc/admin/member-id.js';
 import { GrpcPeerTransport, type PeerUrls } from '../rpc/peer/peer-transport.js';
@@ -67,7 +67,7 @@ export class Peers {
   }
 
   /** To be called before the node starts. */
-  follow(node: RaftNode, member: Member): void {
+  follow(node: RaftNode, member: Admin): void {
     this.#admit = (applicant) => admit(member, applicant, newMemberId());
     const { identity, config, clock } = this.#parts;
     this.#machine = () => node.machine;
@@ -85,7 +85,7 @@ export class Peers {
    * The service that names this member may have another name than before. No flag of the members that have joined tells them of each
    * other, so all must find the new address in the data.
    */
-  #announceMove(member: Member, members: readonly MemberInfo[]): void {
+  #announceMove(member: Admin, members: readonly MemberInfo[]): void {
     const { identity, config, logger } = this.#parts;
     const id = identity.memberId;
     const known = members.find((one) => one.id === id)?.peerUrls;

@@ -120,14 +120,14 @@ export function serveClients(
   const header = (revision: number) => watches.header(revision);
   serveElections(calls, { ...recipe, server, ends, logger, header }, options);
   serveCoordination(calls, { grants: options.grants, server, ends, logger }, options);
-  serveCluster(calls, member);
-  serveMaintenance(calls, member, {
+  serveCluster(calls, member.admin);
+  serveMaintenance(calls, member.admin, {
     auth,
     warnings: () => options.diagnosis.warnings(),
     quotaBytes: options.quotaBytes ?? 0,
     logger,
   });
-  serveBackups({ server, member, auth, ends, clock, logger });
+  serveBackups({ server, member: member.admin, auth, ends, clock, logger });
   serveAuth(calls, auth);
   serveDiagnosis(calls, options.diagnosis);
   serveWatches({

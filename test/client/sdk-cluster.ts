@@ -67,7 +67,7 @@ export class SdkCluster {
     });
     this.network.listen(`m${id}:1`, door);
     this.quiet.listen(`m${id}:1`, door);
-    void kv.publish(`m${id}`, [`http://m${id}:1`]);
+    void kv.admin.publish(`m${id}`, [`http://m${id}:1`]);
   }
 
   /** What carries the streams of a member to its door. */

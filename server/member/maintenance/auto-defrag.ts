@@ -7,7 +7,7 @@ import type { Logger } from '../../lib/logger.js';
 import type { Random } from '../../lib/random.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import type { MemberStore } from '../../storage/member-store.js';
-import type { Member } from '../member.js';
+import type { Admin } from '../member.js';
 
 const LOOK_MS = 60_000;
 /** Of a small store the engine's own log takes the most, and nobody minds. */
@@ -19,7 +19,7 @@ const CHANGED_SHARE = 0.2;
 export interface TidyingParts {
   readonly node: Pick<RaftNode, 'machine' | 'status'>;
   readonly store: Pick<MemberStore, 'allocatedBytes'>;
-  readonly member: Pick<Member, 'defragment'>;
+  readonly member: Pick<Admin, 'defragment'>;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;

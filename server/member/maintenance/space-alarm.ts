@@ -7,7 +7,7 @@ import type { Logger } from '../../lib/logger.js';
 import { memberName } from '../../lib/member-name.js';
 import { RareLog } from '../../lib/rare-log.js';
 import type { RaftNode } from '../../node/raft-node.js';
-import { type AlarmChange, type Member, OWN_ACCOUNT } from '../member.js';
+import { type AlarmChange, type Admin, OWN_ACCOUNT } from '../member.js';
 import { type DiskRoom, Space, type SpaceParts } from './space.js';
 
 const LOOK_MS = 200;
@@ -25,7 +25,7 @@ export interface SpaceAlarmParts extends SpaceParts {
     RaftNode,
     'id' | 'isServing' | 'leader' | 'machine' | 'onEvents' | 'status' | 'trimTail' | 'written'
   >;
-  readonly member: Pick<Member, 'changeAlarm'>;
+  readonly member: Pick<Admin, 'changeAlarm'>;
   readonly clock: Clock;
   readonly logger: Logger;
 }

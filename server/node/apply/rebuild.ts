@@ -11,10 +11,7 @@ export interface RebuildOptions {
 }
 
 /** Rejects with HeapError when the state does not fit into memory. */
-export async function rebuildState(
-  store: MemberStore,
-  { heap }: RebuildOptions = {},
-): Promise<StateMachine> {
+export async function rebuildState(store: MemberStore, { heap }: RebuildOptions = {}): Promise<StateMachine> {
   const records = await store.openState();
   const inSlices = async <T>(
     read: (most: number) => Promise<readonly T[]>,

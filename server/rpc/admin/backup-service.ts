@@ -4,7 +4,7 @@ import { MaintenanceDefinition, SnapshotResponse } from '@quorate/proto/etcd/mai
 import type { Clock } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { AuthMember } from '../../member/auth/auth-member.js';
-import type { Backup, Member } from '../../member/member.js';
+import type { Backup, Admin } from '../../member/member.js';
 import { headerToWire } from '../kv/kv-answer.js';
 import { audit } from '../call/audit.js';
 import type { Carrier } from '../call/registry.js';
@@ -15,7 +15,7 @@ import { openStream, type StreamOptions, type StreamPorts } from '../call/open-s
 
 export interface BackupPorts extends StreamPorts {
   readonly server: Carrier;
-  readonly member: Pick<Member, 'openBackup'>;
+  readonly member: Pick<Admin, 'openBackup'>;
   readonly clock: Clock;
   readonly auth: Pick<AuthMember, 'allow' | 'nameOf'>;
 }

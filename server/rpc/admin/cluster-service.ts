@@ -3,12 +3,12 @@ import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
 import { parseEndpointUrl } from '../../lib/endpoint-url.js';
 import { compareBigints } from '../../lib/bytes.js';
 import { QuorateError } from '../../lib/quorate-error.js';
-import type { ListedMember, Member, MemberChange } from '../../member/member.js';
+import type { ListedMember, Admin, MemberChange } from '../../member/member.js';
 import { headerToWire } from '../kv/kv-answer.js';
 import { newMemberId } from './member-id.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
 
-export function serveCluster(calls: UnaryCalls, member: Member): void {
+export function serveCluster(calls: UnaryCalls, member: Admin): void {
   const { memberList, memberAdd, memberRemove, memberUpdate, memberPromote } = ClusterDefinition.methods;
   const answer = async (members: readonly ListedMember[]) => {
     const { header } = await member.status();

@@ -11,7 +11,7 @@ import { QuorateError } from '../../lib/quorate-error.js';
 import type { AuthMember } from '../../member/auth/auth-member.js';
 import { etcdApiVersion } from '../../member/etcd-version.js';
 import { alarmNames } from '../../member/health.js';
-import type { AlarmsAnswer, Member, MemberStatus, RequestOptions } from '../../member/member.js';
+import type { AlarmsAnswer, Admin, MemberStatus, RequestOptions } from '../../member/member.js';
 import type { Alarm } from '../../state/model/command.js';
 import { checkDowngrade } from './downgrade.js';
 import { wireErrors } from '../call/errors.js';
@@ -32,7 +32,7 @@ export interface MaintenancePorts {
 
 export function serveMaintenance(
   calls: UnaryCalls,
-  member: Member,
+  member: Admin,
   { auth, warnings, quotaBytes, logger }: MaintenancePorts,
 ): void {
   const { alarm, defragment, downgrade, status, hash, hashKV, moveLeader } = MaintenanceDefinition.methods;
@@ -93,7 +93,7 @@ function alarmToWire({ member, type }: Alarm): { memberID: bigint; alarm: AlarmT
 }
 
 async function answerAlarm(
-  member: Member,
+  member: Admin,
   { action, memberID, alarm }: AlarmRequest,
   options: RequestOptions,
 ): Promise<AlarmsAnswer> {

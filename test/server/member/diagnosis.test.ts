@@ -174,8 +174,8 @@ describe('the events of a cluster', () => {
   it('say who has come, and who is gone', async () => {
     const leader = await start(3);
     const gone = follower().node.id;
-    await cluster.run(leader.kv.changeMember({ change: 'remove', id: gone, peerUrls: [] }));
-    await cluster.run(leader.kv.changeMember({ change: 'addLearner', id: 9n, peerUrls: ['http://m9:1'] }));
+    await cluster.run(leader.kv.admin.changeMember({ change: 'remove', id: gone, peerUrls: [] }));
+    await cluster.run(leader.kv.admin.changeMember({ change: 'addLearner', id: 9n, peerUrls: ['http://m9:1'] }));
     await cluster.clock.advance(5_000);
     expect(told(leader, 'member-changed')).toEqual([
       `m${gone} was removed from the cluster`,
@@ -189,7 +189,7 @@ describe('the events of a cluster', () => {
     const leader = await start(3);
     const others = cluster.followers();
     await cluster.clock.advance(20_000);
-    await cluster.run(leader.kv.changeMember({ change: 'remove', id: leader.node.id, peerUrls: [] }));
+    await cluster.run(leader.kv.admin.changeMember({ change: 'remove', id: leader.node.id, peerUrls: [] }));
     await cluster.until(() => others.every(({ node }) => node.machine.removedMembers.has(leader.node.id)));
     // As the links to a removed member do.
     for (const { measures } of others) measures.peers.forget(leader.node.id);
@@ -210,9 +210,9 @@ describe('the events of a cluster', () => {
     const { token } = await cluster.run(leader.grants.acquire(acquire('a', 1n)));
     await cluster.run(leader.grants.force({ kind: 'grantForce', name: 'n', token }));
     const alarm = { member: leader.node.id, type: 'noSpace', isOwn: false } as const;
-    await cluster.run(leader.kv.changeAlarm({ change: 'raise', alarm }));
-    await cluster.run(leader.kv.changeAlarm({ change: 'raise', alarm }));
-    await cluster.run(leader.kv.changeAlarm({ change: 'clear', alarm }));
+    await cluster.run(leader.kv.admin.changeAlarm({ change: 'raise', alarm }));
+    await cluster.run(leader.kv.admin.changeAlarm({ change: 'raise', alarm }));
+    await cluster.run(leader.kv.admin.changeAlarm({ change: 'clear', alarm }));
     await cluster.run(leader.auth.changePassword({ kind: 'addUser', name: 'al"ice', password: 'secret' }));
     await cluster.clock.advance(20_000);
     for (const member of cluster.running) {

@@ -66,7 +66,9 @@ it('a follower whose disk hangs says so, and does not blame the others', async (
   await cluster.until(() => failing(health).length === 0);
   cluster.diskCallMsOf = () => 9_000;
   cluster.probe(node.id).beforeSync = () => new Promise(() => undefined);
-  await cluster.run(leader.kv.changeAlarm({ change: 'raise', alarm: { member: 1n, type: 'noSpace', isOwn: true } }));
+  await cluster.run(
+    leader.kv.admin.changeAlarm({ change: 'raise', alarm: { member: 1n, type: 'noSpace', isOwn: true } }),
+  );
   await cluster.clock.advance(9_000);
   expect(health.checks().filter(({ problem }) => problem !== undefined)).toEqual([
     { name: 'state', problem: expect.stringMatching(/committed in the last 9 s: its disk has not answered for 9 s$/) },
@@ -80,7 +82,7 @@ it('an alarm is told as in etcd, and a member that has one is ready all the same
   await cluster.untilLeader();
   const health = new MemberHealth(node, process);
   health.start();
-  await cluster.run(kv.changeAlarm({ change: 'raise', alarm: { member: 1n, type: 'noSpace', isOwn: true } }));
+  await cluster.run(kv.admin.changeAlarm({ change: 'raise', alarm: { member: 1n, type: 'noSpace', isOwn: true } }));
   expect(await health.readProblem(true)).toBe('ALARM NOSPACE');
   expect(await cluster.run(health.readProblem(false, ['NOSPACE']))).toBeUndefined();
   expect(failing(health)).toEqual([]);

@@ -67,10 +67,10 @@ describe('a member answers', () => {
     expect(old.header.revision).toBe(4);
     const gone = await cluster.run(kv.deleteRange(del('\0', '\0')));
     expect(gone.deleted).toBe(1);
-    const status = await kv.status();
+    const status = await kv.admin.status();
     expect(status).toMatchObject({ leader: 1n, isLearner: false });
     expect(status.appliedIndex).toBe(status.commitIndex);
-    expect((await cluster.run(kv.members(true))).map(({ name }) => name)).toEqual(['m1']);
+    expect((await cluster.run(kv.admin.members(true))).map(({ name }) => name)).toEqual(['m1']);
   });
 
   it('a range of any size from one point of history, with writes going on in between', async () => {
@@ -102,7 +102,7 @@ describe('a member answers', () => {
     expect(await cluster.run(codeOf(kv.put(put('k', 'x', { lease: 5n }))))).toBe('LEASE_NOT_FOUND');
     expect(await cluster.run(codeOf(kv.compact(compact(99), false)))).toBe('FUTURE_REVISION');
     expect(await cluster.run(codeOf(kv.range(get('k', { revision: 99 }))))).toBe('FUTURE_REVISION');
-    expect(await cluster.run(codeOf(kv.hashKv(99)))).toBe('FUTURE_REVISION');
+    expect(await cluster.run(codeOf(kv.admin.hashKv(99)))).toBe('FUTURE_REVISION');
     expect(node.status().appliedIndex).toBe(before + 3);
   });
 
@@ -192,7 +192,7 @@ describe('a deadline', () => {
     await cluster.clock.settle();
     const read = kv.range(get('k1', { revision: 4, serializable: true }), { deadline: cluster.clock.now() + 300 });
     expect(await cluster.run(codeOf(read), 400)).toBe('TIMEOUT');
-    const hash = kv.hashKv(0, { deadline: cluster.clock.now() + 300 });
+    const hash = kv.admin.hashKv(0, { deadline: cluster.clock.now() + 300 });
     expect(await cluster.run(codeOf(hash), 400)).toBe('TIMEOUT');
     release();
     await cluster.run(write);
@@ -210,10 +210,10 @@ describe('a deadline', () => {
       await new Promise<void>((resolve) => cluster.clock.setTimer(resolve, 60_000));
       return scan(...range);
     };
-    expect(await cluster.run(codeOf(kv.hashKv(0, { deadline: cluster.clock.now() + 300 })), 400)).toBe('TIMEOUT');
-    expect(await cluster.run(codeOf(kv.hashKv(0)), 61_000)).toBeUndefined();
+    expect(await cluster.run(codeOf(kv.admin.hashKv(0, { deadline: cluster.clock.now() + 300 })), 400)).toBe('TIMEOUT');
+    expect(await cluster.run(codeOf(kv.admin.hashKv(0)), 61_000)).toBeUndefined();
     const signal = AbortSignal.abort(new QuorateError('CANCELED'));
-    expect(await cluster.run(codeOf(kv.hashKv(0, { signal })), 61_000)).toBe('CANCELED');
+    expect(await cluster.run(codeOf(kv.admin.hashKv(0, { signal })), 61_000)).toBe('CANCELED');
   });
 
   it('holds for a physical compaction that does not get done', async () => {
@@ -254,7 +254,7 @@ it('counts reads that hold on to a revision, until they are done', async () => {
   store.scanRevisions = (upTo, from) => held.promise.then(() => scan(upTo, from));
   expect(kv.openReads).toBe(0);
   const old = get('k1', { revision: 4 });
-  const reads = [kv.range(old), sessions.read(old, { kind: 'linearizable' }), kv.hashKv(0)];
+  const reads = [kv.range(old), sessions.read(old, { kind: 'linearizable' }), kv.admin.hashKv(0)];
   await cluster.until(() => kv.openReads === reads.length);
   held.resolve();
   await cluster.run(Promise.all(reads));
@@ -319,10 +319,13 @@ describe('while a snapshot becomes the state', () => {
 
   it('no hash is made of the old state and the new records', async () => {
     const { leader, reloaded, finish } = await reloading();
-    expect(await cluster.run(codeOf(reloaded.kv.hashKv(0)))).toBe('LEADER_CHANGED');
+    expect(await cluster.run(codeOf(reloaded.kv.admin.hashKv(0)))).toBe('LEADER_CHANGED');
     finish();
     await cluster.quiet();
-    const [mine, theirs] = [await cluster.run(reloaded.kv.hashKv(0)), await cluster.run(leader.kv.hashKv(0))];
+    const [mine, theirs] = [
+      await cluster.run(reloaded.kv.admin.hashKv(0)),
+      await cluster.run(leader.kv.admin.hashKv(0)),
+    ];
     expect(mine.hash).toBe(theirs.hash);
   });
 
@@ -390,9 +393,9 @@ describe('a member that stops', () => {
     expect(await write).toBe('OUTCOME_UNKNOWN');
     expect(await codeOf(leader.kv.put(put('k', 'v')))).toBe('STOPPED');
     expect(await codeOf(leader.kv.range(getAll({ serializable: true })))).toBe('STOPPED');
-    expect(await codeOf(leader.kv.hashKv(0))).toBe('STOPPED');
-    expect(await codeOf(leader.kv.status())).toBe('STOPPED');
-    expect(await codeOf(leader.kv.members(true))).toBe('STOPPED');
+    expect(await codeOf(leader.kv.admin.hashKv(0))).toBe('STOPPED');
+    expect(await codeOf(leader.kv.admin.status())).toBe('STOPPED');
+    expect(await codeOf(leader.kv.admin.members(true))).toBe('STOPPED');
     expect(leader.kv.isReady).toBe(false);
   });
 });

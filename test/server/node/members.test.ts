@@ -18,7 +18,7 @@ describe('the members of a running cluster', () => {
     await cluster.clock.advance(5000);
     expect(joiner.node.status()).toMatchObject({ role: 'follower', term: 0, conf: { voters: [], learners: [] } });
     // Somebody would take it for one of the cluster.
-    await expect(joiner.kv.openBackup()).rejects.toMatchObject({ code: 'NO_LEADER' });
+    await expect(joiner.kv.admin.openBackup()).rejects.toMatchObject({ code: 'NO_LEADER' });
 
     expect(leader.node.proposeConfChange({ kind: 'addLearner', id: 2n })).toMatchObject({ ok: true });
     await cluster.until(() => joiner.node.status().appliedIndex === leader.node.status().commitIndex);

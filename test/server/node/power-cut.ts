@@ -274,7 +274,7 @@ class PowerCutRun {
       if (appliedIndex !== commitIndex || appliedIndex !== lastIndex) this.#problems.push(`member ${id} is behind`);
       const dump = await dumpOf(member);
       if (!possible.includes(dump)) this.#problems.push(`member ${id} lost or doubled something: ${dump}`);
-      const { hash, hashRevision } = await this.#cluster.run(member.kv.hashKv(0));
+      const { hash, hashRevision } = await this.#cluster.run(member.kv.admin.hashKv(0));
       hashes.add(`${hashRevision} ${hash}`);
     }
     for (const { id, error } of this.#cluster.fatals) this.#problems.push(`member ${id} stopped: ${String(error)}`);

@@ -148,12 +148,15 @@ describe('a cluster of members', () => {
       const success = Array.from({ length: 128 }, (_, op) => put(`k${op}`, `${i}`));
       await cluster.run(leader.kv.txn(txn({ success })));
     }
-    const before = await cluster.run(leader.kv.hashKv(0));
+    const before = await cluster.run(leader.kv.admin.hashKv(0));
     cluster.crash(1n);
     await cluster.start(1n);
     const again = await cluster.untilLeader();
     await cluster.quiet();
-    expect(await cluster.run(again.kv.hashKv(0))).toMatchObject({ hash: before.hash, hashRevision: requests + 1 });
+    expect(await cluster.run(again.kv.admin.hashKv(0))).toMatchObject({
+      hash: before.hash,
+      hashRevision: requests + 1,
+    });
     expect(await versionOf(again, 'k0')).toBe(requests);
   });
 
@@ -412,7 +415,7 @@ describe('the log', () => {
     const back = await cluster.start(one.node.id);
     await cluster.quiet();
     expect(back.node.status().startIndex).toBeGreaterThan(50);
-    const hashes = [await cluster.run(back.kv.hashKv(0)), await cluster.run(leader.kv.hashKv(0))];
+    const hashes = [await cluster.run(back.kv.admin.hashKv(0)), await cluster.run(leader.kv.admin.hashKv(0))];
     expect(hashes[0]?.hash).toBe(hashes[1]?.hash);
   });
 });

@@ -293,7 +293,7 @@ class RandomRun {
     for (const { node, kv } of this.#cluster.running) {
       expect(node.queues()).toEqual({ proposals: 0, reads: 0, leases: 0, writes: 0 });
       expect(node.status()).toMatchObject({ waitingReads: 0, uncommittedBytes: 0 });
-      const { hash, hashRevision } = await this.#cluster.run(kv.hashKv(0));
+      const { hash, hashRevision } = await this.#cluster.run(kv.admin.hashKv(0));
       hashes.add(`${hashRevision} ${hash}`);
     }
     expect(hashes.size).toBe(1);

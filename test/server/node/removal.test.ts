@@ -8,7 +8,7 @@ async function startThree() {
   const leader = await cluster.untilLeader();
   const { id } = leader.node;
   // Every member has to know the feature first.
-  await cluster.run(leader.kv.changeMember({ change: 'update', id, peerUrls: ['http://x'] }, OWN_ACCOUNT));
+  await cluster.run(leader.kv.admin.changeMember({ change: 'update', id, peerUrls: ['http://x'] }, OWN_ACCOUNT));
   await cluster.quiet();
   return { cluster, leader };
 }
@@ -20,7 +20,7 @@ it('nobody is removed while those who stay cannot commit it: they could never do
   await cluster.clock.advance(5_000);
   cluster.crash(deadForGood);
   await cluster.clock.advance(300);
-  const removal = leader.kv.changeMember({ change: 'remove', id: down, peerUrls: [] }, OWN_ACCOUNT);
+  const removal = leader.kv.admin.changeMember({ change: 'remove', id: down, peerUrls: [] }, OWN_ACCOUNT);
   await expect(cluster.run(removal)).rejects.toMatchObject({ code: 'UNHEALTHY_CLUSTER' });
   await cluster.clock.advance(3_000);
   await cluster.start(down);
@@ -31,7 +31,7 @@ it('nor while one of them is silent, although its connection looks open', async 
   const { cluster, leader } = await startThree();
   const [silent = 0n, healthy = 0n] = cluster.followers().map(({ node }) => node.id);
   cluster.pause(silent);
-  const removal = leader.kv.changeMember({ change: 'remove', id: healthy, peerUrls: [] }, OWN_ACCOUNT);
+  const removal = leader.kv.admin.changeMember({ change: 'remove', id: healthy, peerUrls: [] }, OWN_ACCOUNT);
   const removed = removal.then(() => true);
   await cluster.clock.advance(2_000);
   expect(cluster.leader()?.node.status().conf.voters).toHaveLength(3);

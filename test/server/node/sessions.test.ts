@@ -371,7 +371,7 @@ describe('who leads', () => {
     const forget = follower.sessions.onLeadershipChange(({ leader: id, term, members }) => {
       told.push(`${id}/${term} ${members.map(({ clientUrls }) => clientUrls.join()).join(' ')}`);
     });
-    await cluster.run(leader.kv.publish('leader', ['http://leader']));
+    await cluster.run(leader.kv.admin.publish('leader', ['http://leader']));
     await cluster.quiet();
     expect(told.at(-1)).toContain('http://leader');
     cluster.crash(leader.node.id);
@@ -382,7 +382,7 @@ describe('who leads', () => {
     expect(follower.sessions.leadership).toMatchObject({ leader: next.node.id, term: next.node.core.term });
     forget();
     const before = told.length;
-    await cluster.run(next.kv.publish('next', ['http://next']));
+    await cluster.run(next.kv.admin.publish('next', ['http://next']));
     await cluster.quiet();
     expect(told).toHaveLength(before);
   });

@@ -2,6 +2,7 @@
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import { createDeferred } from '../../../server/lib/deferred.js';
 import type {
+  Admin,
   DeleteRangeAnswer,
   Backup,
   HashAnswer,
@@ -30,7 +31,8 @@ export const header: Header = {
   raftTerm: 5_000_000_000,
 };
 
-export class FakeMember implements Member {
+export class FakeMember implements Member, Admin {
+  readonly admin: Admin = this;
   readonly asked: Asked[] = [];
   isReady = true;
   isLearner = false;

@@ -2,13 +2,7 @@
 import type { Alarm, Command, RangeQuery, Stamp } from '../../../server/state/model/command.js';
 import type { RangeCursor } from '../../../server/state/mvcc/range-cursor.js';
 import type { RevisionRecord } from '../../../server/state/mvcc/revision.js';
-import type {
-  Applied,
-  LeaseInfo,
-  MemberInfo,
-  RangeResult,
-  StateWrite,
-} from '../../../server/state/model/result.js';
+import type { Applied, LeaseInfo, MemberInfo, RangeResult, StateWrite } from '../../../server/state/model/result.js';
 import type { SessionRecord } from '../../../server/state/session/session-table.js';
 import { StateMachine, type Opened } from '../../../server/state/state-machine.js';
 import { StateRebuild } from '../../../server/state/state-rebuild.js';

@@ -6,6 +6,7 @@ import type { Random } from '../../../server/lib/random.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import type { KvMember } from '../../../server/member/kv-member.js';
 import type {
+  Admin,
   AlarmChange,
   AlarmsAnswer,
   DeleteRangeAnswer,
@@ -62,7 +63,8 @@ export interface Call<T> {
   readonly headerOf: (answer: T) => Header | undefined;
 }
 
-export class Door implements Member {
+export class Door implements Member, Admin {
+  readonly admin: Admin = this;
   readonly #parts: DoorParts;
 
   constructor(parts: DoorParts) {
@@ -118,7 +120,7 @@ export class Door implements Member {
     return this.#call(options, {
       name: 'members',
       isLinearizable: linearizable,
-      make: (kv, local) => kv.members(linearizable, local),
+      make: (kv, local) => kv.admin.members(linearizable, local),
       headerOf: () => undefined,
     });
   }
@@ -127,7 +129,7 @@ export class Door implements Member {
     return this.#call(options, {
       name: 'changeMember',
       isLinearizable: true,
-      make: (kv, local) => kv.changeMember(change, local),
+      make: (kv, local) => kv.admin.changeMember(change, local),
       headerOf: () => undefined,
     });
   }
@@ -136,7 +138,7 @@ export class Door implements Member {
     return this.#call(options, {
       name: 'alarms',
       isLinearizable: true,
-      make: (kv, local) => kv.alarms(local),
+      make: (kv, local) => kv.admin.alarms(local),
       headerOf: ({ header }) => header,
     });
   }
@@ -145,7 +147,7 @@ export class Door implements Member {
     return this.#call(options, {
       name: 'changeAlarm',
       isLinearizable: true,
-      make: (kv, local) => kv.changeAlarm(change, local),
+      make: (kv, local) => kv.admin.changeAlarm(change, local),
       headerOf: ({ header }) => header,
     });
   }
@@ -154,7 +156,7 @@ export class Door implements Member {
     return this.#call(options, {
       name: 'moveLeader',
       isLinearizable: false,
-      make: (kv, local) => kv.moveLeader(to, local),
+      make: (kv, local) => kv.admin.moveLeader(to, local),
       headerOf: () => undefined,
     });
   }
@@ -163,7 +165,7 @@ export class Door implements Member {
     return this.#call(undefined, {
       name: 'status',
       isLinearizable: false,
-      make: (kv) => kv.status(),
+      make: (kv) => kv.admin.status(),
       headerOf: ({ header }) => header,
     });
   }
@@ -172,7 +174,7 @@ export class Door implements Member {
     return this.#call(options, {
       name: 'hashKv',
       isLinearizable: false,
-      make: (kv, local) => kv.hashKv(revision, local),
+      make: (kv, local) => kv.admin.hashKv(revision, local),
       headerOf: ({ header }) => header,
     });
   }
@@ -182,11 +184,11 @@ export class Door implements Member {
   }
 
   defragment(): Promise<void> {
-    return this.#parts.kv.defragment();
+    return this.#parts.kv.admin.defragment();
   }
 
   openBackup(): Promise<Backup> {
-    return this.#parts.kv.openBackup();
+    return this.#parts.kv.admin.openBackup();
   }
 
   get isLearner(): boolean {

@@ -272,7 +272,7 @@ export class QuietPhase {
     let problem: string | undefined;
     for (const { id, kv } of this.#targets) {
       open += 1;
-      kv.hashKv(revision).then(
+      kv.admin.hashKv(revision).then(
         ({ hash, hashRevision, compactRevision }) => {
           open -= 1;
           hashes.set(`${hash} at ${hashRevision}, compacted ${compactRevision}`, id);

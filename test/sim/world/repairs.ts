@@ -96,7 +96,7 @@ export class Repairs {
     const { slot, running: asked } = pick(random, running);
     const told = (outcome: string): void =>
       trace.event(() => `${change.change} of m${change.id} through m${slot.id}: ${outcome}`, Number(change.id), 13);
-    asked.door.changeMember(change).then(
+    asked.door.admin.changeMember(change).then(
       () => {
         if (change.change !== 'replace') faults.add('membershipChange');
         told('done');

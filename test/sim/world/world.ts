@@ -462,7 +462,7 @@ export class World {
     const grantDoor = new GrantDoor(door, grants, servedGrants);
     const watched = this.checks.started(id, node);
     const hasRepairs = this.plan.faults.diskLoss !== undefined;
-    const promotions = hasRepairs ? new Promotions(node, kv, process) : undefined;
+    const promotions = hasRepairs ? new Promotions(node, kv.admin, process) : undefined;
     promotions?.start();
     const space = this.#watchSpace(kv, node, store, process);
     if (hasRepairs) {
@@ -502,7 +502,7 @@ export class World {
     );
     // Where nobody asks for them, runs are as they were before there were clients that do.
     const urls = this.plan.sessionClients + leaseHolders(this.plan) === 0 ? [] : [`http://${addressOfMember(id)}`];
-    if (isFirst || hasRepairs) void kv.publish(`m${id}`, urls);
+    if (isFirst || hasRepairs) void kv.admin.publish(`m${id}`, urls);
   }
 
   /** In the end there is space for everything. */
@@ -510,7 +510,7 @@ export class World {
     const bytes = drawQuotaBytes(this.plan.seed);
     if (bytes === 0) return undefined;
     const isFaulty = (): boolean => this.isFaulty;
-    const parts = { node, store, member: kv, clock, logger: this.#logger(node.id) };
+    const parts = { node, store, member: kv.admin, clock, logger: this.#logger(node.id) };
     const space = new SpaceAlarm({
       ...parts,
       get quotaBytes() {

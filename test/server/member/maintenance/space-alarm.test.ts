@@ -18,7 +18,7 @@ afterEach(() => expect(cluster.fatals).toEqual([]));
 
 function watchSpace(member: RunningMember, quotaBytes = QUOTA, logger: Logger = silentLogger): SpaceAlarm {
   const { node, store, kv, process: clock } = member;
-  const space = new SpaceAlarm({ node, store, member: kv, clock, logger, quotaBytes });
+  const space = new SpaceAlarm({ node, store, member: kv.admin, clock, logger, quotaBytes });
   space.start();
   return space;
 }
@@ -66,12 +66,12 @@ it('refuses puts at the quota through every member, and takes them again once th
     expect(await codeOf(member.kv.range(get('k')))).toBe('ok');
     expect(await codeOf(member.leases.grant({ id: 0n, ttl: 60n }))).toBe('ok');
   }
-  const { alarms } = await cluster.run(leader.kv.alarms());
+  const { alarms } = await cluster.run(leader.kv.admin.alarms());
   expect(alarms.map(({ member, type }) => [member, type])).toEqual(cluster.ids.map((id) => [id, 'noSpace']));
   await makeRoom(leader);
   await cluster.clock.advance(SECOND);
   for (const member of cluster.running) expect(await codeOf(member.kv.put(put('k', 'v')))).toBe('ok');
-  expect((await cluster.run(leader.kv.alarms())).alarms).toEqual([]);
+  expect((await cluster.run(leader.kv.admin.alarms())).alarms).toEqual([]);
 });
 
 it('does not write to the log what it refuses', async () => {
@@ -100,7 +100,7 @@ it('stops the whole cluster when one member has a smaller quota', async () => {
   if (small === undefined) throw new Error('no follower');
   watchSpace(small);
   await fill(leader);
-  const { alarms } = await cluster.run(leader.kv.alarms());
+  const { alarms } = await cluster.run(leader.kv.admin.alarms());
   expect(alarms).toEqual([{ member: small.node.id, type: 'noSpace', isOwn: true }]);
 });
 
@@ -145,13 +145,19 @@ it('is part of a snapshot', async () => {
   const [away] = cluster.followers();
   if (away === undefined) throw new Error('no follower');
   const { id } = away.node;
-  await cluster.run(leader.kv.changeAlarm({ change: 'raise', alarm: { member: 9n, type: 'noSpace', isOwn: false } }));
-  await cluster.run(leader.kv.changeAlarm({ change: 'clear', alarm: { member: 9n, type: 'noSpace', isOwn: false } }));
+  await cluster.run(
+    leader.kv.admin.changeAlarm({ change: 'raise', alarm: { member: 9n, type: 'noSpace', isOwn: false } }),
+  );
+  await cluster.run(
+    leader.kv.admin.changeAlarm({ change: 'clear', alarm: { member: 9n, type: 'noSpace', isOwn: false } }),
+  );
   await cluster.quiet();
   cluster.isolate(id);
   // Until the leader has noticed: for a follower that is on its way it keeps the log.
   await cluster.clock.advance(2.5 * SECOND);
-  await cluster.run(leader.kv.changeAlarm({ change: 'raise', alarm: { member: 8n, type: 'noSpace', isOwn: false } }));
+  await cluster.run(
+    leader.kv.admin.changeAlarm({ change: 'raise', alarm: { member: 8n, type: 'noSpace', isOwn: false } }),
+  );
   for (let time = 0; time < 40; time += 1) await cluster.run(leader.kv.deleteRange(del('nothing')));
   expect(leader.node.status().startIndex).toBeGreaterThan(away.node.status().lastIndex);
   cluster.heal();
@@ -220,7 +226,15 @@ it('comes before the disk is full, and only when nothing is left to free', async
     },
   };
   const room = async (): Promise<typeof disk> => ({ ...disk });
-  const space = new SpaceAlarm({ node, store, member: kv, clock, logger: silentLogger, quotaBytes: 0, disk: room });
+  const space = new SpaceAlarm({
+    node,
+    store,
+    member: kv.admin,
+    clock,
+    logger: silentLogger,
+    quotaBytes: 0,
+    disk: room,
+  });
   space.start();
   for (let time = 0; time < 100; time += 1) await cluster.run(kv.put(put(`key ${time}`, 'x'.repeat(1_000))));
   await cluster.clock.advance(SECOND);
@@ -256,7 +270,7 @@ function onDisk(
   };
   const room = async (): Promise<typeof disk> => ({ ...disk });
   const begin = (): SpaceAlarm => {
-    const space = new SpaceAlarm({ node, store, member: kv, clock, logger, quotaBytes: 0, disk: room });
+    const space = new SpaceAlarm({ node, store, member: kv.admin, clock, logger, quotaBytes: 0, disk: room });
     space.start();
     return space;
   };
@@ -308,7 +322,7 @@ it('ends although data was deleted while the engine freed space', async () => {
 it('does not believe a disk that says nothing', async () => {
   const { node, store, kv, process: clock } = await start(1);
   const disk = (): Promise<never> => Promise.reject(new Error('EIO'));
-  const space = new SpaceAlarm({ node, store, member: kv, clock, logger: silentLogger, quotaBytes: 0, disk });
+  const space = new SpaceAlarm({ node, store, member: kv.admin, clock, logger: silentLogger, quotaBytes: 0, disk });
   space.start();
   await cluster.clock.advance(SECOND);
   expect([await codeOf(kv.put(put('k', 'v'))), space.warnings()]).toEqual(['ok', []]);

@@ -121,9 +121,7 @@ describe('a watcher on a member', () => {
     watching.create(everything(202));
     await cluster.until(() => watching.revisions().length === 200);
     const batches = watching.outputs.flatMap((output) => (output.kind === 'events' ? [output.events] : []));
-    const bytes = batches.map((events) =>
-      events.reduce((sum, { prevKv }) => sum + (prevKv?.value.length ?? 0), 0),
-    );
+    const bytes = batches.map((events) => events.reduce((sum, { prevKv }) => sum + (prevKv?.value.length ?? 0), 0));
     expect(Math.max(...bytes)).toBeLessThan(2 * 1024 * 1024);
     expect(violations(history, watching, again)).toEqual([]);
   });

@@ -65,7 +65,7 @@ function outcomeOf(work: Promise<number>): Promise<string> {
 
 async function expectEqualStates(): Promise<void> {
   await cluster.quiet();
-  const hashes = await Promise.all(cluster.running.map(({ kv }) => cluster.run(kv.hashKv(0))));
+  const hashes = await Promise.all(cluster.running.map(({ kv }) => cluster.run(kv.admin.hashKv(0))));
   expect(new Set(hashes.map(({ hash, hashRevision }) => `${hashRevision} ${hash}`)).size).toBe(1);
 }
 

@@ -4,11 +4,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { WireWriter } from '../../../../server/lib/wire-writer.js';
 import type { DeleteCause, PutRevision } from '../../../../server/state/model/result.js';
-import {
-  decodeRevision,
-  revisionSizeMax,
-  writeRevision,
-} from '../../../../server/storage/codec/revision-codec.js';
+import { decodeRevision, revisionSizeMax, writeRevision } from '../../../../server/storage/codec/revision-codec.js';
 import { tombstone } from '../member-kit.js';
 import { safeNumber } from '../wire-arbitraries.js';
 

@@ -74,7 +74,7 @@ it(`restores what was there in ${HISTORIES} histories`, async () => {
       for (let at = 0; at < STEPS / BACKUPS; at += 1) {
         await cluster.run(Promise.resolve(step(member, random, `${backup}.${at}`)));
       }
-      const reader = await cluster.run(member.kv.openBackup());
+      const reader = await cluster.run(member.kv.admin.openBackup());
       const file: Buffer[] = [];
       for await (const piece of reader.pieces) file.push(piece);
       await reader.close();

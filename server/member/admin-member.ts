@@ -1,0 +1,187 @@
+/** Serves administrative requests: membership, alarms, leadership transfer, status, hashes, defragmentation and backups. */
+import type { Clock } from '../lib/clock.js';
+import { memberName } from '../lib/member-name.js';
+import { QuorateError } from '../lib/quorate-error.js';
+import { LIMITS } from '../node/limits.js';
+import type { RaftNode } from '../node/raft-node.js';
+import { isLearner, isVoter } from '../raft/membership.js';
+import type { MemberInfo } from '../state/model/result.js';
+import type { HashCursor } from '../state/mvcc/hash-cursor.js';
+import type { MemberStore } from '../storage/member-store.js';
+import { LINEARIZABLE, SERIALIZABLE } from './consistency.js';
+import type {
+  Admin,
+  AlarmChange,
+  AlarmsAnswer,
+  Backup,
+  HashAnswer,
+  ListedMember,
+  MemberChange,
+  MemberStatus,
+  RequestOptions,
+} from './member.js';
+import { cursorOf, type Requests, resultOf } from './requests.js';
+
+/** Timeout of a hash whose caller sets no deadline. It is long because a hash reads the whole history. */
+const HASH_MS_MAX = 3_600_000;
+const PUBLISH_RETRY_MS = 500;
+
+export class AdminMember implements Admin {
+  readonly #node: RaftNode;
+  readonly #store: MemberStore;
+  readonly #clock: Clock;
+  readonly #requests: Requests;
+  readonly #removed: Promise<void>;
+  #defragmenting: Promise<void> | undefined;
+  #hashing = 0;
+
+  /** `removed` resolves when the peers report that this member was removed, which the leader may never confirm to it. */
+  constructor(node: RaftNode, store: MemberStore, clock: Clock, requests: Requests, removed: Promise<void>) {
+    this.#node = node;
+    this.#store = store;
+    this.#clock = clock;
+    this.#requests = requests;
+    this.#removed = removed;
+  }
+
+  /** The number of hashes in progress. */
+  get openHashes(): number {
+    return this.#hashing;
+  }
+
+  members(linearizable: boolean, options?: RequestOptions): Promise<readonly ListedMember[]> {
+    return this.#requests.read({ kind: 'look' }, linearizable ? LINEARIZABLE : SERIALIZABLE, options, () =>
+      this.#listed(),
+    );
+  }
+
+  changeMember(change: MemberChange, options?: RequestOptions): Promise<readonly ListedMember[]> {
+    const changed = this.#requests.propose({ kind: 'changeMember', ...change }, options, () => this.#listed());
+    const { id } = this.#node;
+    if (change.change !== 'remove' || change.id !== id) return changed;
+    const left = this.#removed.then(() => this.#listed().filter((member) => member.id !== id));
+    return Promise.race([changed, left]);
+  }
+
+  alarms(options?: RequestOptions): Promise<AlarmsAnswer> {
+    return this.#requests.read({ kind: 'look' }, LINEARIZABLE, options, () => this.#alarms());
+  }
+
+  async changeAlarm(change: AlarmChange, options?: RequestOptions): Promise<AlarmsAnswer> {
+    const command = { kind: 'changeAlarm', ...change } as const;
+    const { member, type } = change.alarm;
+    if (change.change === 'clear') {
+      const found = await this.#requests.read(command, LINEARIZABLE, options, () => this.#alarms());
+      // Older members need not learn of alarms for that.
+      if (!found.alarms.some((one) => one.member === member && one.type === type)) return { ...found, alarms: [] };
+    }
+    return this.#requests.propose(command, options, (applied) => ({
+      header: this.#requests.header(applied.revision),
+      alarms: resultOf(applied, 'changeAlarm').alarms,
+    }));
+  }
+
+  #alarms(): AlarmsAnswer {
+    const { revision, alarms } = this.#node.machine;
+    return { header: this.#requests.header(revision), alarms: alarms.all() };
+  }
+
+  async moveLeader(to: bigint, options?: RequestOptions): Promise<void> {
+    const node = this.#node;
+    if (node.leader !== node.id) throw new QuorateError('NOT_LEADER');
+    if (to === node.id) return;
+    if (!isVoter(node.core.conf, to)) throw new QuorateError('BAD_TRANSFEREE', memberName(to));
+    const moved = new Promise<void>((resolve) => {
+      const forget = node.onLeadershipChange(({ leader }) => {
+        if (leader === 0n || leader === node.id) return;
+        forget();
+        resolve();
+      });
+    });
+    if (!node.transferLeadership(to)) throw new QuorateError('TRANSFER_TIMEOUT', 'another transfer is under way');
+    await this.#requests.within(this.#requests.deadline(options), 'TRANSFER_TIMEOUT', moved);
+  }
+
+  #listed(): readonly ListedMember[] {
+    const { conf } = this.#node.core;
+    const isLearning = ({ id, willVote }: MemberInfo): boolean => willVote !== true && isLearner(conf, id);
+    return this.#node.machine.members().map((member) => ({ ...member, isLearner: isLearning(member) }));
+  }
+
+  async status(): Promise<MemberStatus> {
+    const { leader, commitIndex, appliedIndex } = this.#node.status();
+    const deadline = this.#requests.deadline(undefined);
+    const allocatedBytes = await this.#requests.within(deadline, 'TIMEOUT', this.#store.allocatedBytes());
+    const { bytes: liveBytes, level: featureLevel } = this.#node.machine;
+    const role = { leader, isLearner: isLearner(this.#node.core.conf, this.#node.id) };
+    return { ...this.#alarms(), ...role, commitIndex, appliedIndex, allocatedBytes, liveBytes, featureLevel };
+  }
+
+  async hashKv(revision: number, options?: RequestOptions): Promise<HashAnswer> {
+    const cursor = cursorOf(this.#node.machine.openHash(revision));
+    const deadline = options?.deadline ?? this.#clock.now() + HASH_MS_MAX;
+    return this.#requests.within(deadline, 'TIMEOUT', this.#hash(cursor, options?.signal));
+  }
+
+  async #hash(cursor: HashCursor, signal: AbortSignal | undefined): Promise<HashAnswer> {
+    const { machine } = this.#node;
+    const header = this.#requests.header(machine.revision);
+    this.#hashing += 1;
+    try {
+      await this.#node.written();
+      const records = await this.#store.scanRevisions(cursor.revision);
+      try {
+        for (;;) {
+          const slice = await records.nextRevisions(LIMITS.rebuildSliceRecords);
+          if (slice.length === 0) break;
+          signal?.throwIfAborted();
+          for (const record of slice) cursor.add(record);
+        }
+      } finally {
+        await records.close();
+      }
+      if (this.#node.machine !== machine || !this.#node.isServing) {
+        throw new QuorateError('LEADER_CHANGED', 'a snapshot replaced the state');
+      }
+      const { compactedRevision, revision: hashRevision } = cursor;
+      return { header, hash: cursor.result(), compactRevision: compactedRevision, hashRevision };
+    } finally {
+      this.#hashing -= 1;
+      cursor.close();
+    }
+  }
+
+  hash(options?: RequestOptions): Promise<HashAnswer> {
+    return this.hashKv(0, options);
+  }
+
+  defragment(): Promise<void> {
+    this.#defragmenting ??= this.#store.reclaim().finally(() => {
+      this.#defragmenting = undefined;
+    });
+    return this.#defragmenting;
+  }
+
+  async openBackup(): Promise<Backup> {
+    // Else whoever saves it has an empty cluster, and may not notice.
+    if (this.#node.core.conf.voters.length === 0) throw new QuorateError('NO_LEADER', 'this member has no data yet');
+    // What was acknowledged is in it.
+    await this.#node.written();
+    const reader = await this.#store.openBackup();
+    return { ...reader, header: this.#requests.header(reader.revision) };
+  }
+
+  /** Tells the cluster this member's name and client URLs, as often as it takes. Resolves once applied, or stopped. */
+  async publish(name: string, clientUrls: readonly string[]): Promise<void> {
+    const { id } = this.#node;
+    for (;;) {
+      try {
+        await this.#requests.propose({ kind: 'publishMember', id, name, clientUrls }, undefined, () => undefined);
+        return;
+      } catch (error) {
+        if (!(error instanceof QuorateError) || error.code === 'STOPPED') return;
+        await new Promise<void>((resolve) => this.#clock.setTimer(resolve, PUBLISH_RETRY_MS));
+      }
+    }
+  }
+}
