@@ -2,7 +2,8 @@
  * The life of the process: configuration, start, signals, stop, and the one reason for which it ends. Touches the
  * process only through HostProcess, and never exits by itself.
  */
-import { ConfigError, loadConfig, usage, type LoadedConfig, type ServerConfig } from './config/config.js';
+import { ConfigError, loadConfig, type LoadedConfig, type ServerConfig } from './config/config.js';
+import { usage } from './config/usage.js';
 import type { Environment } from './config/config-sources.js';
 import { etcdDataRefusal } from './bootstrap/etcd-data.js';
 import { FatalError, type ExitReason } from './host/exit-codes.js';

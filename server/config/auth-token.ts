@@ -1,9 +1,14 @@
-/** How tokens are made, as etcd writes it: `simple`, or `jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=5m`. */
+/**
+ * The value of `--auth-token`, in etcd's syntax: `simple`, or
+ * `jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=5m`.
+ */
 export type TokenKind = 'simple' | JwtOptions;
 
 export interface JwtOptions {
   readonly algorithm: JwtAlgorithm;
-  /** Files in PEM; of an HMAC the one that holds the secret. Without a private key this member makes no tokens. */
+  /**
+   * Paths of PEM files or, for HMAC, of the file with the secret. Without a private key, the member issues no tokens.
+   */
   readonly publicKey: string | undefined;
   readonly privateKey: string | undefined;
   readonly ttlMs: number;
@@ -29,20 +34,22 @@ export type JwtAlgorithm = (typeof JWT_ALGORITHMS)[number];
 const OPTIONS: ReadonlySet<string> = new Set(['sign-method', 'pub-key', 'priv-key', 'ttl']);
 const TTL_MS = 5 * 60_000;
 
-/** `durationMs`: of a text like 5m. Throws an Error that says what is wrong. */
+/**
+ * Parses `--auth-token`, or throws an Error with the reason. `durationMs` converts text such as "5m" to milliseconds.
+ */
 export function parseTokenKind(text: string, durationMs: (text: string) => number | undefined): TokenKind {
   const [kind, ...parts] = text.split(',').map((part) => part.trim());
   if (kind === 'simple' && parts.length === 0) return 'simple';
-  if (kind !== 'jwt') throw new Error('must be simple, or jwt with its options');
+  if (kind !== 'jwt') throw new Error('must be simple, or jwt followed by options');
   const options = new Map(parts.map((part) => [part.split('=', 1)[0] ?? '', part.slice(part.indexOf('=') + 1)]));
   const unknown = [...options.keys()].find((name) => !OPTIONS.has(name));
-  if (unknown !== undefined) throw new Error(`jwt has no option "${unknown}", only ${[...OPTIONS].join(', ')}`);
+  if (unknown !== undefined) throw new Error(`unknown jwt option "${unknown}": use ${[...OPTIONS].join(', ')}`);
   const algorithm = JWT_ALGORITHMS.find((name) => name === options.get('sign-method'));
   if (algorithm === undefined) throw new Error(`sign-method must be one of ${JWT_ALGORITHMS.join(', ')}`);
   const [publicKey, privateKey] = [options.get('pub-key'), options.get('priv-key')];
   if (publicKey === undefined && privateKey === undefined) throw new Error('jwt needs pub-key, priv-key or both');
   const ttl = options.get('ttl');
   const ttlMs = ttl === undefined ? TTL_MS : durationMs(ttl);
-  if (ttlMs === undefined || ttlMs < 1_000) throw new Error('ttl must be a duration from 1s on, like 5m');
+  if (ttlMs === undefined || ttlMs < 1_000) throw new Error('ttl must be a duration of at least 1s, such as 5m');
   return { algorithm, publicKey, privateKey, ttlMs };
 }

@@ -1,16 +1,16 @@
 /**
- * Member and cluster ids, computed from what every member of a new cluster is configured with, so that all agree
- * without talking to each other. 0 means "none" everywhere, so it is never an id.
+ * Derives member and cluster IDs from the bootstrap configuration, so that all initial members compute the same IDs
+ * without communicating. 0 is reserved for "none" and is never an ID.
  */
 import { createHash } from 'node:crypto';
 import { compareBigints } from '../lib/bytes.js';
 
-/** The first 8 bytes, big-endian, of SHA-256 over the sorted URLs and the token, one a line. */
+/** Returns the first 8 bytes (big-endian) of the SHA-256 of the sorted URLs and the token, joined by newlines. */
 export function memberIdOf(peerUrls: readonly string[], token: string): bigint {
   return idOf(Buffer.from([...[...peerUrls].sort(), token].join('\n'), 'utf8'));
 }
 
-/** The first 8 bytes, big-endian, of SHA-256 over the member ids in ascending order, 8 bytes each. */
+/** Returns the first 8 bytes (big-endian) of the SHA-256 of the sorted member IDs, 8 bytes each. */
 export function clusterIdOf(memberIds: readonly bigint[]): bigint {
   const bytes = Buffer.alloc(8 * memberIds.length);
   [...memberIds].sort(compareBigints).forEach((id, position) => bytes.writeBigUInt64BE(id, 8 * position));

@@ -1,6 +1,6 @@
 /**
- * Reads a config file as people and editors save it: YAML, of which JSON is a part, in UTF-8 or UTF-16. Values stay the
- * text that was written, so that a name like 1.10 is not taken for a number.
+ * Reads a YAML or JSON config file in UTF-8 or UTF-16. Values are kept as the text that was written, so that a name
+ * such as 1.10 does not become a number.
  */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -9,38 +9,39 @@ import type * as Yaml from 'yaml';
 import { decodeSavedText } from '../lib/saved-text.js';
 
 export interface FileEntry {
-  /** A key below another one is "client-transport-security.cert-file". */
+  /** Nested keys are joined with dots: "client-transport-security.cert-file". */
   readonly key: string;
-  /** "/etc/quorate.yml:3" */
+  /** File and line, such as "/etc/quorate.yml:3". */
   readonly place: string;
-  /** Empty when the key has none. */
+  /** The empty string if the key has no value. */
   readonly value: string | readonly string[];
-  /** The value as a boolean or a number of YAML 1.1, which etcd reads: "false" for `off`, "1000" for `1e+03`. */
+  /** The value as a YAML 1.1 boolean or number, which is how etcd reads it: "false" for `off`, "1000" for `1e+03`. */
   readonly canonical: string | undefined;
 }
 
-/** A config file is a handful of lines; something larger was named by mistake. */
+/** Config files are small, so a larger file means that the path is wrong. */
 const FILE_BYTES_MAX = 1024 * 1024;
-/** Counted with aliases expanded, so that an alias of its own parent, or nested aliases, cannot expand without end. */
+/** Counts keys after alias expansion, so that recursive or nested aliases cannot expand without bound. */
 const KEYS_MAX = 1_000;
 
-/** Throws an Error whose message names the file and, where there is one, the line. */
+/** Returns the file's entries. Throws an Error whose message names the file and, if known, the line. */
 export function readConfigFile(path: string): readonly FileEntry[] {
-  // Loaded here, because it takes a tenth of a start, and most starts read no file.
+  // Loaded lazily: the library takes a tenth of the startup time, and most starts have no config file.
   const yaml: typeof Yaml = createRequire(import.meta.url)('yaml');
   const { isMap, isScalar, LineCounter, parseAllDocuments } = yaml;
   const lines = new LineCounter();
   const place = (offset = 0): string => `${path}:${lines.linePos(offset).line}`;
-  const text = withoutJsonComments(plain(readText(path)));
+  const text = withoutJsonComments(normalizeWhitespace(readText(path)));
   const documents = parseAllDocuments(text, { lineCounter: lines, version: '1.1', merge: false });
   const [error] = documents.flatMap(({ errors }) => errors);
   if (error !== undefined) throw new Error(`${place(error.pos[0])}: ${firstLine(error.message)}`);
 
   const [document, second] = documents.filter(({ contents }) => !isScalar(contents) || contents.value !== null);
-  if (second !== undefined) throw new Error(`${place(second.range[0])}: a second YAML document starts here: use one`);
+  if (second !== undefined)
+    throw new Error(`${place(second.range[0])}: a second YAML document starts here; only one is allowed`);
   if (document === undefined) return [];
   if (isMap(document.contents)) return entriesOf(yaml, document, place);
-  throw new Error(`${place()}: must hold options: lines of "name: value", or one JSON object`);
+  throw new Error(`${place()}: must contain "name: value" lines or one JSON object`);
 }
 
 /** Flattens the mappings of a document, with aliases and merge keys (`<<`) resolved. */
@@ -55,10 +56,10 @@ function entriesOf(yaml: typeof Yaml, document: Yaml.Document, place: (offset?: 
     return found.value === null ? '' : (found.source ?? '').trim();
   };
   let keys = 0;
-  /** The mapping's own keys win over merged ones, and earlier merged mappings over later ones. */
+  /** Returns a mapping's pairs. Its own keys override merged keys, and earlier merged mappings override later ones. */
   const pairsOf = ({ items }: Yaml.YAMLMap): Yaml.Pair[] => {
     keys += items.length;
-    if (keys > KEYS_MAX) throw new Error(`${place()}: has more than ${KEYS_MAX} keys, with its aliases expanded`);
+    if (keys > KEYS_MAX) throw new Error(`${place()}: has more than ${KEYS_MAX} keys after alias expansion`);
     const own = items.filter(({ key }) => textOf(key) !== '<<');
     const merged = items.filter((pair) => !own.includes(pair)).flatMap(mergedPairs);
     const all = [...own, ...merged];
@@ -77,7 +78,7 @@ function entriesOf(yaml: typeof Yaml, document: Yaml.Document, place: (offset?: 
       if (isMap(node)) return flatten(node, `${key}.`);
       const texts = isSeq(node) ? node.items.map(textOf) : [textOf(node)];
       if (!texts.every((text) => text !== undefined))
-        throw new Error(`${placeOf(pair)}: ${key}: must be a text or a list of texts`);
+        throw new Error(`${placeOf(pair)}: ${key}: must be a string or a list of strings`);
       const typed = isScalar(node) ? node.value : undefined;
       const canonical = typeof typed === 'boolean' || typeof typed === 'number' ? String(typed) : undefined;
       return { key, place: placeOf(pair), value: isSeq(node) ? texts : (texts[0] ?? ''), canonical };
@@ -85,12 +86,12 @@ function entriesOf(yaml: typeof Yaml, document: Yaml.Document, place: (offset?: 
   return flatten(document.contents as Yaml.YAMLMap, '');
 }
 
-/** YAML knows no line end that is a carriage return alone, and no space that web pages keep from breaking. */
-function plain(text: string): string {
+/** Normalizes line ends and non-breaking spaces (pasted from web pages), which the YAML parser does not handle. */
+function normalizeWhitespace(text: string): string {
   return text.replace(/\r\n?/g, '\n').replaceAll('\u00a0', ' ');
 }
 
-/** They become spaces, so that lines keep their numbers. Only in what begins as JSON does: YAML has plain URLs. */
+/** Replaces JSON comments with spaces, which keeps line numbers. Skips YAML, where `//` occurs in unquoted URLs. */
 function withoutJsonComments(text: string): string {
   const stripped = stripJsonComments(text);
   return /^\s*\{\s*"/.test(stripped) ? stripped : text;
@@ -106,7 +107,7 @@ function readText(path: string): string {
   }
 }
 
-/** The lines that follow repeat the text. */
+/** Returns the first line of a YAML error message. The other lines only quote the source. */
 function firstLine(message: string): string {
   return message.split('\n')[0]?.replace(/:$/, '') ?? message;
 }

@@ -1,14 +1,14 @@
 /**
- * Collects what was said about each option: flag over environment over config file. Reads and names; judges no value.
- * A name that nobody knows is an error, because an option with a typo must not silently keep its default.
+ * Collects raw option values: flags override environment variables, which override the config file. Values are
+ * validated later. An unknown flag or key is an error, so that a misspelled option does not silently keep its default.
  */
 import { parseArgs } from 'node:util';
 import { readConfigFile } from './config-file.js';
 import { isOptionName, isSwitch, optionNames, optionsSchema, type OptionName } from './config-options.js';
-import { etcdFlags, judgeEtcdOption, renamedOptions } from './etcd-options.js';
+import { etcdFlags, classifyEtcdOption, renamedOptions } from './etcd-options.js';
 import { suggestion } from './nearest-name.js';
 
-/** A value as it was given, and where: "--name", "QUORATE_NAME" or "/etc/quorate.yml:3: name". */
+/** A raw option value and its source: "--name", "QUORATE_NAME" or "/etc/quorate.yml:3: name". */
 export interface GivenValue {
   readonly value: unknown;
   readonly source: string;
@@ -23,15 +23,15 @@ export interface Given {
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** What one of the three places says; `values` of a later one win. */
+/** The option values, errors and warnings from one source: the flags or the config file. */
 class Collection {
   readonly values = new Map<OptionName, GivenValue>();
   readonly problems: string[] = [];
   readonly warnings: string[] = [];
 
   /**
-   * `source` names the option for messages, as it stands there. `canonical` is used if the option accepts it and rejects
-   * `value`: `no` is false for a switch, and stays "no" for a name.
+   * Records one option. `source` is its spelling for messages. `canonical`, the YAML reading of `value`, is used only
+   * if the option rejects `value` and accepts `canonical`: `no` is false for a boolean, but stays "no" for a name.
    */
   take(name: string, value: string | readonly string[], source: string, canonical?: string): void {
     const option = isOptionName(name) ? { name } : Object.hasOwn(renamedOptions, name) && renamedOptions[name];
@@ -44,8 +44,8 @@ class Collection {
       this.values.set(option.name, { value: isOther ? other : written, source });
       return;
     }
-    const verdict = judgeEtcdOption(name, value);
-    if (verdict === 'ignored') this.warnings.push(`${source} is an option of etcd that quorate does not have: ignored`);
+    const verdict = classifyEtcdOption(name, value);
+    if (verdict === 'ignored') this.warnings.push(`${source} is an etcd option that quorate does not support: ignored`);
     if (verdict === 'refused') {
       this.problems.push(`${source} is not supported: list the members of the cluster in initial-cluster`);
     }
@@ -58,7 +58,7 @@ export function collectGiven(args: readonly string[], environment: Environment):
   const { action, configFile } = readFlags(args, flags);
   if (action !== 'run') return { action, values: new Map(), problems: [], warnings: [] };
   const file = new Collection();
-  const path = configFile || tidy(environment['QUORATE_CONFIG_FILE'] ?? '');
+  const path = configFile || unquote(environment['QUORATE_CONFIG_FILE'] ?? '');
   if (path !== '') readFile(path, file);
   return {
     action,
@@ -72,27 +72,27 @@ export function environmentName(option: string): string {
   return `QUORATE_${option.toUpperCase().replaceAll('-', '_')}`;
 }
 
-/** Without the spaces and quotes around it that env files, units and manifests leave there. */
-function tidy(text: string): string {
+/** Strips the surrounding spaces and quotes that env files, systemd units and manifests leave in a value. */
+function unquote(text: string): string {
   const trimmed = text.trim();
   const [, , straight, curly] = /^(?:(["'])(.*)\1|[“„‘](.*)[”“’])$/s.exec(trimmed) ?? [];
   return (straight ?? curly ?? trimmed).trim();
 }
 
-/** Every flag that may be given, and whether it may stand alone, which then means true. */
+/** Maps each accepted flag to whether it is a boolean, which needs no value. */
 const flagSwitches: ReadonlyMap<string, boolean> = new Map([
   ...etcdFlags,
   ...optionNames.map((name) => [name, isSwitch(name)] as const),
   ['config-file', false],
 ]);
 
-interface Asked {
+interface Invocation {
   readonly action: Given['action'];
-  /** Empty: none. */
+  /** Empty if `--config-file` was not given. */
   readonly configFile: string;
 }
 
-function readFlags(args: readonly string[], into: Collection): Asked {
+function readFlags(args: readonly string[], into: Collection): Invocation {
   const { tokens } = parseArgs({ args: args.map(twoDashes), options: flagSyntax(), strict: false, tokens: true });
   let action: Given['action'] = 'run';
   let configFile = '';
@@ -106,13 +106,13 @@ function readFlags(args: readonly string[], into: Collection): Asked {
     else if (!flagSwitches.has(name)) into.take(name, '', rawName);
     else if (value === undefined || (token.inlineValue === false && value.startsWith('--')))
       into.problems.push(`${rawName} needs a value`);
-    else if (name === 'config-file') configFile = tidy(value);
-    else into.take(name, tidy(value), rawName);
+    else if (name === 'config-file') configFile = unquote(value);
+    else into.take(name, unquote(value), rawName);
   }
   return { action, configFile };
 }
 
-/** etcd also takes -name, and old units have it. */
+/** Rewrites `-name` to `--name`. etcd accepts a single dash, and old systemd units use it. */
 function twoDashes(arg: string): string {
   const name = /^-([a-z][a-z-]+)(=|$)/.exec(arg)?.[1];
   return name !== undefined && flagSwitches.has(name) ? `-${arg}` : arg;
@@ -127,43 +127,49 @@ function flagSyntax() {
   return syntax;
 }
 
-/** An empty variable counts as not set, so that a deployment can blank one out. */
+/** Reads the QUORATE_* variables. An empty variable counts as unset, so that a deployment can blank it out. */
 function readEnvironment(environment: Environment): [OptionName, GivenValue][] {
   return optionNames.flatMap((name): [OptionName, GivenValue][] => {
     const source = environmentName(name);
-    const value = tidy(environment[source] ?? '');
+    const value = unquote(environment[source] ?? '');
     return value === '' ? [] : [[name, { value, source }]];
   });
 }
 
-/** They steer quoratectl. Those for certificates are not here: a member that ignores them may serve without TLS. */
+/**
+ * Variables of quoratectl, which a member ignores without a warning. Its certificate variables do cause a warning,
+ * because the operator may wrongly expect them to enable TLS on the member.
+ */
 const CTL_VARIABLES = ['CONTEXT', 'ENDPOINTS', 'OUTPUT', 'PASSWORD', 'PASSWORD_FILE', 'TIMEOUT', 'USER'].map(
   (name) => `QUORATE_${name}`,
 );
 
-/** Only a warning: Kubernetes sets QUORATE_SERVICE_HOST and the like for a service that is called "quorate". */
+/**
+ * Returns warnings for unknown QUORATE_* variables. They are not errors, because Kubernetes sets variables such as
+ * QUORATE_SERVICE_HOST for a Service named "quorate".
+ */
 function unknownVariables(environment: Environment): string[] {
   const known = [...optionNames, 'config-file'].map(environmentName);
   return Object.keys(environment)
     .filter((name) => /^QUORATE_(?!(SERVICE|PORT)(_|$))/i.test(name) && !known.includes(name))
     .filter((name) => !CTL_VARIABLES.includes(name))
-    .map((name) => `${name} is not a variable that quorate knows${suggestion(name, known)}: ignored`);
+    .map((name) => `${name} is not a known environment variable${suggestion(name, known)}: ignored`);
 }
 
-/** They were set for the etcd that Quorate replaces; left alone, its defaults would start another member. */
+/** Returns warnings for ETCD_* variables left from an etcd deployment. Quorate ignores them and uses its defaults. */
 function variablesOfEtcd(environment: Environment): string[] {
   return optionNames
     .map((name) => [environmentName(name).replace('QUORATE', 'ETCD'), environmentName(name)] as const)
     .filter(([theirs, ours]) => (environment[theirs] ?? '') !== '' && (environment[ours] ?? '') === '')
-    .map(([theirs, ours]) => `${theirs} is a variable of etcd: ignored, quorate reads ${ours}`);
+    .map(([theirs, ours]) => `${theirs} is an etcd variable and is ignored: set ${ours}`);
 }
 
 function readFile(path: string, into: Collection): void {
   try {
-    // A key without a value says nothing, as in the file that comes with etcd.
+    // A key without a value is skipped. etcd's sample config file has many such keys.
     for (const { key, place, value, canonical } of readConfigFile(path)) {
       if (value === '') continue;
-      into.take(key, typeof value === 'string' ? tidy(value) : value.map(tidy), `${place}: ${key}`, canonical);
+      into.take(key, typeof value === 'string' ? unquote(value) : value.map(unquote), `${place}: ${key}`, canonical);
     }
   } catch (error) {
     into.problems.push(error instanceof Error ? error.message : String(error));

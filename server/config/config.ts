@@ -1,13 +1,20 @@
 /**
- * From flags, environment and config file to a checked ServerConfig: every value allowed, every relation between
- * values holding, ids computed. Every problem is reported at once; nothing is started, opened or written here.
+ * Builds a validated ServerConfig from flags, environment variables and the config file. It checks each value and the
+ * constraints between values, reports all problems at once, and starts or writes nothing.
  */
 import { inspect } from 'node:util';
 import type { z } from 'zod';
 import type { TokenKind } from './auth-token.js';
 import { clusterIdOf, memberIdOf } from './cluster-ids.js';
-import { isOptionName, optionNames, optionsSchema, type OptionName, type OptionValues } from './config-options.js';
-import { collectGiven, environmentName, type Environment, type GivenValue } from './config-sources.js';
+import {
+  isOptionName,
+  optionAliases,
+  optionNames,
+  optionsSchema,
+  type OptionName,
+  type OptionValues,
+} from './config-options.js';
+import { collectGiven, type Environment, type GivenValue } from './config-sources.js';
 import type { KeptHistory } from '../member/maintenance/auto-compaction.js';
 import { isLoopback, isSecure, isWildcard, type EndpointUrl } from '../lib/endpoint-url.js';
 import { suggestion } from './nearest-name.js';
@@ -16,49 +23,55 @@ import { laterPeerUrls, numberIn, withPeerService } from './peer-service.js';
 import { holdsMember } from '../storage/data-dir/data-directory.js';
 import type { TlsSettings } from '../tls/tls-settings.js';
 import {
-  brokenTls,
+  tlsProblems,
   clientTlsOptions,
-  idleCertificates,
+  unusedTlsWarnings,
   peerTlsOptions,
   type Problem,
   tlsSettings,
 } from './tls-options.js';
 
-/** Times are milliseconds. Lists are never empty unless their comment says so. */
+/** A member's validated configuration. Build it with `createConfig`. Most fields mirror the flag of the same name. */
 export interface ServerConfig {
   readonly name: string;
   readonly dataDir: string;
   readonly memberId: bigint;
   readonly clusterId: bigint;
   readonly listenClientUrls: readonly EndpointUrl[];
-  /** Empty: what this member listens on, with the ports that were really taken. */
+  /** If empty, the member advertises its listen URLs with the ports that it actually bound. */
   readonly advertiseClientUrls: readonly EndpointUrl[];
-  /** Sites whose pages may use the port for clients. May be empty; `*`: all. */
+  /** Origins allowed to send CORS requests to the client port. May be empty; `*` allows all. */
   readonly corsOrigins: readonly string[];
-  /** More names of this member, for HTTP. May be empty; `*`: any. */
+  /** Additional host names accepted in the HTTP Host header. May be empty; `*` allows all. */
   readonly hostWhitelist: readonly string[];
   readonly listenPeerUrls: readonly EndpointUrl[];
-  /** Of health probes. Empty: none. */
+  /** Additional URLs that serve metrics and health probes. May be empty. */
   readonly listenMetricsUrls: readonly EndpointUrl[];
   readonly initialAdvertisePeerUrls: readonly EndpointUrl[];
-  /** The founding members, this one included, ascending by id. */
+  /** The initial members, including this member, sorted by ID. */
   readonly initialCluster: readonly InitialMember[];
-  /** The domain whose SRV records name the founding members of a new data directory. Empty: `initialCluster` does. */
+  /** The DNS domain whose SRV records list the initial members at bootstrap. If empty, `initialCluster` is used. */
   readonly discoverySrv: string;
   readonly discoverySrvName: string;
   readonly initialClusterState: 'new' | 'existing';
-  /** On an empty disk it asks the cluster to be let in, and in the place of a former member of its name. */
+  /**
+   * Set by `--peer-service`. With an empty data directory, the member adds itself to a running cluster and replaces any
+   * former member of the same name.
+   */
   readonly joinsByItself: boolean;
-  /** A pod of a StatefulSet: it leaves the cluster when the set gets smaller, and joins as a new member when its number is wanted again. */
+  /** Whether the member leaves the cluster when a StatefulSet scale-down removes its pod. It rejoins on scale-up. */
   readonly leavesOnScaleDown: boolean;
-  /** Where members may be that have joined the cluster since. They know whether there is one when its founding members have forgotten it. */
+  /**
+   * Peer URLs of the StatefulSet pods numbered after the initial members. May be empty. An initial member checks them
+   * before it bootstraps, because they may still run the cluster after all initial members lost their data.
+   */
   readonly laterPeerUrls: readonly EndpointUrl[];
   readonly forceNewCluster: boolean;
   readonly initialClusterToken: string;
-  /** Of the addresses for clients and for health probes. */
+  /** TLS settings of the client and metrics URLs. */
   readonly clientTls: TlsSettings;
   readonly peerTls: TlsSettings;
-  /** Of certificates that a member makes for itself. */
+  /** Validity of the self-signed certificates that `--auto-tls` and `--peer-auto-tls` generate. */
   readonly selfSignedYears: number;
   readonly heartbeatMs: number;
   readonly electionTimeoutMs: number;
@@ -68,12 +81,12 @@ export interface ServerConfig {
   readonly maxTxnOps: number;
   readonly watchProgressIntervalMs: number;
   readonly authToken: TokenKind;
-  /** How long a simple token lives without being used. */
+  /** Time after which an unused simple token expires. */
   readonly authTokenTtlMs: number;
   readonly keptHistory: KeptHistory;
-  /** 0: none. */
+  /** 0 means no quota. */
   readonly quotaBackendBytes: number;
-  /** auto: RocksDB where its binding can load, classic-level elsewhere. */
+  /** `auto` uses RocksDB if its native binding loads, and classic-level otherwise. */
   readonly storageEngine: 'auto' | 'rocksdb' | 'classic-level';
   /** The gRPC server that handles client and peer calls. Absent means `builtin`; `grpc-js` is `@grpc/grpc-js`. */
   readonly grpcServer?: 'builtin' | 'grpc-js';
@@ -85,15 +98,16 @@ export interface ServerConfig {
 export interface InitialMember {
   readonly id: bigint;
   readonly name: string;
-  /** Canonical and sorted. */
+  /** In canonical form, sorted. */
   readonly peerUrls: readonly string[];
 }
 
+/** Thrown for an invalid configuration. `problems` has one message for each problem. */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError';
 
   constructor(readonly problems: readonly string[]) {
-    super(`the configuration is wrong:\n${problems.map((problem) => `  ${problem}`).join('\n')}`);
+    super(`invalid configuration:\n${problems.map((problem) => `  ${problem}`).join('\n')}`);
   }
 }
 
@@ -101,14 +115,14 @@ export type LoadedConfig =
   | { readonly action: 'run'; readonly config: ServerConfig; readonly warnings: readonly string[] }
   | { readonly action: 'help' | 'version' };
 
-/** An election must outlast several lost heartbeats, or a healthy leader is deposed by one delayed packet. */
+/** The election timeout must span several heartbeats, or one delayed packet would depose a healthy leader. */
 const heartbeatsPerElectionMin = 5;
 const HOUR_MS = 3_600_000;
 
-/** Of a value in a message. */
+/** Error messages truncate a value after this many characters. */
 const SHOWN_LENGTH_MAX = 500;
 
-/** `args` without the program's name. Throws ConfigError with every problem found. */
+/** Parses the command line (`args` excludes the program name). Throws a ConfigError that lists every problem. */
 export function loadConfig(args: readonly string[], environment: Environment): LoadedConfig {
   const given = collectGiven(args, environment);
   if (given.action !== 'run') return { action: given.action };
@@ -116,8 +130,15 @@ export function loadConfig(args: readonly string[], environment: Environment): L
   return { action: 'run', config, warnings: [...given.warnings, ...exposureWarnings(config)] };
 }
 
-/** For programs that embed a member: options by the names of their flags. Throws ConfigError with every problem found. */
-export function createConfig(options: Readonly<Partial<Record<OptionName, unknown>>> = {}): ServerConfig {
+/**
+ * Builds the configuration for `startServer`. Options are named like the flags of `quorate`, and have the same
+ * defaults. Environment variables are not read.
+ *
+ * @throws ConfigError with every problem found.
+ * @example
+ * const server = await startServer(createConfig({ name: 'm1', 'data-dir': '/var/lib/quorate' }));
+ */
+export function createConfig(options: { readonly [Name in keyof OptionValues]?: unknown } = {}): ServerConfig {
   const given: unknown = options;
   if (typeof given !== 'object' || given === null) {
     throw new ConfigError([`createConfig takes an object of options, not ${shown(given)}`]);
@@ -131,38 +152,15 @@ export function createConfig(options: Readonly<Partial<Record<OptionName, unknow
   return configFrom(values, problems);
 }
 
-/** The text of --help. */
-export function usage(): string {
-  const rows = optionNames.map((name) => {
-    const { def, description = '' } = optionsSchema.shape[name];
-    const shown =
-      def.defaultValue === '' || def.defaultValue === false ? '' : ` (default: ${String(def.defaultValue)})`;
-    return `  --${name.padEnd(29)}${description}${shown}`;
-  });
-  return [
-    'Usage: quorate [flags]',
-    '',
-    'Runs one member of a Quorate cluster. `quorate restore FILE` makes one from a backup: see `quorate restore --help`.',
-    '',
-    ...rows,
-    `  --${'config-file'.padEnd(29)}YAML or JSON; its keys are these flags without "--"`,
-    `  --${'version'.padEnd(29)}print the version and leave`,
-    `  --${'help'.padEnd(29)}print this and leave`,
-    '',
-    `Every flag is also a variable, --data-dir for example ${environmentName('data-dir')}.`,
-    'A flag wins over a variable, a variable over the config file.',
-    'The process has 16 threads for disk, DNS and crypto; UV_THREADPOOL_SIZE in the environment changes that.',
-    '',
-  ].join('\n');
-}
-
 function configFrom(given: ReadonlyMap<OptionName, GivenValue>, earlier: readonly string[]): ServerConfig {
   const parsed = optionsSchema.safeParse(Object.fromEntries([...given].map(([name, { value }]) => [name, value])));
-  // Relations between values mean nothing while single values are wrong.
+  // Constraints between options are checked only when every single value is valid.
   if (!parsed.success)
-    throw new ConfigError([...earlier, ...parsed.error.issues.map((issue) => complaint(issue, given))]);
-  const values = withPeerService(parsed.data);
-  const broken = brokenRelations(values).map(([name, text]) => `${given.get(name)?.source ?? name}: ${text}`);
+    throw new ConfigError([...earlier, ...parsed.error.issues.map((issue) => formatIssue(issue, given))]);
+  const values = withPeerService(withAliases(parsed.data));
+  const broken = [...conflictingAliases(parsed.data, given), ...constraintProblems(values)].map(
+    ([name, text]) => `${given.get(name)?.source ?? name}: ${text}`,
+  );
   if (earlier.length + broken.length > 0) throw new ConfigError([...earlier, ...broken]);
   const initialCluster = initialMembers(values);
   return {
@@ -208,6 +206,21 @@ function configFrom(given: ReadonlyMap<OptionName, GivenValue>, earlier: readonl
   };
 }
 
+/** Copies the value of each deprecated alias that was given to the option that replaces it. */
+function withAliases(values: OptionValues): OptionValues {
+  const replaced = optionAliases.map(([alias, name]) => [name, values[alias] ?? values[name]] as const);
+  return { ...values, ...Object.fromEntries(replaced) };
+}
+
+function conflictingAliases(values: OptionValues, given: ReadonlyMap<OptionName, GivenValue>): Problem[] {
+  return optionAliases.flatMap(([alias, name]): Problem[] => {
+    const source = given.get(name)?.source;
+    if (source === undefined || !given.has(alias) || values[alias] === values[name]) return [];
+    const conflict = `${shown(values[alias])} conflicts with ${source}, which is ${shown(values[name])}`;
+    return [[alias, `${conflict}: remove the deprecated ${alias}`]];
+  });
+}
+
 function keptHistory(values: OptionValues): KeptHistory {
   const retention = values['auto-compaction-retention'];
   if ('ms' in retention) return { ms: retention.ms, revisions: 0 };
@@ -216,8 +229,8 @@ function keptHistory(values: OptionValues): KeptHistory {
     : { ms: retention.count * HOUR_MS, revisions: 0 };
 }
 
-/** Which option, where it was given, which value, what is allowed. */
-function complaint(issue: z.core.$ZodIssue, given: ReadonlyMap<OptionName, GivenValue>): string {
+/** Formats a validation error as "source: value: rule". */
+function formatIssue(issue: z.core.$ZodIssue, given: ReadonlyMap<OptionName, GivenValue>): string {
   const name = String(issue.path[0]);
   const { source, value } = (isOptionName(name) ? given.get(name) : undefined) ?? { source: name, value: undefined };
   return `${source}: ${shown(value)}: ${issue.message}`;
@@ -228,7 +241,7 @@ function shown(value: unknown): string {
   return text.length <= SHOWN_LENGTH_MAX ? text : `${text.slice(0, SHOWN_LENGTH_MAX)} ...`;
 }
 
-function brokenRelations(values: OptionValues): Problem[] {
+function constraintProblems(values: OptionValues): Problem[] {
   const heartbeat = values['heartbeat-interval'];
   const election = values['election-timeout'];
   const electionMin = heartbeat * heartbeatsPerElectionMin;
@@ -247,14 +260,14 @@ function brokenRelations(values: OptionValues): Problem[] {
     problems.push(['auto-compaction-retention', 'must be a number of revisions with --auto-compaction-mode=revision']);
   }
   if (values['leave-on-scale-down'] && values['peer-service'] === '') {
-    problems.push(['leave-on-scale-down', 'needs --peer-service: only the pods of a StatefulSet have numbers']);
+    problems.push(['leave-on-scale-down', 'needs --peer-service, because it applies only to StatefulSet pods']);
   }
   problems.push(
     ...sharedListeners(values),
     ...undialable('advertise-client-urls', values['advertise-client-urls']),
-    ...brokenTls(values),
+    ...tlsProblems(values),
   );
-  return holdsMember(values['data-dir']) ? problems : [...problems, ...brokenFounding(values)];
+  return holdsMember(values['data-dir']) ? problems : [...problems, ...bootstrapProblems(values)];
 }
 
 function sharedListeners(values: OptionValues): Problem[] {
@@ -262,35 +275,37 @@ function sharedListeners(values: OptionValues): Problem[] {
   const serving = fixed([...values['listen-client-urls'], ...values['listen-peer-urls']]);
   const all = [...new Set(serving), ...fixed(values['listen-metrics-urls'])];
   return [
-    ...repeated(serving).map((url): Problem => ['listen-peer-urls', `${url} is listed twice, here or for clients`]),
-    ...repeated(all).map((url): Problem => ['listen-metrics-urls', `${url} is listed twice, here or elsewhere`]),
+    ...repeated(serving).map(
+      (url): Problem => ['listen-peer-urls', `${url} is listed twice in the client and peer URLs`],
+    ),
+    ...repeated(all).map((url): Problem => ['listen-metrics-urls', `${url} is listed twice in the listen URLs`]),
   ];
 }
 
 function undialable(name: OptionName, endpoints: readonly EndpointUrl[]): Problem[] {
   return endpoints
     .filter((endpoint) => isWildcard(endpoint) || endpoint.port === 0)
-    .map(({ url }) => [name, `${url} is no address that others can dial: give a host and a port`]);
+    .map(({ url }) => [name, `${url} cannot be dialed: use a specific host and a non-zero port`]);
 }
 
-/** Of the flags that mean nothing once the data directory holds a member. */
-function brokenFounding(values: OptionValues): Problem[] {
+/** Checks the bootstrap options, which are ignored once the data directory contains a member. */
+function bootstrapProblems(values: OptionValues): Problem[] {
   const listed = values['initial-cluster'].map(({ endpoint }) => endpoint);
   const isNamedTwice = values['discovery-srv'] !== '' && listed.length > 0;
   return [
-    ...(isNamedTwice ? [twoLists(values)] : []),
+    ...(isNamedTwice ? [discoveryConflict(values)] : []),
     ...undialable('initial-advertise-peer-urls', values['initial-advertise-peer-urls']),
     ...undialable('initial-cluster', listed),
-    ...brokenCluster(values),
+    ...initialClusterProblems(values),
   ];
 }
 
-function twoLists(values: OptionValues): Problem {
+function discoveryConflict(values: OptionValues): Problem {
   const other = values['peer-service'] === '' ? 'initial-cluster' : 'peer-service';
-  return ['discovery-srv', `names the founding members, and ${other} does so, too: give one of them`];
+  return ['discovery-srv', `cannot be combined with ${other}: both define the initial members`];
 }
 
-function brokenCluster(values: OptionValues): Problem[] {
+function initialClusterProblems(values: OptionValues): Problem[] {
   const listed = values['initial-cluster'];
   if (listed.length === 0) return [];
   const texts = repeated(urlsOf(listed.map(({ endpoint }) => endpoint))).map((url) => `${url} is listed twice`);
@@ -337,13 +352,13 @@ function exposureWarnings(config: ServerConfig): string[] {
   const open = [...config.listenClientUrls, ...config.listenPeerUrls].filter(
     (endpoint) => !isLoopback(endpoint) && !isSecure(endpoint),
   );
-  const warnings = open.map(({ url }) => `${url} can be reached from other machines, without TLS or authentication`);
-  const anybody = config.listenPeerUrls.filter((endpoint) => !isLoopback(endpoint) && isSecure(endpoint));
+  const warnings = open.map(({ url }) => `${url} is reachable from other machines without TLS or authentication`);
+  const securePeerUrls = config.listenPeerUrls.filter((endpoint) => !isLoopback(endpoint) && isSecure(endpoint));
   if (!config.peerTls.requiresCallerCert)
-    warnings.push(...anybody.map(({ url }) => `${url} lets everybody speak as a member: set peer-trusted-ca-file`));
-  warnings.push(...idleCertificates(config));
+    warnings.push(...securePeerUrls.map(({ url }) => `${url} accepts unauthenticated peers: set peer-trusted-ca-file`));
+  warnings.push(...unusedTlsWarnings(config));
   if (config.advertiseClientUrls.length === 0 && config.listenClientUrls.some(isWildcard)) {
-    warnings.push('clients cannot dial the URLs that this member listens on: set advertise-client-urls');
+    warnings.push('clients cannot dial a wildcard listen URL: set advertise-client-urls');
   }
   return warnings;
 }

@@ -1,4 +1,4 @@
-/** What programs in JavaScript pass to startServer: TypeScript says the same at compile time. Each check throws ConfigError. */
+/** Runtime checks of the arguments of `startServer`, for callers without TypeScript. Each check throws ConfigError. */
 import { inspect } from 'node:util';
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
@@ -8,12 +8,12 @@ import { suggestion } from './nearest-name.js';
 const CLOCK_METHODS = ['now', 'wallTime', 'setTimer', 'defer'] as const satisfies readonly (keyof Clock)[];
 const LOGGER_METHODS = ['debug', 'info', 'warn', 'error'] as const satisfies readonly (keyof Logger)[];
 
-/** Of fields that are made of one option in two ways. */
+/** Fields that accept a second type, besides the type of their default value. */
 const otherKinds: Readonly<Record<string, string>> = { authToken: 'object', grpcServer: 'undefined' } satisfies Partial<
   Record<keyof ServerConfig, string>
 >;
 
-/** `given` must be a configuration that createConfig has made, perhaps with fields that were changed since. */
+/** Checks that `given` came from `createConfig`. The caller may have changed fields, but not their types. */
 export function checkServerConfig(given: unknown): void {
   if (!isObject(given) || !('memberId' in given)) throw new ConfigError([howToStart(given)]);
   const example: Readonly<Record<string, unknown>> = { ...createConfig() };
@@ -24,7 +24,7 @@ export function checkServerConfig(given: unknown): void {
   const isUnknownServer = typeof grpcServer === 'string' && grpcServer !== 'builtin' && grpcServer !== 'grpc-js';
   throwIfAny([
     ...(isUnknownServer ? [`grpcServer: ${inspect(grpcServer)}: must be builtin or grpc-js`] : []),
-    ...unknown.map((name) => `${name} is no field of a configuration${suggestion(name, names)}`),
+    ...unknown.map((name) => `${name} is not a ServerConfig field${suggestion(name, names)}`),
     ...wrong.map((name) => `${name}: ${inspect(given[name])}: must be of type ${kindOf(example[name])}`),
   ]);
 }
@@ -35,7 +35,7 @@ export function checkDependencies(given: unknown): void {
   const { logger, signal, readScale, resolveSrv, clock, ...others } = given;
   const problems = Object.keys(others).map(
     (name) =>
-      `${name} is no dependency of a member${suggestion(name, ['logger', 'signal', 'readScale', 'resolveSrv', 'clock'])}`,
+      `${name} is not an option of startServer${suggestion(name, ['logger', 'signal', 'readScale', 'resolveSrv', 'clock'])}`,
   );
   for (const [name, part, methods] of [
     ['logger', logger, LOGGER_METHODS],
@@ -45,9 +45,9 @@ export function checkDependencies(given: unknown): void {
     if (part !== undefined && missing.length > 0) problems.push(`${name}: has no method ${missing.join(', ')}`);
   }
   if (signal !== undefined && !(signal instanceof AbortSignal))
-    problems.push(`signal: ${inspect(signal)} is no AbortSignal`);
+    problems.push(`signal: ${inspect(signal)} is not an AbortSignal`);
   for (const [name, call] of Object.entries({ readScale, resolveSrv })) {
-    if (call !== undefined && typeof call !== 'function') problems.push(`${name}: ${inspect(call)} is no function`);
+    if (call !== undefined && typeof call !== 'function') problems.push(`${name}: ${inspect(call)} is not a function`);
   }
   throwIfAny(problems);
 }
@@ -57,7 +57,7 @@ function howToStart(given: unknown): string {
   const directory = typeof named === 'string' ? named : './data';
   return (
     `startServer takes what createConfig returns: startServer(createConfig({ 'data-dir': ${inspect(directory)} })). ` +
-    `For a member in memory that listens nowhere, pass { dataDir: ':memory:' } alone`
+    `For an in-memory member without listeners, pass only { dataDir: ':memory:' }`
   );
 }
 

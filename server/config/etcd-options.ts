@@ -1,12 +1,12 @@
 /**
- * The options of etcd 3.4 to 3.6 that Quorate spells otherwise or does not have. People start it with the flags and the
- * file of the etcd that it replaces: most of these may be ignored, those that decide which cluster is founded may not.
+ * Options of etcd 3.4 to 3.6 that Quorate names differently or lacks, so that it starts with an existing etcd
+ * configuration. Most are ignored with a warning. Those that decide which cluster is bootstrapped are rejected.
  */
 import type { OptionName } from './config-options.js';
 
 interface Renamed {
   readonly name: OptionName;
-  /** The config file of etcd holds a duration as a number of nanoseconds. */
+  /** Set for durations, which etcd's config file gives as a number of nanoseconds. */
   readonly isDuration?: true;
 }
 
@@ -36,13 +36,13 @@ export const renamedOptions: Readonly<Record<string, Renamed>> = {
   'experimental-snapshot-catchup-entries': { name: 'snapshot-catchup-entries' },
 };
 
-/** A section of the config file. */
+/** Maps the keys of one TLS section of etcd's config file to Quorate options. */
 function securityOptions(section: string, options: Readonly<Record<string, OptionName>>) {
   return Object.fromEntries(Object.entries(options).map(([key, name]) => [`${section}.${key}`, { name }]));
 }
 
-/** To ignore one would found a cluster that nobody asked for. */
-const founding = words(`discovery discovery-config discovery-endpoints discovery-token proxy`);
+/** These options are rejected, because ignoring one would bootstrap an unintended cluster. */
+const discoveryOptions = words(`discovery discovery-config discovery-endpoints discovery-token proxy`);
 
 const switches = words(`compact-hash-check-enabled debug disable-log-sampling
   discovery-insecure-skip-tls-verify discovery-insecure-transport enable-distributed-tracing enable-grpc-gateway
@@ -67,7 +67,7 @@ const others = words(`backend-batch-interval
   raft-write-timeout
   v2-deprecation wait-cluster-ready-timeout wal-dir warning-apply-duration warning-unary-request-duration`);
 
-/** Of the config file alone. */
+/** Ignored keys that exist only in etcd's config file, by section. */
 const sections: Readonly<Record<string, readonly string[]>> = {
   'client-transport-security': security(),
   // Older sample files of etcd have `peer-client-cert-auth` here, a key that etcd itself ignores.
@@ -85,10 +85,13 @@ function words(text: string): readonly string[] {
 
 const EXPERIMENTAL = 'experimental-';
 
-/** Every name as a flag, and whether it may stand without a value. */
+/** Every etcd flag that Quorate recognizes, and whether it is a boolean that needs no value. */
 export const etcdFlags: readonly (readonly [name: string, isSwitch: boolean])[] = [
   ...Object.keys(renamedOptions).flatMap((name) => (name.includes('.') ? [] : [[name, false] as const])),
-  ...[...founding, ...others].flatMap((name) => [[name, false] as const, [EXPERIMENTAL + name, false] as const]),
+  ...[...discoveryOptions, ...others].flatMap((name) => [
+    [name, false] as const,
+    [EXPERIMENTAL + name, false] as const,
+  ]),
   ...switches.flatMap((name) => [[name, true] as const, [EXPERIMENTAL + name, true] as const]),
 ];
 
@@ -97,8 +100,9 @@ const names: ReadonlySet<string> = new Set([
   ...Object.entries(sections).flatMap(([section, below]) => [section, ...below.map((name) => `${section}.${name}`)]),
 ]);
 
-/** What to do with an option of etcd that has this value. Undefined when etcd has no such option either. */
-export function judgeEtcdOption(name: string, value: string | readonly string[]): 'ignored' | 'refused' | undefined {
-  if (founding.includes(name.split('.')[0] ?? '')) return value === 'off' || value === '' ? 'ignored' : 'refused';
+/** Returns whether an unsupported etcd option is ignored or refused, or undefined if `name` is not an etcd option. */
+export function classifyEtcdOption(name: string, value: string | readonly string[]): 'ignored' | 'refused' | undefined {
+  if (discoveryOptions.includes(name.split('.')[0] ?? ''))
+    return value === 'off' || value === '' ? 'ignored' : 'refused';
   return names.has(name) ? 'ignored' : undefined;
 }

@@ -1,9 +1,9 @@
-/** What a misspelt name probably meant. */
+/** Suggests the intended name for a misspelled option. */
 import { closestMatch } from 'leven';
 
 const DISTANCE_MAX = 3;
 
-/** ' (did you mean "data-dir"?)', or nothing when no name is near. Case and separators count for nothing. */
+/** Returns ' (did you mean "data-dir"?)', or '' if no known name is close. Ignores case and separators. */
 export function suggestion(name: string, known: readonly string[]): string {
   const plain = (text: string): string => text.toLowerCase().replace(/[^a-z0-9]/g, '');
   const wanted = plain(name);

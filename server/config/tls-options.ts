@@ -1,4 +1,7 @@
-/** What the options for TLS mean for one port, and what is wrong with them. The files are read: a start must not fail for them later. */
+/**
+ * Builds and validates the TLS settings of the client and peer ports. It reads the certificate files, so that a bad
+ * file is reported as a configuration error and does not fail the start later.
+ */
 import { join } from 'node:path';
 import { type EndpointUrl, isSecure } from '../lib/endpoint-url.js';
 import { cipherList } from '../tls/cipher-suites.js';
@@ -8,7 +11,7 @@ import type { OptionName, OptionValues } from './config-options.js';
 
 export type Problem = readonly [name: OptionName, text: string];
 
-/** The options of one port: etcd names them in no regular way. */
+/** Maps each TLS setting of the client port to its option. etcd's option names follow no pattern. */
 export const clientTlsOptions = {
   certFile: 'cert-file',
   keyFile: 'key-file',
@@ -18,8 +21,8 @@ export const clientTlsOptions = {
   allowedCns: 'client-cert-allowed-cn',
   allowedHostnames: 'client-cert-allowed-hostname',
   isSelfSigned: 'auto-tls',
-  /** Below the data directory, where etcd keeps them. */
-  ownFolder: 'fixtures/client',
+  /** Where self-signed certificates are stored, relative to the data directory. etcd uses the same path. */
+  selfSignedDir: 'fixtures/client',
 } as const satisfies Readonly<Record<TlsFile, OptionName>> & Readonly<Record<string, string>>;
 
 export const peerTlsOptions = {
@@ -31,7 +34,7 @@ export const peerTlsOptions = {
   allowedCns: 'peer-cert-allowed-cn',
   allowedHostnames: 'peer-cert-allowed-hostname',
   isSelfSigned: 'peer-auto-tls',
-  ownFolder: 'fixtures/peer',
+  selfSignedDir: 'fixtures/peer',
 } as const satisfies Readonly<Record<TlsFile, OptionName>> & Readonly<Record<string, string>>;
 
 type PortOptions = typeof clientTlsOptions | typeof peerTlsOptions;
@@ -40,14 +43,14 @@ const versions = { '': 'TLSv1.3', 'tls1.2': 'TLSv1.2', 'tls1.3': 'TLSv1.3' } as 
 
 export function tlsSettings(values: OptionValues, options: PortOptions): TlsSettings {
   const isSelfSigned = values[options.isSelfSigned] && values[options.certFile] === '';
-  const own = (file: string): string => join(values['data-dir'], options.ownFolder, file);
+  const own = (file: string): string => join(values['data-dir'], options.selfSignedDir, file);
   const trustedCaFile = values[options.trustedCaFile];
   return {
     certFile: isSelfSigned ? own('cert.pem') : values[options.certFile],
     keyFile: isSelfSigned ? own('key.pem') : values[options.keyFile],
     trustedCaFile,
     crlFile: values[options.crlFile],
-    // As in etcd: whoever names an authority wants to see what it has signed.
+    // As in etcd, setting a trusted CA makes client certificates mandatory.
     requiresCallerCert: values[options.requiresCert] || trustedCaFile !== '',
     allowedCns: values[options.allowedCns],
     allowedHostnames: values[options.allowedHostnames],
@@ -58,19 +61,19 @@ export function tlsSettings(values: OptionValues, options: PortOptions): TlsSett
   };
 }
 
-export function brokenTls(values: OptionValues): Problem[] {
+export function tlsProblems(values: OptionValues): Problem[] {
   const problems: Problem[] = [];
   if (versions[values['tls-min-version']] > versions[values['tls-max-version']])
     problems.push(['tls-max-version', 'is older than tls-min-version']);
   const clientUrls = [...values['listen-client-urls'], ...values['listen-metrics-urls']];
   return [
     ...problems,
-    ...brokenPort(values, clientTlsOptions, clientUrls),
-    ...brokenPort(values, peerTlsOptions, values['listen-peer-urls']),
+    ...portProblems(values, clientTlsOptions, clientUrls),
+    ...portProblems(values, peerTlsOptions, values['listen-peer-urls']),
   ];
 }
 
-function brokenPort(values: OptionValues, options: PortOptions, urls: readonly EndpointUrl[]): Problem[] {
+function portProblems(values: OptionValues, options: PortOptions, urls: readonly EndpointUrl[]): Problem[] {
   const { certFile, keyFile, allowedCns, allowedHostnames, isSelfSigned } = options;
   if (values[certFile] === '' && values[keyFile] !== '') return [[certFile, `is needed with ${keyFile}`]];
   if (values[certFile] !== '' && values[keyFile] === '') return [[keyFile, `is needed with ${certFile}`]];
@@ -83,7 +86,7 @@ function brokenPort(values: OptionValues, options: PortOptions, urls: readonly E
   const secure = urls.find(isSecure);
   if (secure !== undefined && settings.certFile === '')
     return [[certFile, `is missing: ${secure.url} needs a certificate, or ${isSelfSigned}`]];
-  // A member also calls others, whatever it listens on.
+  // The peer files are also used for outgoing connections, even if this member listens without TLS.
   const isInUse = secure !== undefined || (options === peerTlsOptions && hasTls(settings));
   return isInUse ? unusableFiles(settings, options) : [];
 }
@@ -106,24 +109,24 @@ interface Listening {
   readonly listenPeerUrls: readonly EndpointUrl[];
 }
 
-const UNASKED = 'nobody has to show a certificate there, because no authority is trusted';
+const NO_CA = 'no trusted CA is set, so no certificate is required';
 
-/** Warnings: whoever gives a certificate expects encryption, and whoever wants to see one expects to keep others out. */
-export function idleCertificates(config: Listening): string[] {
+/** Returns warnings for TLS options that have no effect, since the operator expects encryption or access control. */
+export function unusedTlsWarnings(config: Listening): string[] {
   const { clientTls, peerTls, listenClientUrls, listenMetricsUrls, listenPeerUrls } = config;
   const warn = (what: string, settings: TlsSettings, urls: readonly EndpointUrl[]): string[] => {
     const { certFile, requiresCallerCert, crlFile, allowedCns, allowedHostnames } = settings;
     const isLimited = [crlFile, allowedCns, allowedHostnames].some(({ length }) => length > 0);
     if (urls.some(isSecure)) {
       const isIdle = isLimited && !requiresCallerCert;
-      return isIdle ? [`allowed names and revoked certificates keep nobody out in ${what}: ${UNASKED}`] : [];
+      return isIdle ? [`allowed names and revocation lists have no effect on ${what}: ${NO_CA}`] : [];
     }
     if ((certFile === '' && !requiresCallerCert && !isLimited) || urls.length === 0) return [];
-    const idle = certFile === '' ? 'no certificate is asked for in' : `${certFile} is not used for`;
-    return [`${idle} ${what}: none of the addresses that this member listens on begins with https`];
+    const idle = certFile === '' ? 'certificates are not checked on' : `${certFile} is not used for`;
+    return [`${idle} ${what}: no listen URL uses https`];
   };
   return [
-    ...warn('calls of clients', clientTls, [...listenClientUrls, ...listenMetricsUrls]),
-    ...warn('calls of other members', peerTls, listenPeerUrls),
+    ...warn('client connections', clientTls, [...listenClientUrls, ...listenMetricsUrls]),
+    ...warn('peer connections', peerTls, listenPeerUrls),
   ];
 }

@@ -1,4 +1,4 @@
-/** The config file as etcd, editors and people write it. */
+/** Config file parsing: etcd's format, text encodings, JSON with comments, YAML 1.1, and error messages. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -70,8 +70,8 @@ describe('the file of etcd', () => {
     expect(config.initialCluster.map(({ name }) => name).toSorted()).toEqual(['infra1', 'infra2']);
     const ignored = ['16: proxy', '17: max-wals', '25: log-outputs'];
     expect(warnings).toEqual([
-      ...ignored.map((option) => `${path}:${option} is an option of etcd that quorate does not have: ignored`),
-      expect.stringContaining('no certificate is asked for in calls of clients'),
+      ...ignored.map((option) => `${path}:${option} is an etcd option that quorate does not support: ignored`),
+      expect.stringContaining('certificates are not checked on client connections'),
     ]);
   });
 
@@ -123,7 +123,7 @@ describe('YAML 1.1, as etcd reads it', () => {
 
   it('warns of the key that etcd ignores in its former sample file', () => {
     const { warnings } = load('peer-transport-security:\n  peer-client-cert-auth: false');
-    expect(warnings).toEqual([expect.stringContaining('peer-client-cert-auth is an option of etcd')]);
+    expect(warnings).toEqual([expect.stringContaining('peer-client-cert-auth is an etcd option')]);
   });
 
   it.each<[content: string, problem: string]>([
@@ -156,11 +156,11 @@ describe('what is wrong is told with file, line and key', () => {
       'discovery-token: abc\n',
       'FILE:1: discovery-token is not supported: list the members of the cluster in initial-cluster',
     ],
-    ['name: [[a]]\n', 'FILE:1: name: must be a text or a list of texts'],
+    ['name: [[a]]\n', 'FILE:1: name: must be a string or a list of strings'],
     ['name: a\nname: b\n', 'FILE:2: Map keys must be unique at line 2, column 1'],
     ['name: a\n\tmax-txn-ops: 1\n', 'FILE:2: Tabs are not allowed as indentation at line 2, column 1'],
-    ['name=a\n', 'FILE:1: must hold options: lines of "name: value", or one JSON object'],
-    ['[]', 'FILE:1: must hold options: lines of "name: value", or one JSON object'],
+    ['name=a\n', 'FILE:1: must contain "name: value" lines or one JSON object'],
+    ['[]', 'FILE:1: must contain "name: value" lines or one JSON object'],
     [Buffer.from('name: a # für\n', 'latin1'), 'config file FILE: is neither UTF-8 nor UTF-16: save it as UTF-8'],
   ])('%j', (content, problem) => {
     expect(problemsOf(content)).toEqual([problem]);

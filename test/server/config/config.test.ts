@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { clusterIdOf, memberIdOf } from '../../../server/config/cluster-ids.js';
-import { ConfigError, createConfig, loadConfig, usage, type ServerConfig } from '../../../server/config/config.js';
+import { ConfigError, createConfig, loadConfig, type ServerConfig } from '../../../server/config/config.js';
 import { checkServerConfig } from '../../../server/config/embedded-options.js';
 import { optionNames } from '../../../server/config/config-options.js';
 import { environmentName } from '../../../server/config/config-sources.js';
@@ -19,7 +19,7 @@ function configOf(args: readonly string[], environment: Record<string, string> =
 
 function problemsOf(args: readonly string[], environment: Record<string, string> = {}): readonly string[] {
   try {
-    // The default one is there once somebody has run `npm start`, and its data counts more than flags that found a cluster.
+    // Avoid ./data: it exists after `npm start`, and an existing member disables the checks of the bootstrap flags.
     loadConfig(args, { QUORATE_DATA_DIR: join(folder, 'none'), ...environment });
   } catch (error) {
     if (error instanceof ConfigError) return error.problems;
@@ -126,6 +126,8 @@ const goodValues: readonly GoodValue[] = [
   { flag: 'peer-service', value: '', expected: { joinsByItself: false } },
   { flag: 'leave-on-scale-down', value: 'false', expected: { leavesOnScaleDown: false } },
   { flag: 'force-new-cluster', value: 'true', expected: { forceNewCluster: true } },
+  { flag: 'bootstrap-size', value: '9', expected: { joinsByItself: false } },
+  { flag: 'bootstrap-start', value: '5', expected: { joinsByItself: false } },
   { flag: 'founding-size', value: '9', expected: { joinsByItself: false } },
   { flag: 'founding-start', value: '5', expected: { joinsByItself: false } },
   { flag: 'initial-cluster-token', value: 'blue', expected: { initialClusterToken: 'blue' } },
@@ -236,26 +238,28 @@ const badValues: readonly (readonly [flag: string, value: string, complaint: str
   ['listen-client-urls', 'http://[1.2]:1', 'is no IPv6 address'],
   ['listen-client-urls', 'http://127.0.0.1:2379/path', 'is not of the form http://host:port'],
   ['listen-client-urls', 'http://a:1,', 'is not of the form http://host:port'],
-  ['advertise-client-urls', 'http://0.0.0.0:2379', 'is no address that others can dial'],
-  ['advertise-client-urls', 'http://127.0.0.1:0', 'is no address that others can dial'],
-  ['cors', 'a.example', 'is no site such as https://example.com'],
-  ['host-whitelist', 'a.example:2379', 'is no host name: give it without a scheme and a port'],
+  ['advertise-client-urls', 'http://0.0.0.0:2379', 'cannot be dialed'],
+  ['advertise-client-urls', 'http://127.0.0.1:0', 'cannot be dialed'],
+  ['cors', 'a.example', 'is not an origin such as https://example.com'],
+  ['host-whitelist', 'a.example:2379', 'is not a host name: omit the scheme and the port'],
   ['listen-peer-urls', 'nonsense', 'is not of the form http://host:port'],
   ['listen-metrics-urls', 'http://127.0.0.1:2380', 'http://127.0.0.1:2380 is listed twice'],
-  ['initial-advertise-peer-urls', 'http://[::]:2380', 'is no address that others can dial'],
+  ['initial-advertise-peer-urls', 'http://[::]:2380', 'cannot be dialed'],
   ['initial-cluster', 'http://127.0.0.1:2380', 'is not of the form name=http://host:port'],
   ['initial-cluster', 'default=http://127.0.0.1:2380,=http://b:2380', '=http://b:2380 has no name'],
   ['initial-cluster', 'default=https://127.0.0.1:2380', 'must equal what this member advertises'],
   ['initial-cluster', 'other=http://127.0.0.1:2380', 'has no member called "default"'],
   ['initial-cluster', 'default=http://127.0.0.1:9', 'must equal what this member advertises'],
   ['initial-cluster', 'default=http://127.0.0.1:2380,b=http://127.0.0.1:2380', 'is listed twice'],
-  ['initial-cluster', 'default=http://127.0.0.1:2380,b=http://c:0', 'is no address that others can dial'],
+  ['initial-cluster', 'default=http://127.0.0.1:2380,b=http://c:0', 'cannot be dialed'],
   ['discovery-srv', 'http://example.com', 'must be a DNS domain'],
   ['discovery-srv-name', 'a.b', 'must be up to 40 letters'],
   ['initial-cluster-state', 'old', 'must be new or existing'],
   ['peer-service', 'a b', 'must be the name of a service'],
   ['leave-on-scale-down', 'true', 'needs --peer-service'],
   ['force-new-cluster', 'perhaps', 'must be true or false'],
+  ['bootstrap-size', '10', 'must be an integer from 1 to 9'],
+  ['bootstrap-start', '-1', 'must be an integer from 0 to 9990'],
   ['founding-size', '0', 'must be an integer from 1 to 9'],
   ['founding-start', '-1', 'must be an integer from 0 to 9990'],
   ['initial-cluster-token', 'a b', 'must be 1 to 128 printable ASCII characters'],
@@ -264,25 +268,21 @@ const badValues: readonly (readonly [flag: string, value: string, complaint: str
   ['trusted-ca-file', 'a\0b', 'must be a path'],
   ['client-cert-auth', 'optional', 'must be true or false'],
   ['client-crl-file', 'a\0b', 'must be a path'],
-  ['client-cert-allowed-cn', 'a,', 'must have no empty name'],
-  ['client-cert-allowed-hostname', ',a', 'must have no empty name'],
+  ['client-cert-allowed-cn', 'a,', 'must not contain an empty name'],
+  ['client-cert-allowed-hostname', ',a', 'must not contain an empty name'],
   ['auto-tls', '2', 'must be true or false'],
   ['peer-cert-file', 'a.pem', 'peer-key-file: is needed with peer-cert-file'],
   ['peer-key-file', 'a.key', 'peer-cert-file: is needed with peer-key-file'],
   ['peer-trusted-ca-file', '/nowhere/ca.pem', '/nowhere/ca.pem: there is no such file'],
   ['peer-client-cert-auth', 'optional', 'must be true or false'],
   ['peer-crl-file', 'a\0b', 'must be a path'],
-  ['peer-cert-allowed-cn', 'a,,b', 'must have no empty name'],
-  ['peer-cert-allowed-hostname', ',', 'must have no empty name'],
+  ['peer-cert-allowed-cn', 'a,,b', 'must not contain an empty name'],
+  ['peer-cert-allowed-hostname', ',', 'must not contain an empty name'],
   ['peer-auto-tls', '2', 'must be true or false'],
   ['self-signed-cert-validity', '0', 'must be an integer from 1 to 100'],
   ['tls-min-version', 'TLS1.1', 'must be TLS1.2 or TLS1.3'],
   ['tls-max-version', 'SSLv3', 'must be TLS1.2 or TLS1.3'],
-  [
-    'cipher-suites',
-    'TLS_ECDHE_RSA_WITH_RC4_128_SHA',
-    'this Node.js has no cipher suite "TLS_ECDHE_RSA_WITH_RC4_128_SHA"',
-  ],
+  ['cipher-suites', 'TLS_ECDHE_RSA_WITH_RC4_128_SHA', 'cipher suite "TLS_ECDHE_RSA_WITH_RC4_128_SHA" is not supported'],
   ['heartbeat-interval', '0', 'must be an integer from 1 to 10000'],
   ['heartbeat-interval', '-100', 'must be an integer from 1 to 10000'],
   ['heartbeat-interval', '1e3', 'must be an integer from 1 to 10000'],
@@ -370,7 +370,7 @@ describe('flags and variables as people write them', () => {
     expect(loadConfig(args, {})).toMatchObject({
       config: { name: 'm1' },
       warnings: [...switches, ...others].map(
-        (flag) => `${flag} is an option of etcd that quorate does not have: ignored`,
+        (flag) => `${flag} is an etcd option that quorate does not support: ignored`,
       ),
     });
     expect(problemsOf(['--discovery=http://127.0.0.1:1/x', '--log-levle=info'])).toEqual([
@@ -380,15 +380,39 @@ describe('flags and variables as people write them', () => {
   });
 });
 
-it('the founding members are named in one way only', () => {
+it('the initial members can be defined in one way only', () => {
   const dns = '--discovery-srv=example.com';
-  const rule = '--discovery-srv: names the founding members, and';
+  const rule = '--discovery-srv: cannot be combined with';
   expect(problemsOf([dns, '--initial-cluster=default=http://127.0.0.1:2380'])).toEqual([
-    `${rule} initial-cluster does so, too: give one of them`,
+    `${rule} initial-cluster: both define the initial members`,
   ]);
   expect(problemsOf([dns, '--name=q-0', '--peer-service=q'])).toEqual([
-    `${rule} peer-service does so, too: give one of them`,
+    `${rule} peer-service: both define the initial members`,
   ]);
+});
+
+describe.each([
+  ['founding-size', 'bootstrap-size'],
+  ['founding-start', 'bootstrap-start'],
+])('the deprecated option %s', (alias, name) => {
+  const pod = ['--name=q-2', '--peer-service=q'];
+
+  it(`works like ${name} as a flag, a variable, a file key and in createConfig`, () => {
+    const expected = configOf([...pod, `--${name}=2`]);
+    expect(expected).not.toEqual(configOf(pod));
+    expect(configOf([...pod, `--${alias}=2`])).toEqual(expected);
+    expect(configOf(pod, { [environmentName(alias)]: '2' })).toEqual(expected);
+    expect(configOf([...pod, '--config-file', fileWith(`{"${alias}": 2}`)])).toEqual(expected);
+    expect(createConfig({ name: 'q-2', 'peer-service': 'q', [alias]: 2 })).toEqual(expected);
+  });
+
+  it(`may accompany ${name} only with the same value`, () => {
+    expect(problemsOf([`--${name}=2`, `--${alias}=2.0`])).toEqual([]);
+    expect(problemsOf([`--${name}=2`], { [environmentName(alias)]: '1' })).toEqual([
+      `${environmentName(alias)}: 1 conflicts with --${name}, which is 2: remove the deprecated ${alias}`,
+    ]);
+    expect(() => createConfig({ [name]: 2, [alias]: 1 })).toThrow('conflicts with');
+  });
 });
 
 describe('precedence', () => {
@@ -411,17 +435,6 @@ describe('--help and --version', () => {
     expect(loadConfig(['--help', '--nonsense'], {})).toEqual({ action: 'help' });
     expect(loadConfig(['--version'], {})).toEqual({ action: 'version' });
   });
-
-  it('--help lists every flag within 120 columns', () => {
-    for (const name of optionNames) expect(usage()).toContain(`--${name} `);
-    expect(
-      Math.max(
-        ...usage()
-          .split('\n')
-          .map((line) => line.length),
-      ),
-    ).toBeLessThanOrEqual(120);
-  });
 });
 
 it('a member that joins may be told of others without a name: so etcdctl writes those that have not started yet', () => {
@@ -440,13 +453,13 @@ describe('warnings', () => {
     const loaded = loadConfig(['--listen-client-urls=http://0.0.0.0:2379'], { QUORATE_NAMES: 'x', QUORATE_PORT: 'y' });
     expect(loaded).toMatchObject({
       warnings: [
-        'QUORATE_NAMES is not a variable that quorate knows (did you mean "QUORATE_NAME"?): ignored',
-        'http://0.0.0.0:2379 can be reached from other machines, without TLS or authentication',
-        'clients cannot dial the URLs that this member listens on: set advertise-client-urls',
+        'QUORATE_NAMES is not a known environment variable (did you mean "QUORATE_NAME"?): ignored',
+        'http://0.0.0.0:2379 is reachable from other machines without TLS or authentication',
+        'clients cannot dial a wildcard listen URL: set advertise-client-urls',
       ],
     });
     expect(loadConfig([], {})).toMatchObject({ warnings: [] });
-    // Whoever sets it for quoratectl may start a member in the same shell.
+    // A shell that is set up for quoratectl may also start a member.
     expect(loadConfig([], { QUORATE_ENDPOINTS: 'a:2379', QUORATE_PASSWORD_FILE: '/a' })).toMatchObject({
       warnings: [],
     });
@@ -457,7 +470,7 @@ describe('warnings', () => {
       ETCD_UNSUPPORTED_ARCH: 'arm64',
     };
     expect(loadConfig([], environment)).toMatchObject({
-      warnings: ['ETCD_NAME is a variable of etcd: ignored, quorate reads QUORATE_NAME'],
+      warnings: ['ETCD_NAME is an etcd variable and is ignored: set QUORATE_NAME'],
     });
   });
 });

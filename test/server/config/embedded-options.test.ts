@@ -1,4 +1,4 @@
-/** What programs in JavaScript may pass to createConfig and startServer without a compiler that objects. */
+/** Runtime validation of the arguments that JavaScript callers pass to createConfig and startServer. */
 import { expect, it } from 'vitest';
 import { ConfigError, createConfig, startServer, TestClock } from '../../../server/index.js';
 
@@ -24,14 +24,14 @@ it.each([
 ])('startServer(%j) starts nothing in memory, and says what to call', async (given, directory) => {
   expect(await problemsOf(given)).toEqual([
     `startServer takes what createConfig returns: startServer(createConfig({ 'data-dir': '${directory}' })). ` +
-      "For a member in memory that listens nowhere, pass { dataDir: ':memory:' } alone",
+      "For an in-memory member without listeners, pass only { dataDir: ':memory:' }",
   ]);
 });
 
 it('a configuration that was changed is checked again', async () => {
   const config = createConfig({ 'data-dir': ':memory:' });
   expect(await problemsOf({ ...config, maxTxnOp: 7, heartbeatMs: '100', logLevel: undefined })).toEqual([
-    'maxTxnOp is no field of a configuration (did you mean "maxTxnOps"?)',
+    'maxTxnOp is not a ServerConfig field (did you mean "maxTxnOps"?)',
     "heartbeatMs: '100': must be of type number",
     'logLevel: undefined: must be of type string',
   ]);
@@ -40,7 +40,7 @@ it('a configuration that was changed is checked again', async () => {
 it('a logger needs its methods', async () => {
   const memory = { dataDir: ':memory:' };
   expect(await problemsOf(memory, { loger: console })).toEqual([
-    'loger is no dependency of a member (did you mean "logger"?)',
+    'loger is not an option of startServer (did you mean "logger"?)',
   ]);
   expect(await problemsOf(memory, { logger: { info: () => undefined } })).toEqual([
     'logger: has no method debug, warn, error',

@@ -1,4 +1,4 @@
-/** What the pods of a StatefulSet find out from their names. */
+/** The configuration that `--peer-service` derives from the name of a StatefulSet pod. */
 import { describe, expect, it } from 'vitest';
 import { createConfig } from '../../../server/config/config.js';
 
@@ -45,20 +45,20 @@ describe('a member of a service', () => {
   it('joins when it comes later', () => {
     expect(pod('q-3')).toMatchObject({ initialClusterState: 'existing', joinsByItself: true });
     expect(pod('q-3').initialCluster).toHaveLength(4);
-    expect(pod('q-0', { 'founding-size': 1 }).initialCluster).toHaveLength(1);
+    expect(pod('q-0', { 'bootstrap-size': 1 }).initialCluster).toHaveLength(1);
   });
 
   it('knows where those are that came later, if it is a founding one', () => {
     const later = (name: string, more: object = {}) => pod(name, more).laterPeerUrls.map(({ url }) => url);
-    expect(later('q-0', { 'founding-size': 7 })).toEqual([
+    expect(later('q-0', { 'bootstrap-size': 7 })).toEqual([
       'http://q-7.quorate-headless:2380',
       'http://q-8.quorate-headless:2380',
     ]);
-    expect([later('q-3'), later('q-8', { 'founding-size': 9 })]).toEqual([[], []]);
+    expect([later('q-3'), later('q-8', { 'bootstrap-size': 9 })]).toEqual([[], []]);
   });
 
   it('founds the cluster where the numbers begin elsewhere', () => {
-    const start = { 'founding-start': 5 };
+    const start = { 'bootstrap-start': 5 };
     const founding = pod('q-5', start);
     expect(founding.initialCluster.map(({ name }) => name).sort()).toEqual(['q-5', 'q-6', 'q-7']);
     expect(founding.laterPeerUrls.map(({ url }) => url)).toContain('http://q-8.quorate-headless:2380');

@@ -1,4 +1,4 @@
-/** What a start says about files for TLS that cannot work, and about those that do nothing. */
+/** Startup errors for unusable TLS files, and warnings for TLS options that have no effect. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -73,8 +73,8 @@ it('options that contradict each other stop it as well', () => {
 it('whose certificates are allowed means nothing where nobody has to show one, and a warning says so', () => {
   const own = flags({ 'cert-file': one.certFile, 'key-file': one.keyFile });
   const secure = ['--listen-client-urls=https://127.0.0.1:1', ...own];
-  const rule = 'nobody has to show a certificate there, because no authority is trusted';
-  const warnings = [`allowed names and revoked certificates keep nobody out in calls of clients: ${rule}`];
+  const rule = 'no trusted CA is set, so no certificate is required';
+  const warnings = [`allowed names and revocation lists have no effect on client connections: ${rule}`];
   for (const option of [
     'client-cert-allowed-cn=a',
     'client-cert-allowed-hostname=a',
@@ -89,12 +89,12 @@ it('whose certificates are allowed means nothing where nobody has to show one, a
 });
 
 it('certificates that nobody is asked for in plain text give a warning', () => {
-  const rule = 'none of the addresses that this member listens on begins with https';
+  const rule = 'no listen URL uses https';
   for (const option of ['client-cert-auth', 'client-cert-allowed-cn=a', `trusted-ca-file=${authority.certFile}`]) {
-    const warnings = [`no certificate is asked for in calls of clients: ${rule}`];
+    const warnings = [`certificates are not checked on client connections: ${rule}`];
     expect(loadConfig([`--${option}`], {})).toMatchObject({ warnings });
     expect(loadConfig([`--peer-${option.replace('client-cert-allowed', 'cert-allowed')}`], {})).toMatchObject({
-      warnings: [`no certificate is asked for in calls of other members: ${rule}`],
+      warnings: [`certificates are not checked on peer connections: ${rule}`],
     });
   }
 });
@@ -102,11 +102,11 @@ it('certificates that nobody is asked for in plain text give a warning', () => {
 it('a certificate that protects nothing gives a warning', () => {
   const files = { 'cert-file': one.certFile, 'key-file': one.keyFile };
   const peerFiles = { 'peer-cert-file': one.certFile, 'peer-key-file': one.keyFile };
-  const rule = 'none of the addresses that this member listens on begins with https';
+  const rule = 'no listen URL uses https';
   expect(loadConfig(flags({ ...files, ...peerFiles }), {})).toMatchObject({
     warnings: [
-      `${one.certFile} is not used for calls of clients: ${rule}`,
-      `${one.certFile} is not used for calls of other members: ${rule}`,
+      `${one.certFile} is not used for client connections: ${rule}`,
+      `${one.certFile} is not used for peer connections: ${rule}`,
     ],
   });
   expect(loadConfig([...SECURE, ...flags({ ...files, ...peerFiles })], {})).toMatchObject({ warnings: [] });
@@ -115,7 +115,7 @@ it('a certificate that protects nothing gives a warning', () => {
 it('members that believe everybody give a warning, unless only this machine reaches them', () => {
   const files = flags({ 'peer-cert-file': one.certFile, 'peer-key-file': one.keyFile });
   const listening = ['--listen-peer-urls=https://0.0.0.0:2', '--initial-advertise-peer-urls=https://m1:2'];
-  const warnings = ['https://0.0.0.0:2 lets everybody speak as a member: set peer-trusted-ca-file'];
+  const warnings = ['https://0.0.0.0:2 accepts unauthenticated peers: set peer-trusted-ca-file'];
   expect(loadConfig([...listening, ...files], {})).toMatchObject({ warnings });
   const trusting = `--peer-trusted-ca-file=${authority.certFile}`;
   expect(loadConfig([...listening, ...files, trusting], {})).toMatchObject({ warnings: [] });

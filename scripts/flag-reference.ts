@@ -1,0 +1,38 @@
+/** Renders docs/reference/server-flags.md from the server's option table. */
+import { type FlagHelp, flagsByTopic } from '../server/config/usage.js';
+
+const INTRODUCTION = `# Server flags
+
+<!-- Generated from server/config/config-options.ts by npm run docs:flags. Do not edit. -->
+
+This page lists every flag of the \`quorate\` command. [Configuration](../operations/configuration.md) has examples.
+
+- You can give each setting as a flag, as an environment variable, or as a key in the config file. Flags override
+  environment variables, which override the config file. An empty environment variable counts as unset.
+- The keys of the config file and the options of \`createConfig\` are the flag names without the leading dashes.
+- Lists are comma-separated. In the config file they can also be arrays.
+- A boolean flag without a value means \`true\`. To turn one off, write \`--auto-tls=false\`.
+- A time in milliseconds can also be a Go duration, such as \`100ms\` or \`1m30s\`.
+- A deprecated alias works like the flag that replaces it. Setting both to different values is an error.
+`;
+
+export function flagReference(): string {
+  const sections = flagsByTopic().map(([topic, flags]) => `## ${topic}\n\n${table(flags.map(cellsOf))}`);
+  return [INTRODUCTION, ...sections].join('\n');
+}
+
+function cellsOf({ name, variable = '', defaultValue, description }: FlagHelp): readonly string[] {
+  const code = (text: string): string => (text === '' ? '' : `\`${text}\``);
+  // Flags, URLs and words with characters that Markdown interprets become code.
+  const text = description.replace(/--[a-z-]+|https:[^\s,]+|[^\s(]*[_*=@][^\s)]*/g, code);
+  return [code(`--${name}`), code(variable), code(defaultValue), `${text}.`];
+}
+
+/** Pads the columns as the Markdown formatter does, so that formatting leaves the page unchanged. */
+function table(rows: readonly (readonly string[])[]): string {
+  const header = ['Flag', 'Environment variable', 'Default', 'Description'];
+  const widths = header.map((title, column) => Math.max(title.length, ...rows.map((row) => row[column]?.length ?? 0)));
+  return [header, widths.map((width) => '-'.repeat(width)), ...rows]
+    .map((row) => `| ${row.map((cell, column) => cell.padEnd(widths[column] ?? 0)).join(' | ')} |\n`)
+    .join('');
+}

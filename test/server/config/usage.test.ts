@@ -1,0 +1,20 @@
+/** `quorate --help` and the generated reference page. */
+import { readFileSync } from 'node:fs';
+import { expect, it } from 'vitest';
+import { flagReference } from '../../../scripts/flag-reference.js';
+import { optionNames } from '../../../server/config/config-options.js';
+import { usage } from '../../../server/config/usage.js';
+
+it('--help lists every flag once, on its own line', () => {
+  const listed = usage().match(/(?<=^ +--)[a-z-]+/gm);
+  expect(listed).toEqual(['config-file', 'version', 'help', ...optionNames]);
+});
+
+it('--help fits into 120 columns', () => {
+  expect(usage()).not.toMatch(/^.{121}/m);
+});
+
+it('docs/reference/server-flags.md is up to date (npm run docs:flags)', () => {
+  const page = new URL('../../../docs/reference/server-flags.md', import.meta.url);
+  expect(readFileSync(page, 'utf8')).toBe(flagReference());
+});
