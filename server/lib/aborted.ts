@@ -1,13 +1,14 @@
-/** Waits that are given up: why, and when. */
 import { createDeferred } from './deferred.js';
 import { QuorateError } from './quorate-error.js';
 
-/** What `signal` was aborted with; CANCELED where that says nothing. */
+/** Returns the signal's abort reason if it is a QuorateError, and a CANCELED error otherwise. */
 export function abortError({ reason }: AbortSignal): QuorateError {
   return reason instanceof QuorateError ? reason : new QuorateError('CANCELED');
 }
 
-/** `work`, unless `signal` is aborted first: then its error, and what becomes of `work` is nobody's business. */
+/**
+ * Waits for `work`, or rejects with `abortError` if `signal` aborts first. `work` keeps running; its result is ignored.
+ */
 export async function orAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return work;
   const aborted = createDeferred<never>();

@@ -1,6 +1,6 @@
 /**
- * Broken invariants. An InvariantError is a bug of ours, never a caller's fault: nothing catches it to go on. It
- * escapes the driver, the process exits with a numbered reason and the durable state stays as it is.
+ * A violated invariant, which is always a bug in Quorate and never a client's fault. Nothing recovers from it: the
+ * process exits with a specific exit code and leaves the durable state unchanged.
  */
 export class InvariantError extends Error {
   override readonly name = 'InvariantError';
@@ -14,7 +14,9 @@ export class InvariantError extends Error {
   }
 }
 
-/** Stays on in production. `details` are evaluated by the caller, so pass plain values, not computations. */
+/**
+ * Throws InvariantError unless `condition` holds, also in production. `details` is always evaluated, so keep it cheap.
+ */
 export function assert(
   condition: boolean,
   message: string,
@@ -23,7 +25,7 @@ export function assert(
   if (!condition) throw new InvariantError(message, details);
 }
 
-/** Ends a switch over a discriminated union: a new member becomes a compile error, an odd value an InvariantError. */
+/** Ends an exhaustive switch: a missing case is a compile error, and an unexpected value throws InvariantError. */
 export function assertNever(value: never): never {
   throw new InvariantError('unreachable case', { value: JSON.stringify(value) });
 }

@@ -1,7 +1,6 @@
 /**
- * Keys and values inside the state machine are byte strings: one character (U+0000 to U+00FF) for each byte. Compared
- * with `<` they sort bytewise, they work as Map keys, and they cost no ArrayBuffer each. Bytes become byte strings at
- * the doors and the codecs, nowhere else.
+ * A key or value in the state machine: a string with one character (U+0000 to U+00FF) per byte. Byte strings sort
+ * bytewise with `<`, work as Map keys, and need no ArrayBuffer. Only the RPC layer and the codecs convert them.
  */
 export type ByteString = string;
 

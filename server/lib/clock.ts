@@ -1,29 +1,29 @@
-/** Time as the driver sees it. The pure folders never see a clock: time reaches them as `tick()` or as log time. */
+/** A member's source of time and timers. Raft and the state machine use no clock: they get ticks or cluster time. */
 export interface Clock {
-  /** Monotonic milliseconds from an arbitrary start; never goes back, not even when the wall clock does. */
+  /** Returns monotonic milliseconds since an arbitrary origin. Changes of the wall clock do not affect it. */
   now(): number;
-  /** Wall-clock milliseconds since 1970, for people, log lines and clients only: no decision here may depend on it. */
+  /** Returns Unix time in milliseconds, for logs and clients. Consensus and lease expiry must not depend on it. */
   wallTime(): number;
   /** Runs `callback` once, no sooner than `ms` from now. */
   setTimer(callback: () => void, ms: number): Timer;
-  /** Runs `callback` after the work that is already queued: the batching point of the driver's loop. */
+  /** Runs `callback` after the work that is already queued, like setImmediate. The node uses it to batch work. */
   defer(callback: () => void): void;
 }
 
-/** When `then` was, a moment of `now()`, by the wall clock of today: somebody may have set that since. */
+/** Converts `then`, an earlier value of `now()`, to Unix time, using the current setting of the wall clock. */
 export function wallTimeOf(then: number, clock: Pick<Clock, 'now' | 'wallTime'>): number {
   return clock.wallTime() - (clock.now() - then);
 }
 
 export interface Timer {
-  /** Safe to call at any time, also after the timer fired. */
+  /** Cancels the timer. Safe to call at any time, also after it has fired. */
   cancel(): void;
 }
 
-/** The longest wait that Node's timers know: a longer one would fire at once. */
+/** The longest delay that setTimeout supports. A longer delay would fire immediately. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
-/** As they are now: the fake timers of a test belong to the program, and an embedded member that waited for them would stand still. */
+/** Captured at load, so that fake timers that a test installs later do not freeze an embedded member. */
 const { setTimeout, clearTimeout, setImmediate } = globalThis;
 const now = performance.now.bind(performance);
 const wallTime = Date.now.bind(Date);

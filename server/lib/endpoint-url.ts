@@ -1,17 +1,17 @@
-/** The URLs that members listen on and advertise: a scheme, a host and a port, in one canonical spelling. */
+/** Parses and classifies the URLs that members listen on and advertise: scheme, host and port. */
 
 export interface EndpointUrl {
   /** Canonical: lower-case host, explicit port, no trailing slash. */
   readonly url: string;
-  /** Without the brackets of an IPv6 address. */
+  /** Host name or IP address. An IPv6 address has no brackets. */
   readonly host: string;
-  /** 0: any free port. */
+  /** 0 means any free port. */
   readonly port: number;
 }
 
 export type Scheme = 'http' | 'https';
 
-/** Throws with a message that says what is wrong with `text`. */
+/** Parses `http(s)://host:port`. Throws an Error with the reason if `text` is invalid. */
 export function parseEndpointUrl(text: string): EndpointUrl {
   const match = /^([a-z][a-z0-9+.-]*):\/\/(\[[0-9a-f:.]+\]|[a-z0-9._-]+):(\d{1,5})\/?$/i.exec(text);
   if (match === null) throw new Error(`"${text}" is not of the form http://host:port or https://host:port`);
@@ -22,7 +22,7 @@ export function parseEndpointUrl(text: string): EndpointUrl {
   if (port > 65_535) throw new Error(`"${text}": the port must be from 0 to 65535`);
   const host = authority.toLowerCase().replace(/^\[|\]$/g, '');
   if (host !== authority.toLowerCase() && !URL.canParse(`http://[${host}]`))
-    throw new Error(`"${text}": ${authority} is no IPv6 address`);
+    throw new Error(`"${text}": ${authority} is not an IPv6 address`);
   return endpointUrl(host, port, scheme);
 }
 
@@ -30,7 +30,6 @@ export function endpointUrl(host: string, port: number, scheme: Scheme = 'http')
   return { url: `${scheme}://${addressOf({ host, port })}`, host, port };
 }
 
-/** Whether TLS is spoken there. */
 export function isSecure({ url }: Pick<EndpointUrl, 'url'>): boolean {
   return url.startsWith('https:');
 }
@@ -39,17 +38,16 @@ export function schemeOf(endpoint: Pick<EndpointUrl, 'url'>): Scheme {
   return isSecure(endpoint) ? 'https' : 'http';
 }
 
-/** As gRPC writes it. */
+/** Returns "host:port", with brackets around an IPv6 address. */
 export function addressOf({ host, port }: Pick<EndpointUrl, 'host' | 'port'>): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** Whether only programs on this machine can reach it. */
 export function isLoopback({ host }: EndpointUrl): boolean {
   return host === 'localhost' || host === '::1' || /^127\.\d+\.\d+\.\d+$/.test(host);
 }
 
-/** Whether it means "every interface", which is a place to listen but no address to dial. */
+/** Returns whether the host means "all interfaces". A member can listen on such an address, but nothing can dial it. */
 export function isWildcard({ host }: EndpointUrl): boolean {
   return host === '0.0.0.0' || host === '::';
 }

@@ -1,37 +1,37 @@
-/** The memory of JavaScript, where a member has all current keys and values. */
+/** Usage of the V8 heap, in which a member keeps all current keys and values. */
 
 export interface HeapRoom {
-  /** What the last full garbage collection left. */
+  /** Bytes in use after the last full garbage collection. */
   readonly usedBytes: number;
-  /** Node.js ends the process when it needs more. */
+  /** The V8 heap limit. Node.js aborts the process when it needs more. */
   readonly limitBytes: number;
 }
 
-/** Undefined: it was not measured yet. */
+/** Returns the latest heap usage, or undefined before the first measurement. */
 export type MeasuredHeap = () => HeapRoom | undefined;
 
-/** With less than this left, or this share, the process ends at any moment, and nothing says why. */
+/** The heap counts as full below this many free bytes or this free fraction: V8 may then abort at any moment. */
 const LEFT_BYTES_MIN = 20 * 1024 * 1024;
 const LEFT_SHARE_MIN = 0.05;
 
-/** The state does not fit into memory. */
+/** Thrown when the member's state does not fit into the V8 heap. */
 export class HeapError extends Error {
   override readonly name = 'HeapError';
 }
 
-/** Nobody knows of one that was not measured. */
+/** Returns whether the heap is almost at its limit. Returns false if it has not been measured yet. */
 export function isFull(room: HeapRoom | undefined): boolean {
   if (room === undefined) return false;
   const { usedBytes, limitBytes } = room;
   return limitBytes - usedBytes <= Math.max(LEFT_BYTES_MIN, limitBytes * LEFT_SHARE_MIN);
 }
 
-/** Throws HeapError. */
+/** Throws HeapError if the heap is almost full while the member loads its state. */
 export function assertFits(room: HeapRoom | undefined): void {
   if (room === undefined || !isFull(room)) return;
   const { usedBytes, limitBytes } = room;
   throw new HeapError(
-    `the data does not fit into memory: ${usedBytes} bytes are taken before all of it is loaded, and Node.js may take ${limitBytes}. If another start \
-does not help, give it a larger container, or NODE_OPTIONS=--max-old-space-size=${Math.ceil((limitBytes * 2) / 2 ** 20)}`,
+    `the data does not fit into memory: ${usedBytes} bytes are in use before loading has finished, and the heap limit is ${limitBytes}. If a restart \
+does not help, raise the container's memory limit, or set NODE_OPTIONS=--max-old-space-size=${Math.ceil((limitBytes * 2) / 2 ** 20)}`,
   );
 }

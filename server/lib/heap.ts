@@ -1,4 +1,4 @@
-/** A binary heap: whatever compares lowest comes out first. Among equals any. */
+/** A binary min-heap. The order of equal items is unspecified. */
 export class Heap<T> {
   #items: T[] = [];
   readonly #compare: (a: T, b: T) => number;
@@ -11,7 +11,7 @@ export class Heap<T> {
     return this.#items.length;
   }
 
-  /** What comes out next. Undefined: it is empty. */
+  /** The smallest item, or undefined if the heap is empty. */
   get first(): T | undefined {
     return this.#items[0];
   }
@@ -30,7 +30,7 @@ export class Heap<T> {
     items[at] = item;
   }
 
-  /** Undefined: it is empty. */
+  /** Removes and returns the smallest item, or undefined if the heap is empty. */
   pop(): T | undefined {
     const items = this.#items;
     const top = items[0];
@@ -48,13 +48,13 @@ export class Heap<T> {
     return top;
   }
 
-  /** Drops everything else. */
+  /** Removes every item for which `isKept` returns false. */
   retain(isKept: (item: T) => boolean): void {
-    // A sorted list is a heap.
+    // A sorted array is a valid heap.
     this.#items = this.#items.filter(isKept).sort(this.#compare);
   }
 
-  /** Outside of the heap when there is none. */
+  /** Returns the index of the smaller child of `at`. The index is out of bounds if there is no child. */
   #lowerChild(at: number): number {
     const leftAt = 2 * at + 1;
     const left = this.#items[leftAt];

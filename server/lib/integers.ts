@@ -1,13 +1,15 @@
-/** Between the 64 bits of the wire and the safe integers inside. */
+/** Converts 64-bit protobuf integers to JavaScript numbers. */
 
-/** Exact, or a RangeError: for numbers that only members write, where anything larger is corruption. */
+/**
+ * Converts exactly or throws RangeError. Use it for values that members wrote, where a larger value means corruption.
+ */
 export function safeInteger(value: bigint): number {
   const number = Number(value);
-  if (!Number.isSafeInteger(number)) throw new RangeError(`${value} is no safe integer`);
+  if (!Number.isSafeInteger(number)) throw new RangeError(`${value} is not a safe integer`);
   return number;
 }
 
-/** The nearest safe integer: for numbers from clients, where anything larger means "beyond everything there is". */
+/** Clamps to the safe integer range. Use it for values from clients, where a larger value just means "unbounded". */
 export function clampedInteger(value: bigint): number {
   const number = Number(value);
   if (number > Number.MAX_SAFE_INTEGER) return Number.MAX_SAFE_INTEGER;

@@ -1,4 +1,4 @@
-/** Structured logging as the driver sees it; the composition root plugs pino in. `fields` hold plain values only. */
+/** The structured logger of a member. The `quorate` command uses pino. `fields` holds only plain values. */
 export interface Logger {
   debug(message: string, fields?: LogFields): void;
   info(message: string, fields?: LogFields): void;

@@ -1,7 +1,7 @@
-/** A map of bounded size: what was not looked at for longest makes room. */
+/** A map of bounded size that evicts the least recently used entry. */
 export class LruMap<Key, Value> {
   readonly #max: number;
-  /** What was looked at last comes last. */
+  /** In order of use, least recent first. */
   readonly #entries = new Map<Key, Value>();
 
   constructor(max: number) {

@@ -1,4 +1,4 @@
-/** How messages name a member: by its id, as etcdctl prints it. */
+/** Formats a member for messages, with its ID in hexadecimal as etcdctl prints it. */
 export function memberName(id: bigint): string {
   return `member ${id.toString(16)}`;
 }

@@ -1,27 +1,29 @@
-/** Bytes that come in pieces, for whoever needs them later. */
+/** Buffers data that arrives in chunks, with bounded memory overhead. */
 
-/** So many may be put together: then a caller who sends single bytes costs little more memory than it has sent. */
+/**
+ * Small chunks are merged up to this size, so that a client that sends single bytes does not cost a Buffer for each.
+ */
 const JOINED_BYTES_MAX = 4 * 1024;
 
-/** Adds a copy of `bytes`, which may be a view of far more. */
+/** Appends a copy of `bytes` to `pieces`. Keeping the view itself could retain a much larger buffer. */
 export function keepPiece(pieces: Buffer[], bytes: Buffer): void {
   const last = pieces.at(-1);
   if (last === undefined || last.length + bytes.length > JOINED_BYTES_MAX) pieces.push(Buffer.from(bytes));
   else pieces[pieces.length - 1] = Buffer.concat([last, bytes]);
 }
 
-/** How much more memory than it has sent a caller may cost while a long piece comes. What is not written to yet takes none of it. */
+/** A buffer grows to at most this multiple of the bytes received so far. Its unwritten pages use no physical memory. */
 const GROWTH = 8;
 
 /**
- * Copies `piece` behind the first `filled` bytes of `memory`, and answers where all of them stand now: in more memory, when there was too
- * little. `expected`: how many bytes there will be.
+ * Copies `piece` after the first `filled` bytes of `memory`. Returns `memory`, or a larger buffer with the same content
+ * if it was too small. `expected` is the announced total size.
  */
 export function append(memory: Buffer, filled: number, piece: Buffer, expected: number): Buffer {
   const needed = filled + piece.length;
   let target = memory;
   if (needed > memory.length) {
-    // Also of a caller who sends more than it has said: else all of it would be copied for each byte.
+    // Keep doubling when the sender exceeds the announced size, or each further byte would copy the whole buffer.
     const wanted = needed > expected ? 2 * filled : Math.min(expected, needed * GROWTH);
     target = Buffer.allocUnsafe(Math.max(needed, wanted));
     memory.copy(target, 0, 0, filled);

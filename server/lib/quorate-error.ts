@@ -1,9 +1,9 @@
 /**
- * Every error that a caller may meet. A code is a promise: it never changes its meaning and is never reused. The wire
- * status and text of each stand in one table, rpc/call/errors.ts.
+ * Every error that a client can receive. A code never changes its meaning and is never reused. rpc/call/errors.ts maps
+ * each code to its gRPC status and text.
  */
 export type ErrorCode =
-  // The request itself is at fault; nothing was proposed.
+  // The request is invalid; nothing was proposed.
   | 'EMPTY_KEY'
   | 'VALUE_PROVIDED'
   | 'LEASE_PROVIDED'
@@ -20,19 +20,19 @@ export type ErrorCode =
   | 'INVALID_LEASE'
   | 'INVALID_SESSION'
   | 'INVALID_GRANT'
-  // A write of a session without a sequence number, or something else with one.
+  // A session write has no sequence number, or another kind of request has one.
   | 'INVALID_SEQUENCE'
-  // A frame of a stream that makes no sense where it stands, or a version that this member does not speak.
+  // A stream received an unexpected frame, or a protocol version that this member does not support.
   | 'INVALID_FRAME'
   | 'UNSUPPORTED_VERSION'
   | 'UNIMPLEMENTED'
-  // Refused by the state machine, identically on every member; nothing changed.
+  // Rejected by the state machine, identically on every member; nothing changed.
   | 'KEY_NOT_FOUND'
   | 'LEASE_NOT_FOUND'
   | 'LEASE_EXISTS'
   | 'LEASE_TOO_LARGE'
   | 'MEMBER_NOT_FOUND'
-  // The leader refuses a change of the members; nothing was proposed.
+  // The leader rejected a membership change; nothing was proposed.
   | 'MEMBER_BAD_URLS'
   | 'PEER_URL_EXISTS'
   | 'NOT_ENOUGH_STARTED'
@@ -40,44 +40,44 @@ export type ErrorCode =
   | 'MEMBER_NOT_LEARNER'
   | 'LEARNER_NOT_READY'
   | 'TOO_MANY_LEARNERS'
-  // Only the leader hands its office over, and not to everybody.
+  // A leadership transfer failed: this member is not the leader, the target is not eligible, or it timed out.
   | 'NOT_LEADER'
   | 'BAD_TRANSFEREE'
   | 'TRANSFER_TIMEOUT'
-  // The place in a waiting line is gone, with its lease or by another's hand.
+  // The waiter lost its place in the queue, because its lease ended or another client removed it.
   | 'TURN_LOST'
-  // The leadership that was named is over.
+  // The request names an election leader that no longer leads.
   | 'NOT_ELECTED'
-  // Nobody leads this election.
+  // The election has no leader.
   | 'NO_ELECTED'
-  // An owner would wait for itself.
+  // The owner already holds or awaits this grant, and would deadlock on itself.
   | 'GRANT_OWNED'
-  // There is no such grant, or no longer.
+  // The grant does not exist or has ended.
   | 'GRANT_NOT_FOUND'
   | 'TOO_MANY_GRANTS'
-  // A newer token was here before.
+  // A newer fencing token has already been used.
   | 'FENCED'
   | 'TOO_MANY_WRITES'
-  // An alarm is raised: a member has no space left, or its data is damaged.
+  // An alarm is active: a member is out of space, or its data is corrupt.
   | 'NO_SPACE'
   | 'CORRUPT'
   | 'TOO_MANY_ALARMS'
   | 'COMPACTED'
   | 'FUTURE_REVISION'
   | 'UNKNOWN_COMMAND'
-  // There is no such session, or no longer.
+  // The session does not exist or has expired.
   | 'SESSION_EXPIRED'
   | 'TOO_MANY_SESSIONS'
   | 'TOO_MANY_LEASES'
-  // A write before this one is missing: it was not applied, and is to be sent again after that one.
+  // An earlier write of the session is missing. This write was not applied; the client resends both in order.
   | 'SEQUENCE_GAP'
-  // The client has given this number up.
+  // The client has already settled this sequence number, so it cannot be used again.
   | 'SEQUENCE_SETTLED'
   | 'SESSION_WINDOW_FULL'
-  // Applied, and only the reply to it is gone: it was too large to be kept, or reads what was compacted since.
+  // The write was applied, but its response is gone: it was too large to keep, or its revision has been compacted.
   | 'REPLY_TOO_LARGE'
   | 'REPLY_TOO_OLD'
-  // Who asks has not said who it is, may not do that, or has no valid token.
+  // Authentication or authorization failed.
   | 'USER_EMPTY'
   | 'PERMISSION_DENIED'
   | 'INVALID_AUTH_TOKEN'
@@ -85,7 +85,7 @@ export type ErrorCode =
   | 'NO_PASSWORD_USER'
   | 'AUTH_OLD_REVISION'
   | 'AUTH_NOT_ENABLED'
-  // Changes of users and roles that make no sense.
+  // Invalid changes to users and roles.
   | 'ROOT_USER_NOT_FOUND'
   | 'ROOT_ROLE_NOT_GRANTED'
   | 'USER_EXISTS'
@@ -97,20 +97,20 @@ export type ErrorCode =
   | 'PERMISSION_NOT_GIVEN'
   | 'PERMISSION_NOT_GRANTED'
   | 'INVALID_AUTH_MANAGEMENT'
-  // The release to go back to makes no sense, or does not know what the cluster uses.
+  // The downgrade target is invalid, or lacks features that the cluster uses.
   | 'DOWNGRADE_BAD_VERSION'
   | 'DOWNGRADE_BAD_TARGET'
   | 'NO_DOWNGRADE'
-  // The cluster could not take the request; it was surely not applied.
+  // The cluster could not accept the request; it was definitely not applied.
   | 'NO_LEADER'
   | 'LEADER_CHANGED'
   | 'TOO_MANY_REQUESTS'
   | 'PROPOSAL_DROPPED'
   | 'STOPPED'
-  // This member learns: it serves next to nothing.
+  // This member is a learner, which serves only a few kinds of request.
   | 'NOT_ON_LEARNER'
   | 'CANCELED'
-  // The deadline passed before the request was proposed: it was surely not applied.
+  // The deadline passed before the request was proposed; it was definitely not applied.
   | 'DEADLINE_EXCEEDED'
   // A read was not confirmed in time; nothing changed.
   | 'TIMEOUT'
@@ -120,7 +120,7 @@ export type ErrorCode =
 export class QuorateError extends Error {
   override readonly name = 'QuorateError';
 
-  /** `detail` is for people: it names the limit and the value. Programs read `code` only. */
+  /** `detail` is human-readable and names the value and the limit. Programs must rely only on `code`. */
   constructor(
     readonly code: ErrorCode,
     readonly detail = '',

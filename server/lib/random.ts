@@ -1,10 +1,10 @@
-/** The only source of randomness that decisions may use. Injected, so that one seed repeats a whole run. */
+/** The only source of randomness for a member's decisions. It is injected, so that one seed reproduces a whole run. */
 export interface Random {
-  /** A uniform integer in [0, bound). `bound` is at least 1 and at most 2^32. */
+  /** Returns a uniform integer in [0, bound). `bound` must be from 1 to 2^32. */
   below(bound: number): number;
 }
 
-/** mulberry32: 32 bits of state, good enough to spread timeouts and draw faults; never used for secrets. */
+/** Returns a mulberry32 generator (32 bits of state). It suits timeout jitter and fault injection, but not secrets. */
 export function seededRandom(seed: number): Random {
   let state = seed >>> 0;
   const next = (): number => {

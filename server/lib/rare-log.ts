@@ -1,29 +1,29 @@
-/** Keeps callers from filling the log: what any of them can cause as often as it likes is logged once in a while. */
+/** Rate-limits log messages that clients can trigger at will: each key is logged at most once per interval. */
 import type { Clock } from './clock.js';
 
-/** At most so many things are told apart; further ones wait until there is room. */
+/** Maximum number of keys tracked. Messages with further keys are suppressed until older keys expire. */
 const KEYS_MAX = 1_000;
 
 export class RareLog {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #intervalMs: number;
-  /** When each was said last, the oldest first. */
-  readonly #saidAt = new Map<string, number>();
+  /** When each key was last logged, oldest first. */
+  readonly #loggedAt = new Map<string, number>();
 
   constructor(clock: Pick<Clock, 'now'>, intervalMs: number) {
     this.#clock = clock;
     this.#intervalMs = intervalMs;
   }
 
-  /** Whether it is to be said now. */
+  /** Returns whether the message with this key may be logged now, and if so starts a new interval for it. */
   isDue(key: string): boolean {
     const now = this.#clock.now();
-    for (const [said, at] of this.#saidAt) {
+    for (const [logged, at] of this.#loggedAt) {
       if (now - at < this.#intervalMs) break;
-      this.#saidAt.delete(said);
+      this.#loggedAt.delete(logged);
     }
-    if (this.#saidAt.has(key) || this.#saidAt.size >= KEYS_MAX) return false;
-    this.#saidAt.set(key, now);
+    if (this.#loggedAt.has(key) || this.#loggedAt.size >= KEYS_MAX) return false;
+    this.#loggedAt.set(key, now);
     return true;
   }
 }

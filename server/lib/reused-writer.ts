@@ -1,12 +1,12 @@
-/** Whatever writes bytes and starts anew after finish(): a protobuf writer. */
+/** A protobuf writer that can be used again after `finish()`. */
 export interface Finishable {
   finish(): Uint8Array;
 }
 
-/** A writer keeps its largest buffer for ever, so one that grew beyond this is not used again. */
+/** A writer never shrinks its buffer, so a writer that produced a larger message is discarded. */
 const KEPT_BYTES_MAX = 4 * 1024 * 1024;
 
-/** Encodes with one writer over and over: a fresh one costs more than most messages. */
+/** Reuses one protobuf writer, because creating a writer costs more than encoding most messages. */
 export class ReusedWriter<W extends Finishable> {
   readonly #create: () => W;
   #idle: W | undefined;
@@ -15,7 +15,7 @@ export class ReusedWriter<W extends Finishable> {
     this.#create = create;
   }
 
-  /** The result belongs to the caller. When `write` throws, its writer is forgotten. */
+  /** Encodes one message into a Buffer that the caller owns. If `write` throws, the writer is discarded. */
   encode(write: (writer: W) => unknown): Buffer {
     const writer = this.#idle ?? this.#create();
     this.#idle = undefined;

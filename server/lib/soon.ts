@@ -1,9 +1,6 @@
 const settled = Promise.resolve();
 
-/**
- * Runs `work` once what runs now has ended. As queueMicrotask, which makes several objects each time: this is for what comes with every
- * request.
- */
+/** Runs `work` in a microtask. Cheaper than queueMicrotask, which allocates several objects per call. */
 export function soon(work: () => void): void {
   void settled.then(work);
 }

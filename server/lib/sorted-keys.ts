@@ -2,16 +2,16 @@
  * A map from keys to values in byte order: an array of chunks, each a small sorted array.
  *
  *   bounds:  [ 'a', 'k', 't' ]            bounds[i] <= every key of chunk i, > every key of chunk i-1
- *   chunks:  [ a b e | k m p r | t z ]    bounds[0] is not looked at: chunk 0 takes whatever is lower
+ *   chunks:  [ a b e | k m p r | t z ]    bounds[0] is ignored: chunk 0 also takes all lower keys
  *
- * Iteration is by slices: a scan tells the key to go on from, and that key stays good whatever is inserted or deleted
- * in between.
+ * Scans run in batches. Each batch returns the key at which to resume, which stays valid across inserts and deletes
+ * between batches.
  */
 import type { ByteString } from './bytes.js';
 
-/** Moving half of so many slots on an insert costs less than the search that found the place. */
+/** At this chunk size, shifting half a chunk on insert costs less than the binary search for the position. */
 const CHUNK_KEYS_MAX = 512;
-/** Below it a chunk joins a neighbour, if both fit into one. */
+/** A chunk with fewer keys is merged with a neighbor, if both fit into one chunk. */
 const CHUNK_KEYS_MIN = CHUNK_KEYS_MAX / 8;
 
 interface Chunk<V> {
@@ -35,7 +35,6 @@ export class SortedKeys<V> {
     return chunk.keys[at] === key ? chunk.values[at] : undefined;
   }
 
-  /** Inserts, or replaces the value of a key that is there. */
   set(key: ByteString, value: V): void {
     const index = this.#chunkFor(key);
     const chunk = this.#chunks[index];
@@ -55,7 +54,7 @@ export class SortedKeys<V> {
     if (chunk.keys.length > CHUNK_KEYS_MAX) this.#split(index, chunk, at);
   }
 
-  /** False when the key is not there. */
+  /** Returns false if the key was absent. */
   delete(key: ByteString): boolean {
     const index = this.#chunkFor(key);
     const chunk = this.#chunks[index];
@@ -70,9 +69,8 @@ export class SortedKeys<V> {
   }
 
   /**
-   * Visits up to `max` entries with from <= key, and key < end unless `end` is undefined, in order. Returns the first
-   * key that it left for the next slice; undefined when the range is exhausted, or when `visit` had enough and
-   * returned false. `visit` must not insert or delete.
+   * Visits up to `max` entries in [from, end) in order; an undefined `end` is unbounded. Returns the key at which to
+   * resume, or undefined if the range is exhausted or `visit` returned false. `visit` must not insert or delete.
    */
   scan(
     from: ByteString,
@@ -97,7 +95,7 @@ export class SortedKeys<V> {
     return undefined;
   }
 
-  /** About how many keys stand from `from` on, before `to` if there is an end. Of few keys it says 0. */
+  /** Estimates the number of keys in [from, to) from the number of chunks. Returns 0 for a range within one chunk. */
   countAbout(from: ByteString, to: ByteString | undefined): number {
     const chunks = this.#chunks.length;
     if (chunks === 0) return 0;
@@ -105,7 +103,7 @@ export class SortedKeys<V> {
     return Math.max(0, last - this.#chunkFor(from)) * (this.#size / chunks);
   }
 
-  /** The only chunk that may hold `key`. */
+  /** Returns the index of the only chunk that can contain `key`. */
   #chunkFor(key: ByteString): number {
     let low = 1;
     let high = this.#bounds.length;
@@ -118,7 +116,7 @@ export class SortedKeys<V> {
   }
 
   #split(index: number, chunk: Chunk<V>, insertedAt: number): void {
-    // Keys that arrive in order would leave half-empty chunks behind: an insert at the end takes a chunk of its own.
+    // An insert at the end starts a new chunk, because sequential inserts would otherwise leave every chunk half empty.
     const middle = insertedAt === CHUNK_KEYS_MAX ? CHUNK_KEYS_MAX : CHUNK_KEYS_MAX >>> 1;
     this.#insertChunk(index + 1, { keys: chunk.keys.splice(middle), values: chunk.values.splice(middle) });
   }
@@ -145,7 +143,7 @@ export class SortedKeys<V> {
   }
 }
 
-/** The place of the first key >= `key`. */
+/** Returns the index of the first key >= `key`. */
 function lowerBound(keys: readonly ByteString[], key: ByteString): number {
   let low = 0;
   let high = keys.length;

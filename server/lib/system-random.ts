@@ -1,4 +1,4 @@
-/** A seed from the machine: members of one cluster must not draw the same timeouts. */
+/** Returns a randomly seeded generator, so that members of one cluster pick different election timeouts. */
 import { seededRandom, type Random } from './random.js';
 
 export function systemRandom(): Random {

@@ -1,15 +1,15 @@
-/** Of W3C Trace Context: which trace and which span a caller says that its request belongs to. For the log alone. */
+/** Parses the W3C `traceparent` header of a request. The IDs are used only in log records. */
 
-/** As they are called in logs everywhere. */
+/** Log fields, with the names that OpenTelemetry uses. */
 export interface TraceFields {
   readonly trace_id: string;
   readonly span_id: string;
 }
 
-/** Later versions may say more at the end. */
+/** Later versions of the header may append more fields. */
 const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-[0-9a-f]{2}(?:-|$)/;
 
-/** Undefined where `traceparent` is none: callers may say anything. */
+/** Returns the trace and span IDs, or undefined if the header is missing or malformed. */
 export function traceFields(traceparent: string | undefined): TraceFields | undefined {
   const [, trace, span] = TRACEPARENT.exec(traceparent ?? '') ?? [];
   return trace === undefined || span === undefined ? undefined : { trace_id: trace, span_id: span };

@@ -1,6 +1,6 @@
 /**
- * Reads protobuf by hand, in the order in which a WireWriter writes it. Bytes that are anything else make it lost: from
- * then on it reads nothing, and whoever asked leaves the message to the generated code.
+ * A protobuf decoder for fast paths, which expects fields in the order that WireWriter writes them. Any other input
+ * puts it into a failed state: it reads nothing more, and the caller falls back to the generated decoder.
  */
 import type { ByteString } from './bytes.js';
 
@@ -10,7 +10,7 @@ const eight = new DataView(new ArrayBuffer(8));
 export class WireReader {
   readonly #bytes: Buffer;
   #position: number;
-  #isLost = false;
+  #hasFailed = false;
 
   constructor(bytes: Uint8Array, start = 0) {
     this.#position = start;
@@ -21,29 +21,29 @@ export class WireReader {
     return this.#position;
   }
 
-  /** True once a read has met malformed or truncated bytes. */
+  /** True once a read has hit malformed, truncated or unexpected bytes. */
   get isLost(): boolean {
-    return this.#isLost;
+    return this.#hasFailed;
   }
 
-  /** Whether it stands at `end`, and was never lost. */
+  /** Returns whether the reader is exactly at offset `end` and has not failed. */
   isAt(end: number): boolean {
-    return this.#position === end && !this.#isLost;
+    return this.#position === end && !this.#hasFailed;
   }
 
-  /** Whether the field with this tag, a single byte, comes next. Then its value does. */
+  /** Consumes the next byte and returns true if it is `tag`. The caller then reads the field's value. */
   has(tag: number): boolean {
     if (this.#bytes[this.#position] !== tag) return false;
     this.#position += 1;
     return true;
   }
 
-  /** As `has`, for a field that must be there. */
+  /** Consumes the tag of a required field. The reader fails if another byte comes next. */
   expect(tag: number): void {
-    if (!this.has(tag)) this.#lose();
+    if (!this.has(tag)) this.#fail();
   }
 
-  /** A safe integer. */
+  /** Reads a varint. The reader fails if the value is not a safe integer. */
   varint(): number {
     let value = 0;
     for (let scale = 1; scale <= Number.MAX_SAFE_INTEGER; scale *= 0x80) {
@@ -51,12 +51,12 @@ export class WireReader {
       if (byte === undefined) break;
       this.#position += 1;
       value += (byte & 0x7f) * scale;
-      if (byte < 0x80) return Number.isSafeInteger(value) ? value : this.#lose();
+      if (byte < 0x80) return Number.isSafeInteger(value) ? value : this.#fail();
     }
-    return this.#lose();
+    return this.#fail();
   }
 
-  /** 64 bits, in two's complement when it is negative. */
+  /** Reads a signed 64-bit varint (two's complement). */
   varint64(): bigint {
     let low = 0;
     let high = 0;
@@ -64,7 +64,7 @@ export class WireReader {
       const byte = this.#bytes[this.#position];
       if (byte === undefined) break;
       this.#position += 1;
-      // Of the tenth byte one bit counts.
+      // Only the lowest bit of the tenth byte fits into 64 bits.
       if (shift === 63 && byte > 1) break;
       const bits = byte & 0x7f;
       if (shift < 32) low |= bits << shift;
@@ -72,35 +72,34 @@ export class WireReader {
       else if (shift === 28) high = bits >>> 4;
       if (byte < 0x80) return (BigInt(high) << 32n) | BigInt(low >>> 0);
     }
-    return BigInt(this.#lose());
+    return BigInt(this.#fail());
   }
 
   fixed64(): bigint {
     const start = this.#pass(8);
-    if (this.#isLost) return 0n;
-    // Buffer puts it together from bigints of its own.
+    if (this.#hasFailed) return 0n;
+    // Avoids Buffer.readBigUInt64LE, which allocates intermediate bigints.
     for (let at = 0; at < 8; at += 1) eight.setUint8(at, this.#bytes[start + at] ?? 0);
     return eight.getBigUint64(0, true);
   }
 
-  /** Where the message that comes next ends. */
+  /** Reads the length prefix of a nested message and returns the offset at which that message ends. */
   end(): number {
     const length = this.varint();
     return this.#position + length;
   }
 
-  /** A view. */
+  /** Reads a length-prefixed field and returns a view of it, not a copy. */
   bytes(): Buffer {
     return this.next(this.varint());
   }
 
-  /** A view of as many bytes as somebody else has said. */
+  /** Returns a view of the next `length` bytes. */
   next(length: number): Buffer {
     const start = this.#pass(length);
-    return this.#isLost ? NOTHING : this.#bytes.subarray(start, start + length);
+    return this.#hasFailed ? NOTHING : this.#bytes.subarray(start, start + length);
   }
 
-  /** Leaves out as many bytes as somebody else has said. */
   skip(length: number): void {
     this.#pass(length);
   }
@@ -108,18 +107,18 @@ export class WireReader {
   byteString(): ByteString {
     const length = this.varint();
     const start = this.#pass(length);
-    return this.#isLost ? '' : this.#bytes.toString('latin1', start, start + length);
+    return this.#hasFailed ? '' : this.#bytes.toString('latin1', start, start + length);
   }
 
   #pass(length: number): number {
     const start = this.#position;
-    if (length > this.#bytes.length - start) this.#lose();
+    if (length > this.#bytes.length - start) this.#fail();
     else this.#position = start + length;
     return start;
   }
 
-  #lose(): 0 {
-    this.#isLost = true;
+  #fail(): 0 {
+    this.#hasFailed = true;
     this.#position = this.#bytes.length;
     return 0;
   }

@@ -1,35 +1,35 @@
 /**
- * Writes protobuf by hand, for the few messages that are written with every request: generated code pays a bigint for
- * each number, a Buffer for each byte string and an ArrayBuffer for each message. Here many results share one piece of
- * memory, which lives as long as any of them: what lives longer than the rest gets a writer of its own.
+ * A protobuf encoder for the few messages on every request's path. Generated code allocates a bigint per number, a
+ * Buffer per byte string and an ArrayBuffer per message. Here, many results share one buffer, which stays allocated
+ * while any of them is alive. Long-lived results should therefore use a separate writer.
  */
 import { InvariantError, assert } from './assert.js';
 import type { ByteString } from './bytes.js';
 
 const SHARED_BYTES = 64 * 1024;
-/** What may be larger gets memory of its own, so that little of the shared one is left over. */
+/** A message that may exceed this size gets its own buffer, so that little of the shared buffer is wasted. */
 const SHARED_PIECE_BYTES_MAX = 4 * 1024;
 
-/** From here on, bytes for `takePieces` are not copied. */
-const ALONE_BYTES_MIN = 64 * 1024;
+/** After `beginPieces`, byte arrays of at least this size are referenced instead of copied. */
+const ZERO_COPY_BYTES_MIN = 64 * 1024;
 
 const eight = new DataView(new ArrayBuffer(8));
 
 export class WireWriter {
-  /** One 64-bit number, to be read as two of 32: arithmetic with bigints is slow. */
+  /** Scratch space that splits a 64-bit number into two 32-bit halves, because bigint arithmetic is slow. */
   readonly #halves = new DataView(new ArrayBuffer(8));
   #shared = Buffer.alloc(0);
-  /** Where the next piece in it begins. */
+  /** Offset of the first free byte in the shared buffer. */
   #sharedStart = 0;
-  /** Where the current piece stands. */
+  /** The buffer being written: the shared buffer or a dedicated one. */
   #bytes = this.#shared;
   #start = 0;
   #position = 0;
   #limit = 0;
-  /** Before the current one, for `takePieces`. */
+  /** The finished pieces since `beginPieces`. Undefined after a plain `begin`. */
   #pieces: Buffer[] | undefined;
 
-  /** Opens a piece of at most `bytesMax`. Whatever was written and not taken is forgotten. */
+  /** Starts a message of at most `bytesMax` bytes. Discards anything written but not yet taken. */
   begin(bytesMax: number): void {
     this.#pieces = undefined;
     if (bytesMax > SHARED_PIECE_BYTES_MAX) {
@@ -47,13 +47,15 @@ export class WireWriter {
     this.#limit = this.#start + bytesMax;
   }
 
-  /** As `begin`, for `takePieces`. `large`: what will be written and may be so large that it is not copied. */
+  /**
+   * Like `begin`, for a message read with `takePieces`. `large` lists the byte arrays that may be too large to copy.
+   */
   beginPieces(bytesMax: number, large: readonly Uint8Array[]): void {
-    this.begin(large.reduce((left, { length }) => (length < ALONE_BYTES_MIN ? left : left - length), bytesMax));
+    this.begin(large.reduce((left, { length }) => (length < ZERO_COPY_BYTES_MIN ? left : left - length), bytesMax));
     this.#pieces = [];
   }
 
-  /** What was written since `beginPieces`, one piece after the other. */
+  /** Returns everything written since `beginPieces`, as a sequence of buffers. */
   takePieces(): readonly Buffer[] {
     const pieces = this.#pieces ?? [];
     this.#pieces = undefined;
@@ -61,9 +63,9 @@ export class WireWriter {
     return pieces;
   }
 
-  /** What was written since `begin` or the last `take`. It belongs to the caller. */
+  /** Returns the bytes written since `begin` or the last `take`. The writer never overwrites them. */
   take(): Buffer {
-    assert(this.#position <= this.#limit, 'a piece is longer than was said');
+    assert(this.#position <= this.#limit, 'the message exceeds its reserved size');
     const piece = this.#bytes.subarray(this.#start, this.#position);
     this.#start = this.#position;
     if (this.#bytes === this.#shared) this.#sharedStart = this.#position;
@@ -75,9 +77,9 @@ export class WireWriter {
     this.#position += 1;
   }
 
-  /** A safe integer that is not negative. */
+  /** Writes a non-negative safe integer as a varint. */
   varint(value: number): void {
-    if (!Number.isSafeInteger(value) || value < 0) throw new InvariantError('no number for the wire', { value });
+    if (!Number.isSafeInteger(value) || value < 0) throw new InvariantError('varint is not a non-negative safe integer', { value });
     const bytes = this.#bytes;
     let position = this.#position;
     let rest = value;
@@ -93,7 +95,7 @@ export class WireWriter {
     this.#position = position + 1;
   }
 
-  /** 64 bits, in two's complement when it is negative. */
+  /** Writes a signed 64-bit varint (two's complement). */
   varint64(value: bigint): void {
     this.#halves.setBigInt64(0, value);
     let high = this.#halves.getUint32(0);
@@ -107,7 +109,7 @@ export class WireWriter {
   }
 
   fixed64(value: bigint): void {
-    // Buffer takes it apart into bigints of its own.
+    // Avoids Buffer.writeBigUInt64LE, which allocates intermediate bigints.
     eight.setBigUint64(0, value, true);
     for (let at = 0; at < 8; at += 1) this.byte(eight.getUint8(at));
   }
@@ -117,15 +119,15 @@ export class WireWriter {
     this.#position += 4;
   }
 
-  /** A safe integer that is not negative. */
+  /** Writes a non-negative safe integer as 8 big-endian bytes. */
   uint64BE(value: number): void {
     this.uint32BE(Math.floor(value / 0x1_0000_0000));
     this.uint32BE(value >>> 0);
   }
 
-  /** Without their length. */
+  /** Writes `bytes` without a length prefix. */
   raw(bytes: Uint8Array): void {
-    if (this.#pieces !== undefined && bytes.length >= ALONE_BYTES_MIN) {
+    if (this.#pieces !== undefined && bytes.length >= ZERO_COPY_BYTES_MIN) {
       this.#pieces.push(this.take(), Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength));
       return;
     }
@@ -133,7 +135,7 @@ export class WireWriter {
     this.#position += bytes.length;
   }
 
-  // Fields. A tag is a single byte: field number times 8, plus the wire type.
+  // The methods below write whole fields. A tag is one byte: the field number times 8, plus the wire type.
 
   varintField(tag: number, value: number): void {
     this.byte(tag);
@@ -151,7 +153,7 @@ export class WireWriter {
   }
 }
 
-/** The highest byte first, as Buffer does it: that one takes longer over checks of its arguments than over the bytes. */
+/** Writes a big-endian uint32. Faster than Buffer.writeUInt32BE, which spends most of its time checking arguments. */
 export function writeUint32(target: Uint8Array, at: number, value: number): void {
   target[at] = value >>> 24;
   target[at + 1] = value >>> 16;
@@ -159,7 +161,7 @@ export function writeUint32(target: Uint8Array, at: number, value: number): void
   target[at + 3] = value;
 }
 
-/** How many bytes WireWriter.varint writes. */
+/** Returns the encoded size of a varint in bytes. */
 export function varintSize(value: number): number {
   if (value < 0x80) return 1;
   if (value < 0x4000) return 2;
@@ -170,12 +172,12 @@ export function varintSize(value: number): number {
   return size;
 }
 
-/** Of a field with its tag; protobuf leaves zeros out. */
+/** Returns the encoded size of a varint field with its tag, or 0 for the value 0, which protobuf omits. */
 export function varintFieldSize(value: number): number {
   return value === 0 ? 0 : 1 + varintSize(value);
 }
 
-/** Of a field with its tag and its length; protobuf leaves empty ones out. */
+/** Returns the encoded size of a bytes field with its tag and length, or 0 if it is empty, which protobuf omits. */
 export function bytesFieldSize(length: number): number {
   return length === 0 ? 0 : 1 + varintSize(length) + length;
 }

@@ -1,6 +1,6 @@
 /**
- * Passwords of users that come from a backup of etcd. Node.js does not know bcrypt, and the library computes in JavaScript: so it gets a
- * thread of its own, and no other request waits for it.
+ * Verifies bcrypt password hashes, such as those of users imported from etcd. Node.js has no native bcrypt, and
+ * bcryptjs is pure JavaScript, so it runs in a worker thread and does not block other requests.
  */
 import { createRequire } from 'node:module';
 import { Worker } from 'node:worker_threads';
@@ -8,7 +8,7 @@ import { Worker } from 'node:worker_threads';
 const CHECK = `
   const { parentPort, workerData } = require('node:worker_threads');
   const { library, password, hash } = workerData;
-  // It begins with the priority of the thread that answers requests. Elsewhere this would count for the whole process.
+  // Drop the priority inherited from the main thread. Only Linux sets it per thread, not per process.
   if (process.platform === 'linux') try { require('node:os').setPriority(0); } catch {}
   parentPort.postMessage(require(library).compareSync(password, hash));
 `;

@@ -1,4 +1,6 @@
-/** JSON Web Tokens with etcd's claims, for clusters in which others check tokens as well, or make them. */
+/**
+ * Issues and verifies JSON Web Tokens with etcd's claims, for setups where other programs also issue or verify them.
+ */
 import { createPublicKey } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { type Algorithm, createSigner, createVerifier } from 'fast-jwt';
@@ -12,47 +14,49 @@ export interface JwtParts {
   readonly ttlMs: number;
 }
 
-/** Reads the keys. Rejects with an Error that names the file, and what is wrong with it. As in etcd, a private key is enough. */
+/**
+ * Loads the keys; as in etcd, the private key alone suffices. Rejects with an Error that names the file and the reason.
+ */
 export async function jwtTokens({ algorithm, publicKey, privateKey, ttlMs }: JwtParts): Promise<TokenScheme> {
   const isHmac = algorithm.startsWith('HS');
-  const checkedBy = isHmac ? (privateKey ?? publicKey) : (publicKey ?? privateKey);
-  if (checkedBy === undefined) throw new Error(`tokens of ${algorithm} need pub-key or priv-key`);
-  const verify = await made(checkedBy, (key) =>
+  const verifyKeyFile = isHmac ? (privateKey ?? publicKey) : (publicKey ?? privateKey);
+  if (verifyKeyFile === undefined) throw new Error(`tokens of ${algorithm} need pub-key or priv-key`);
+  const verify = await loadKey(verifyKeyFile, (key) =>
     createVerifier({ key: isHmac ? key : publicPem(key), algorithms: [algorithm], cache: 1_000 }),
   );
   const sign =
     privateKey === undefined
       ? undefined
-      : await made(privateKey, (key) => {
+      : await loadKey(privateKey, (key) => {
           const signed = createSigner({ key, algorithm, expiresIn: ttlMs });
-          // Else everybody could log in, and nobody do anything.
+          // With mismatched keys, logins would succeed but every token would be rejected.
           if (claimsOf(verify, signed({ revision: 0 })).revision !== 0)
-            throw new Error(`does not belong to ${checkedBy}`);
+            throw new Error(`does not match the public key in ${verifyKeyFile}`);
           return signed;
         });
   return {
     issue({ name }, auth) {
-      if (sign === undefined) throw new QuorateError('INVALID_AUTH_MANAGEMENT', 'this member has no key to sign with');
+      if (sign === undefined) throw new QuorateError('INVALID_AUTH_MANAGEMENT', 'this member has no JWT signing key');
       return sign({ username: name, revision: auth.settings.revision });
     },
     loginOf(token, auth) {
       const { username, revision } = claimsOf(verify, token);
       const user = typeof username === 'string' ? auth.user(username) : undefined;
       if (user === undefined || typeof revision !== 'number') return undefined;
-      // As in etcd: whatever has changed since, the user logs in anew.
+      // As in etcd, any change to users or roles invalidates older tokens, and the user must log in again.
       if (revision < auth.settings.revision) throw new QuorateError('AUTH_OLD_REVISION');
       return user.login;
     },
   };
 }
 
-/** Of either key of a pair. */
+/** Returns the public key as PEM, given either the public or the private key. */
 function publicPem(key: Buffer): string {
   return createPublicKey(key).export({ type: 'spki', format: 'pem' }).toString();
 }
 
-/** The bytes as they are: a secret need not be text. */
-async function made<T>(file: string, make: (key: Buffer) => T): Promise<T> {
+/** Reads a key file and passes its raw bytes to `make`, since an HMAC secret may be binary. Errors name the file. */
+async function loadKey<T>(file: string, make: (key: Buffer) => T): Promise<T> {
   try {
     return make(await readFile(file));
   } catch (error) {

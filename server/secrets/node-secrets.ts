@@ -1,16 +1,18 @@
-/** Passwords by scrypt, signatures by HMAC-SHA-256: from the crypto module of Node.js. */
+/** Hashes passwords with scrypt and signs tokens with HMAC-SHA-256, using node:crypto. */
 import { createHmac, randomBytes, scrypt, type ScryptOptions, timingSafeEqual } from 'node:crypto';
 import { isBcrypt } from '../lib/bcrypt-hash.js';
 import { type ByteString, byteStringFrom, bytesFrom } from '../lib/bytes.js';
 import type { Secrets } from '../member/auth/secrets.js';
 import { matchesBcrypt } from './bcrypt.js';
 
-/** 60 ms and 32 MiB for each password. The hash says what it was made with, so that these may rise. */
+/**
+ * scrypt parameters: about 60 ms and 32 MiB per password. Each hash stores its parameters, so they can be raised later.
+ */
 const COST = { log2: 15, blockSize: 8, parallelization: 1 } as const;
 const SALT_BYTES = 16;
 const HASH_BYTES = 32;
 const KEY_BYTES = 32;
-/** Of a hash that claims to have cost more nothing is believed. */
+/** A stored hash with a higher cost never matches, which bounds the work of one password check. */
 const LOG2_MAX = 20;
 const SCHEME = 'scrypt';
 
@@ -18,7 +20,7 @@ export const nodeSecrets: Secrets = {
   async hash(password) {
     const { log2, blockSize, parallelization } = COST;
     const salt = randomBytes(SALT_BYTES);
-    const hash = await derived(password, salt, COST);
+    const hash = await deriveKey(password, salt, COST);
     return [SCHEME, log2, blockSize, parallelization, salt.toString('base64url'), hash.toString('base64url')].join(':');
   },
 
@@ -28,7 +30,7 @@ export const nodeSecrets: Secrets = {
     const cost = { log2: Number(log2), blockSize: Number(blockSize), parallelization: Number(parallelization) };
     const isCost = cost.log2 > 0 && cost.log2 <= LOG2_MAX && cost.blockSize > 0 && cost.parallelization > 0;
     if (scheme !== SCHEME || !isCost) return false;
-    const found = await derived(password, Buffer.from(salt, 'base64url'), cost);
+    const found = await deriveKey(password, Buffer.from(salt, 'base64url'), cost);
     return isSame(found, Buffer.from(wanted, 'base64url'));
   },
 
@@ -53,12 +55,12 @@ interface Cost {
   readonly parallelization: number;
 }
 
-function derived(password: string, salt: Buffer, { log2, blockSize, parallelization }: Cost): Promise<Buffer> {
+function deriveKey(password: string, salt: Buffer, { log2, blockSize, parallelization }: Cost): Promise<Buffer> {
   const options: ScryptOptions = {
     N: 2 ** log2,
     r: blockSize,
     p: parallelization,
-    // What it takes, and some more.
+    // Twice the memory that scrypt needs (128 * N * r).
     maxmem: 2 ** log2 * blockSize * 256,
   };
   return new Promise((resolve, reject) => {

@@ -1,7 +1,3 @@
-/**
- * Time that moves only when a test says so, for a member in memory and for the clients on it. What they do goes on by itself; what waits for
- * time to pass waits for `advance`.
- */
 import type { Clock, Timer } from '../lib/clock.js';
 
 interface PendingTimer {
@@ -9,22 +5,26 @@ interface PendingTimer {
   readonly callback: () => void;
 }
 
-/** As it is now: a test may replace it. */
+/** Captured at load, because a test may install fake timers. */
 const { setImmediate } = globalThis;
 const FIRST_DAY = new Date('2000-01-01T00:00:00Z');
-/** A promise may take a turn of the event loop that nobody counts. */
-const QUIET_TURNS = 3;
+/** Idle event loop iterations to wait for. A promise may need an iteration that `defer` does not track. */
+const IDLE_ITERATIONS = 3;
 
+/**
+ * A virtual clock for an in-memory member and its clients. Time moves only when the test calls `advance`. Work that
+ * needs no timer runs as usual.
+ */
 export class TestClock implements Clock {
   readonly #startedAt: number;
   #now = 0;
-  /** In the order in which they are due; among equals, in that in which they were set. */
+  /** Sorted by due time, then by creation order. */
   readonly #timers: PendingTimer[] = [];
   #deferred = 0;
-  /** Settles when the last one who lets time pass is done. */
-  #passed: Promise<void> = Promise.resolve();
+  /** Settles when the latest `advance` call has finished. */
+  #lastAdvance: Promise<void> = Promise.resolve();
 
-  /** `startsAt`: by the calendar, which schedules go by. */
+  /** `startsAt` is the initial wall-clock time, which cron schedules use. Default: 2000-01-01T00:00:00Z. */
   constructor(startsAt: Date = FIRST_DAY) {
     this.#startedAt = startsAt.getTime();
   }
@@ -58,7 +58,7 @@ export class TestClock implements Clock {
     });
   }
 
-  /** It waits for no time, so not for `advance` either. */
+  /** Runs a timer without delay as deferred work, so that it does not wait for `advance`. */
   #atOnce(callback: () => void): Timer {
     let isCanceled = false;
     this.defer(() => {
@@ -71,18 +71,25 @@ export class TestClock implements Clock {
     };
   }
 
-  /** Lets `ms` pass, after what others let pass already. Resolves when everything has happened that comes of it, in the order of time. */
+  /**
+   * Advances the clock by `ms` and fires the due timers in order. Resolves when the work that they caused has finished.
+   * Concurrent calls run one after another.
+   *
+   * @throws RangeError if `ms` is negative or not finite.
+   * @example
+   * await clock.advance(60_000); // A lease with a TTL of 30 s and no keepalive has now expired.
+   */
   advance(ms: number): Promise<void> {
-    const passed = this.#passed.then(() => this.#advance(ms));
-    this.#passed = passed.catch(() => undefined);
+    const passed = this.#lastAdvance.then(() => this.#advance(ms));
+    this.#lastAdvance = passed.catch(() => undefined);
     return passed;
   }
 
   async #advance(ms: number): Promise<void> {
     if (!(ms >= 0 && ms < Infinity))
-      throw new RangeError(`${ms} is no time to pass: it must be a number of milliseconds from 0 on`);
+      throw new RangeError(`cannot advance by ${ms}: it must be a finite, non-negative number of milliseconds`);
     const end = this.#now + ms;
-    await this.#settled(QUIET_TURNS);
+    await this.#settled(IDLE_ITERATIONS);
     for (let next = this.#timers[0]; next !== undefined && next.at <= end; next = this.#timers[0]) {
       this.#timers.shift();
       this.#now = Math.max(this.#now, next.at);
@@ -90,12 +97,12 @@ export class TestClock implements Clock {
       await this.#settled(1);
     }
     this.#now = Math.max(this.#now, end);
-    await this.#settled(QUIET_TURNS);
+    await this.#settled(IDLE_ITERATIONS);
   }
 
-  /** Resolves once nothing has been left to do for so many turns. */
-  async #settled(turns: number): Promise<void> {
-    for (let quiet = 0; quiet < turns; quiet = this.#deferred === 0 ? quiet + 1 : 0) {
+  /** Resolves after that many consecutive event loop iterations without deferred work. */
+  async #settled(iterations: number): Promise<void> {
+    for (let quiet = 0; quiet < iterations; quiet = this.#deferred === 0 ? quiet + 1 : 0) {
       await new Promise((resolve) => setImmediate(resolve));
     }
   }

@@ -1,13 +1,12 @@
-/** Why somebody cannot be called, in plain words. */
 import { certificateProblem } from './certificate-problems.js';
 import { handshakeProblem } from './handshake-problems.js';
 
-/** Undefined: the network or the other program is at fault, and that may pass. */
+/** Describes why an outgoing TLS connection failed. Returns undefined for a non-TLS error, which may be transient. */
 export function callProblem(failure: Error): string | undefined {
-  // A stream that waits for the connection only knows that it was given up.
+  // A stream that was waiting for the connection reports only a cancellation. The TLS error is its cause.
   const error = failure.cause instanceof Error ? failure.cause : failure;
   const { code = '', message } = error as NodeJS.ErrnoException;
-  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return `the certificate there is for other names: ${message}`;
+  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return `the remote certificate does not match the host name: ${message}`;
   const problem = certificateProblem(error);
-  return problem === undefined ? handshakeProblem(error) : `the certificate there ${problem}`;
+  return problem === undefined ? handshakeProblem(error) : `the remote certificate ${problem}`;
 }

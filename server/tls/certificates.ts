@@ -1,6 +1,6 @@
 /**
- * The certificates of one port, as they are now. Looks at the files all the time, and takes new ones for the handshakes that follow: no
- * connection ends for that. Files that do not fit together are left alone until they do.
+ * Holds the current certificates of one port. It polls the files and uses new ones for later handshakes, without
+ * closing any connection. While the files are invalid or mismatched, the previous certificates stay in use.
  */
 import { type BigIntStats, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
@@ -9,7 +9,7 @@ import { X509Certificate } from 'node:crypto';
 import type { Clock, Timer } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import { callerProblem, CertificateRefusal, nameProblem, revocationProblem } from './certificate-problems.js';
-import { CertificateError, type Credentials, endOf, readCredentials, tlsFiles } from './credentials.js';
+import { CertificateError, type Credentials, expiryOf, readCredentials, tlsFiles } from './credentials.js';
 import { identityProblem } from './server-identity.js';
 import type { TlsSettings } from './tls-settings.js';
 
@@ -19,70 +19,70 @@ export interface CertificatesParts {
   readonly logger: Logger;
 }
 
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 const DAY_MS = 86_400_000;
-/** Before its end a certificate is warned of. */
-const NOTICE_MS = 30 * DAY_MS;
+/** How long before a certificate expires the warnings start. */
+const EXPIRY_WARNING_MS = 30 * DAY_MS;
 
 export class Certificates {
   readonly settings: TlsSettings;
   readonly #parts: CertificatesParts;
   readonly #onChange = new Set<() => void>();
   #credentials: Credentials;
-  /** What the files looked like when they were read last, and at the last look. */
-  #readMarks: string;
-  #seenMarks: string;
-  /** When they could not be used, which is told once. */
-  #badMarks = '';
-  /** What was said last about its end. */
-  #reminder: { readonly text: string; readonly at: number } | undefined;
+  /** Fingerprint (inode, size, times) of the files at the last successful load; below, at the last poll. */
+  #loadedFingerprint: string;
+  #polledFingerprint: string;
+  /** Fingerprint of the last files that failed to load, so that the error is logged only once. */
+  #failedFingerprint = '';
+  /** The last expiry warning, and when it was logged. */
+  #lastWarning: { readonly text: string; readonly at: number } | undefined;
   #timer: Timer | undefined;
   #isClosed = false;
 
-  /** Throws CertificateError. */
+  /** Loads the files and starts polling them. Throws CertificateError if they are unusable. */
   constructor(parts: CertificatesParts) {
     this.#parts = parts;
     this.settings = parts.settings;
-    this.#readMarks = this.#marksNow();
-    this.#seenMarks = this.#readMarks;
+    this.#loadedFingerprint = this.#fingerprintSync();
+    this.#polledFingerprint = this.#loadedFingerprint;
     this.#credentials = this.#read();
-    this.#remind();
-    this.#lookLater();
+    this.#warnOfExpiry();
+    this.#schedulePoll();
   }
 
   get current(): Credentials {
     return this.#credentials;
   }
 
-  /** When others begin to refuse this member, in milliseconds since 1970. Undefined: it shows no certificate. */
+  /** When this member's certificate chain expires, in Unix milliseconds. Undefined if it has no certificate. */
   get endsAt(): number | undefined {
-    const { firstToEnd } = this.#credentials;
-    return firstToEnd && endOf(firstToEnd);
+    const { firstToExpire } = this.#credentials;
+    return firstToExpire && expiryOf(firstToExpire);
   }
 
-  /** `listener` is called whenever `current` is another one. */
+  /** Registers a listener that is called after each reload of the files. */
   onChange(listener: () => void): void {
     this.#onChange.add(listener);
   }
 
-  /** Why whoever has shaken hands is not let in. */
+  /** Returns why an incoming connection is rejected after its TLS handshake, or undefined if it is accepted. */
   refusalOf(socket: TLSSocket): string | undefined {
     if (!this.settings.requiresCallerCert) return undefined;
     const problem = callerProblem(socket, this.settings, this.#credentials.revoked);
     return problem === undefined ? undefined : `the client certificate ${problem}`;
   }
 
-  /** With which this member calls others. */
+  /** The TLS options for outgoing connections. */
   get dialOptions(): ConnectionOptions {
     const { settings } = this;
     const { context, revoked } = this.#credentials;
     return {
       secureContext: context,
       rejectUnauthorized: !settings.isSelfSigned,
-      checkServerIdentity(host, shown) {
+      checkServerIdentity(host, presented) {
         const problem =
-          revocationProblem(() => shown, revoked) ?? nameProblem(new X509Certificate(shown.raw), settings);
-        return identityProblem(host, shown) ?? (problem === undefined ? undefined : new CertificateRefusal(problem));
+          revocationProblem(() => presented, revoked) ?? nameProblem(new X509Certificate(presented.raw), settings);
+        return identityProblem(host, presented) ?? (problem === undefined ? undefined : new CertificateRefusal(problem));
       },
     };
   }
@@ -100,87 +100,93 @@ export class Certificates {
     return credentials;
   }
 
-  #lookLater(): void {
-    this.#timer = this.#parts.clock.setTimer(() => void this.#look(), LOOK_MS);
+  #schedulePoll(): void {
+    this.#timer = this.#parts.clock.setTimer(() => void this.#poll(), POLL_MS);
   }
 
-  async #look(): Promise<void> {
-    const marks = (await Promise.all(tlsFiles.map((file) => markOf(this.settings[file])))).join();
+  async #poll(): Promise<void> {
+    const fingerprint = (await Promise.all(tlsFiles.map((file) => fileFingerprint(this.settings[file])))).join();
     if (this.#isClosed) return;
-    // Whoever is still writing them has not finished yet.
-    if (marks !== this.#readMarks && marks === this.#seenMarks) this.#readAgain();
-    this.#seenMarks = marks;
-    this.#remind();
-    this.#lookLater();
+    // Reload only once the files are unchanged between two polls: they may still be being written.
+    if (fingerprint !== this.#loadedFingerprint && fingerprint === this.#polledFingerprint) this.#reload();
+    this.#polledFingerprint = fingerprint;
+    this.#warnOfExpiry();
+    this.#schedulePoll();
   }
 
-  #marksNow(): string {
-    return tlsFiles.map((file) => markNow(this.settings[file])).join();
+  #fingerprintSync(): string {
+    return tlsFiles.map((file) => fileFingerprintSync(this.settings[file])).join();
   }
 
-  #readAgain(): void {
+  #reload(): void {
     const { logger } = this.#parts;
     const { certFile } = this.settings;
-    const marks = this.#marksNow();
-    // Somebody has gone on writing since the look: what is read now would be told twice.
-    if (marks !== this.#seenMarks) return;
+    const fingerprint = this.#fingerprintSync();
+    // The files changed again since the poll. Loading them now would load and log the same content twice.
+    if (fingerprint !== this.#polledFingerprint) return;
     try {
       this.#credentials = this.#nextCredentials();
     } catch (error) {
       const reason = reasonOf(error);
-      if (marks !== this.#badMarks)
-        logger.error('new certificate files cannot be used: the former ones stay in use', { reason });
-      this.#badMarks = marks;
+      if (fingerprint !== this.#failedFingerprint)
+        logger.error('new certificate files cannot be used: the previous ones stay in use', { reason });
+      this.#failedFingerprint = fingerprint;
       return;
     }
-    this.#readMarks = marks;
-    this.#reminder = undefined;
+    this.#loadedFingerprint = fingerprint;
+    this.#lastWarning = undefined;
     logger.info('certificate files read again', { certFile, validTo: this.#credentials.certificate?.validTo });
     for (const listener of this.#onChange) listener();
   }
 
-  /** Throws CertificateError, also for a certificate that nobody accepts now while the former one is good. */
+  /**
+   * Reads the files. Throws CertificateError, also if the new certificate is outside its validity and the old one is
+   * not.
+   */
   #nextCredentials(): Credentials {
     const next = this.#read();
     const now = this.#parts.clock.wallTime();
     const problem = dateProblem(next.certificate, now);
     if (problem === undefined || dateProblem(this.#credentials.certificate, now) !== undefined) return next;
-    // Whoever was revoked stays outside all the same.
+    // The new revocation list applies even though the new certificate is rejected.
     this.#credentials = { ...this.#credentials, revoked: next.revoked };
     throw new CertificateError('certFile', this.settings.certFile, problem);
   }
 
-  /** Once a day. */
-  #remind(): void {
+  /** Logs, once a day, that the certificate or one of its CAs expires soon, has expired or is not valid yet. */
+  #warnOfExpiry(): void {
     const { clock, logger } = this.#parts;
-    const { certificate, firstToEnd } = this.#credentials;
-    if (certificate === undefined || firstToEnd === undefined) return;
+    const { certificate, firstToExpire } = this.#credentials;
+    if (certificate === undefined || firstToExpire === undefined) return;
     const now = clock.wallTime();
-    // Whatever it is, the certificate itself is what its owner can do something about.
-    const named = dateProblem(certificate, now) === undefined ? firstToEnd : certificate;
-    const [problem, leftMs] = [dateProblem(named, now), endOf(named) - now];
-    if (problem === undefined && leftMs > NOTICE_MS) return;
-    const state = problem === undefined ? 'ends soon' : leftMs > 0 ? 'is not valid yet' : 'has ended';
-    const text = `${named === certificate ? 'the' : 'an authority of the'} certificate of this member ${state}`;
-    if (this.#reminder?.text === text && clock.now() - this.#reminder.at < DAY_MS) return;
-    this.#reminder = { text, at: clock.now() };
+    // A problem of the member's own certificate takes priority over one of a CA, because the operator can fix it.
+    const named = dateProblem(certificate, now) === undefined ? firstToExpire : certificate;
+    const [problem, leftMs] = [dateProblem(named, now), expiryOf(named) - now];
+    if (problem === undefined && leftMs > EXPIRY_WARNING_MS) return;
+    const state = problem === undefined ? 'expires soon' : leftMs > 0 ? 'is not valid yet' : 'has expired';
+    const text = `${named === certificate ? 'the' : 'a CA of the'} certificate of this member ${state}`;
+    if (this.#lastWarning?.text === text && clock.now() - this.#lastWarning.at < DAY_MS) return;
+    this.#lastWarning = { text, at: clock.now() };
     const { subject, validFrom, validTo } = named;
     const facts = { certFile: this.settings.certFile, subject, validFrom, validTo };
     if (problem === undefined) logger.warn(text, facts);
-    else logger.error(`${text}: others refuse to talk to it`, facts);
+    else logger.error(`${text}: TLS connections will be rejected`, facts);
   }
 }
 
-/** Why nobody accepts it at that time. */
+/** Returns a message if the certificate has expired or is not valid yet at `wallTime`. */
 function dateProblem(certificate: X509Certificate | undefined, wallTime: number): string | undefined {
   if (certificate === undefined) return undefined;
   const { validFrom, validTo } = certificate;
-  if (wallTime >= endOf(certificate)) return `has expired: it was valid to ${validTo}`;
-  return wallTime < Date.parse(validFrom) ? `is not valid yet: it begins ${validFrom}` : undefined;
+  if (wallTime >= expiryOf(certificate)) return `has expired: it was valid until ${validTo}`;
+  return wallTime < Date.parse(validFrom) ? `is not valid yet: it is valid from ${validFrom}` : undefined;
 }
 
-/** Another file, or other content, has another mark. Not to be waited for at a start: what is wrong then is told by who reads the file. */
-function markNow(path: string): string {
+/**
+ * Returns a fingerprint that changes when the file is replaced or modified. Never throws: reading the file reports
+ * errors.
+ */
+function fileFingerprintSync(path: string): string {
   if (path === '') return '';
   try {
     return textOf(statSync(path, { bigint: true }));
@@ -189,7 +195,7 @@ function markNow(path: string): string {
   }
 }
 
-async function markOf(path: string): Promise<string> {
+async function fileFingerprint(path: string): Promise<string> {
   if (path === '') return '';
   try {
     return textOf(await stat(path, { bigint: true }));

@@ -1,15 +1,15 @@
-/** Cipher suites by the names that Go and etcd use, which are those of the standard, and by those of OpenSSL. */
+/** Translates cipher suite names from the IANA form, which Go and etcd use, to the OpenSSL form. */
 import { getCiphers } from 'node:tls';
 
-/** Go has them in use whatever is listed. */
-const ALWAYS = ['TLS_AES_128_GCM_SHA256', 'TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POLY1305_SHA256'];
+/** The TLS 1.3 suites, which Go enables regardless of the configured list. */
+const TLS13_SUITES = ['TLS_AES_128_GCM_SHA256', 'TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POLY1305_SHA256'];
 
 const known: ReadonlySet<string> = new Set(getCiphers().map((name) => name.toUpperCase()));
 
-/** As OpenSSL calls it. Undefined: this Node.js has no such suite. */
+/** Returns the OpenSSL name of a suite, or undefined if this Node.js does not support it. */
 export function cipherSuite(name: string): string | undefined {
   const given = name.toUpperCase();
-  // Go has two names for suites that end so.
+  // Go accepts the ChaCha20 suites with and without the _SHA256 suffix.
   const short = given.replace(/POLY1305_SHA256$/, 'POLY1305');
   const ours = short
     .replace(/^TLS_(RSA_WITH_)?/, '')
@@ -20,9 +20,9 @@ export function cipherSuite(name: string): string | undefined {
   return [given, ours].find((candidate) => known.has(candidate));
 }
 
-/** The list for OpenSSL: it switches off the versions of TLS for which none is listed. */
+/** Builds the OpenSSL cipher string. Adds the TLS 1.3 suites if none is listed, or TLS 1.3 would be disabled. */
 export function cipherList(suites: readonly string[]): string {
   if (suites.length === 0) return '';
-  const isOfNewest = (suite: string): boolean => suite.startsWith('TLS_');
-  return [...suites, ...(suites.some(isOfNewest) ? [] : ALWAYS)].join(':');
+  const isTls13 = (suite: string): boolean => suite.startsWith('TLS_');
+  return [...suites, ...(suites.some(isTls13) ? [] : TLS13_SUITES)].join(':');
 }

@@ -1,4 +1,4 @@
-/** The files of a port, read together and checked against each other, as a handshake needs them. */
+/** Reads the certificate, key, CA and revocation files of one port, and checks that they match. */
 import { constants, type X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
@@ -9,24 +9,26 @@ import type { TlsSettings } from './tls-settings.js';
 export interface Credentials {
   readonly options: SecureContextOptions;
   readonly context: SecureContext;
-  /** Of this member. */
+  /** This member's own certificate. */
   readonly certificate: X509Certificate | undefined;
-  /** Of it and the authorities above it, as far as the files name them: the one that ends first. Nobody accepts any of them after that. */
-  readonly firstToEnd: X509Certificate | undefined;
+  /**
+   * The certificate that expires first, among `certificate` and its CAs in the files. The whole chain expires with it.
+   */
+  readonly firstToExpire: X509Certificate | undefined;
   readonly revoked: ReadonlySet<string>;
   /** Set if this Node.js cannot trust every certificate of the CA file. */
   readonly caWarning: string | undefined;
 }
 
-/** The settings that name a file. */
+/** The fields of TlsSettings that are file paths. */
 export const tlsFiles = ['certFile', 'keyFile', 'trustedCaFile', 'crlFile'] as const satisfies (keyof TlsSettings)[];
 export type TlsFile = (typeof tlsFiles)[number];
 
-/** One of the files cannot be used. */
+/** A certificate, key, CA or revocation file is unusable. */
 export class CertificateError extends Error {
   override readonly name = 'CertificateError';
 
-  /** `text` says what is wrong with it, after its path. */
+  /** `text` is the reason. The message is "path: text". */
   constructor(
     readonly file: TlsFile,
     readonly path: string,
@@ -37,10 +39,10 @@ export class CertificateError extends Error {
   }
 }
 
-/** Whatever is larger was named by mistake. A revocation list may have 100,000 entries. */
+/** A larger file means that the path is wrong. The limit allows a revocation list with 100,000 entries. */
 const FILE_BYTES_MAX = 16 * 1024 * 1024;
 
-/** Throws CertificateError. */
+/** Reads and parses the TLS files of one port. Throws CertificateError if a file is unusable. */
 export function readCredentials(settings: TlsSettings): Credentials {
   const read = <T>(file: TlsFile, parse: (bytes: Buffer) => T): T | undefined => {
     const path = settings[file];
@@ -67,25 +69,28 @@ export function readCredentials(settings: TlsSettings): Credentials {
     ...(settings.ciphers !== '' && { ciphers: settings.ciphers }),
     minVersion: settings.minVersion,
     maxVersion: settings.maxVersion,
-    // Whoever resumes a session shows no certificate again, which may have been revoked since.
+    // Disable session tickets: a resumed session skips the certificate, which may have been revoked since.
     secureOptions: constants.SSL_OP_NO_TICKET,
   };
-  const firstToEnd =
+  const firstToExpire =
     certificate &&
-    chainOf(certificate, [...(cert?.all ?? []), ...(ca?.all ?? [])]).toSorted((a, b) => endOf(a) - endOf(b))[0];
+    chainOf(certificate, [...(cert?.all ?? []), ...(ca?.all ?? [])]).toSorted((a, b) => expiryOf(a) - expiryOf(b))[0];
   const caWarning = ca && trustAnchorWarning(ca);
-  return { options, context: contextOf(options, settings), certificate, firstToEnd, revoked, caWarning };
+  return { options, context: contextOf(options, settings), certificate, firstToExpire, revoked, caWarning };
 }
 
-export function endOf({ validTo }: X509Certificate): number {
+/** Returns the certificate's expiry time in Unix milliseconds. */
+export function expiryOf({ validTo }: X509Certificate): number {
   return Date.parse(validTo);
 }
 
-/** Of several authorities with the same key the newest one counts: the others were renewed. */
+/**
+ * Returns the certificate and its issuers. Of several renewals of a CA with the same key, it picks the last to expire.
+ */
 function chainOf(certificate: X509Certificate, known: readonly X509Certificate[]): readonly X509Certificate[] {
   if (isIssuedBy(certificate, certificate)) return [certificate];
   const authorities = known.filter((one) => isIssuedBy(certificate, one));
-  const [newest] = authorities.toSorted((a, b) => endOf(b) - endOf(a));
+  const [newest] = authorities.toSorted((a, b) => expiryOf(b) - expiryOf(a));
   const others = known.filter((one) => one !== newest);
   return newest === undefined ? [certificate] : [certificate, ...chainOf(newest, others)];
 }
@@ -94,7 +99,7 @@ function isIssuedBy(certificate: X509Certificate, authority: X509Certificate): b
   return certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
 }
 
-/** OpenSSL refuses some certificates that can be read, such as those with a key that is too short. */
+/** Creates the secure context. OpenSSL rejects some certificates that parse, for example if the key is too short. */
 function contextOf(options: SecureContextOptions, { certFile }: TlsSettings): SecureContext {
   try {
     return createSecureContext(options);
@@ -112,6 +117,6 @@ function readWhole(path: string): Buffer {
 function plainReason(error: unknown): string {
   const { code = '', message = String(error) } = error instanceof Error ? (error as NodeJS.ErrnoException) : {};
   if (code === 'ENOENT') return 'there is no such file';
-  if (code === 'EACCES') return 'this process may not read the file';
+  if (code === 'EACCES') return 'permission denied';
   return code.startsWith('ERR_OSSL') ? `is rejected by OpenSSL (${message})` : message;
 }

@@ -1,16 +1,18 @@
-/** Why a TLS handshake has failed, in plain words. */
+/** Translates the OpenSSL error codes of a failed TLS handshake into readable messages. */
 
 const problems: readonly (readonly [code: RegExp, problem: string])[] = [
-  [/UNSUPPORTED_PROTOCOL|VERSION_TOO_LOW|ALERT_PROTOCOL_VERSION/, 'no version of TLS that both sides speak'],
-  [/NO_SHARED_CIPHER|ALERT_HANDSHAKE_FAILURE/, 'no cipher suite that both sides know'],
-  [/NO_APPLICATION_PROTOCOL/, 'the other side does not speak HTTP/2'],
-  [/ALERT_UNKNOWN_CA/, 'the other side does not trust the authority of this certificate'],
-  [/ALERT_CERTIFICATE_EXPIRED/, 'the other side says that this certificate has expired, or is not valid yet'],
-  [/ALERT_(BAD_)?CERTIFICATE/, 'the other side does not accept this certificate: its names may be others'],
+  [/UNSUPPORTED_PROTOCOL|VERSION_TOO_LOW|ALERT_PROTOCOL_VERSION/, 'no TLS version in common'],
+  [/NO_SHARED_CIPHER|ALERT_HANDSHAKE_FAILURE/, 'no cipher suite in common'],
+  [/NO_APPLICATION_PROTOCOL/, 'the other side does not support HTTP/2'],
+  [/ALERT_UNKNOWN_CA/, 'the other side does not trust the CA of this certificate'],
+  [/ALERT_CERTIFICATE_EXPIRED/, 'the other side reports that this certificate has expired or is not valid yet'],
+  [/ALERT_(BAD_)?CERTIFICATE/, 'the other side does not accept this certificate: check its subject alternative names'],
   [/WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|HTTP_REQUEST/, 'the other side speaks plain text, not TLS'],
 ];
 
-/** Undefined: the connection broke. */
+/**
+ * Returns why the TLS handshake failed, or undefined if `error` is not a TLS error (a broken connection, for example).
+ */
 export function handshakeProblem(error: Error): string | undefined {
   const { code = '', message } = error as NodeJS.ErrnoException;
   if (!/^ERR_(SSL|TLS)_/.test(code)) return undefined;

@@ -1,27 +1,29 @@
 /**
- * The serial numbers on a revocation list (RFC 5280 §5.1). Not left to OpenSSL: once a list is out of date, or one authority has none, it
- * would refuse every caller. etcd goes by the numbers alone, too.
+ * Extracts the serial numbers from a certificate revocation list (RFC 5280 §5.1). OpenSSL's own check is not used: it
+ * rejects every connection once a list is out of date or one CA has no list. etcd also compares only serial numbers.
  */
 import { pemBlocks } from './pem.js';
 
-/** Of the encoding rules DER, as far as a list has them. */
+/** DER tags: SEQUENCE, and below UTCTime and GeneralizedTime. */
 const SEQUENCE = 0x30;
 const TIMES: readonly number[] = [0x17, 0x18];
 
 interface Field {
   readonly tag: number;
-  /** Of its content. */
+  /** Offset of the field's content, after its tag and length. */
   readonly start: number;
   readonly end: number;
 }
 
-/** `list`: PEM, perhaps several one after the other, or DER. Throws when it is neither. */
+/**
+ * Returns the revoked serial numbers in `list`, which holds PEM blocks or one DER list. Throws on any other content.
+ */
 export function revokedSerials(list: Buffer): ReadonlySet<string> {
   const pems = pemBlocks(list, /^X509 CRL$/).map(({ der }) => der);
   return new Set((pems.length > 0 ? pems : [list]).flatMap(serialsIn));
 }
 
-/** In the one spelling in which serial numbers are compared: hexadecimal, without zeros in front. */
+/** Normalizes a serial number for comparison: lowercase hexadecimal without leading zeros. */
 export function plainSerial(hex: string): string {
   return hex.toLowerCase().replace(/^0+/, '');
 }
@@ -30,7 +32,7 @@ function serialsIn(der: Buffer): readonly string[] {
   const [signed] = fieldsOf(der, fieldAt(der, 0));
   const fields = signed === undefined ? [] : fieldsOf(der, signed);
   const issuedAt = fields.findIndex(({ tag }) => TIMES.includes(tag));
-  if (issuedAt === -1) throw new Error('no revocation list');
+  if (issuedAt === -1) throw new Error('is not a revocation list');
   const revoked = fields.slice(issuedAt).find(({ tag }) => tag === SEQUENCE);
   if (revoked === undefined) return [];
   return fieldsOf(der, revoked).map((entry) => {
@@ -45,12 +47,12 @@ function fieldsOf(der: Buffer, { start, end }: Field): readonly Field[] {
   return fields;
 }
 
-/** A length of 128 bytes or more has its own length in front. */
+/** Parses the DER field at `at`. For lengths from 128, the first length byte gives the number of length bytes. */
 function fieldAt(der: Buffer, at: number): Field {
   const first = der.readUInt8(at + 1);
   const lengthBytes = first < 0x80 ? 0 : first - 0x80;
   const start = at + 2 + lengthBytes;
   const end = start + (lengthBytes === 0 ? first : der.readUIntBE(at + 2, lengthBytes));
-  if (end > der.length) throw new Error('no revocation list, or a part of one');
+  if (end > der.length) throw new Error('is not a revocation list, or is truncated');
   return { tag: der.readUInt8(at), start, end };
 }

@@ -1,4 +1,3 @@
-/** Keeps a TLS server supplied with the current certificates of its port. */
 import type { SecureContext, Server } from 'node:tls';
 import type { Certificates } from './certificates.js';
 import { supportsPartialChains } from './pem.js';

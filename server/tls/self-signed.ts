@@ -1,4 +1,4 @@
-/** A certificate that a member makes for itself, once, for those who want encryption and have no authority. */
+/** Generates the self-signed certificates of `--auto-tls` and `--peer-auto-tls`, which give encryption without a CA. */
 import { generateKeyPair, randomBytes } from 'node:crypto';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
@@ -8,7 +8,7 @@ import { readCredentials } from './credentials.js';
 import type { TlsSettings } from './tls-settings.js';
 
 export interface SelfSignedOptions {
-  /** Names and IP addresses by which this member is called. */
+  /** The DNS names and IP addresses to put in the certificate. */
   readonly hosts: readonly string[];
   readonly validYears: number;
   readonly wallTime: number;
@@ -18,7 +18,7 @@ const YEAR_MS = 365 * 86_400_000;
 const DNS_NAME = 2;
 const IP_ADDRESS = 7;
 
-/** Keeps the files of an earlier start as long as they can be used. True: made them anew. */
+/** Generates a certificate and key, unless usable, unexpired files exist. Returns true if it generated them. */
 export async function ensureSelfSigned(settings: TlsSettings, options: SelfSignedOptions): Promise<boolean> {
   if (isUsable(settings, options.wallTime)) return false;
   const { cert, key } = await selfSigned(options);
@@ -43,11 +43,11 @@ async function selfSigned({ hosts, validYears, wallTime }: SelfSignedOptions) {
     publicKeyEncoding: { type: 'spki', format: 'pem' },
     privateKeyEncoding: { type: 'pkcs8', format: 'pem' },
   });
-  // Needed for this alone, and slow to load.
+  // Loaded lazily: node-forge is slow to load and is needed only here.
   const { default: forge } = await import('node-forge');
   const certificate = forge.pki.createCertificate();
   certificate.publicKey = forge.pki.publicKeyFromPem(publicKey);
-  // A number that begins with a higher digit would count as negative.
+  // The leading 01 keeps the DER integer positive.
   certificate.serialNumber = `01${randomBytes(15).toString('hex')}`;
   certificate.validity.notBefore = new Date(wallTime);
   certificate.validity.notAfter = new Date(wallTime + validYears * YEAR_MS);

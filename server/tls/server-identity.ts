@@ -1,16 +1,16 @@
-/** Whether a certificate is for a host. */
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 
 /**
- * As Node.js sees it, and one name more: `*.service`, as the pods of a StatefulSet are called in their namespace. Node.js refuses a wildcard
- * right below the root, as that of a public domain would be; nobody public vouches for one.
+ * Checks that a certificate is valid for `host`. Unlike Node.js, it also accepts a two-label wildcard such as
+ * `*.service`, which matches the pods of a StatefulSet within their namespace. Node.js rejects these to exclude
+ * `*.com`, but no public CA issues such a certificate.
  */
-export function identityProblem(host: string, shown: PeerCertificate): Error | undefined {
-  const problem = checkServerIdentity(host, shown);
+export function identityProblem(host: string, presented: PeerCertificate): Error | undefined {
+  const problem = checkServerIdentity(host, presented);
   const [, service] = /^[^.]+(\.[^.]+)\.?$/.exec(host.toLowerCase()) ?? [];
   if (problem === undefined || service === undefined) return problem;
-  // Node.js quotes names in which somebody has hidden other ones.
+  // Node.js quotes a name that contains separators. Splitting such a list would allow name injection.
   const names =
-    shown.subjectaltname?.includes('"') === true ? [] : (shown.subjectaltname?.toLowerCase().split(', ') ?? []);
+    presented.subjectaltname?.includes('"') === true ? [] : (presented.subjectaltname?.toLowerCase().split(', ') ?? []);
   return names.includes(`dns:*${service}`) ? undefined : problem;
 }

@@ -1,29 +1,28 @@
-/** What the options say about TLS on one port of a member. */
 import type { SecureVersion } from 'node:tls';
 
-/** Paths are empty where there is no such file. */
+/** The TLS settings of a member's client port or peer port. A path is empty if the file is not configured. */
 export interface TlsSettings {
-  /** The certificate that this member shows, with those between it and its authority. */
+  /** The certificate that this member presents, followed by any intermediate CA certificates. */
   readonly certFile: string;
   readonly keyFile: string;
-  /** Whose certificates are believed. */
+  /** The CA certificates that verify remote certificates. */
   readonly trustedCaFile: string;
-  /** Of certificates that are believed no longer. */
+  /** The certificate revocation list. */
   readonly crlFile: string;
-  /** Whoever calls must show a certificate. */
+  /** Whether every incoming connection must present a certificate (mutual TLS). */
   readonly requiresCallerCert: boolean;
-  /** Of which a certificate that others show must have one. Empty: any. */
+  /** A remote certificate must have one of these common names. Empty allows any. */
   readonly allowedCns: readonly string[];
   readonly allowedHostnames: readonly string[];
-  /** The certificate is its own authority, so that nobody can tell one member from another: it only keeps what is said secret. */
+  /** The certificate is self-signed, so connections are encrypted but members are not authenticated. */
   readonly isSelfSigned: boolean;
   readonly minVersion: SecureVersion;
   readonly maxVersion: SecureVersion;
-  /** As OpenSSL lists them. Empty: those of Node.js. */
+  /** An OpenSSL cipher string. Empty means the Node.js defaults. */
   readonly ciphers: string;
 }
 
-/** Whether there is anything to encrypt with, or to check others by. */
+/** Returns whether a certificate or a trusted CA is configured. */
 export function hasTls({ certFile, trustedCaFile }: TlsSettings): boolean {
   return certFile !== '' || trustedCaFile !== '';
 }

@@ -235,7 +235,7 @@ const badValues: readonly (readonly [flag: string, value: string, complaint: str
   ['listen-client-urls', 'https://127.0.0.1:2379', 'cert-file: is missing: https://127.0.0.1:2379 needs a certificate'],
   ['listen-client-urls', 'unix://x:1', 'the scheme must be http'],
   ['listen-client-urls', 'http://127.0.0.1:65536', 'the port must be from 0 to 65535'],
-  ['listen-client-urls', 'http://[1.2]:1', 'is no IPv6 address'],
+  ['listen-client-urls', 'http://[1.2]:1', 'is not an IPv6 address'],
   ['listen-client-urls', 'http://127.0.0.1:2379/path', 'is not of the form http://host:port'],
   ['listen-client-urls', 'http://a:1,', 'is not of the form http://host:port'],
   ['advertise-client-urls', 'http://0.0.0.0:2379', 'cannot be dialed'],

@@ -54,7 +54,7 @@ describe('files that cannot be used stop the start, by flag and path', () => {
       `--peer-trusted-ca-file: ${inFolder('text')}: holds no certificate in PEM`,
     ]);
     expect(problemsOf(...flags({ ...own, 'peer-crl-file': authority.certFile }))).toEqual([
-      `--peer-crl-file: ${authority.certFile}: no revocation list`,
+      `--peer-crl-file: ${authority.certFile}: is not a revocation list`,
     ]);
     expect(problemsOf(...flags({ ...own, 'peer-crl-file': authority.crlFile }))).toEqual([]);
   });

@@ -53,6 +53,6 @@ describe('time in a test', () => {
   });
 
   it.each([-1, Number.NaN, Infinity])('does not pass by %s', async (ms) => {
-    await expect(new TestClock().advance(ms)).rejects.toThrow(`${ms} is no time to pass`);
+    await expect(new TestClock().advance(ms)).rejects.toThrow(`cannot advance by ${ms}`);
   });
 });

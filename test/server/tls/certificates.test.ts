@@ -84,7 +84,7 @@ describe('new files', () => {
     copyFileSync(two.certFile, cert);
     await expect.poll(() => said, { timeout: 5_000 }).toHaveLength(1);
     await several();
-    expect(said).toEqual([expect.stringContaining(`the former ones stay in use: ${key}: is not the key of`)]);
+    expect(said).toEqual([expect.stringContaining(`the previous ones stay in use: ${key}: is not the key of`)]);
     expect([nameIn(certificates), changes]).toEqual(['CN=one', 0]);
     copyFileSync(two.keyFile, key);
     await expect.poll(() => nameIn(certificates), { timeout: 5_000 }).toBe('CN=two');
@@ -126,9 +126,9 @@ describe('new files', () => {
     await put(one);
     const certificates = watched(cert, key);
     await put(authority.issue('old', { fromDays: -9, toDays: -1 }));
-    expect(said).toEqual([expect.stringMatching(/the former ones stay in use: .*cert: has expired: it was valid to /)]);
+    expect(said).toEqual([expect.stringMatching(/the previous ones stay in use: .*cert: has expired: it was valid until /)]);
     await put(authority.issue('early', { fromDays: 1, toDays: 300 }));
-    expect(said[1]).toMatch(/the former ones stay in use: .*cert: is not valid yet: it begins /);
+    expect(said[1]).toMatch(/the previous ones stay in use: .*cert: is not valid yet: it is valid from /);
     expect([nameIn(certificates), said.length]).toEqual(['CN=one', 2]);
     laterMs = 2 * DAY_MS;
     await expect.poll(() => nameIn(certificates), { timeout: 5_000 }).toBe('CN=early');
@@ -179,8 +179,8 @@ it('a certificate is warned of a month before its end, and after it, once a day'
     heard.push(said.length);
   }
   expect(heard).toEqual([1, 1, 2, 3, 3]);
-  expect(said[1]).toContain(`the certificate of this member ends soon: ${issued.certFile}`);
-  expect(said[2]).toContain('the certificate of this member has ended');
+  expect(said[1]).toContain(`the certificate of this member expires soon: ${issued.certFile}`);
+  expect(said[2]).toContain('the certificate of this member has expired');
 });
 
 it('a certificate ends with its authority', async () => {
@@ -193,13 +193,13 @@ it('a certificate ends with its authority', async () => {
   };
   expect([daysWith(other, longer), said]).toEqual([40, []]);
   expect(daysWith(other, short)).toBe(20);
-  expect(said).toEqual([expect.stringMatching(/^an authority of the certificate of this member ends soon.*CN=short/)]);
+  expect(said).toEqual([expect.stringMatching(/^a CA of the certificate of this member expires soon.*CN=short/)]);
 });
 
 it('a certificate that is not valid yet is told of at the start', () => {
   const early = authority.issue('next', { fromDays: 1, toDays: 300 });
   watched(early.certFile, early.keyFile);
-  expect(said).toEqual([expect.stringContaining(`is not valid yet: others refuse to talk to it: ${early.certFile}`)]);
+  expect(said).toEqual([expect.stringContaining(`is not valid yet: TLS connections will be rejected: ${early.certFile}`)]);
 });
 
 describe('a certificate that a member makes for itself', () => {

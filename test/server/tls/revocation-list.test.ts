@@ -22,5 +22,5 @@ it('refuses what is no list, or a part of one', () => {
   const authority = new Authority();
   const list = derOf(readFileSync(authority.crlFile, 'utf8'));
   for (const bytes of [Buffer.from('a text'), derOf(authority.cert), list.subarray(0, 60)])
-    expect(() => revokedSerials(bytes)).toThrow('no revocation list');
+    expect(() => revokedSerials(bytes)).toThrow('is not a revocation list');
 });
