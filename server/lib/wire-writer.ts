@@ -79,7 +79,8 @@ export class WireWriter {
 
   /** Writes a non-negative safe integer as a varint. */
   varint(value: number): void {
-    if (!Number.isSafeInteger(value) || value < 0) throw new InvariantError('varint is not a non-negative safe integer', { value });
+    if (!Number.isSafeInteger(value) || value < 0)
+      throw new InvariantError('varint is not a non-negative safe integer', { value });
     const bytes = this.#bytes;
     let position = this.#position;
     let rest = value;

@@ -1,10 +1,12 @@
-/** Elections: a pre-vote round that disturbs nobody, then the real one (Raft §5.2, Thesis §9.6). */
+/** Leader election: a pre-vote round that changes no terms, then the real vote (Raft §5.2, Thesis §9.6). */
 import { type Core, NO_NODE } from './core.js';
 import { startLeading } from './leader.js';
 import { voteResult } from './quorum.js';
 import type { NodeId, VoteRequest, VoteResponse } from './types.js';
 
-/** Starts a round. With `transfer` the leader asked for it: no pre-vote, and live-leader protection is bypassed. */
+/**
+ * Starts an election. For a leadership transfer, it skips the pre-vote, and voters ignore that they have a live leader.
+ */
 export function campaign(core: Core, transfer = false): void {
   if (!core.mayLead) return;
   if (transfer) {
@@ -13,13 +15,14 @@ export function campaign(core: Core, transfer = false): void {
   }
   core.becomePreCandidate();
   for (const request of voteRequests(core, { pre: true, term: core.term + 1, transfer: false })) core.send(request);
-  // A pre-vote promises nothing, so this member's own needs no disk.
+  // A pre-vote is not binding, so this member's own pre-vote counts without being persisted.
   countVote(core, core.id, true);
 }
 
 /**
- * The requests leave once the new term and every entry that they boast of are durable. A candidate that crashed before
- * would come back with a shorter log, run in the same term again, and win with votes granted to the longer one.
+ * Starts the real vote. The requests are sent only after the new term and every entry that they advertise are durable.
+ * Otherwise a candidate could crash, restart with a shorter log, campaign in the same term, and win with the votes
+ * granted to its longer log.
  */
 function startElection(core: Core, transfer: boolean): void {
   core.becomeCandidate();
@@ -36,8 +39,8 @@ export function tickElection(core: Core): void {
   core.electionElapsed += 1;
   if (core.electionElapsed < core.electionTimeout) return;
   if (core.mayLead) campaign(core);
-  // Who may not lead forgets its leader all the same: it may be asked for a vote, for instance as a learner that does
-  // not know yet that it was promoted, and must not protect a leader that is gone.
+  // A member that may not lead still forgets its leader. It may receive a vote request, for example as a learner that
+  // does not yet know of its promotion, and must not refuse the vote to protect a dead leader.
   else core.becomeFollower(core.term, NO_NODE);
 }
 
@@ -45,12 +48,12 @@ export function handleVoteResponse(core: Core, message: VoteResponse): void {
   const isMine =
     (core.role === 'preCandidate' && message.pre && message.term === core.term + 1) ||
     (core.role === 'candidate' && !message.pre && message.term === core.term);
-  // A refused pre-vote carries the refuser's own term, which is ours when it is not higher.
+  // A rejected pre-vote carries the voter's own term, which equals ours at this point.
   const isRefusal = core.role === 'preCandidate' && message.pre && !message.granted;
   if (isMine || isRefusal) countVote(core, message.from, message.granted);
 }
 
-/** The candidate's own vote counts once it is durable, like everybody's. */
+/** Counts the candidate's vote for itself. Like any other vote, it counts only once it is durable. */
 export function handleOwnVoteSaved(core: Core): void {
   if (core.role === 'candidate') countVote(core, core.id, true);
 }

@@ -1,24 +1,24 @@
-/** Settings of the core. Time is counted in ticks; the driver decides how long one is. */
+/** Settings of the Raft core. Time is measured in ticks, and the node decides how long a tick is. */
 import { assert } from '../lib/assert.js';
 import type { NodeId } from './types.js';
 
 export interface RaftConfig {
   readonly id: NodeId;
-  /** How often this member was started: keeps read tokens unique over restarts. */
+  /** The number of times this member has started. It keeps read tokens unique across restarts. */
   readonly boot: number;
-  /** Without a word from a leader for this long, a member may start an election. At least twice heartbeatTicks. */
+  /** Ticks without a message from a leader before a member may start an election. At least twice `heartbeatTicks`. */
   readonly electionTicks: number;
   readonly heartbeatTicks: number;
-  /** Entries in one append, in bytes; one entry larger than this travels alone. */
+  /** Maximum bytes of entries in one append request. A larger entry is sent by itself. */
   readonly appendBytesMax: number;
   readonly inflightMessagesMax: number;
   readonly inflightBytesMax: number;
-  /** What a leader accepts beyond the commit index before it refuses proposals. */
+  /** Maximum bytes of uncommitted entries, beyond which the leader rejects proposals. */
   readonly uncommittedBytesMax: number;
-  /** Committed entries in one Ready. */
+  /** Maximum number of committed entries in one Ready. */
   readonly applyPageEntriesMax: number;
   readonly applyPageBytesMax: number;
-  /** Reads waiting for confirmation: in all on a leader, this member's own on a follower. One more is dropped. */
+  /** Maximum unconfirmed reads: of all members on a leader, of this member on a follower. Further reads are dropped. */
   readonly pendingReadsMax: number;
 }
 
@@ -30,7 +30,7 @@ export const RAFT_DEFAULTS = {
   inflightBytesMax: 16 * 1024 * 1024,
   uncommittedBytesMax: 64 * 1024 * 1024,
   applyPageEntriesMax: 1024,
-  // Of small commands, which take some 3 ms to apply.
+  // This many bytes of small commands take about 3 ms to apply.
   applyPageBytesMax: 32 * 1024,
   pendingReadsMax: 8192,
 } as const satisfies Omit<RaftConfig, 'id' | 'boot'>;

@@ -1,6 +1,6 @@
 /**
- * The state of one member and the moves every role shares: becoming something, sending, answering. Roles (leader.ts,
- * candidate.ts, follower.ts) decide when to make them; raft.ts decides which role is asked.
+ * The Raft state of one member, with the role transitions and send operations that all roles share. leader.ts,
+ * candidate.ts and follower.ts implement the roles, and raft.ts dispatches each input to one of them.
  */
 import { assert } from '../lib/assert.js';
 import type { Random } from '../lib/random.js';
@@ -12,19 +12,19 @@ import { ReadRounds } from './read-index.js';
 import type { ReadState } from './ready.js';
 import type { ConfState, Entry, HardState, LogIndex, Message, NodeId, Role, SnapshotMeta, Term } from './types.js';
 
-/** What a member starts from; everything was read from disk and checked there. */
+/** The persisted Raft state that a member starts from. The storage layer has already validated it. */
 export interface RaftInit {
   readonly hardState: HardState;
-  /** The point before the first entry, with the configuration in force there. */
+  /** The position just before the first entry, and the configuration in effect at that position. */
   readonly start: SnapshotMeta;
   readonly entries: readonly Entry[];
   readonly appliedIndex: LogIndex;
 }
 
-/** With fewer timeouts to draw from, as coarse ticks would leave, two candidates would meet too often. */
+/** Minimum number of distinct election timeouts. With coarse ticks, fewer values would cause frequent split votes. */
 const DISTINCT_TIMEOUTS_MIN = 8;
 
-/** No member: "nobody voted for", "no leader known". */
+/** The ID that means "no member": no vote cast, or no leader known. */
 export const NO_NODE: NodeId = 0n;
 
 export class Core {
@@ -34,35 +34,37 @@ export class Core {
   readonly membership: Membership;
 
   term: Term;
-  /** NO_NODE: no vote in this term. Invariant: within one term it changes at most once, from NO_NODE. */
+  /** The member voted for in this term, or NO_NODE. Invariant: it changes at most once per term, from NO_NODE. */
   vote: NodeId;
   role: Role = 'follower';
   leader: NodeId = NO_NODE;
 
-  /** Ticks since a leader was heard of (follower), the round began (candidate) or the quorum check (leader). */
+  /**
+   * Ticks since the last message from the leader (follower), the election's start (candidate) or CheckQuorum (leader).
+   */
   electionElapsed = 0;
   heartbeatElapsed = 0;
-  /** Drawn anew for every round, so that two candidates do not meet for ever (Raft §5.2). */
+  /** In ticks, randomized again for every election, so that split votes do not repeat forever (Raft §5.2). */
   electionTimeout = 0;
 
-  /** Candidates: one answer per voter of the round in `term`. */
+  /** Candidate only: each voter's response in the current election. */
   votes = new Map<NodeId, boolean>();
-  /** Leaders: every member of the configuration, this one included. */
+  /** Leader only: the replication progress of every member of the configuration, including this one. */
   progress = new Map<NodeId, Progress>();
   readonly rounds = new ReadRounds();
-  /** Leaders: the member that is to take over, and the ticks since the transfer began. */
+  /** Leader only: the target of a leadership transfer; below, the ticks since the transfer began. */
   transferee: NodeId = NO_NODE;
   transferElapsed = 0;
-  /** Leaders: bytes appended beyond the commit index. */
+  /** Leader only: bytes of the entries appended in this term that are not committed yet. */
   uncommittedBytes = 0;
-  /** Followers: reads forwarded to the leader of this term that are not answered yet. */
+  /** Follower only: tokens of the reads forwarded to the current leader that have no response yet. */
   readonly forwardedReads = new Set<number>();
 
   readonly messages: Message[] = [];
   readonly afterSave: Message[] = [];
   readonly reads: ReadState[] = [];
   readonly droppedReads: number[] = [];
-  /** A snapshot that waits to be handed to the driver for installation. */
+  /** A received snapshot that the next Ready passes to the node for installation. */
   snapshot: SnapshotMeta | undefined;
 
   constructor(config: RaftConfig, init: RaftInit, random: Random) {
@@ -73,7 +75,7 @@ export class Core {
     this.log = new RaftLog({
       start: init.start,
       entries: init.entries,
-      // The state's own writes may reach the disk before the hard state that allowed them: applied means committed.
+      // The state machine's writes may reach the disk before the hard state does. An applied entry is always committed.
       commitIndex: Math.max(init.hardState.commit, init.appliedIndex),
       appliedIndex: init.appliedIndex,
     });
@@ -88,7 +90,9 @@ export class Core {
   get conf(): ConfState {
     return this.membership.current;
   }
-  /** Leaders: what earlier ones have changed is applied once an entry of this term is. */
+  /**
+   * Leader only: whether all configuration changes are applied. An applied entry of this term covers earlier leaders'.
+   */
   get isConfKnown(): boolean {
     const { appliedIndex } = this.log;
     return this.membership.currentIndex <= appliedIndex && this.log.termAt(appliedIndex) === this.term;
@@ -97,13 +101,14 @@ export class Core {
     return isVoter(this.conf, this.id);
   }
   /**
-   * Voters may lead. So may a member that its own log removes, until that is committed: those who stay may lack the
-   * entry, and then they cannot elect anybody without it (Thesis §4.2.2). It does not count its own vote.
+   * Whether this member may campaign. Voters may, and so may a member whose removal is in its log but not committed.
+   * The remaining members may lack that entry, and then cannot elect a leader without this member (Thesis §4.2.2). Such
+   * a member does not count its own vote.
    */
   get mayLead(): boolean {
     return this.isVoter || isVoter(this.membership.at(this.log.commitIndex), this.id);
   }
-  /** A leader has spoken within the election timeout: this member helps nobody to depose it (Thesis §4.2.3). */
+  /** Whether a leader sent a message within the election timeout. If so, this member refuses votes (Thesis §4.2.3). */
   get hasLiveLeader(): boolean {
     return this.leader !== NO_NODE && this.electionElapsed < this.config.electionTicks;
   }
@@ -114,7 +119,9 @@ export class Core {
     this.leader = leader;
   }
 
-  /** Asks around without changing the term or the vote, so that a member cut off does not disturb (Thesis §9.6). */
+  /**
+   * Starts a pre-vote. Term and vote stay unchanged, so a partitioned member cannot disrupt the cluster (Thesis §9.6).
+   */
   becomePreCandidate(): void {
     assert(this.role !== 'leader', 'a leader does not campaign');
     this.#reset(this.term);
@@ -136,25 +143,25 @@ export class Core {
   }
 
   resetElectionTimeout(): void {
-    // Unlike the thesis, which draws from [T, 2T): a narrower range shortens the outage, and pre-votes make the split
-    // votes it risks cheap. Never T itself, at which other members may still count the leader as live.
+    // The range is narrower than the thesis's [T, 2T). That shortens the outage, and pre-votes make the additional
+    // split votes cheap. It excludes T itself, at which other members may still consider the leader alive.
     const { electionTicks } = this.config;
     const few = Math.min(Math.ceil(electionTicks / 2), DISTINCT_TIMEOUTS_MIN);
     this.electionTimeout = electionTicks + 1 + this.random.below(Math.max(Math.ceil(electionTicks / 4), few));
   }
 
   send(message: Message): void {
-    assert(message.to !== this.id, 'a member does not write to itself', { type: message.type });
+    assert(message.to !== this.id, 'a member does not send messages to itself', { type: message.type });
     this.messages.push(message);
   }
 
-  /** For answers that promise something durable. */
+  /** Queues a message that must not be sent until the current Ready is durable, such as a vote or an append ack. */
   sendAfterSave(message: Message): void {
-    assert(message.to !== this.id, 'a member does not write to itself', { type: message.type });
+    assert(message.to !== this.id, 'a member does not send messages to itself', { type: message.type });
     this.afterSave.push(message);
   }
 
-  /** Removes the log's suffix and the configurations that came with it. */
+  /** Removes the entries after `index`, and rolls back the configuration changes among them. */
   truncateAfter(index: LogIndex): void {
     this.log.truncateAfter(index);
     this.membership.truncateAfter(index);

@@ -1,6 +1,6 @@
 /**
- * The one printable form of every message, entry and Ready: golden tests, traces and debug logs all show the same.
- * Stable: ids in decimal, fields in a fixed order, data as its length unless it is short printable text.
+ * Formats messages, entries and Readys for golden tests, traces and debug logs. The format is stable: decimal IDs,
+ * fields in a fixed order, and data shown as its length unless it is short printable text.
  */
 import { assertNever } from '../lib/assert.js';
 import type { PeerStatus } from './progress.js';
@@ -87,7 +87,7 @@ function token(readToken: number): string {
   return readToken > 0 ? ` read=${readToken}` : '';
 }
 
-/** One line for each thing to do, in the order of the contract in ready.ts. */
+/** Returns one line per action of a Ready, in the order that ready.ts prescribes. */
 export function describeReady(ready: Ready): readonly string[] {
   const lines: string[] = [];
   for (const message of ready.messages) lines.push(`send ${describeMessage(message)}`);

@@ -1,9 +1,9 @@
-/** What every member does for others: vote, take appends and heartbeats, take snapshots. */
+/** Handles the requests that any member can receive: votes, appends, heartbeats and snapshots. */
 import { assert } from '../lib/assert.js';
 import { type Core, NO_NODE } from './core.js';
 import type { AppendRequest, EntryId, Heartbeat, InstallSnapshot, LogIndex, VoteRequest } from './types.js';
 
-/** `message.term` is this member's own, or for a pre-vote possibly a later one. */
+/** Grants or refuses a vote. `message.term` equals this member's term; for a pre-vote it may be higher. */
 export function handleVoteRequest(core: Core, message: VoteRequest): void {
   const { from, pre, transfer } = message;
   const isFree =
@@ -11,7 +11,7 @@ export function handleVoteRequest(core: Core, message: VoteRequest): void {
   const isProtected = pre && !transfer && core.hasLiveLeader;
   const isUpToDate = core.log.isUpToDate({ term: message.lastTerm, index: message.lastIndex });
   const granted = isFree && !isProtected && isUpToDate;
-  // A granted pre-vote answers in the term asked about, everything else in this member's own.
+  // A granted pre-vote carries the requested term. Every other response carries this member's term.
   const term = pre && granted ? message.term : core.term;
   const response = { type: 'voteResponse', from: core.id, to: from, term, pre, granted } as const;
   if (pre) {
@@ -25,7 +25,7 @@ export function handleVoteRequest(core: Core, message: VoteRequest): void {
   core.sendAfterSave(response);
 }
 
-/** A leader of this term spoke: whoever this member was, it follows. */
+/** Handles any message from the leader of this term: becomes its follower and resets the election timer. */
 export function followLeader(core: Core, leader: bigint): void {
   assert(core.role !== 'leader', 'two leaders in one term', { term: core.term, other: leader });
   if (core.role !== 'follower' || core.leader !== leader) {
@@ -43,11 +43,11 @@ export function handleAppendRequest(core: Core, message: AppendRequest): void {
     reject(core, message);
     return;
   }
-  // Up to the commit index the logs are equal by definition, also where the entries are trimmed away here.
+  // Committed entries always match the leader's, including those that this member has already compacted.
   const entries = message.entries.filter((entry) => entry.index > commitIndex);
   const fresh = log.findNew(entries);
   if (fresh !== undefined) {
-    // Raft §5.3: only a conflict removes anything; a short, late append must not cut what follows it.
+    // Raft §5.3: truncate only on a conflict. A short, delayed append must not remove the entries after it.
     if (fresh.index <= log.lastIndex) core.truncateAfter(fresh.index - 1);
     for (const entry of entries) if (entry.index >= fresh.index) core.append(entry);
   }
@@ -57,8 +57,8 @@ export function handleAppendRequest(core: Core, message: AppendRequest): void {
 }
 
 /**
- * What is committed is the same everywhere, so a leader that says otherwise means that a disk was lost or lies. Going on
- * would make the members differ for good.
+ * Asserts that the leader's entries match this member's committed entries. A mismatch means that a disk was lost or
+ * corrupted, and continuing would make the members diverge permanently.
  */
 function assertCommittedAgree(core: Core, ids: readonly EntryId[]): void {
   const { log } = core;
@@ -84,10 +84,10 @@ function accept(core: Core, to: bigint, index: LogIndex): void {
 }
 
 /**
- * Names the last place where the logs can still agree, so that the leader skips a conflicting term in one step:
+ * Rejects an append, with a hint at the last entry that can match. The leader then skips a conflicting term at once:
  *
- *     leader    1 1 1 4 4 5 5 6 6      asks about prev (6, term 5)
- *     follower  1 1 1 2 2 2 3 3 3      answers (6, term 2): the leader goes on at the last entry of term <= 2, index 3
+ *     leader    1 1 1 4 4 5 5 6 6      sends prev (6, term 5)
+ *     follower  1 1 1 2 2 2 3 3 3      hints (6, term 2): the leader retries at its last entry of term <= 2, index 3
  */
 function reject(core: Core, message: AppendRequest): void {
   const hint = core.log.findTermAtMost(message.prevIndex, message.prevTerm);
@@ -114,11 +114,11 @@ export function handleHeartbeat(core: Core, message: Heartbeat): void {
   });
 }
 
-/** The snapshot is complete and durable beside the live state; here it is decided whether it becomes the state. */
+/** Decides whether to install a received snapshot. The node has already staged it durably, next to the live state. */
 export function handleInstallSnapshot(core: Core, message: InstallSnapshot): void {
   const { log } = core;
   const { meta } = message;
-  assert(meta.conf.voters.length > 0, 'a snapshot tells who votes', { from: message.from, index: meta.index });
+  assert(meta.conf.voters.length > 0, 'a snapshot lists the voters', { from: message.from, index: meta.index });
   if (meta.index > log.commitIndex && !log.matches(meta)) {
     log.restore(meta);
     core.membership.reset({ index: meta.index, conf: meta.conf });
@@ -127,7 +127,7 @@ export function handleInstallSnapshot(core: Core, message: InstallSnapshot): voi
     return;
   }
   assertCommittedAgree(core, [meta]);
-  // The log got there by itself: keep it.
+  // The log already contains the snapshot's last entry, so keep the log and skip the installation.
   log.commitTo(meta.index);
   accept(core, message.from, log.commitIndex);
 }

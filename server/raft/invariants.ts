@@ -1,6 +1,6 @@
 /**
- * What must hold of one member: at any moment (checkState) and from one moment to the next (checkStep). Tests and the
- * simulator check after every step; in production it runs behind a flag. A violation stops the member.
+ * Invariants of one member's Raft state: at any moment (checkState) and across a step (checkStep). Tests and the
+ * simulator check them after every step, production only with `--check-invariants`. A violation stops the member.
  */
 import { assert } from '../lib/assert.js';
 import type { Raft, RaftStatus } from './raft.js';
@@ -11,7 +11,7 @@ export function checkState(raft: Raft): RaftStatus {
   const { id, role, term, vote, leader, commitIndex } = now;
   assert(term >= 0 && Number.isSafeInteger(term), 'term is a safe integer', { id, term });
   assert(now.uncommittedBytes >= 0, 'uncommitted bytes are not negative', { id, bytes: now.uncommittedBytes });
-  // A member that waits for its cluster to add it begins with nobody at all. The first entry of any log changes that.
+  // A member that is waiting to join starts with an empty configuration. The first log entry supplies one.
   const isWaiting = role === 'follower' && now.conf.learners.length === 0 && now.lastIndex === 0;
   assert(now.conf.voters.length > 0 || isWaiting, 'a configuration has voters', { id, role });
   assert(
@@ -50,7 +50,7 @@ function checkLeader(now: RaftStatus): void {
   assert((matches.get(id) ?? 0) <= stableIndex, 'a leader counts its own disk, not its memory', { id, stableIndex });
 }
 
-/** `before` and `after` are states of one life of one member. */
+/** Checks a transition. `before` and `after` must come from the same member, with no restart between them. */
 export function checkStep(before: RaftStatus, after: RaftStatus): void {
   const { id } = after;
   assert(after.term >= before.term, 'terms never fall', { id, from: before.term, to: after.term });

@@ -1,4 +1,4 @@
-/** What a leader does: append, replicate, commit, confirm reads, hand over. */
+/** The leader role: appending, replication, commit, read confirmation and leadership transfer. */
 import { assert } from '../lib/assert.js';
 import { type Core, NO_NODE } from './core.js';
 import { entryBytes } from './log.js';
@@ -19,9 +19,9 @@ import type {
 const NO_DATA = new Uint8Array(0);
 
 /**
- * Thesis §6.4: only an entry of its own term tells a new leader what is committed, so it appends one at once. The first
- * entry of all holds the configuration that the cluster began with. Otherwise a member that joins with an empty log
- * would know nothing of it, and pass that on with its snapshots.
+ * Becomes leader and appends an entry at once, because a leader learns the commit index only by committing an entry of
+ * its own term (Thesis §6.4). The very first entry of a log holds the initial configuration. Otherwise a member that
+ * joins with an empty log would never learn it, and its snapshots would lack it too.
  */
 export function startLeading(core: Core): void {
   core.becomeLeader();
@@ -48,7 +48,7 @@ export function appendOwn(core: Core, payload: Payload): EntryId {
   return { term, index };
 }
 
-/** Progress exists for exactly the members of the current configuration. */
+/** Adds and removes Progress records so that they match the members of the current configuration. */
 function syncProgress(core: Core): void {
   const members = membersOf(core.conf);
   for (const id of core.progress.keys()) if (!members.includes(id)) core.progress.delete(id);
@@ -57,7 +57,7 @@ function syncProgress(core: Core): void {
     if (core.progress.has(id)) continue;
     const progress = new Progress(core.log.lastIndex + 1, limits);
     if (id === core.id) progress.acknowledged(core.log.stableIndex);
-    // A new member is given one election timeout to be heard of.
+    // A new member counts as active until the next CheckQuorum, which gives it time to respond.
     progress.recentActive = true;
     core.progress.set(id, progress);
   }
@@ -85,7 +85,7 @@ export function tickLeader(core: Core): void {
   if (core.heartbeatElapsed >= core.config.heartbeatTicks) broadcastHeartbeat(core);
 }
 
-/** CheckQuorum: a leader that no quorum has spoken to for an election timeout must assume that another one leads. */
+/** CheckQuorum: returns whether a quorum responded since the last check. If not, another member may be the leader. */
 function hasActiveQuorum(core: Core): boolean {
   const active = isQuorum(core.conf.voters, (id) => id === core.id || core.progress.get(id)?.recentActive === true);
   for (const progress of core.progress.values()) {
@@ -103,7 +103,7 @@ export function broadcastHeartbeat(core: Core): void {
       from: core.id,
       to,
       term: core.term,
-      // Never more than the peer is known to have: beyond its match its log may still conflict.
+      // Capped at the peer's match index, because its log may still conflict beyond that.
       commit: Math.min(progress.match, core.log.commitIndex),
       readToken: core.rounds.newest,
     });
@@ -111,8 +111,9 @@ export function broadcastHeartbeat(core: Core): void {
 }
 
 /**
- * Sends every peer what it lacks, as far as its window allows, and news of the commit index: with `newsMayWait` only where
- * somebody awaits it, for the next append brings it too. Called once per Ready.
+ * Sends each peer the entries that it lacks, as far as its inflight window allows, and the new commit index. Called
+ * once per Ready. With `deferCommitUpdates`, an append that only carries the commit index goes only to peers that await
+ * it. The other peers learn the index from the next append.
  */
 export function replicate(core: Core, newsMayWait = false): void {
   const { commitIndex } = core.log;
@@ -121,11 +122,13 @@ export function replicate(core: Core, newsMayWait = false): void {
       if (!sendAppend(core, to, progress)) return;
     }
     const isAwaited = progress.sentCommit < progress.awaitedCommit;
-    if ((isAwaited || !newsMayWait) && progress.isUntold(commitIndex)) sendAppend(core, to, progress);
+    if ((isAwaited || !newsMayWait) && progress.needsCommitUpdate(commitIndex)) sendAppend(core, to, progress);
   });
 }
 
-/** False when the entries the peer needs are trimmed away: then it is asked to take a snapshot. */
+/**
+ * Sends one append request. If the needed entries have been compacted, requests a snapshot instead and returns false.
+ */
 function sendAppend(core: Core, to: NodeId, progress: Progress, isEmpty = false): boolean {
   const prevIndex = progress.next - 1;
   const prevTerm = core.log.termAt(prevIndex);
@@ -144,7 +147,7 @@ function sendAppend(core: Core, to: NodeId, progress: Progress, isEmpty = false)
 }
 
 function requestSnapshot(core: Core, to: NodeId, progress: Progress): void {
-  // A peer that is not there would only make the driver read the whole state for nothing.
+  // Skip an inactive peer: the node would read the whole state for a snapshot that cannot be delivered.
   if (!progress.recentActive) return;
   progress.becomeSnapshot();
   const { startIndex: index, startTerm: term } = core.log;
@@ -161,16 +164,16 @@ export function handleAppendResponse(core: Core, message: AppendResponse): void 
     progress.rejected(message.index, hint.index);
     return;
   }
-  const isNews = progress.acknowledged(message.index);
-  if (progress.mode === 'probe') progress.probeAnswered(isNews);
-  // A peer in snapshot mode is back as soon as the log here continues what it has, whatever became of the transfer.
+  const hasAdvanced = progress.acknowledged(message.index);
+  if (progress.mode === 'probe') progress.probeAnswered(hasAdvanced);
+  // Leave snapshot mode as soon as the peer can catch up from the log, whatever the outcome of the transfer.
   if (progress.mode === 'snapshot' && progress.match >= core.log.startIndex) progress.becomeReplicate();
-  if (!isNews) return;
+  if (!hasAdvanced) return;
   maybeCommit(core);
-  maybeHandOver(core, message.from);
+  maybeSendTimeoutNow(core, message.from);
 }
 
-/** The leader's own disk has caught up: it counts itself like any other member (Thesis §10.2.1). */
+/** Advances the leader's own match index after its disk write, as it does for any other member (Thesis §10.2.1). */
 export function handleOwnSave(core: Core): void {
   const progress = core.progress.get(core.id);
   if (progress?.acknowledged(core.log.stableIndex) === true) maybeCommit(core);
@@ -178,13 +181,13 @@ export function handleOwnSave(core: Core): void {
 
 export function maybeCommit(core: Core): void {
   const index = quorumIndex(core.conf.voters, (id) => core.progress.get(id)?.match ?? 0);
-  // Raft §5.4.2: entries of older terms are committed only through one of this leader's own term.
+  // Raft §5.4.2: entries of earlier terms are committed only indirectly, by committing an entry of the current term.
   if (index <= core.log.commitIndex || core.log.termAt(index) !== core.term) return;
   releaseUncommitted(core, index);
   core.log.commitTo(index);
   if (core.rounds.startHeld(index)) broadcastHeartbeat(core);
   confirmReads(core);
-  // Thesis §4.2.2: a leader that is not part of the configuration any more leads until that is committed, no longer.
+  // Thesis §4.2.2: a leader that has been removed from the configuration steps down once the removal is committed.
   if (!core.isVoter && core.membership.currentIndex <= index) {
     replicate(core);
     core.becomeFollower(core.term, NO_NODE);
@@ -193,7 +196,7 @@ export function maybeCommit(core: Core): void {
 
 function releaseUncommitted(core: Core, index: number): void {
   for (const entry of core.log.slice(core.log.commitIndex + 1, Infinity, index)) {
-    // Entries of earlier terms were never counted.
+    // Entries of earlier terms were never added to `uncommittedBytes`.
     if (entry.term === core.term) core.uncommittedBytes -= entryBytes(entry);
   }
   assert(core.uncommittedBytes >= 0, 'uncommitted bytes below zero', { bytes: core.uncommittedBytes });
@@ -204,7 +207,8 @@ export function handleHeartbeatResponse(core: Core, message: HeartbeatResponse):
   if (progress === undefined) return;
   progress.recentActive = true;
   progress.answers += 1;
-  if (progress.match < core.log.lastIndex && progress.mode !== 'snapshot') nudge(core, message.from, progress);
+  if (progress.match < core.log.lastIndex && progress.mode !== 'snapshot')
+    sendEmptyAppend(core, message.from, progress);
   if (message.readToken > 0 && isVoter(core.conf, message.from)) {
     core.rounds.answered(message.from, message.readToken);
     confirmReads(core);
@@ -212,21 +216,22 @@ export function handleHeartbeatResponse(core: Core, message: HeartbeatResponse):
 }
 
 /**
- * Lost appends would stay unnoticed when nothing follows them: in a quiet phase, behind a window that they keep full, or
- * when one of them was the probe. An empty append provokes an answer: accepted, replication goes on; rejected, a probe
- * starts. Empty, because a peer that is only slow answers heartbeats too, and must not get the same megabyte each time.
+ * Sends an empty append to detect lost appends. A loss goes unnoticed if no append follows: when the log is idle, when
+ * the lost appends fill the window, or when the probe was lost. If the peer accepts, replication continues; if it
+ * rejects, probing starts. The append is empty because a slow peer also responds to heartbeats, and must not receive
+ * the same megabyte each time.
  */
-function nudge(core: Core, to: NodeId, progress: Progress): void {
+function sendEmptyAppend(core: Core, to: NodeId, progress: Progress): void {
   if (progress.isPaused || progress.next > core.log.lastIndex) sendAppend(core, to, progress, true);
 }
 
-/** `from` is this member or a follower on whose behalf it asks. */
+/** Starts a ReadIndex round. `from` is the leader itself, or the follower that forwarded the read. */
 export function handleReadRequest(core: Core, from: NodeId, token: number): void {
   if (core.rounds.waiting >= core.config.pendingReadsMax) {
     if (from === core.id) core.droppedReads.push(token);
     return;
   }
-  // Thesis §6.4: before an entry of its own term is committed, a leader does not know what is.
+  // Thesis §6.4: a leader does not know the true commit index until it has committed an entry of its own term.
   if (core.log.termAt(core.log.commitIndex) !== core.term) {
     core.rounds.hold({ from, token });
     return;
@@ -240,7 +245,7 @@ export function handleReadIndexRequest(core: Core, message: ReadIndexRequest): v
   handleReadRequest(core, message.from, message.token);
 }
 
-/** `from` is to hear at once when `index` is committed. */
+/** Records that the peer `from` must be notified as soon as `index` is committed. */
 export function awaitCommit(core: Core, from: NodeId, index: LogIndex): void {
   const progress = core.progress.get(from);
   if (progress !== undefined) progress.awaitedCommit = Math.max(progress.awaitedCommit, index);
@@ -258,24 +263,24 @@ function confirmReads(core: Core): void {
 }
 
 /**
- * False when `to` cannot take over: it is this member, a learner or unknown. Asking again, for whomever, does not give a
- * transfer under way more time, nor does it put off the quorum check: else a caller that insists could keep a leader
- * that is cut off, or one that takes no proposals.
+ * Starts a leadership transfer. Returns false if `to` is this member, a learner or unknown. A repeated call, for any
+ * target, extends neither the transfer's timeout nor the CheckQuorum interval. Otherwise a retrying caller could keep a
+ * partitioned leader in power, or block proposals indefinitely.
  */
 export function startTransfer(core: Core, to: NodeId): boolean {
   if (to === core.id || !isVoter(core.conf, to)) return false;
   if (core.transferee === NO_NODE) core.transferElapsed = 0;
   core.transferee = to;
-  maybeHandOver(core, to);
+  maybeSendTimeoutNow(core, to);
   return true;
 }
 
-function maybeHandOver(core: Core, to: NodeId): void {
+function maybeSendTimeoutNow(core: Core, to: NodeId): void {
   if (core.transferee !== to || core.progress.get(to)?.match !== core.log.lastIndex) return;
   core.send({ type: 'timeoutNow', from: core.id, to, term: core.term });
 }
 
-/** The driver's stream to `from` broke: what was in flight is probably lost. */
+/** Falls back to probing after the stream to a peer broke, because the inflight appends are probably lost. */
 export function handleUnreachable(core: Core, from: NodeId): void {
   const progress = core.progress.get(from);
   if (progress?.mode === 'replicate') progress.becomeProbe();

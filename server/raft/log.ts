@@ -1,24 +1,24 @@
 /**
- * The log as the core sees it: every entry after the start, in memory, and the pointers into it.
+ * The in-memory Raft log: every entry after the start index, and the indexes that track each entry's progress.
  *
  *     startIndex <= appliedIndex <= commitIndex <= lastIndex
  *     appliedIndex <= stableIndex <= handedIndex <= lastIndex
  *
- * start: everything up to here is covered by durable state.  applied: handed to the state machine.
- * stable: durable on this member's own disk.  handed: given to the driver to save, durable or not.
+ * start: compacted, and covered by durable state.  applied: applied to the state machine.
+ * stable: durable on this member's own disk.  handed: passed to the node to be written, durable or not.
  * Only entries that are committed and stable are applied, so the state on disk never runs ahead of the log on disk.
  */
 import { assert, InvariantError } from '../lib/assert.js';
 import type { Entry, EntryId, LogIndex, SnapshotMeta, Term } from './types.js';
 
-/** What one entry costs beyond its data, in every byte limit of the core. */
+/** The overhead that the core's byte limits add to the data size of each entry. */
 export const ENTRY_OVERHEAD_BYTES = 32;
 
 export function entryBytes(entry: Entry): number {
   return entry.data.length + ENTRY_OVERHEAD_BYTES;
 }
 
-/** One outstanding save, and the last index that is durable here once it is done. */
+/** A disk write in progress, and the last index that will be durable when it completes. */
 interface OutstandingSave {
   readonly saveId: number;
   lastIndex: LogIndex;
@@ -31,7 +31,9 @@ export interface LogInit {
   readonly appliedIndex: LogIndex;
 }
 
-/** A leader says that this member has confirmed more than it has: its disk has forgotten some of it, if no invariant is broken. */
+/**
+ * The leader's commit index shows that this member acknowledged entries that it lacks: its disk lost them, or a bug.
+ */
 export class LostEntriesError extends InvariantError {
   constructor(
     readonly confirmed: LogIndex,
@@ -43,7 +45,7 @@ export class LostEntriesError extends InvariantError {
 
 export class RaftLog {
   #start: EntryId;
-  /** Invariant: #entries[i].index === #start.index + 1 + i, and terms never fall. */
+  /** Invariant: #entries[i].index === #start.index + 1 + i, and terms never decrease. */
   #entries: Entry[];
   #bytes = 0;
   #commitIndex: LogIndex;
@@ -87,12 +89,12 @@ export class RaftLog {
   get handedIndex(): LogIndex {
     return this.#handedIndex;
   }
-  /** Bytes of all entries in memory: what the driver's trim decision looks at. */
+  /** Total size of the entries in memory. The node uses it to decide when to compact the log. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Undefined where the entry is trimmed away or not there yet. */
+  /** Returns the term of an entry, or undefined if the entry has been compacted or does not exist yet. */
   termAt(index: LogIndex): Term | undefined {
     if (index === this.#start.index) return this.#start.term;
     return this.#entries[index - this.#start.index - 1]?.term;
@@ -102,12 +104,12 @@ export class RaftLog {
     return this.termAt(id.index) === id.term;
   }
 
-  /** Raft §5.4.1: the later last term wins; with equal terms the longer log. */
+  /** Returns whether a log that ends at `last` is at least as up to date as this one (Raft §5.4.1). */
   isUpToDate(last: EntryId): boolean {
     return last.term > this.lastTerm || (last.term === this.lastTerm && last.index >= this.lastIndex);
   }
 
-  /** Entries from `from` on, up to `bytesMax` but at least one. */
+  /** Returns the entries in [from, to], limited by `countMax` and `bytesMax`. The first entry may exceed `bytesMax`. */
   slice(from: LogIndex, bytesMax: number, to: LogIndex = this.lastIndex, countMax = Infinity): readonly Entry[] {
     assert(from > this.#start.index, 'entries before the start are gone', { from, start: this.#start.index });
     const first = from - this.#start.index - 1;
@@ -123,7 +125,6 @@ export class RaftLog {
     return this.#entries.slice(first, place);
   }
 
-  /** Appends what a leader made itself. */
   append(entry: Entry): void {
     assert(entry.index === this.lastIndex + 1, 'append leaves a gap', { index: entry.index, last: this.lastIndex });
     assert(entry.term >= this.lastTerm, 'log terms fall', { term: entry.term, last: this.lastTerm });
@@ -131,25 +132,25 @@ export class RaftLog {
     this.#bytes += entryBytes(entry);
   }
 
-  /** Removes every entry after `index`. Committed entries are never truncated: a conflict there is corruption. */
+  /** Removes every entry after `index`. A conflict with a committed entry means corruption, and fails an assertion. */
   truncateAfter(index: LogIndex): void {
     assert(index >= this.#commitIndex, 'truncating committed entries', { index, commit: this.#commitIndex });
     const removed = this.#entries.splice(index - this.#start.index);
     for (const entry of removed) this.#bytes -= entryBytes(entry);
     this.#stableIndex = Math.min(this.#stableIndex, index);
     this.#handedIndex = Math.min(this.#handedIndex, index);
-    // A save still in flight may finish with entries that are no longer ours, even if equal ones come back later.
+    // A write in progress must not mark the removed indexes as stable, even if equal entries are appended again later.
     for (const save of this.#outstanding) save.lastIndex = Math.min(save.lastIndex, index);
   }
 
-  /** The first of `entries` that is not in the log yet; conflicting or simply new. Undefined when all are there. */
+  /** Returns the first of `entries` that is new or conflicts with the log, or undefined if the log has them all. */
   findNew(entries: readonly Entry[]): Entry | undefined {
     return entries.find((entry) => !this.matches(entry));
   }
 
   /**
-   * The last index <= `index` whose term is <= `term`: where two logs can still agree. Nothing is known before the
-   * start, so the search ends there.
+   * Returns the last entry at or before `index` whose term is at most `term`: the last position at which two logs can
+   * match. The search stops at the start of the log.
    */
   findTermAtMost(index: LogIndex, term: Term): EntryId {
     let place = Math.min(index, this.lastIndex);
@@ -167,7 +168,7 @@ export class RaftLog {
     return true;
   }
 
-  /** Entries not yet given to the driver; they belong to the save `saveId` from now on. */
+  /** Returns the entries not yet handed to the node, and records that the write `saveId` contains them. */
   handOut(saveId: number): readonly Entry[] {
     const entries = this.#entries.slice(this.#handedIndex - this.#start.index);
     if (entries.length > 0) {
@@ -177,7 +178,7 @@ export class RaftLog {
     return entries;
   }
 
-  /** Everything handed out in saves up to `saveId` is durable. */
+  /** Advances the stable index, now that all writes up to `saveId` are durable. */
   saved(saveId: number): void {
     for (let first = this.#outstanding[0]; first !== undefined; first = this.#outstanding[0]) {
       if (first.saveId > saveId) return;
@@ -190,7 +191,7 @@ export class RaftLog {
     return this.#handedIndex < this.lastIndex;
   }
 
-  /** The highest index that may be applied now. */
+  /** The highest index that is both committed and durable, and may therefore be applied. */
   get applicableIndex(): LogIndex {
     return Math.min(this.#commitIndex, this.#stableIndex);
   }
@@ -201,14 +202,14 @@ export class RaftLog {
   }
 
   appliedTo(index: LogIndex): void {
-    // A snapshot was taken over while these were being applied: it stands for them.
+    // A snapshot was accepted while these entries were being applied, and it already covers them.
     if (index <= this.#start.index) return;
     assert(index >= this.#appliedIndex, 'applied goes back', { index, applied: this.#appliedIndex });
     assert(index <= this.applicableIndex, 'applied beyond what may be', { index, applicable: this.applicableIndex });
     this.#appliedIndex = index;
   }
 
-  /** Drops the prefix up to `index`: it is covered by durable state. */
+  /** Compacts the log: drops the entries up to `index`, which the durable state must cover. */
   trimTo(index: LogIndex): EntryId {
     assert(index <= this.#appliedIndex, 'trimming entries not applied', { index, applied: this.#appliedIndex });
     const term = this.termAt(index);
@@ -220,8 +221,8 @@ export class RaftLog {
   }
 
   /**
-   * A snapshot replaces the whole log. Its index counts as stable at once, before it is installed: nothing looks at it
-   * until a later save is done, and saves finish in order.
+   * Replaces the whole log with a snapshot. Its index counts as stable before it is installed. That is safe because the
+   * stable index is not used until a later write completes, and writes complete in order.
    */
   restore(meta: SnapshotMeta): void {
     assert(meta.index > this.#commitIndex, 'snapshot goes back', { index: meta.index, commit: this.#commitIndex });

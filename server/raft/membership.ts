@@ -1,6 +1,6 @@
 /**
- * Which configuration is in force. It takes effect when its entry is appended and is rolled back when that entry is
- * truncated (Thesis §4.1), so the history of the entries still in the log is kept, above a base that never changes.
+ * Tracks the configuration in effect. A configuration takes effect when its entry is appended, and is rolled back if
+ * that entry is truncated (Thesis §4.1). So one is kept for each such entry in the log, on top of a committed base.
  */
 import { assert } from '../lib/assert.js';
 import { compareBigints } from '../lib/bytes.js';
@@ -12,7 +12,7 @@ interface ConfPoint {
 }
 
 export class Membership {
-  /** Ascending by index. Invariant: never empty; the first point is the base. */
+  /** Sorted by index. Invariant: never empty; the first element is the base. */
   #points: ConfPoint[];
 
   constructor(base: ConfPoint) {
@@ -23,12 +23,12 @@ export class Membership {
     return this.#last.conf;
   }
 
-  /** Index of the entry that brought the current configuration; the base's index when it came with a snapshot. */
+  /** Index of the entry that set the current configuration, or of the base if no later entry changed it. */
   get currentIndex(): LogIndex {
     return this.#last.index;
   }
 
-  /** The configuration in force at `index`, which must not lie before the base. */
+  /** Returns the configuration in effect at `index`, which must not precede the base. */
   at(index: LogIndex): ConfState {
     const point = this.#points.findLast((candidate) => candidate.index <= index);
     assert(point !== undefined, 'configuration before the base is unknown', { index });
@@ -41,12 +41,12 @@ export class Membership {
     this.#points.push({ index: entry.index, conf: entry.conf });
   }
 
-  /** Forgets what entries after `index` brought. */
+  /** Rolls back the configuration changes after `index`. */
   truncateAfter(index: LogIndex): void {
     this.#points = this.#points.filter((point, place) => place === 0 || point.index <= index);
   }
 
-  /** Moves the base up to `index`: history before it is not asked for any more. */
+  /** Moves the base to `index` and discards the earlier history. */
   trimTo(index: LogIndex): void {
     const base = { index, conf: this.at(index) };
     this.#points = [base, ...this.#points.filter((point) => point.index > index)];
@@ -71,7 +71,7 @@ export function isLearner(conf: ConfState, id: NodeId): boolean {
   return conf.learners.includes(id);
 }
 
-/** Voters and learners, sorted by id: the order in which a leader walks its peers. */
+/** Returns the voters and learners sorted by ID, which is the order in which a leader sends to them. */
 export function membersOf(conf: ConfState): readonly NodeId[] {
   return [...conf.voters, ...conf.learners].sort(compareBigints);
 }
@@ -81,12 +81,12 @@ export type ConfChange =
   | { readonly kind: 'addLearner'; readonly id: NodeId }
   | { readonly kind: 'promote'; readonly id: NodeId }
   | { readonly kind: 'remove'; readonly id: NodeId }
-  /** A new learner in the place of a member: still one voter less at most. */
+  /** Removes the member `replaces` and adds a learner, which still changes at most one voter. */
   | { readonly kind: 'replace'; readonly id: NodeId; readonly replaces: NodeId };
 
 /**
- * One member at a time, so that any majority of the old and any of the new configuration share a member (Thesis §4.1).
- * Undefined when the change makes no sense in `conf`, would leave no voter, or adds an id that stands for nobody.
+ * Applies a change of at most one voter, so that any old majority overlaps any new majority (Thesis §4.1). Returns
+ * undefined if the change does not apply to `conf`, would leave no voter, or has an ID that is not positive.
  */
 export function changeConf(conf: ConfState, change: ConfChange): ConfState | undefined {
   if (change.id <= 0n) return undefined;

@@ -1,9 +1,9 @@
 /**
- * The leader's view of one peer.
+ * How the leader replicates to one peer.
  *
- * probe      one append at a time, until it is known where the logs agree
+ * probe      one append at a time, until the leader finds where the logs match
  * replicate  appends are pipelined, bounded in messages and bytes
- * snapshot   the peer needs a snapshot; nothing is sent until it has one or it failed
+ * snapshot   the peer needs a snapshot; no appends are sent until the transfer ends
  *
  * Invariant: match < next. Invariant: match only rises, and everything up to it is durable on the peer.
  */
@@ -17,7 +17,7 @@ export interface InflightLimits {
   readonly bytesMax: number;
 }
 
-/** For whoever looks from outside. */
+/** A read-only copy of a peer's Progress, for status reports. */
 export interface PeerStatus {
   readonly id: NodeId;
   readonly mode: ProgressMode;
@@ -40,17 +40,19 @@ export class Progress {
   #inflights: Inflight[] = [];
   #inflightBytes = 0;
   readonly #limits: InflightLimits;
-  /** In probe: an append is out and unanswered. Nothing follows it, except an empty one after each heartbeat answer. */
+  /** In probe mode: an append awaits its response. Until then, only an empty append follows each heartbeat response. */
   probeSent = false;
-  /** Heard of since the last quorum check. */
+  /** Whether the peer has responded since the last CheckQuorum. */
   recentActive = false;
-  /** Heartbeats that it has answered in this term. */
+  /** Number of heartbeats that the peer has responded to in this term. */
   answers = 0;
-  /** Heard of between the two quorum checks before: right after one nobody has been heard of since. */
+  /**
+   * The value of `recentActive` before the last CheckQuorum reset it. Right after a check, only this shows activity.
+   */
   wasActive = false;
-  /** The commit index last told to this peer. */
+  /** The commit index last sent to this peer. */
   sentCommit: LogIndex = 0;
-  /** The peer has somebody who waits until this index is committed, and maybe others who wait for earlier ones. */
+  /** The highest index whose commit a request on the peer is waiting for. Other requests may await lower indexes. */
   awaitedCommit: LogIndex = 0;
 
   constructor(next: LogIndex, limits: InflightLimits) {
@@ -78,8 +80,8 @@ export class Progress {
     return this.#inflightBytes;
   }
 
-  /** What it has is committed further than it was told, and it can be told now. */
-  isUntold(commitIndex: LogIndex): boolean {
+  /** Returns whether the peer has entries that it does not know are committed, and an append can be sent to it now. */
+  needsCommitUpdate(commitIndex: LogIndex): boolean {
     return this.#mode === 'replicate' && !this.isPaused && this.sentCommit < Math.min(this.#match, commitIndex);
   }
 
@@ -105,11 +107,11 @@ export class Progress {
   }
 
   /**
-   * The peer accepted an append while it was probed. What confirms nothing new may be late or a duplicate: it earns the
-   * next append, but not a whole window, which each such answer would have sent anew.
+   * Handles an accepted probe. A response that does not advance the match index may be late or a duplicate. It allows
+   * one more append, but does not start replicate mode, or each such response would resend a whole window.
    */
-  probeAnswered(isNews: boolean): void {
-    if (isNews) this.becomeReplicate();
+  probeAnswered(hasAdvanced: boolean): void {
+    if (hasAdvanced) this.becomeReplicate();
     else this.probeSent = false;
   }
 
@@ -117,7 +119,9 @@ export class Progress {
     this.#setMode('snapshot');
   }
 
-  /** The transfer ended. With `index` the peer has installed that snapshot; without, it failed and waits a heartbeat. */
+  /**
+   * Ends snapshot mode. `index` is that of the installed snapshot. Undefined means failure: retry after a heartbeat.
+   */
   snapshotEnded(index: LogIndex | undefined): void {
     if (this.#mode !== 'snapshot') return;
     this.becomeProbe();
@@ -125,7 +129,7 @@ export class Progress {
     else this.#next = Math.max(this.#next, index + 1);
   }
 
-  /** An append with entries up to `lastIndex` went out. */
+  /** Records that an append with entries up to `lastIndex` was sent. */
   sent(lastIndex: LogIndex, bytes: number): void {
     if (this.#mode === 'probe') {
       this.probeSent = true;
@@ -138,7 +142,7 @@ export class Progress {
     this.#inflightBytes += bytes;
   }
 
-  /** The peer has everything up to `index`. True when that was news. */
+  /** Records that the peer has all entries up to `index`. Returns true if the match index advanced. */
   acknowledged(index: LogIndex): boolean {
     this.#freeTo(index);
     if (index <= this.#match) return false;
@@ -148,13 +152,13 @@ export class Progress {
   }
 
   /**
-   * The peer refused an append whose previous index was `rejected`; `hint` is the last index that could match. False
-   * when the refusal is stale: late, duplicated or of an append sent before the last step back.
+   * Handles the rejection of an append whose previous index was `rejected`. `hint` is the last index that could match.
+   * Returns false if the rejection is stale: late, duplicated, or for an append sent before `next` last decreased.
    */
   rejected(rejected: LogIndex, hint: LogIndex): boolean {
     const next = Math.min(rejected, hint + 1);
-    // Everything up to `match` agrees. Who says otherwise said so before, and where messages overtake each other every such
-    // refusal would have the whole window sent anew, and earn more; or it lost its disk, and would be asked as fast as it answers.
+    // The logs match up to `match`, so a rejection below it is ignored. Either it was reordered, and acting on it would
+    // resend the whole window and cause more rejections, or the peer lost its disk, and retries would spin.
     if (next <= this.#match) return false;
     if (this.#mode === 'replicate') {
       this.becomeProbe();

@@ -1,12 +1,12 @@
-/** Majority maths. Pure functions over ids; nothing here knows about terms, messages or time. */
+/** Majority arithmetic: pure functions over member IDs. */
 import type { LogIndex, NodeId } from './types.js';
 
-/** The smallest number of members of which any two sets share one. */
+/** Returns the size of a majority of `voters`. Any two majorities share a member. */
 export function quorumSize(voters: number): number {
   return Math.floor(voters / 2) + 1;
 }
 
-/** The highest index that a quorum of `voters` has reached. A voter without an entry counts as 0. Without voters nothing is ever committed. */
+/** Returns the highest index that a majority of `voters` has reached, or 0 if there are no voters. */
 export function quorumIndex(voters: readonly NodeId[], matchOf: (id: NodeId) => LogIndex): LogIndex {
   let highest = 0;
   for (const id of voters) {
@@ -18,7 +18,7 @@ export function quorumIndex(voters: readonly NodeId[], matchOf: (id: NodeId) => 
 
 export type VoteResult = 'won' | 'lost' | 'pending';
 
-/** Votes are counted per voter, never per message: a map, in which a second answer of the same voter changes nothing. */
+/** Tallies an election. `votes` is keyed by voter, so a duplicate response cannot count twice. */
 export function voteResult(voters: readonly NodeId[], votes: ReadonlyMap<NodeId, boolean>): VoteResult {
   let granted = 0;
   let missing = 0;
@@ -32,7 +32,7 @@ export function voteResult(voters: readonly NodeId[], votes: ReadonlyMap<NodeId,
   return granted + missing >= quorum ? 'pending' : 'lost';
 }
 
-/** Whether a quorum of `voters` satisfies `holds`. */
+/** Returns whether `holds` is true for a majority of `voters`. */
 export function isQuorum(voters: readonly NodeId[], holds: (id: NodeId) => boolean): boolean {
   return voters.filter(holds).length >= quorumSize(voters.length);
 }

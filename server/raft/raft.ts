@@ -1,7 +1,7 @@
 /**
- * The consensus core: a message, a tick or a proposal in, a Ready out. Synchronous and pure: the same state and the
- * same input give the same output, and nothing here knows a disk, a network or a clock. This file holds the term rule
- * and the dispatch by role; see ready.ts for the contract with the driver.
+ * The Raft core: messages, ticks and proposals go in, and a Ready comes out. It is synchronous and deterministic, and
+ * uses no disk, network or clock. This file handles terms and dispatches by role. ready.ts defines the contract with
+ * the node, which drives the core.
  */
 import { assert, assertNever } from '../lib/assert.js';
 import type { Random } from '../lib/random.js';
@@ -42,7 +42,7 @@ export type ProposeResult =
 export type ProposeRefusal =
   | 'notLeader'
   | 'transferring'
-  /** Accepting it would pass uncommittedBytesMax. */
+  /** The proposal would exceed `uncommittedBytesMax`. */
   | 'tooManyUncommitted'
   /** An earlier configuration change is not applied yet, or no entry of this term is committed yet. */
   | 'confChangePending'
@@ -53,7 +53,7 @@ export interface RaftStatus {
   readonly role: Role;
   readonly term: Term;
   readonly vote: NodeId;
-  /** 0n: none known. */
+  /** 0n if no leader is known. */
   readonly leader: NodeId;
   readonly conf: ConfState;
   readonly startIndex: LogIndex;
@@ -75,12 +75,12 @@ export interface ReadyOptions {
 }
 
 type CoreFacts = 'role' | 'term' | 'leader' | 'transferee' | 'conf' | 'commitIndex' | 'appliedIndex' | 'termAt';
-/** For whoever looks often: cheaper than status(). */
+/** The parts of Raft that are cheap to read, for frequent callers that would otherwise use `status()`. */
 export type CoreView = Pick<Raft, CoreFacts>;
 
-/** Tokens of one life of a member: boot * 2^32 + counter, so that no life repeats another's. */
+/** A read token is boot * 2^32 + counter, so that tokens never repeat across restarts. */
 const READ_TOKENS_PER_BOOT = 2 ** 32;
-/** 2^53 / 2^32: beyond it tokens would not be safe integers. */
+/** 2^53 / 2^32. With more boots, read tokens would not be safe integers. */
 const BOOTS_MAX = 2 ** 21;
 
 interface OutstandingHardState {
@@ -92,7 +92,7 @@ export class Raft {
   readonly #core: Core;
   #lastSaveId = 0;
   #readCounter = 0;
-  /** What was last given to the driver to save, and what of it is durable. */
+  /** The hard state last handed to the node for writing; below, the last one known to be durable. */
   #handedHardState: HardState;
   #durableHardState: HardState;
   #outstandingHardStates: OutstandingHardState[] = [];
@@ -126,15 +126,15 @@ export class Raft {
   get conf(): ConfState {
     return this.#core.conf;
   }
-  /** The state machine of this leader holds every change of the members up to now. */
+  /** Leader only: whether the state machine has applied every membership change so far. */
   get isConfKnown(): boolean {
     return this.#core.isConfKnown;
   }
-  /** To whom this leader hands over, and takes no proposals meanwhile; 0: to nobody. */
+  /** The target of the leadership transfer in progress, or 0n. Proposals are rejected during a transfer. */
   get transferee(): NodeId {
     return this.#core.transferee;
   }
-  /** The configuration in force at `index`, which must not lie before the start of the log. */
+  /** Returns the configuration in effect at `index`, which must not precede the start of the log. */
   confAt(index: LogIndex): ConfState {
     return this.#core.membership.at(index);
   }
@@ -144,18 +144,23 @@ export class Raft {
     else tickElection(this.#core);
   }
 
-  /** Starts an election round now, as an expired timeout would. Leaders ignore it, and members that may not lead. */
+  /**
+   * Starts an election now, as if the election timeout had expired. No effect on a leader or a member that may not
+   * lead.
+   */
   campaign(): void {
     if (this.#core.role !== 'leader') campaign(this.#core);
   }
 
-  /** Appends `data` to the leader's log. Accepted means appended, not committed: `id` says what to wait for. */
+  /**
+   * Appends `data` to the leader's log. Success means appended, not committed: `id` identifies the entry to wait for.
+   */
   propose(data: Uint8Array): ProposeResult {
     const refusal = this.#refusal();
     if (refusal !== undefined) return { ok: false, reason: refusal };
     const { uncommittedBytes, config } = this.#core;
     const bytes = entryBytes({ kind: 'normal', term: 0, index: 0, data });
-    // The first one is always taken, however large: otherwise it could never be.
+    // With nothing uncommitted, accept a proposal of any size, or one above the limit could never succeed.
     if (uncommittedBytes > 0 && uncommittedBytes + bytes > config.uncommittedBytesMax) {
       return { ok: false, reason: 'tooManyUncommitted' };
     }
@@ -163,9 +168,9 @@ export class Raft {
   }
 
   /**
-   * What the leader itself has to say: that time has passed, or that a lease has ended. uncommittedBytesMax does not hold
-   * for it. Otherwise users' writes could fill that room for as long as an overload lasts, and no lock of a dead holder
-   * would be free. Whoever calls this has one entry in flight at a time.
+   * Appends one of the leader's own commands: advancing cluster time, or expiring a lease. It is exempt from
+   * `uncommittedBytesMax`. Otherwise client writes could fill that budget throughout an overload, and the locks of dead
+   * holders would never be released. Each caller keeps at most one such entry in flight.
    */
   proposeOwn(data: Uint8Array): ProposeResult {
     const refusal = this.#refusal();
@@ -174,8 +179,8 @@ export class Raft {
   }
 
   /**
-   * Changes one member. Refused until the previous change is applied and an entry of this leader's own term is
-   * committed: without the latter, changes of two leaders can produce disjoint majorities (Ongaro, raft-dev 2015).
+   * Proposes a change of one member. It is rejected until the previous change is applied and an entry of this term is
+   * committed. Without the second rule, changes by two leaders can produce disjoint majorities (Ongaro, raft-dev 2015).
    */
   proposeConfChange(change: ConfChange, data: Uint8Array): ProposeResult {
     const refusal = this.#refusal();
@@ -190,8 +195,8 @@ export class Raft {
   }
 
   /**
-   * Asks for a linearizable read point. Undefined when no leader is known. The token comes back in Ready.reads or
-   * Ready.droppedReads, or never when messages are lost: then forget it and ask again, which gives a new token.
+   * Starts a linearizable read (ReadIndex) and returns its token, or undefined if no leader is known. The token comes
+   * back in Ready.reads or Ready.droppedReads. If a message is lost, it never does: call `forgetRead` and retry.
    */
   requestRead(): number | undefined {
     const core = this.#core;
@@ -212,30 +217,32 @@ export class Raft {
     return token;
   }
 
-  /** Nobody waits for `token` any more. */
+  /**
+   * Abandons a read started with `requestRead`, so that it no longer counts against `pendingReadsMax` on a follower.
+   */
   forgetRead(token: number): void {
     this.#core.forwardedReads.delete(token);
   }
 
   /**
-   * Hands leadership to `to` as soon as its log is complete. Proposals are refused meanwhile, for at most one election
-   * timeout. False when this member does not lead or `to` is this member, a learner or unknown.
+   * Transfers leadership to `to` once its log has caught up. Proposals are rejected meanwhile, for at most one election
+   * timeout. Returns false if this member is not the leader, or if `to` is this member, a learner or unknown.
    */
   transferLeadership(to: NodeId): boolean {
     return this.#core.role === 'leader' && startTransfer(this.#core, to);
   }
 
-  /** The leader gives up: its own disk or process can no longer be relied on. */
+  /** Makes a leader step down, for use when its own disk or process has become unreliable. */
   stepDown(): void {
     if (this.#core.role === 'leader') this.#core.becomeFollower(this.#core.term, NO_NODE);
   }
 
-  /** The driver lost its stream to `peer`. */
+  /** Reports that the node lost its stream to `peer`. */
   reportUnreachable(peer: NodeId): void {
     if (this.#core.role === 'leader') handleUnreachable(this.#core, peer);
   }
 
-  /** A snapshot transfer ended: `index` is what the peer has installed now, undefined when it failed. */
+  /** Reports the end of a snapshot transfer. `index` is that of the installed snapshot, or undefined on failure. */
   reportSnapshot(peer: NodeId, index: LogIndex | undefined): void {
     if (this.#core.role === 'leader') handleSnapshotEnded(this.#core, peer, index);
   }
@@ -252,7 +259,7 @@ export class Raft {
     this.#dispatch(message);
   }
 
-  /** False: ready() has nothing to give before something comes in. A tick alone leaves it so, most of the time. */
+  /** If false, `ready()` has nothing to return until the next input. Most ticks leave it false. */
   get hasNews(): boolean {
     const { log, messages, afterSave, reads, droppedReads, snapshot } = this.#core;
     const waiting = messages.length + afterSave.length + reads.length + droppedReads.length;
@@ -260,21 +267,21 @@ export class Raft {
     return log.hasUnhanded || log.applicableIndex > log.appliedIndex || this.#changedHardState() !== undefined;
   }
 
-  /** A peer has entries that it does not know to be committed, nothing on its way says so, and something could. */
+  /** Whether some peer can be sent a commit index that it needs and that no message in flight carries. */
   get hasCommitNews(): boolean {
     const { id, log, progress } = this.#core;
-    for (const [peer, one] of progress) if (peer !== id && one.isUntold(log.commitIndex)) return true;
+    for (const [peer, one] of progress) if (peer !== id && one.needsCommitUpdate(log.commitIndex)) return true;
     return false;
   }
 
-  /** `peer` waits until `index`, which it had this leader append, is committed: it is told without delay. */
+  /** Requests that `peer`, which forwarded the proposal at `index`, be notified as soon as that entry is committed. */
   awaitCommit(peer: NodeId, index: LogIndex): void {
     awaitCommit(this.#core, peer, index);
   }
 
   /**
-   * Everything that is to be done since the last call; undefined when there is nothing. `newsMayWait`: peers that nobody
-   * waits at need not be told yet what is committed, as long as hasCommitNews is looked after.
+   * Returns the work accumulated since the last call, or undefined if there is none. With `deferCommitUpdates`, peers
+   * that await no commit are not sent the new commit index yet; the caller must then check `hasCommitUpdates` later.
    */
   ready(options: ReadyOptions = { canApply: true }): Ready | undefined {
     const core = this.#core;
@@ -309,7 +316,7 @@ export class Raft {
     return ready;
   }
 
-  /** Everything in Readys up to `saveId` is durable. */
+  /** Reports that every Ready up to `saveId` is durable. */
   saved(saveId: number): void {
     assert(saveId <= this.#lastSaveId, 'saved what was never handed out', { saveId, last: this.#lastSaveId });
     const core = this.#core;
@@ -324,12 +331,12 @@ export class Raft {
     if (core.role === 'candidate' && term === core.term && vote === core.id) handleOwnVoteSaved(core);
   }
 
-  /** The state machine has applied everything up to `index`. */
+  /** Reports that the state machine has applied every entry up to `index`. */
   applied(index: LogIndex): void {
     this.#core.log.appliedTo(index);
   }
 
-  /** Drops the log up to `index`, which must be applied and durable. Returns the point the log now starts after. */
+  /** Compacts the log up to `index`, which must be applied and durable. Returns the new start of the log. */
   trimLog(index: LogIndex): SnapshotMeta {
     const { log, membership } = this.#core;
     const id = log.trimTo(index);
@@ -361,7 +368,7 @@ export class Raft {
     };
   }
 
-  /** For invariants.ts and tests: the term of an entry in memory. */
+  /** Returns the term of an entry, or undefined if it is not in memory. */
   termAt(index: LogIndex): Term | undefined {
     return this.#core.log.termAt(index);
   }
@@ -375,17 +382,20 @@ export class Raft {
     return this.#core.transferee === NO_NODE ? undefined : 'transferring';
   }
 
-  /** The term rule, Raft §5.1, with the exceptions that pre-votes and live leaders need. False: ignore the message. */
+  /**
+   * Handles a message with a higher term (Raft §5.1), with exceptions for pre-votes and live leaders. Returns false if
+   * the message must be ignored.
+   */
   #adoptTerm(message: Message): boolean {
     const core = this.#core;
     switch (message.type) {
       case 'voteRequest':
-        // Thesis §4.2.3: a member that hears its leader does not let anybody raise its term, unless the leader asked.
+        // Thesis §4.2.3: a member with a live leader ignores vote requests, except those of a leadership transfer.
         if (!message.pre && !message.transfer && core.hasLiveLeader) return false;
         if (!message.pre) core.becomeFollower(message.term, NO_NODE);
         return true;
       case 'voteResponse':
-        // A granted pre-vote names the term of the election to come. A refusal names the refuser's: that is real.
+        // A granted pre-vote carries the future term of the election. A rejection carries the voter's actual term.
         if (!(message.pre && message.granted)) core.becomeFollower(message.term, NO_NODE);
         return true;
       case 'appendRequest':
@@ -412,7 +422,7 @@ export class Raft {
     if (message.type === 'voteRequest' && message.pre) {
       core.send({ type: 'voteResponse', from, to, term, pre: true, granted: false });
     } else if (message.type === 'appendRequest' || message.type === 'heartbeat') {
-      // A leader of the past, or one cut off while terms went on here: the higher term deposes it.
+      // The sender is the leader of an old term. Responding with the higher term makes it step down.
       core.send({ type: 'heartbeatResponse', from, to, term, readToken: 0 });
     }
   }

@@ -1,12 +1,12 @@
 /**
- * Linearizable reads without log entries (Thesis §6.4). A round captures the commit index, then asks a quorum "am I
- * still your leader?". Rounds are numbered and a number is never used twice, so an answer to an older round can never
- * confirm a younger one; an answer to a younger round confirms every older one, since it was asked later.
+ * ReadIndex: linearizable reads without log entries (Thesis §6.4). A round records the commit index, then confirms
+ * leadership with a heartbeat quorum. Round numbers are never reused, so a response to an older round cannot confirm a
+ * newer one. A response to a newer round confirms all older rounds, because its heartbeat was sent later.
  */
 import { isQuorum } from './quorum.js';
 import type { LogIndex, NodeId } from './types.js';
 
-/** Who waits: the asking member (this one or a follower) and the token it chose. */
+/** A pending read: the member that requested it (the leader or a follower) and the token that this member chose. */
 export interface ReadRequest {
   readonly from: NodeId;
   readonly token: number;
@@ -24,25 +24,25 @@ interface Round {
 
 export class ReadRounds {
   #lastNumber = 0;
-  /** Ascending by number. */
+  /** Unconfirmed rounds, oldest first. */
   #rounds: Round[] = [];
-  /** The newest round each voter has answered. */
+  /** The newest round that each voter has responded to. */
   #answered = new Map<NodeId, number>();
-  /** Reads that came before this leader committed an entry of its own term; they start a round then. */
-  #early: ReadRequest[] = [];
+  /** Reads held until this leader commits an entry of its own term. */
+  #held: ReadRequest[] = [];
 
-  /** Number of the newest unconfirmed round, 0 when none waits. Heartbeats carry it. */
+  /** The number of the newest unconfirmed round, or 0 if there is none. Heartbeats carry it. */
   get newest(): number {
     return this.#rounds.at(-1)?.number ?? 0;
   }
 
   get waiting(): number {
-    return this.#early.length + this.#rounds.reduce((sum, round) => sum + round.requests.length, 0);
+    return this.#held.length + this.#rounds.reduce((sum, round) => sum + round.requests.length, 0);
   }
 
-  /** A duplicate of a request that waits already adds nothing. */
+  /** Holds a read until `startHeld`. A duplicate of a held read is ignored. */
   hold(request: ReadRequest): void {
-    if (!this.#early.some((held) => isSame(held, request))) this.#early.push(request);
+    if (!this.#held.some((held) => isSame(held, request))) this.#held.push(request);
   }
 
   start(request: ReadRequest, index: LogIndex): void {
@@ -50,12 +50,12 @@ export class ReadRounds {
     this.#rounds.push({ number: this.#lastNumber, index, requests: [request] });
   }
 
-  /** One round for everything that was held back. */
+  /** Starts one round for all held reads. Returns false if there are none. */
   startHeld(index: LogIndex): boolean {
-    if (this.#early.length === 0) return false;
+    if (this.#held.length === 0) return false;
     this.#lastNumber += 1;
-    this.#rounds.push({ number: this.#lastNumber, index, requests: this.#early });
-    this.#early = [];
+    this.#rounds.push({ number: this.#lastNumber, index, requests: this.#held });
+    this.#held = [];
     return true;
   }
 
@@ -63,7 +63,7 @@ export class ReadRounds {
     if (number > (this.#answered.get(from) ?? 0)) this.#answered.set(from, number);
   }
 
-  /** Takes out every round that a quorum of the current voters has answered; `self` counts without asking. */
+  /** Removes and returns the reads of every round that a quorum of `voters` has confirmed. `self` always counts. */
   takeConfirmed(voters: readonly NodeId[], self: NodeId): readonly ConfirmedRead[] {
     const confirmed: ConfirmedRead[] = [];
     for (let round = this.#rounds[0]; round !== undefined; round = this.#rounds[0]) {
@@ -75,10 +75,10 @@ export class ReadRounds {
     return confirmed;
   }
 
-  /** Leadership is over: nothing that waits can be confirmed. Returns the tokens `self` waited for. */
+  /** Discards all pending reads when leadership ends. Returns the tokens of the reads that `self` requested. */
   drop(self: NodeId): readonly number[] {
-    const requests = [...this.#early, ...this.#rounds.flatMap((round) => round.requests)];
-    this.#early = [];
+    const requests = [...this.#held, ...this.#rounds.flatMap((round) => round.requests)];
+    this.#held = [];
     this.#rounds = [];
     this.#answered.clear();
     return requests.filter((request) => request.from === self).map((request) => request.token);

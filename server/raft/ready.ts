@@ -1,26 +1,26 @@
 /**
- * What the core wants done, and in which order. The driver must:
+ * A batch of work that the Raft core hands to the node. The node must:
  *
  * 1. send `messages` at once;
- * 2. write `snapshot`, `entries` and `hardState` in one atomic batch, synced when `mustSync`, saves in order of saveId;
+ * 2. write `snapshot`, `entries` and `hardState` in one atomic batch, in `saveId` order, with fsync if `mustSync`;
  * 3. when that batch is durable, call `saved(saveId)` and only then send `afterSave`;
  * 4. apply `committed` in order and call `applied`. Until then pass `canApply: false`, or the same entries come again.
- *    When a snapshot comes meanwhile, finish them first, then install it;
- * 5. answer `reads` once the applied index has reached theirs; ask again for `droppedReads`, with a new token.
+ *    If a snapshot arrives meanwhile, finish applying them before installing it;
+ * 5. serve each of `reads` once its index is applied, and retry `droppedReads` with a new token.
  *
- * Steps 1, 2 and 4 may run side by side: a leader's appends travel while its own disk writes (Thesis §10.2.1), and it
- * counts itself towards a quorum in step 3 only. `afterSave` holds what promises something durable: granted votes,
- * accepted appends, and a candidate's requests, which say how long its log is.
+ * Steps 1, 2 and 4 may run concurrently: a leader sends appends during its own disk write (Thesis §10.2.1), and
+ * counts itself toward a quorum only in step 3. `afterSave` holds the messages that depend on durable state: votes,
+ * accepted appends, and a candidate's vote requests, which advertise the length of its log.
  */
 import type { Entry, HardState, LogIndex, Message, SnapshotMeta } from './types.js';
 
 export interface Ready {
   readonly saveId: number;
-  /** Present when it changed. A change of `commit` alone needs no sync. */
+  /** Set if the hard state changed. A change of `commit` alone needs no fsync. */
   readonly hardState: HardState | undefined;
-  /** Contiguous; whatever the disk holds at or after the first one is to be replaced. */
+  /** Contiguous entries to write. They replace any stored entries at or after the first one's index. */
   readonly entries: readonly Entry[];
-  /** A staged snapshot to install before `entries`. */
+  /** A staged snapshot to install before writing `entries`. */
   readonly snapshot: SnapshotMeta | undefined;
   readonly mustSync: boolean;
   readonly messages: readonly Message[];
@@ -30,7 +30,7 @@ export interface Ready {
   readonly droppedReads: readonly number[];
 }
 
-/** The read with `token` sees everything up to `index`: answer it when that is applied. */
+/** A confirmed linearizable read. The node may serve it once `index` is applied. */
 export interface ReadState {
   readonly token: number;
   readonly index: LogIndex;

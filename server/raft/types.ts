@@ -1,6 +1,6 @@
 /**
- * The words of the consensus core. Terms and indexes are safe integers, checked at the doors; member ids are 64-bit
- * and therefore bigint. Everything here is plain immutable data.
+ * The data types of the Raft core, all plain and immutable. Terms and indexes are safe integers, which the decoders
+ * check. Member IDs have 64 bits and are therefore bigints.
  */
 export type NodeId = bigint;
 export type Term = number;
@@ -12,9 +12,9 @@ export interface EntryId {
 }
 
 /**
- * `normal` carries a command for the state machine. `noop` is what a new leader appends (Raft §8, Thesis §6.4).
- * `conf` carries the whole configuration that holds from this entry on, effective as soon as it is appended
- * (Thesis §4.1), and in `data` whatever the state machine wants to remember about the change.
+ * A log entry. `normal` carries a state machine command. `noop` is the entry that a new leader appends (Raft §8, Thesis
+ * §6.4). `conf` carries the complete new configuration, which takes effect as soon as it is appended (Thesis §4.1); its
+ * `data` describes the change for the state machine.
  */
 export type Entry = EntryId &
   (
@@ -23,20 +23,20 @@ export type Entry = EntryId &
     | { readonly kind: 'conf'; readonly data: Uint8Array; readonly conf: ConfState }
   );
 
-/** What must survive a crash besides the log. `vote` is 0n when this member has not voted in `term`. */
+/** The state besides the log that must survive a crash. `vote` is 0n if this member has not voted in `term`. */
 export interface HardState {
   readonly term: Term;
   readonly vote: NodeId;
   readonly commit: LogIndex;
 }
 
-/** Members that vote and members that only listen; each list sorted by id, without duplicates, disjoint. */
+/** The cluster configuration: voters and non-voting learners. The lists are disjoint, sorted and free of duplicates. */
 export interface ConfState {
   readonly voters: readonly NodeId[];
   readonly learners: readonly NodeId[];
 }
 
-/** The point a snapshot stands for: the state after `index`, and the configuration in force there. */
+/** Identifies a snapshot: the last entry that it includes, and the configuration in effect at that entry. */
 export interface SnapshotMeta extends EntryId {
   readonly conf: ConfState;
 }
@@ -51,11 +51,11 @@ interface Envelope {
 
 export interface VoteRequest extends Envelope {
   readonly type: 'voteRequest';
-  /** A pre-vote asks "would you vote for me in `term`?" and changes nothing (Thesis §9.6). */
+  /** A pre-vote only checks whether the receiver would vote in `term`, and changes no state (Thesis §9.6). */
   readonly pre: boolean;
   readonly lastIndex: LogIndex;
   readonly lastTerm: Term;
-  /** Set when the leader asked for this election: the receiver must not ignore it for having a live leader. */
+  /** Set for a leadership transfer. The receiver must consider the request even if it has a live leader. */
   readonly transfer: boolean;
 }
 
@@ -74,9 +74,9 @@ export interface AppendRequest extends Envelope {
 }
 
 /**
- * Accepted: `index` is the last index known to match the leader's log, and it is durable here.
- * Rejected: `index` is the request's prevIndex; `hintIndex`/`hintTerm` name the last entry here that could match, so
- * that a leader skips a whole conflicting term at a time (Raft §5.3).
+ * If accepted, `index` is the last index known to match the leader's log, and it is durable on the sender. If rejected,
+ * `index` is the request's `prevIndex`, and `hintIndex` and `hintTerm` identify the sender's last entry that could
+ * match, so that the leader can skip a whole conflicting term (Raft §5.3).
  */
 export interface AppendResponse extends Envelope {
   readonly type: 'appendResponse';
@@ -89,7 +89,7 @@ export interface AppendResponse extends Envelope {
 export interface Heartbeat extends Envelope {
   readonly type: 'heartbeat';
   readonly commit: LogIndex;
-  /** The newest read round waiting for confirmation, 0 when none. */
+  /** The newest unconfirmed ReadIndex round, or 0 if there is none. */
   readonly readToken: number;
 }
 
@@ -99,8 +99,8 @@ export interface HeartbeatResponse extends Envelope {
 }
 
 /**
- * Leaving the core, it tells the driver to stream a snapshot to `to` (`meta` is then the oldest point that would do).
- * Entering the core, it says that a complete, verified, durable snapshot from `from` waits to be installed.
+ * As output of the core, it instructs the node to stream a snapshot to `to`; `meta` is the oldest acceptable position.
+ * As input, it reports that a complete, verified and durable snapshot from `from` is ready to install.
  */
 export interface InstallSnapshot extends Envelope {
   readonly type: 'installSnapshot';

@@ -82,7 +82,9 @@ export class Certificates {
       checkServerIdentity(host, presented) {
         const problem =
           revocationProblem(() => presented, revoked) ?? nameProblem(new X509Certificate(presented.raw), settings);
-        return identityProblem(host, presented) ?? (problem === undefined ? undefined : new CertificateRefusal(problem));
+        return (
+          identityProblem(host, presented) ?? (problem === undefined ? undefined : new CertificateRefusal(problem))
+        );
       },
     };
   }

@@ -138,7 +138,9 @@ describe('JSON web tokens', () => {
     const stranger = join(folder, 'stranger');
     const { privateKey: other } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     await writeFile(stranger, other.export({ type: 'pkcs8', format: 'pem' }));
-    await expect(jwtTokens({ ...partsOf('ES256'), privateKey: stranger })).rejects.toThrow('does not match the public key');
+    await expect(jwtTokens({ ...partsOf('ES256'), privateKey: stranger })).rejects.toThrow(
+      'does not match the public key',
+    );
     await expect(jwtTokens({ ...partsOf('RS256'), publicKey: missing })).rejects.toThrow(missing);
     await expect(jwtTokens({ ...partsOf('RS256'), publicKey, privateKey })).rejects.toThrow(String(publicKey));
   });

@@ -126,7 +126,9 @@ describe('new files', () => {
     await put(one);
     const certificates = watched(cert, key);
     await put(authority.issue('old', { fromDays: -9, toDays: -1 }));
-    expect(said).toEqual([expect.stringMatching(/the previous ones stay in use: .*cert: has expired: it was valid until /)]);
+    expect(said).toEqual([
+      expect.stringMatching(/the previous ones stay in use: .*cert: has expired: it was valid until /),
+    ]);
     await put(authority.issue('early', { fromDays: 1, toDays: 300 }));
     expect(said[1]).toMatch(/the previous ones stay in use: .*cert: is not valid yet: it is valid from /);
     expect([nameIn(certificates), said.length]).toEqual(['CN=one', 2]);
@@ -199,7 +201,9 @@ it('a certificate ends with its authority', async () => {
 it('a certificate that is not valid yet is told of at the start', () => {
   const early = authority.issue('next', { fromDays: 1, toDays: 300 });
   watched(early.certFile, early.keyFile);
-  expect(said).toEqual([expect.stringContaining(`is not valid yet: TLS connections will be rejected: ${early.certFile}`)]);
+  expect(said).toEqual([
+    expect.stringContaining(`is not valid yet: TLS connections will be rejected: ${early.certFile}`),
+  ]);
 });
 
 describe('a certificate that a member makes for itself', () => {
