@@ -14,7 +14,7 @@ export interface Admission {
 }
 
 /** Undefined: it may be made. */
-export function refusalOf(call: Admission, signal: AbortSignal | undefined): QuorateError | undefined {
+export function admissionError(call: Admission, signal: AbortSignal | undefined): QuorateError | undefined {
   if (call.isClosing) return new QuorateError('CLOSED');
   if (signal?.aborted === true) return canceled(signal);
   if (call.requestBytes > call.requestBytesMax) {

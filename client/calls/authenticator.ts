@@ -58,42 +58,42 @@ export class Authenticator implements Tokens {
   async #fetch(): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
       const member = this.#rotation.current;
-      const result = await this.#ask(member);
+      const result = await this.#authenticate(member);
       if (typeof result === 'string') {
         this.#metadata = { token: result };
         return;
       }
-      if (result.isOfMember) this.#rotation.failed(member, result.detail);
+      if (result.shouldFailOver) this.#rotation.failed(member, result.detail);
       // A cluster without authentication takes everybody.
       if (result.code === 'AUTH_NOT_ENABLED') return;
-      if (!result.isOfMember && !this.#isComplete) {
+      if (!result.shouldFailOver && !this.#isComplete) {
         // To the members, what is missing is a wrong password.
         throw new QuorateError('INVALID_ARGUMENT', { detail: 'auth must have the texts user and password', member });
       }
       if (!result.retryable || attempt >= ATTEMPTS_MAX) {
-        const detail = result.isOfMember ? this.#rotation.troubles : result.detail;
+        const detail = result.shouldFailOver ? this.#rotation.troubles : result.detail;
         throw new QuorateError(result.code, { outcome: 'notApplied', detail, member });
       }
     }
   }
 
-  #ask(member: string): Promise<string | Fault> {
+  #authenticate(member: string): Promise<string | Fault> {
     const { user: name, password } = this.#credentials;
     return new Promise((resolve) => {
       const body = AuthenticateRequest.encode({ name, password }).finish();
-      this.#connectionTo(member).unary(METHOD, body, { timeoutMs: ATTEMPT_MS }, (status, answer) => {
-        if (status.name === 'OK' && answer !== undefined) resolve(tokenIn(answer));
+      this.#connectionTo(member).unary(METHOD, body, { timeoutMs: ATTEMPT_MS }, (status, response) => {
+        if (status.name === 'OK' && response !== undefined) resolve(tokenIn(response));
         else resolve(faultOf(status));
       });
     });
   }
 }
 
-function tokenIn(answer: Uint8Array): string | Fault {
+function tokenIn(response: Uint8Array): string | Fault {
   try {
-    return decoded(AuthenticateResponse, answer).token;
+    return decoded(AuthenticateResponse, response).token;
   } catch (error) {
     if (!(error instanceof MalformedMessage)) throw error;
-    return { code: 'UNRECOGNIZED', detail: error.message, end: 'refused', retryable: true, isOfMember: true };
+    return { code: 'UNRECOGNIZED', detail: error.message, end: 'refused', retryable: true, shouldFailOver: true };
   }
 }

@@ -14,7 +14,7 @@ export interface Fault {
   readonly end: AttemptEnd;
   readonly retryable: boolean;
   /** Another member may do better than this one. */
-  readonly isOfMember: boolean;
+  readonly shouldFailOver: boolean;
 }
 
 /** etcd's texts that say more than their status. None of these requests had any effect, but for those of doubt. */
@@ -77,7 +77,7 @@ const statuses: Readonly<Partial<Record<StatusName, ErrorCode>>> = {
 };
 
 /** Another member may answer; so may the same one in a moment. */
-const ofMember: ReadonlySet<ErrorCode> = new Set([
+const failoverCodes: ReadonlySet<ErrorCode> = new Set([
   'UNAVAILABLE',
   'DEADLINE_EXCEEDED',
   'STOPPED',
@@ -90,18 +90,18 @@ const TOO_LARGE = /^grpc: received message larger than max/;
 
 export function faultOf(status: CallStatus): Fault {
   if (!status.wasSent)
-    return { code: 'UNAVAILABLE', detail: status.text, end: 'notSent', retryable: true, isOfMember: true };
+    return { code: 'UNAVAILABLE', detail: status.text, end: 'notSent', retryable: true, shouldFailOver: true };
   const named = knownCode(status.quorateCode ?? '') ?? codeOfText(status.text);
   const code = named ?? statuses[status.name] ?? 'UNRECOGNIZED';
   const { outcome, retryable } = errorCodes[code];
   // A text of etcd alone: its leader may have changed after the write was proposed.
-  const isDoubtful = outcome === 'unknown' || (status.quorateCode === undefined && code === 'LEADER_CHANGED');
+  const isUnknown = outcome === 'unknown' || (status.quorateCode === undefined && code === 'LEADER_CHANGED');
   return {
     code,
     detail: status.quorateDetail ?? (named === undefined ? `${status.name}: ${status.text}` : ''),
-    end: outcome === 'applied' ? 'provedApplied' : isDoubtful ? 'lost' : 'refused',
+    end: outcome === 'applied' ? 'provedApplied' : isUnknown ? 'lost' : 'refused',
     retryable: retryable || code === 'DEADLINE_EXCEEDED',
-    isOfMember: ofMember.has(code),
+    shouldFailOver: failoverCodes.has(code),
   };
 }
 

@@ -19,7 +19,7 @@ export interface Writes {
 
 export interface Caller {
   /** Rejects with QuorateError only. */
-  call<Answer>(request: Request<Answer>, options: CallOptions): Promise<Answer>;
+  call<Result>(request: Request<Result>, options: CallOptions): Promise<Result>;
   readonly writes: Writes;
   /** Takes no more calls, and ends when those that were made have ended, or `timeoutMs` later. Never rejects. */
   close(timeoutMs: number): Promise<void>;

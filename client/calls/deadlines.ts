@@ -34,10 +34,10 @@ export class Deadlines<Entry extends WheelEntry> {
     this.#timer?.cancel();
     this.#armedFor = this.#wheel.nextAt;
     if (this.#armedFor === Infinity) return;
-    this.#timer = this.#clock.setTimer(() => this.#look(), Math.max(0, this.#armedFor - this.#clock.now()));
+    this.#timer = this.#clock.setTimer(() => this.#expire(), Math.max(0, this.#armedFor - this.#clock.now()));
   }
 
-  #look(): void {
+  #expire(): void {
     this.#armedFor = Infinity;
     for (const entry of this.#wheel.takeExpired(this.#clock.now())) this.#onExpired(entry);
     if (this.#wheel.nextAt < this.#armedFor) this.#arm();

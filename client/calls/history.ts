@@ -25,9 +25,9 @@ export function historyWarning({ revision, seenRevision }: HistoryChange): strin
 }
 
 /** Something that goes on from where the cluster had got. */
-export interface Follower {
+export interface HistoryReader {
   /** Up to where it was told everything. */
-  readonly told: number;
+  readonly deliveredRevision: number;
   /** The history is another one, which stands at `revision`. */
   beginAnew(revision: Revision): void;
 }
@@ -46,9 +46,9 @@ export class History {
   #newest: (() => Promise<Revision>) | undefined;
   #clusterId: bigint | undefined;
   #isOther = false;
-  #isDoubted = false;
+  #isVerifying = false;
   /** Those whose member has not got as far as they have. */
-  #ahead: Follower[] = [];
+  #ahead: HistoryReader[] = [];
 
   constructor(options: HistoryOptions) {
     this.#options = options;
@@ -60,7 +60,7 @@ export class History {
 
   /** The highest revision that reads may count on. Undefined: none does, until the cluster was asked. */
   get seen(): number | undefined {
-    return this.#isDoubted ? undefined : this.#options.stats.seenRevision;
+    return this.#isVerifying ? undefined : this.#options.stats.seenRevision;
   }
 
   /** The members belong to another cluster than before, and followers are still to be told where its history stands. */
@@ -75,24 +75,24 @@ export class History {
   }
 
   /** A member says which cluster it belongs to. */
-  isOf(clusterId: bigint): void {
+  observeClusterId(clusterId: bigint): void {
     const isOther = this.#clusterId !== undefined && this.#clusterId !== clusterId;
     this.#clusterId = clusterId;
     if (!isOther) return;
     this.#isOther = true;
-    this.doubt();
+    this.verify();
   }
 
   /** Something that was seen is not there. `ahead`: what a member cannot tell the rest of. */
-  doubt(ahead?: Follower): void {
+  verify(ahead?: HistoryReader): void {
     if (this.#newest === undefined) return;
     if (ahead !== undefined) this.#ahead.push(ahead);
-    if (this.#isDoubted) return;
-    this.#isDoubted = true;
-    void this.#settle(this.#newest);
+    if (this.#isVerifying) return;
+    this.#isVerifying = true;
+    void this.#compareRevisions(this.#newest);
   }
 
-  async #settle(newest: () => Promise<Revision>): Promise<void> {
+  async #compareRevisions(newest: () => Promise<Revision>): Promise<void> {
     const { clock, random } = this.#options;
     for (let failures = 1; ; failures += 1) {
       const { seenRevision } = this.#options.stats;
@@ -100,27 +100,27 @@ export class History {
       try {
         const revision = await newest();
         if (this.#isOther || revision < seenRevision) {
-          this.#certain();
+          this.#endVerification();
           return this.#replaced(revision, seenRevision);
         }
         // These come from before a change that was noticed long ago.
-        for (const follower of this.#ahead.splice(0, count)) {
-          if (follower.told > revision) follower.beginAnew(revision);
+        for (const reader of this.#ahead.splice(0, count)) {
+          if (reader.deliveredRevision > revision) reader.beginAnew(revision);
         }
-        if (this.#ahead.length === 0) return this.#certain();
+        if (this.#ahead.length === 0) return this.#endVerification();
         // The answer is older than what the others were told: the cluster is asked once more.
         continue;
       } catch (error) {
         // The client is closed, or may not read.
-        if (!isQuorateError(error) || !error.retryable) return this.#certain();
+        if (!isQuorateError(error) || !error.retryable) return this.#endVerification();
       }
       await new Promise<void>((resolve) => void clock.setTimer(resolve, backoffMs(failures, random)));
     }
   }
 
-  #certain(): void {
+  #endVerification(): void {
     this.#ahead = [];
-    this.#isDoubted = false;
+    this.#isVerifying = false;
   }
 
   #replaced(revision: Revision, seenRevision: number): void {

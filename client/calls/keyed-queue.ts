@@ -9,7 +9,7 @@ export class Turns {
   readonly #clock: Clock;
   readonly #waitingMax: number;
   /** By the name of the work that runs: how to begin each that waits for it. */
-  readonly #lines = new Map<string, Set<() => void>>();
+  readonly #queues = new Map<string, Set<() => void>>();
   #waiting = 0;
 
   /** `waitingMax`: how many may wait, for all names together. */
@@ -19,10 +19,10 @@ export class Turns {
   }
 
   /** Runs `work` in its turn. Rejects with DEADLINE_EXCEEDED or CANCELED when the turn does not come in time. */
-  async run<Result>(name: string, work: () => Promise<Result>, patience: CallOptions): Promise<Result> {
-    const line = this.#lines.get(name);
-    if (line === undefined) this.#lines.set(name, new Set());
-    else await this.#wait(name, line, patience);
+  async run<Result>(name: string, work: () => Promise<Result>, options: CallOptions): Promise<Result> {
+    const queue = this.#queues.get(name);
+    if (queue === undefined) this.#queues.set(name, new Set());
+    else await this.#wait(name, queue, options);
     try {
       return await work();
     } finally {
@@ -30,20 +30,20 @@ export class Turns {
     }
   }
 
-  async #wait(name: string, line: Set<() => void>, patience: CallOptions): Promise<void> {
+  async #wait(name: string, queue: Set<() => void>, options: CallOptions): Promise<void> {
     if (this.#waiting >= this.#waitingMax) {
       throw new QuorateError('TOO_MANY_WAITING', {
         detail: `at most ${this.#waitingMax} wait for their turn at a time`,
       });
     }
     const { promise, resolve: begin } = createDeferred<void>();
-    line.add(begin);
+    queue.add(begin);
     this.#waiting += 1;
     try {
-      await within(this.#clock, patience, promise, 'while it waited for its turn');
+      await within(this.#clock, options, promise, 'while it waited for its turn');
     } catch (error) {
       // The turn may have come in the same moment: then it is the next one's.
-      if (!line.delete(begin)) this.#next(name);
+      if (!queue.delete(begin)) this.#next(name);
       throw error;
     } finally {
       this.#waiting -= 1;
@@ -51,13 +51,13 @@ export class Turns {
   }
 
   #next(name: string): void {
-    const line = this.#lines.get(name);
-    const [begin] = line ?? [];
+    const queue = this.#queues.get(name);
+    const [begin] = queue ?? [];
     if (begin === undefined) {
-      this.#lines.delete(name);
+      this.#queues.delete(name);
       return;
     }
-    line?.delete(begin);
+    queue?.delete(begin);
     begin();
   }
 }

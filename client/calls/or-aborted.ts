@@ -11,12 +11,12 @@ export function orAborted<T>(
   if (signal === undefined) return work;
   return new Promise((resolve, reject) => {
     // Heard in any case, also where the signal turns out to be none.
-    const heard = work.then(resolve, reject);
+    const settled = work.then(resolve, reject);
     const forget = onAbort(signal, () => {
       void abandon?.();
       reject(canceled(signal));
     });
-    void heard.finally(forget);
+    void settled.finally(forget);
   });
 }
 

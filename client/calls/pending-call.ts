@@ -10,18 +10,18 @@ import {
   framedLengthMax,
   type FramedRequest,
   linearizableFreshness,
-  namesSeen,
+  isSessionFreshness,
   requestFields,
 } from '../wire/client-frames.js';
 import type { CallTrace, Request } from '../wire/request.js';
 import type { Decode } from './caller.js';
 
-const NOTHING = Buffer.alloc(0);
+const EMPTY = Buffer.alloc(0);
 
 export class PendingCall extends LedgerEntry implements FramedRequest {
   readonly isWrite: boolean;
-  override readonly isPatient: boolean;
-  override readonly isInNoHurry: boolean;
+  override readonly isLongPoll: boolean;
+  override readonly isLowPriority: boolean;
   readonly frameBytesMax: number;
   readonly decode: Decode;
   freshness: Buffer | undefined;
@@ -34,7 +34,7 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
   member: string | undefined;
   /** Tells whoever sends it that nobody waits for it any more, and what can be said of the outcome then. */
   giveUp: () => Outcome = () => this.outcome;
-  readonly #resolve: (answer: unknown) => void;
+  readonly #resolve: (response: unknown) => void;
   readonly #reject: (error: QuorateError) => void;
   readonly #trace: CallTrace | undefined;
   #forgetSignal: (() => void) | undefined;
@@ -42,14 +42,14 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
   constructor(
     request: Request<unknown>,
     freshness: Buffer | undefined,
-    resolve: (answer: unknown) => void,
+    resolve: (response: unknown) => void,
     reject: (error: QuorateError) => void,
     field = requestFields[request.kind],
   ) {
     super();
     this.isWrite = request.isWrite;
-    this.isPatient = request.kind === 'grantAwait';
-    this.isInNoHurry = request.isInNoHurry === true;
+    this.isLongPoll = request.kind === 'grantAwait';
+    this.isLowPriority = request.isLowPriority === true;
     this.body = request.body;
     this.decode = request.decode;
     this.field = field;
@@ -64,19 +64,19 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
   override becomeVoid(): void {
     super.becomeVoid();
     this.field = requestFields.void;
-    this.body = NOTHING;
+    this.body = EMPTY;
   }
 
   /** What the client has seen counts no more: the whole cluster is asked. */
   forgetSeen(): void {
-    if (namesSeen(this.freshness)) this.freshness = linearizableFreshness;
+    if (isSessionFreshness(this.freshness)) this.freshness = linearizableFreshness;
   }
 
   /**
    * It is about to be sent. A void takes as long as it takes: the time of the caller is over, and a void that the member
    * gave up for it could never settle what it is there to settle.
    */
-  isSentTo(member: string, now: number): void {
+  markSent(member: string, now: number): void {
     this.member = member;
     const leftMs = Math.max(1, Math.ceil(this.deadlineAt - now));
     // Longer than the wire can say: this client alone ends it.
@@ -89,13 +89,13 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
   }
 
   /** `revision`: the one that the answer shows; 0: it shows none. */
-  resolve(answer: unknown, revision: Revision): void {
+  resolve(response: unknown, revision: Revision): void {
     this.#unwatch();
     if (this.#trace !== undefined) {
       if (revision > 0) this.#trace.revision = revision;
       this.#note(this.#trace, this.isWrite ? 'applied' : 'notApplied');
     }
-    this.#resolve(answer);
+    this.#resolve(response);
   }
 
   reject(code: ErrorCode, detail: string, cause?: unknown): void {

@@ -9,10 +9,10 @@ export class PendingWrites<Call extends { readonly isWrite: boolean; readonly ou
   readonly #pending = new Map<Call, number>();
   readonly #waiting: { readonly last: number; readonly resolve: () => void }[] = [];
   #begun = 0;
-  #doubts = 0;
+  #unknownOutcomes = 0;
 
   get doubts(): number {
-    return this.#doubts;
+    return this.#unknownOutcomes;
   }
 
   settled(): Promise<void> | undefined {
@@ -33,7 +33,7 @@ export class PendingWrites<Call extends { readonly isWrite: boolean; readonly ou
   }
 
   rejected(call: Call): void {
-    if (call.isWrite && call.outcome !== 'notApplied') this.#doubts += 1;
+    if (call.isWrite && call.outcome !== 'notApplied') this.#unknownOutcomes += 1;
     this.answered(call);
   }
 }

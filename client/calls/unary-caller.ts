@@ -16,7 +16,7 @@ import type { CallStatus, Connection, Metadata } from '../transport/transport.js
 import { AnswerReader } from '../wire/answer-reader.js';
 import { MalformedMessage } from '../wire/byte-reader.js';
 import type { Request, RequestKind } from '../wire/request.js';
-import { refusalOf } from './admission.js';
+import { admissionError } from './admission.js';
 import { faultOf } from './call-faults.js';
 import type { Caller, CallerEvent, CallerStats, CallOptions } from './caller.js';
 import { Deadlines } from './deadlines.js';
@@ -79,7 +79,7 @@ class UnaryCall extends PendingCall {
   constructor(
     method: string,
     request: Request<unknown>,
-    resolve: (answer: unknown) => void,
+    resolve: (response: unknown) => void,
     reject: (error: QuorateError) => void,
   ) {
     super(request, undefined, resolve, reject);
@@ -105,14 +105,14 @@ export class UnaryCaller implements Caller {
     this.#deadlines = new Deadlines(options.clock, (call) => this.#expire(call));
   }
 
-  call<Answer>(request: Request<Answer>, { signal, timeout = this.#options.timeoutMs }: CallOptions): Promise<Answer> {
+  call<Result>(request: Request<Result>, { signal, timeout = this.#options.timeoutMs }: CallOptions): Promise<Result> {
     const admission = {
       isClosing: this.#isClosing,
       waiting: this.#calls.size,
       requestBytes: request.body.length,
       requestBytesMax: Infinity,
     };
-    const refusal = refusalOf(admission, signal);
+    const refusal = admissionError(admission, signal);
     if (refusal !== undefined) return Promise.reject(refusal);
     const method = methods[request.kind];
     if (method === undefined) {
@@ -121,7 +121,7 @@ export class UnaryCaller implements Caller {
     }
     this.#budget.deposit();
     return new Promise((resolve, reject) => {
-      const call = new UnaryCall(method, request, resolve as (answer: unknown) => void, reject);
+      const call = new UnaryCall(method, request, resolve as (response: unknown) => void, reject);
       call.deadlineAt = deadlineAfter(this.#clock.now(), timeout);
       if (signal !== undefined) call.watch(signal, () => this.#giveUp(call, 'CANCELED', '', signal.reason));
       this.#calls.add(call);
@@ -161,21 +161,21 @@ export class UnaryCaller implements Caller {
     const { traceparent } = call;
     const metadata = traceparent === undefined ? tokens.metadata() : { ...tokens.metadata(), traceparent };
     const options = { timeoutMs: Math.min(attemptMs, 2 ** 31), metadata };
-    const cancel = connectionTo(member).unary(call.method, call.body, options, (status, answer) => {
+    const cancel = connectionTo(member).unary(call.method, call.body, options, (status, response) => {
       if (call.cancel !== cancel) return;
       call.cancel = undefined;
       if (call.isOver) return;
-      if (status.name === 'OK' && answer !== undefined)
-        this.#answered(call, member, new AnswerReader(answer, namespaceLength));
+      if (status.name === 'OK' && response !== undefined)
+        this.#answered(call, member, new AnswerReader(response, namespaceLength));
       else this.#failed(call, member, status);
     });
     call.cancel = cancel;
   }
 
   #answered(call: UnaryCall, member: string, reader: AnswerReader): void {
-    let answer: unknown;
+    let response: unknown;
     try {
-      answer = call.decode(reader);
+      response = call.decode(reader);
     } catch (error) {
       if (!(error instanceof MalformedMessage)) throw error;
       call.outcome = 'applied';
@@ -183,9 +183,9 @@ export class UnaryCaller implements Caller {
     }
     this.#options.history.saw(reader.revision);
     this.#options.rotation.answered(member);
-    this.#over(call);
+    this.#finish(call);
     this.writes.answered(call);
-    call.resolve(answer, reader.revision);
+    call.resolve(response, reader.revision);
   }
 
   #failed(call: UnaryCall, member: string, status: CallStatus): void {
@@ -199,7 +199,7 @@ export class UnaryCaller implements Caller {
     call.outcome = outcomeAfter(call.outcome, fault.end);
     if (fault.end === 'notSent') call.attempts -= 1;
     call.failures += 1;
-    if (fault.isOfMember) this.#options.rotation.failed(member, fault.detail);
+    if (fault.shouldFailOver) this.#options.rotation.failed(member, fault.detail);
     if (fault.code === 'INVALID_AUTH_TOKEN' && this.#mayRetry(call)) return this.#retryWithNewToken(call);
     const pauseMs = backoffMs(call.failures, this.#options.random);
     const isInTime = this.#clock.now() + pauseMs < call.deadlineAt;
@@ -240,12 +240,12 @@ export class UnaryCaller implements Caller {
   }
 
   #reject(call: UnaryCall, code: ErrorCode, detail: string, cause?: unknown): void {
-    this.#over(call);
+    this.#finish(call);
     this.writes.rejected(call);
     call.reject(code, detail, cause);
   }
 
-  #over(call: UnaryCall): void {
+  #finish(call: UnaryCall): void {
     call.isOver = true;
     call.timer?.cancel();
     this.#deadlines.remove(call);

@@ -3,7 +3,7 @@ import type { ErrorCode } from './error-code.js';
 import { isQuorateError, type QuorateError } from './quorate-error.js';
 
 /** The cluster could not be asked, or nobody knows whether it was. */
-const AWAY: ReadonlySet<ErrorCode> = new Set([
+const UNAVAILABLE_CODES: ReadonlySet<ErrorCode> = new Set([
   'DEADLINE_EXCEEDED',
   'UNAVAILABLE',
   'SESSION_EXPIRED',
@@ -18,5 +18,5 @@ const AWAY: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 export function isAway(error: unknown): error is QuorateError {
-  return isQuorateError(error) && AWAY.has(error.code);
+  return isQuorateError(error) && UNAVAILABLE_CODES.has(error.code);
 }

@@ -13,18 +13,18 @@ export interface ToldMembers {
 }
 
 export class MemberRotation {
-  readonly #named: readonly string[];
-  readonly #told: ToldMembers;
+  readonly #configured: readonly string[];
+  readonly #discovered: ToldMembers;
   #current: string;
   /** Why each member failed since one answered last. */
   readonly #reasons = new Map<string, string>();
 
   /** Begins anywhere, so that the clients of a cluster spread. */
-  constructor(named: readonly string[], random: Random, told: ToldMembers = { addresses: [] }) {
-    const first = named[random.below(Math.max(1, named.length))];
+  constructor(configured: readonly string[], random: Random, discovered: ToldMembers = { addresses: [] }) {
+    const first = configured[random.below(Math.max(1, configured.length))];
     assert(first !== undefined, 'there is a member to turn to');
-    this.#named = named;
-    this.#told = told;
+    this.#configured = configured;
+    this.#discovered = discovered;
     this.#current = first;
   }
 
@@ -34,8 +34,8 @@ export class MemberRotation {
 
   /** Those that were named to this client, and then, while none of these can be reached, those that it was told of. */
   get addresses(): readonly string[] {
-    const others = this.#isCutOff ? this.#told.addresses.filter((address) => !this.#named.includes(address)) : [];
-    return [...this.#named, ...others];
+    const others = this.#isCutOff ? this.#discovered.addresses.filter((address) => !this.#configured.includes(address)) : [];
+    return [...this.#configured, ...others];
   }
 
   /** What became of each member since one answered last, for people. */
@@ -47,7 +47,7 @@ export class MemberRotation {
 
   answered(address: string): void {
     this.#reasons.clear();
-    this.#told.refuge = this.#named.includes(address) ? undefined : address;
+    this.#discovered.refuge = this.#configured.includes(address) ? undefined : address;
   }
 
   /** `address` did not do its job. Many calls that fail at the same member move on by one, not by many. */
@@ -61,8 +61,8 @@ export class MemberRotation {
   /** Somebody said where the leader is. Undefined when that is none of the members that this client turns to. */
   prefer(hints: readonly (string | undefined)[]): string | undefined {
     // Whoever was named a proxy or a public address may not reach members where they reach each other.
-    const isNamed = this.#named.includes(this.current);
-    const found = (isNamed ? this.#named : this.#told.addresses).find((address) => hints.includes(address));
+    const isConfigured = this.#configured.includes(this.current);
+    const found = (isConfigured ? this.#configured : this.#discovered.addresses).find((address) => hints.includes(address));
     this.#current = found ?? this.current;
     return found;
   }
@@ -71,10 +71,10 @@ export class MemberRotation {
   learn(addresses: readonly (string | undefined)[]): void {
     // Behind a proxy all members may tell the same one.
     const known = new Set(addresses.filter((address) => address !== undefined));
-    if (known.size > 0) this.#told.addresses = [...known];
+    if (known.size > 0) this.#discovered.addresses = [...known];
   }
 
   get #isCutOff(): boolean {
-    return !this.#named.includes(this.#current) || this.#named.every((address) => this.#reasons.has(address));
+    return !this.#configured.includes(this.#current) || this.#configured.every((address) => this.#reasons.has(address));
   }
 }

@@ -10,7 +10,7 @@ export class MemberTime {
   #ahead: number | undefined;
 
   /** Heard at `now`; takes the place of what any member said before. 0: the member does not tell its time. */
-  heard(wallTime: number, now: number): void {
+  update(wallTime: number, now: number): void {
     if (wallTime > 0) this.#ahead = wallTime - now;
   }
 

@@ -25,9 +25,9 @@ export abstract class LedgerEntry extends WheelEntry {
   /** The bytes that it takes in a frame, at most. */
   abstract readonly frameBytesMax: number;
   /** It is answered when something happens, and that may take as long as it likes. */
-  readonly isPatient: boolean = false;
+  readonly isLongPoll: boolean = false;
   /** Patient ones that let others go first, and leave them a place. */
-  readonly isInNoHurry: boolean = false;
+  readonly isLowPriority: boolean = false;
   /** Of a write that has been sent. */
   sequence = 0;
   /** Of the last time that it was sent. */
@@ -78,12 +78,12 @@ export class SessionLedger<Entry extends LedgerEntry> {
   readonly #freshWrites = new Queue<Entry>();
   readonly #freshReads = new Queue<Entry>();
   /** By sequence number. */
-  readonly #writesAgain: Entry[] = [];
-  readonly #readsAgain = new Queue<Entry>();
+  readonly #writeRetries: Entry[] = [];
+  readonly #readRetries = new Queue<Entry>();
   /** Fresh or again. They take at most half of what may be in flight, or nothing else would get through. */
-  readonly #patientReads = new Queue<Entry>();
+  readonly #longPolls = new Queue<Entry>();
   /** Those in no hurry. They take at most a quarter. */
-  readonly #idleReads = new Queue<Entry>();
+  readonly #lowPriorityPolls = new Queue<Entry>();
   /** By number. A write that became a void stands here under both. */
   readonly #inFlight = new Map<number, Entry>();
   /** Writes that the state machine has not spoken about, by sequence number modulo the window. */
@@ -93,7 +93,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
   #number = 0;
   #cancels: number[] = [];
   #refusals = 0;
-  #heldUntil = 0;
+  #backoffUntil = 0;
   /** How many at most stand in the queues though they are over. */
   #abandoned = 0;
 
@@ -112,21 +112,21 @@ export class SessionLedger<Entry extends LedgerEntry> {
   }
 
   /** Whether something was sent that is to be answered soon. */
-  get isAnswerDue(): boolean {
-    for (const { isPatient } of this.#inFlight.values()) if (!isPatient) return true;
+  get isReplyDue(): boolean {
+    for (const { isLongPoll } of this.#inFlight.values()) if (!isLongPoll) return true;
     return false;
   }
 
   /** What waits to be sent, whatever for. */
   get waitingCount(): number {
     const reads =
-      this.#freshReads.length + this.#readsAgain.length + this.#patientReads.length + this.#idleReads.length;
-    return this.#freshWrites.length + this.#writesAgain.length + reads;
+      this.#freshReads.length + this.#readRetries.length + this.#longPolls.length + this.#lowPriorityPolls.length;
+    return this.#freshWrites.length + this.#writeRetries.length + reads;
   }
 
   /** What was refused is not sent again before. */
-  get heldUntil(): number {
-    return this.#heldUntil;
+  get backoffUntil(): number {
+    return this.#backoffUntil;
   }
 
   /** A session has begun: nothing of it has been sent. */
@@ -139,13 +139,13 @@ export class SessionLedger<Entry extends LedgerEntry> {
   /** The same session goes on, on another stream. */
   resume({ requestsInFlight }: Pick<SessionLimits, 'requestsInFlight'>): void {
     this.#requestsInFlightMax = Math.max(1, requestsInFlight);
-    this.#heldUntil = 0;
+    this.#backoffUntil = 0;
     this.#cancels = [];
   }
 
   submit(entry: Entry): void {
     if (entry.isWrite) this.#freshWrites.push(entry);
-    else if (entry.isPatient) this.#patientQueueOf(entry).push(entry);
+    else if (entry.isLongPoll) this.#longPollQueueOf(entry).push(entry);
     else this.#freshReads.push(entry);
   }
 
@@ -163,7 +163,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
       taken.push(entry);
     };
     const hasRoom = (): boolean => bytes < bytesMax && this.#inFlight.size < this.#requestsInFlightMax;
-    if (now >= this.#heldUntil) this.#takeAgain(hasRoom, send);
+    if (now >= this.#backoffUntil) this.#takeRetries(hasRoom, send);
     while (hasRoom() && this.#mayBeginWrite()) {
       const entry = this.#freshWrites.shift() as Entry;
       entry.sequence = this.#window.assign();
@@ -175,7 +175,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
       if (entry === undefined) break;
       if (entry.place !== 'over') send(entry);
     }
-    this.#takePatient(hasRoom, send);
+    this.#takeLongPolls(hasRoom, send);
     return taken;
   }
 
@@ -188,12 +188,12 @@ export class SessionLedger<Entry extends LedgerEntry> {
   }
 
   /** Whatever is not over, but for voids that nobody waits for. */
-  everything(): readonly Entry[] {
+  pendingEntries(): readonly Entry[] {
     const again = [
-      ...this.#writesAgain,
-      ...this.#readsAgain.toArray(),
-      ...this.#patientReads.toArray(),
-      ...this.#idleReads.toArray(),
+      ...this.#writeRetries,
+      ...this.#readRetries.toArray(),
+      ...this.#longPolls.toArray(),
+      ...this.#lowPriorityPolls.toArray(),
     ];
     const all = [...this.#inFlight.values(), ...again, ...this.#freshWrites.toArray(), ...this.#freshReads.toArray()];
     return [...new Set(all)].filter(
@@ -212,7 +212,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
     const entry = this.#inFlight.get(number);
     if (entry === undefined) return undefined;
     this.#refusals = 0;
-    this.#over(entry, true);
+    this.#finish(entry, true);
     return entry;
   }
 
@@ -228,16 +228,16 @@ export class SessionLedger<Entry extends LedgerEntry> {
       this.#inFlight.set(number, entry);
       return { verdict: 'expired' };
     }
-    const isDoubt = refusal.outcome === 'unknown';
-    const end = isDoubt ? 'lost' : refusal.outcome === 'applied' ? 'provedApplied' : 'refused';
+    const isUnknown = refusal.outcome === 'unknown';
+    const end = isUnknown ? 'lost' : refusal.outcome === 'applied' ? 'provedApplied' : 'refused';
     const before = entry.outcome;
     entry.outcome = outcomeAfter(before, end);
-    if (refusal.outcome !== 'applied' && (refusal.retryable || isDoubt)) {
-      if (refusal.code !== 'SEQUENCE_GAP' || this.#window.mayFollow(entry.sequence)) this.#hold(now);
-      this.#sendAgain(entry);
+    if (refusal.outcome !== 'applied' && (refusal.retryable || isUnknown)) {
+      if (refusal.code !== 'SEQUENCE_GAP' || this.#window.mayFollow(entry.sequence)) this.#backOff(now);
+      this.#retryWrite(entry);
       return { verdict: 'again' };
     }
-    return { verdict: this.#refusedForGood(entry, refusal), entry };
+    return { verdict: this.#refusedPermanently(entry, refusal), entry };
   }
 
   /** The stream broke: what was sent on it and not answered may have happened or not. */
@@ -248,9 +248,9 @@ export class SessionLedger<Entry extends LedgerEntry> {
       if (entry.place !== 'inFlight') continue;
       if (entry.isWrite) {
         entry.outcome = outcomeAfter(entry.outcome, 'lost');
-        this.#sendAgain(entry);
+        this.#retryWrite(entry);
       } else {
-        this.#readAgain(entry);
+        this.#retryRead(entry);
       }
     }
   }
@@ -258,7 +258,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
   /** The session is over. Returns the writes that nobody will ever speak about; unsent ones go on in the next session. */
   expired(): readonly Entry[] {
     this.streamLost();
-    const writes = this.#writesAgain.splice(0);
+    const writes = this.#writeRetries.splice(0);
     const unsent = writes.filter((entry) => entry.outcome === 'notApplied' && !entry.isVoid);
     for (const entry of unsent) {
       entry.sequence = 0;
@@ -286,8 +286,8 @@ export class SessionLedger<Entry extends LedgerEntry> {
     }
     if (entry.place === 'inFlight') entry.outcome = outcomeAfter(entry.outcome, 'lost');
     if (entry.outcome === 'notApplied') {
-      this.#removeAgain(entry);
-      this.#over(entry, false);
+      this.#removeRetry(entry);
+      this.#finish(entry, false);
       return 'notApplied';
     }
     if (!entry.isVoid) this.#replace(entry);
@@ -295,37 +295,37 @@ export class SessionLedger<Entry extends LedgerEntry> {
   }
 
   #sweep(): void {
-    for (const queue of [this.#freshWrites, this.#freshReads, this.#readsAgain, this.#patientReads, this.#idleReads]) {
+    for (const queue of [this.#freshWrites, this.#freshReads, this.#readRetries, this.#longPolls, this.#lowPriorityPolls]) {
       queue.unshift(queue.drain().filter(({ place }) => place !== 'over'));
     }
     this.#abandoned = 0;
   }
 
-  #takeAgain(hasRoom: () => boolean, send: (entry: Entry) => void): void {
+  #takeRetries(hasRoom: () => boolean, send: (entry: Entry) => void): void {
     let count = 0;
-    for (const entry of this.#writesAgain) {
+    for (const entry of this.#writeRetries) {
       if (!hasRoom() || !this.#maySend(entry)) break;
       send(entry);
       count += 1;
     }
-    this.#writesAgain.splice(0, count);
+    this.#writeRetries.splice(0, count);
     while (hasRoom()) {
-      const entry = this.#readsAgain.shift();
+      const entry = this.#readRetries.shift();
       if (entry === undefined) break;
       if (entry.place !== 'over') send(entry);
     }
   }
 
-  #takePatient(hasRoom: () => boolean, send: (entry: Entry) => void): void {
-    if (this.#patientReads.length + this.#idleReads.length === 0) return;
+  #takeLongPolls(hasRoom: () => boolean, send: (entry: Entry) => void): void {
+    if (this.#longPolls.length + this.#lowPriorityPolls.length === 0) return;
     let inFlight = 0;
-    let idleInFlight = 0;
-    for (const { isPatient, isInNoHurry } of this.#inFlight.values()) {
-      if (isInNoHurry) idleInFlight += 1;
-      else if (isPatient) inFlight += 1;
+    let lowPriorityInFlight = 0;
+    for (const { isLongPoll, isLowPriority } of this.#inFlight.values()) {
+      if (isLowPriority) lowPriorityInFlight += 1;
+      else if (isLongPoll) inFlight += 1;
     }
-    this.#takeFrom(this.#patientReads, Math.ceil(this.#requestsInFlightMax / 2) - inFlight, hasRoom, send);
-    this.#takeFrom(this.#idleReads, Math.ceil(this.#requestsInFlightMax / 4) - idleInFlight, hasRoom, send);
+    this.#takeFrom(this.#longPolls, Math.ceil(this.#requestsInFlightMax / 2) - inFlight, hasRoom, send);
+    this.#takeFrom(this.#lowPriorityPolls, Math.ceil(this.#requestsInFlightMax / 4) - lowPriorityInFlight, hasRoom, send);
   }
 
   #takeFrom(queue: Queue<Entry>, room: number, hasRoom: () => boolean, send: (entry: Entry) => void): void {
@@ -338,14 +338,14 @@ export class SessionLedger<Entry extends LedgerEntry> {
     }
   }
 
-  #patientQueueOf({ isInNoHurry }: Entry): Queue<Entry> {
-    return isInNoHurry ? this.#idleReads : this.#patientReads;
+  #longPollQueueOf({ isLowPriority }: Entry): Queue<Entry> {
+    return isLowPriority ? this.#lowPriorityPolls : this.#longPolls;
   }
 
-  #readAgain(entry: Entry): void {
+  #retryRead(entry: Entry): void {
     entry.place = 'again';
-    if (entry.isPatient) this.#patientQueueOf(entry).push(entry);
-    else this.#readsAgain.push(entry);
+    if (entry.isLongPoll) this.#longPollQueueOf(entry).push(entry);
+    else this.#readRetries.push(entry);
   }
 
   /** A member takes writes in order: the one before is over, or was sent since this one was last refused. */
@@ -359,7 +359,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
     for (let entry = this.#freshWrites.peek(); entry?.place === 'over'; entry = this.#freshWrites.peek()) {
       this.#freshWrites.shift();
     }
-    if (this.#freshWrites.length === 0 || this.#writesAgain.length > 0 || this.#window.isFull) return false;
+    if (this.#freshWrites.length === 0 || this.#writeRetries.length > 0 || this.#window.isFull) return false;
     const { next } = this.#window;
     return this.#window.mayFollow(next) || this.#open[(next - 1) % this.#open.length]?.place === 'inFlight';
   }
@@ -369,47 +369,47 @@ export class SessionLedger<Entry extends LedgerEntry> {
       entry.place = 'over';
       return 'rejected';
     }
-    this.#hold(now);
-    this.#readAgain(entry);
+    this.#backOff(now);
+    this.#retryRead(entry);
     return 'again';
   }
 
   /** It will not fare better. What the caller may be told depends on what became of earlier attempts. */
-  #refusedForGood(entry: Entry, refusal: Refusal): Verdict {
+  #refusedPermanently(entry: Entry, refusal: Refusal): Verdict {
     if (entry.isVoid) {
       // Answered with what the write itself was answered: the state machine has spoken. Anything else proves nothing.
       const isProof = refusal.outcome === 'applied' || refusal.code === entry.refusal?.code;
       if (isProof && refusal.outcome === 'notApplied') entry.outcome = 'notApplied';
-      this.#over(entry, false);
+      this.#finish(entry, false);
       return entry.refusal === undefined ? 'ignored' : 'rejected';
     }
     if (entry.outcome === 'unknown') {
       // An earlier attempt may still come into the log: a void finds out.
       entry.refusal = refusal;
       entry.becomeVoid();
-      this.#sendAgain(entry);
+      this.#retryWrite(entry);
       return 'again';
     }
-    this.#over(entry, refusal.outcome === 'applied');
+    this.#finish(entry, refusal.outcome === 'applied');
     return 'rejected';
   }
 
-  #hold(now: number): void {
-    if (now < this.#heldUntil) return;
+  #backOff(now: number): void {
+    if (now < this.#backoffUntil) return;
     this.#refusals += 1;
-    this.#heldUntil = now + backoffMs(this.#refusals, this.#random);
+    this.#backoffUntil = now + backoffMs(this.#refusals, this.#random);
   }
 
-  #sendAgain(entry: Entry): void {
+  #retryWrite(entry: Entry): void {
     entry.place = 'again';
-    let place = this.#writesAgain.length;
-    while (place > 0 && (this.#writesAgain[place - 1] as Entry).sequence > entry.sequence) place -= 1;
-    this.#writesAgain.splice(place, 0, entry);
+    let place = this.#writeRetries.length;
+    while (place > 0 && (this.#writeRetries[place - 1] as Entry).sequence > entry.sequence) place -= 1;
+    this.#writeRetries.splice(place, 0, entry);
   }
 
-  #removeAgain(entry: Entry): void {
-    const place = this.#writesAgain.indexOf(entry);
-    if (place !== -1) this.#writesAgain.splice(place, 1);
+  #removeRetry(entry: Entry): void {
+    const place = this.#writeRetries.indexOf(entry);
+    if (place !== -1) this.#writeRetries.splice(place, 1);
   }
 
   #replace(entry: Entry): void {
@@ -418,10 +418,10 @@ export class SessionLedger<Entry extends LedgerEntry> {
       entry.replacedNumber = entry.number;
       entry.number = 0;
     } else {
-      this.#removeAgain(entry);
+      this.#removeRetry(entry);
     }
     entry.becomeVoid();
-    this.#sendAgain(entry);
+    this.#retryWrite(entry);
   }
 
   #cancel(number: number, isWatched = false): void {
@@ -429,8 +429,8 @@ export class SessionLedger<Entry extends LedgerEntry> {
     if (!isWatched) this.#inFlight.delete(number);
   }
 
-  #over(entry: Entry, isApplied: boolean): void {
-    if (entry.place === 'again') this.#removeAgain(entry);
+  #finish(entry: Entry, isApplied: boolean): void {
+    if (entry.place === 'again') this.#removeRetry(entry);
     entry.place = 'over';
     this.#inFlight.delete(entry.number);
     if (entry.replacedNumber > 0) this.#inFlight.delete(entry.replacedNumber);

@@ -7,17 +7,17 @@ import type { Random } from '../lib/random.js';
 import type { ToldMembers } from './member-rotation.js';
 
 export class StreamRotation {
-  readonly #named: readonly string[];
-  readonly #told: Pick<ToldMembers, 'refuge'>;
-  #place: number;
+  readonly #configured: readonly string[];
+  readonly #discovered: Pick<ToldMembers, 'refuge'>;
+  #index: number;
   #current: string;
 
   /** Begins anywhere, so that the clients of a cluster spread. */
-  constructor(named: readonly string[], random: Random, told: Pick<ToldMembers, 'refuge'> = {}) {
-    this.#named = named;
-    this.#told = told;
-    this.#place = random.below(Math.max(1, named.length));
-    this.#current = this.#atPlace();
+  constructor(configured: readonly string[], random: Random, discovered: Pick<ToldMembers, 'refuge'> = {}) {
+    this.#configured = configured;
+    this.#discovered = discovered;
+    this.#index = random.below(Math.max(1, configured.length));
+    this.#current = this.#atIndex();
   }
 
   get current(): string {
@@ -27,17 +27,17 @@ export class StreamRotation {
   /** `address` did not do its job. */
   failed(address: string): void {
     if (address !== this.#current) return;
-    const { refuge } = this.#told;
+    const { refuge } = this.#discovered;
     if (refuge !== undefined && refuge !== address) {
       this.#current = refuge;
       return;
     }
-    this.#place = (this.#place + 1) % this.#named.length;
-    this.#current = this.#atPlace();
+    this.#index = (this.#index + 1) % this.#configured.length;
+    this.#current = this.#atIndex();
   }
 
-  #atPlace(): string {
-    const address = this.#named[this.#place];
+  #atIndex(): string {
+    const address = this.#configured[this.#index];
     assert(address !== undefined, 'there is a member to turn to');
     return address;
   }

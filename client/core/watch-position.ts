@@ -15,7 +15,7 @@ export class WatchPosition {
   }
 
   /** Up to where the cluster has told everything. 0: nothing was told yet. */
-  get told(): number {
+  get deliveredRevision(): number {
     return this.#isKnown && this.#next !== undefined ? this.#next - 1 : 0;
   }
 
@@ -32,12 +32,12 @@ export class WatchPosition {
   }
 
   /** Whether an event of `revision` is news. All events of one revision come together, so they are news together. */
-  isNews(revision: number): boolean {
+  isNew(revision: number): boolean {
     return revision >= (this.#next ?? 0);
   }
 
   /** Everything up to and with `revision` has been told. */
-  toldUpTo(revision: number): void {
+  advanceTo(revision: number): void {
     if (revision < (this.#next ?? 0)) return;
     this.#next = revision + 1;
     this.#isKnown = true;

@@ -31,15 +31,15 @@ export function createWarningLogger(): Logger {
   return { ...silentLogger, warn, error: warn };
 }
 
-const told = new WeakMap<Logger, Set<string>>();
+const warned = new WeakMap<Logger, Set<string>>();
 /** Of texts that are made of what a program says: more than that are no advice any more. */
-const TOLD_MAX = 100;
+const DISTINCT_WARNINGS_MAX = 100;
 
 /** A warning of how a program is written, which would else come with each of its calls. */
 export function warnOnce(logger: Logger, message: string): void {
-  const before = told.get(logger) ?? new Set();
-  told.set(logger, before);
-  if (before.has(message) || before.size >= TOLD_MAX) return;
+  const before = warned.get(logger) ?? new Set();
+  warned.set(logger, before);
+  if (before.has(message) || before.size >= DISTINCT_WARNINGS_MAX) return;
   before.add(message);
   logger.warn(message);
 }

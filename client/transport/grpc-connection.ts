@@ -11,7 +11,7 @@ const identity = (bytes: Uint8Array): Buffer =>
   Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 const asReceived = (bytes: Buffer): Buffer => bytes;
 const ignore = (): void => undefined;
-const NOTHING = Buffer.alloc(0);
+const EMPTY = Buffer.alloc(0);
 /** Has no effect on any server. */
 const HARMLESS_METHOD = '/grpc.health.v1.Health/Check';
 
@@ -38,10 +38,10 @@ export class GrpcConnection implements Connection {
     let leaveCall: (() => void) | undefined;
     let isCanceled = false;
     let isOver = false;
-    const end: UnaryDone = (status, answer) => {
+    const end: UnaryDone = (status, response) => {
       if (isOver) return;
       isOver = true;
-      done(status, answer);
+      done(status, response);
     };
     this.#whenReady(deadline, (failure) => {
       if (isCanceled) return;
@@ -103,9 +103,9 @@ export class GrpcConnection implements Connection {
       request,
       grpcMetadata(metadata),
       { deadline },
-      (error, answer) => {
+      (error, response) => {
         if (error !== null) done(channel.statusOf(error, true), undefined);
-        else done({ name: 'OK', text: '', wasSent: true }, answer);
+        else done({ name: 'OK', text: '', wasSent: true }, response);
       },
     );
     this.#calls.add(call);
@@ -115,7 +115,7 @@ export class GrpcConnection implements Connection {
   /** Calls back with what stands in the way, or with nothing once the channel stands. Never before it has returned. */
   #whenReady(deadline: number, callback: (failure: CallStatus | undefined) => void): void {
     let channel: GrpcChannel | undefined;
-    const look = (isLate: boolean): void => {
+    const check = (isLate: boolean): void => {
       if (this.#isClosed) return callback(notSent('UNAVAILABLE', 'the connection is closed'));
       channel ??= this.#usableChannel();
       if (channel.closeReason !== undefined) return callback(notSent('UNAVAILABLE', channel.closeReason));
@@ -123,14 +123,14 @@ export class GrpcConnection implements Connection {
       if (state === connectivityState.READY) return callback(undefined);
       if (state === connectivityState.TRANSIENT_FAILURE) return this.#explainFailure(channel, deadline, callback);
       if (isLate) return callback(notSent('DEADLINE_EXCEEDED', 'no connection in time'));
-      channel.client.getChannel().watchConnectivityState(state, deadline, (error) => look(error !== undefined));
+      channel.client.getChannel().watchConnectivityState(state, deadline, (error) => check(error !== undefined));
     };
-    queueMicrotask(() => look(false));
+    queueMicrotask(() => check(false));
   }
 
   /** A channel without a connection ends every call at once, and its status alone tells the reason. */
   #explainFailure(channel: GrpcChannel, deadline: number, callback: (failure: CallStatus) => void): void {
-    channel.client.makeUnaryRequest(HARMLESS_METHOD, identity, asReceived, NOTHING, { deadline }, (error) => {
+    channel.client.makeUnaryRequest(HARMLESS_METHOD, identity, asReceived, EMPTY, { deadline }, (error) => {
       callback(notSent('UNAVAILABLE', error === null ? 'no connection' : channel.statusOf(error, false).text));
     });
   }

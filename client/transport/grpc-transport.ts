@@ -45,9 +45,9 @@ export class GrpcTransport implements Transport {
   }
 
   connect(address: string): Connection {
-    const means: ChannelCredentials =
+    const channelCredentials: ChannelCredentials =
       this.#tls === undefined ? credentials.createInsecure() : new TlsCredentials(this.#tls, address);
     const options = { 'grpc.default_authority': address, ...this.#options };
-    return new GrpcConnection({ address, proxy: this.#proxy, credentials: means, options, clock: systemClock });
+    return new GrpcConnection({ address, proxy: this.#proxy, credentials: channelCredentials, options, clock: systemClock });
   }
 }

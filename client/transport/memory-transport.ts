@@ -17,47 +17,47 @@ const NOT_THERE: CallStatus = { name: 'UNAVAILABLE', text: 'the connection is cl
 const ignore = (): void => undefined;
 
 export class MemoryTransport implements Transport {
-  readonly #doors: ReadonlyMap<string, MemberDoor>;
+  readonly #members: ReadonlyMap<string, MemberDoor>;
 
   /** By address: any host:port, as long as each has its own. */
-  constructor(doors: ReadonlyMap<string, MemberDoor>) {
-    this.#doors = doors;
+  constructor(members: ReadonlyMap<string, MemberDoor>) {
+    this.#members = members;
   }
 
   connect(address: string): Connection {
-    return new MemoryConnection(this.#doors.get(address));
+    return new MemoryConnection(this.#members.get(address));
   }
 }
 
 class MemoryConnection implements Connection {
-  readonly #door: MemberDoor | undefined;
+  readonly #transport: MemberDoor | undefined;
   /** What ends each call that is under way. */
   readonly #open = new Set<() => void>();
   #isClosed = false;
 
-  constructor(door: MemberDoor | undefined) {
-    this.#door = door;
+  constructor(transport: MemberDoor | undefined) {
+    this.#transport = transport;
   }
 
   unary(method: string, request: Uint8Array, options: UnaryOptions, done: UnaryDone): () => void {
-    if (this.#door === undefined || this.#isClosed) {
+    if (this.#transport === undefined || this.#isClosed) {
       queueMicrotask(() => done(NOT_THERE, undefined));
       return ignore;
     }
-    const cancel = this.#door.unary(method, request, options, (status, answer) => {
+    const cancel = this.#transport.unary(method, request, options, (status, response) => {
       this.#open.delete(cancel);
-      done(status, answer);
+      done(status, response);
     });
     this.#open.add(cancel);
     return cancel;
   }
 
   stream(method: string, metadata: Metadata, handler: StreamHandler): Stream {
-    if (this.#door === undefined || this.#isClosed) {
+    if (this.#transport === undefined || this.#isClosed) {
       queueMicrotask(() => handler.onEnd(NOT_THERE));
       return { send: ignore, pause: ignore, resume: ignore, cancel: ignore };
     }
-    const stream = this.#door.stream(method, metadata, {
+    const stream = this.#transport.stream(method, metadata, {
       onMessage: (bytes) => handler.onMessage(bytes),
       onEnd: (status) => {
         this.#open.delete(cancel);

@@ -43,7 +43,7 @@ export interface UnaryOptions {
 }
 
 /** Called once, never before the call has returned. With status OK there is an answer. */
-export type UnaryDone = (status: CallStatus, answer: Uint8Array | undefined) => void;
+export type UnaryDone = (status: CallStatus, response: Uint8Array | undefined) => void;
 
 export interface StreamHandler {
   /** The bytes belong to the receiver. Never before the call that opened the stream has returned. */

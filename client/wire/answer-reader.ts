@@ -3,7 +3,7 @@ import { leaseIdFrom, type Revision } from '../core/ids.js';
 import { ByteReader } from './byte-reader.js';
 import { KeyValue } from './key-value.js';
 
-const NOTHING: Uint8Array = new Uint8Array(0);
+const EMPTY: Uint8Array = new Uint8Array(0);
 
 export class AnswerReader extends ByteReader {
   /** Of the last header that was read; 0: none was. */
@@ -29,8 +29,8 @@ export class AnswerReader extends ByteReader {
 
   keyValue(): KeyValue {
     const outer = this.enter();
-    let key = NOTHING;
-    let value = NOTHING;
+    let key = EMPTY;
+    let value = EMPTY;
     let createRevision = 0;
     let modRevision = 0;
     let version = 0;

@@ -181,7 +181,7 @@ export const serializableFreshness: Buffer = Buffer.from([4 * 8 + 2, 0]);
 const SESSION_TAG = 3 * 8 + 2;
 
 /** Whether the answer must not be older than something that the client has seen. */
-export function namesSeen(freshness: Buffer | undefined): boolean {
+export function isSessionFreshness(freshness: Buffer | undefined): boolean {
   return freshness?.[0] === SESSION_TAG;
 }
 

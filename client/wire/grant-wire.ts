@@ -42,22 +42,22 @@ export interface Place {
   readonly holder: string;
 }
 
-export function grantAcquire(wish: Wish): Request<Place> {
+export function grantAcquire(fields: Wish): Request<Place> {
   // Written out: spreads cost V8 more than all else that is done for a lock.
   const message: GrantAcquireRequest = {
-    attempt: wish.attempt,
-    names: [...wish.names],
+    attempt: fields.attempt,
+    names: [...fields.names],
     owner: '',
-    lease: leaseIdNumber(wish.lease),
-    mode: wish.mode === 'shared' ? GrantMode.SHARED : GrantMode.EXCLUSIVE,
-    weight: wish.weight,
-    capacity: wish.capacity,
-    priority: wish.priority,
-    lockDelayMs: wish.lockDelayMs,
-    metadata: wish.metadata,
-    value: wish.value,
-    noWait: !wish.mayWait,
-    tokens: wish.tokens,
+    lease: leaseIdNumber(fields.lease),
+    mode: fields.mode === 'shared' ? GrantMode.SHARED : GrantMode.EXCLUSIVE,
+    weight: fields.weight,
+    capacity: fields.capacity,
+    priority: fields.priority,
+    lockDelayMs: fields.lockDelayMs,
+    metadata: fields.metadata,
+    value: fields.value,
+    noWait: !fields.mayWait,
+    tokens: fields.tokens,
   };
   return {
     kind: 'grantAcquire',
@@ -72,7 +72,7 @@ export function grantAcquire(wish: Wish): Request<Place> {
   };
 }
 
-export interface Standing extends Omit<Place, 'place'> {
+export interface AwaitResponse extends Omit<Place, 'place'> {
   /** It is held, and somebody waits for it. */
   readonly isWanted: boolean;
 }
@@ -83,18 +83,18 @@ export function grantAwait(
   name: Buffer,
   change: number,
   until: 'granted' | 'wanted' | 'lost',
-): Request<Standing> {
+): Request<AwaitResponse> {
   const untils = { untilLost: until === 'lost', untilWanted: until === 'wanted' };
   const message = { attempt, name, change: BigInt(change), ...untils };
   return {
     kind: 'grantAwait',
-    isInNoHurry: until === 'lost',
+    isLowPriority: until === 'lost',
     isWrite: false,
     consistency: undefined,
     body: bufferOf(GrantAwaitRequest.encode(message).finish()),
     decode(reader) {
-      const answer = decoded(GrantAwaitResponse, restOf(reader));
-      const { header, token, slots, change: at, wanted: isWanted, holder } = answer;
+      const response = decoded(GrantAwaitResponse, restOf(reader));
+      const { header, token, slots, change: at, wanted: isWanted, holder } = response;
       // What the holder before has written is below: reads of the new one must show it.
       reader.revision = Number(header?.revision ?? 0n) as Revision;
       return { token: Number(token), slots, change: Number(at), isWanted, holder };

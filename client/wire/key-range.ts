@@ -7,7 +7,7 @@ export type KeyRange = Bytes | { readonly prefix: Bytes } | { readonly start: By
 
 /** On the wire this end means "to the very last key", and this key "from the very first". */
 const BOUNDLESS = Buffer.from([0]);
-const NOTHING = Buffer.alloc(0);
+const EMPTY = Buffer.alloc(0);
 
 /** The namespace of a client: what all its keys begin with. Undefined: none. */
 export type Namespace = Buffer | undefined;
@@ -31,14 +31,14 @@ export function boundsOf(
   namespace: Namespace,
   range: KeyRange,
 ): { readonly key: Uint8Array; readonly rangeEnd: Uint8Array } {
-  const within = (bytes: Bytes): Buffer => Buffer.concat([namespace ?? NOTHING, bufferFrom(bytes)]);
-  if (typeof range === 'string' || range instanceof Uint8Array) return { key: within(range), rangeEnd: NOTHING };
+  const within = (bytes: Bytes): Buffer => Buffer.concat([namespace ?? EMPTY, bufferFrom(bytes)]);
+  if (typeof range === 'string' || range instanceof Uint8Array) return { key: within(range), rangeEnd: EMPTY };
   if ('prefix' in range) {
     const prefix = within(range.prefix);
     return { key: prefix.length === 0 ? BOUNDLESS : prefix, rangeEnd: endOfPrefix(prefix) };
   }
   const key = within(range.start);
-  const rangeEnd = range.end === undefined ? endOfPrefix(namespace ?? NOTHING) : within(range.end);
+  const rangeEnd = range.end === undefined ? endOfPrefix(namespace ?? EMPTY) : within(range.end);
   return { key: key.length === 0 ? BOUNDLESS : key, rangeEnd };
 }
 

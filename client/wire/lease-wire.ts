@@ -16,7 +16,7 @@ import type { Namespace } from './key-range.js';
 import { readPut } from './kv-answers.js';
 import type { Request } from './request.js';
 
-const NOTHING = Buffer.alloc(0);
+const EMPTY = Buffer.alloc(0);
 
 export interface Granted {
   readonly id: LeaseId;
@@ -83,7 +83,7 @@ export function leaseTimeToLive(namespace: Namespace, id: LeaseId, wantsKeys: bo
 }
 
 /** Keys of others may hang on the same lease. */
-function keysIn(namespace: Namespace = NOTHING, keys: readonly Uint8Array[]): readonly Uint8Array[] {
+function keysIn(namespace: Namespace = EMPTY, keys: readonly Uint8Array[]): readonly Uint8Array[] {
   const { length } = namespace;
   return keys.filter((key) => namespace.equals(key.subarray(0, length))).map((key) => copyOf(key, length, key.length));
 }
@@ -100,7 +100,7 @@ export interface Renewed {
   readonly clusterId: string;
 }
 
-export function keepAliveAnswer(bytes: Uint8Array): Renewed {
+export function readKeepAliveResponse(bytes: Uint8Array): Renewed {
   const { ID, TTL, header } = LeaseKeepAliveResponse.decode(bytes);
   return { id: leaseIdFrom(ID), ttlMs: Math.max(0, Number(TTL)) * 1_000, clusterId: clusterIdIn(header) };
 }

@@ -41,7 +41,7 @@ export interface CallTrace {
   outcome: Outcome;
 }
 
-export interface Request<Answer> {
+export interface Request<Result> {
   readonly kind: RequestKind;
   /** It may change something: sent twice without care, it may happen twice. */
   readonly isWrite: boolean;
@@ -50,9 +50,9 @@ export interface Request<Answer> {
   /** The message of etcd's API. Nobody writes there again. */
   readonly body: Buffer;
   /** Reads the answer's message, which fills the reader to its end. Throws MalformedMessage. */
-  readonly decode: (reader: AnswerReader) => Answer;
+  readonly decode: (reader: AnswerReader) => Result;
   /** Others go first: its answer is news of a rare event, for which nothing stands still. */
-  readonly isInNoHurry?: boolean;
+  readonly isLowPriority?: boolean;
   /** The span that it belongs to, as in W3C Trace Context: told to the member. */
   readonly traceparent?: string | undefined;
   readonly trace?: CallTrace | undefined;

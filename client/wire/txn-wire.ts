@@ -188,7 +188,7 @@ export function readTxn(reader: AnswerReader, success: readonly TxnOp[], failure
   const results = places.map(({ at, end }, place) => {
     reader.at = at;
     reader.end = end;
-    return readOpAnswer(reader, ops[place] as TxnOp, revision);
+    return readOpResponse(reader, ops[place] as TxnOp, revision);
   });
   reader.at = whole;
   reader.end = whole;
@@ -210,15 +210,15 @@ export function readGuardedTxn(
   reader.end = place.end;
   if (reader.tag() !== 34) throw new MalformedMessage('an operation was answered as if it were another');
   reader.enter();
-  const answer = readTxn(reader, success, failure);
+  const response = readTxn(reader, success, failure);
   reader.at = whole;
   reader.end = whole;
   reader.revision = revision;
-  return { ...answer, revision };
+  return { ...response, revision };
 }
 
 /** Its own header has the revision that the store has inside the transaction: that of the whole when it writes. */
-function readOpAnswer(reader: AnswerReader, op: TxnOp, revision: Revision): unknown {
+function readOpResponse(reader: AnswerReader, op: TxnOp, revision: Revision): unknown {
   const tag = reader.tag();
   const outer = reader.enter();
   reader.revision = revision;

@@ -53,7 +53,7 @@ export function watchCancelMessage(watchId: bigint): Uint8Array {
   return WatchRequest.encode({ requestUnion: { $case: 'cancelRequest', value: { watchId } } }).finish();
 }
 
-export interface WatchAnswer {
+export interface DecodedWatchResponse {
   /** Chosen by the member. */
   readonly watchId: bigint;
   /** As of when. */
@@ -68,7 +68,7 @@ export interface WatchAnswer {
   readonly events: readonly WatchEvent[];
 }
 
-export function readWatchAnswer(bytes: Uint8Array, namespaceLength: number): WatchAnswer {
+export function readWatchAnswer(bytes: Uint8Array, namespaceLength: number): DecodedWatchResponse {
   const reader = new AnswerReader(bytes, namespaceLength);
   const events: WatchEvent[] = [];
   let watchId = 0n;

@@ -14,7 +14,7 @@ import { drawHarm } from './honesty/harm.js';
 import { HolderProcess } from './honesty/holder-process.js';
 import { judgeRound, LATE_TURNS_MAX, type Verdict } from './honesty/judge.js';
 import { LeaseWitness } from './honesty/lease-witness.js';
-import { mulberry } from './mulberry.js';
+import { seededRandom } from '../../server/lib/random.js';
 import { firstSeed, runs } from '../harness/seed.js';
 
 const TRIALS = runs({ always: 64, exploring: 512 });
@@ -35,7 +35,7 @@ async function rounds(endpoint: string, witness: LeaseWitness, number: number): 
   try {
     for (let round = 0; round < ROUNDS; round += 1) {
       const place = round * HOLDERS + number;
-      const harm = drawHarm(place, TTL_MS, mulberry(SEED * 1_000_003 + place));
+      const harm = drawHarm(place, TTL_MS, seededRandom(SEED * 1_000_003 + place).below);
       const told = await holder.round(harm, LEASES, TTL_MS);
       const judged = judgeRound(told, (lease) => ({
         renewedAt: holder.renewedAt(lease),

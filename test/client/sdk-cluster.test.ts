@@ -1,7 +1,7 @@
 /** The real client on real members, on a virtual clock: what it promises while leaders die and connections break. */
 import { describe, expect, it } from 'vitest';
 import { type Client, cmp, isQuorateError, put, type QuorateError, type WatchBatch } from '../../client/index.js';
-import { mulberry } from './mulberry.js';
+import { seededRandom } from '../../server/lib/random.js';
 import { SdkCluster } from './sdk-cluster.js';
 
 /** Nothing here waits for real time, but a busy machine may take its own. */
@@ -29,7 +29,7 @@ async function killTheLeader(cluster: SdkCluster): Promise<void> {
 describe('exactly once', patient, () => {
   it.each([1, 2, 3])('puts on hot keys, while leaders die and connections break (seed %i)', async (seed) => {
     const { cluster, client } = await started(seed);
-    const below = mulberry(seed);
+    const below = seededRandom(seed).below;
     breakThings(cluster, below, 40);
     const keys = ['k0', 'k1', 'k2'];
     const sure = new Map(keys.map((key) => [key, 0]));
@@ -73,7 +73,7 @@ describe('exactly once', patient, () => {
 
   it('moves between accounts: what one loses another gets, and nothing twice', async () => {
     const { cluster, client } = await started(7);
-    const below = mulberry(7);
+    const below = seededRandom(7).below;
     const accounts = ['a', 'b', 'c', 'd'];
     await cluster.run(Promise.all(accounts.map((account) => client.kv.put(account, '100'))));
     breakThings(cluster, below, 60);
@@ -162,7 +162,7 @@ describe('a watch', patient, () => {
     'tells every event once and in order while leaders die and connections break (seed %i)',
     async (seed) => {
       const { cluster, client } = await started(seed);
-      const below = mulberry(seed);
+      const below = seededRandom(seed).below;
       const writer = await cluster.connect();
       const revisions: number[] = [];
       let synced: number | undefined;

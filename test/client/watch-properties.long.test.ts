@@ -14,7 +14,7 @@ import { revision } from '../../client/core/ids.js';
 import { until } from '../harness/cluster.js';
 import { requirePeer, useMembers } from '../harness/etcd.js';
 import { StallingProxy } from '../harness/stalling-proxy.js';
-import { mulberry } from './mulberry.js';
+import { seededRandom } from '../../server/lib/random.js';
 import { HistoryWitness } from './watches/history-witness.js';
 import { judgeWatched } from './watches/judge.js';
 import { mutations } from './watches/mutations.js';
@@ -98,7 +98,7 @@ describe.skipIf(!requirePeer('quorate'))('watches of the client', () => {
   it('tell everything once, in order and whole, whatever happens to their connections', {
     timeout: 500_000,
   }, async () => {
-    const below = mulberry(SEED);
+    const below = seededRandom(SEED).below;
     const startedAt = performance.now();
     const workload = new Workload(writer, SEED);
     await workload.write(100);

@@ -16,7 +16,7 @@ import { FatalError } from '../../server/host/exit-codes.js';
 import { silentLogger } from '../../server/lib/logger.js';
 import type { RunningServer } from '../../server/run.js';
 import { startServer } from '../../server/server.js';
-import { mulberry } from '../client/mulberry.js';
+import { seededRandom } from '../../server/lib/random.js';
 import { freePort } from '../harness/ports.js';
 import { firstSeed, runs } from '../harness/seed.js';
 import { ask, untilVoting } from './members-client.js';
@@ -80,7 +80,7 @@ async function startedAnyhow(name: string): Promise<RunningServer | undefined> {
 
 it(`${TRIALS} flipped bits are never served`, async () => {
   const seed = firstSeed();
-  const random = mulberry(seed);
+  const random = seededRandom(seed).below;
   const [a] = await Promise.all(names.map(start));
   if (a === undefined) throw new Error('nobody was started');
   const client = await connect(a);
@@ -106,7 +106,7 @@ it(`${TRIALS} flipped bits are never served`, async () => {
 }, 1_800_000);
 
 it(`${RUNNING_TRIALS} bits that flip while the member runs are found within a minute, and not served until then`, async () => {
-  const random = mulberry(firstSeed());
+  const random = seededRandom(firstSeed()).below;
   const [a] = await Promise.all(names.map(async (name) => running.get(name) ?? start(name)));
   if (a === undefined) throw new Error('nobody was started');
   const client = await connect(a);

@@ -14,7 +14,7 @@ import { createConfig } from '../../server/config/config.js';
 import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
 import type { RunningServer } from '../../server/run.js';
 import { startServer } from '../../server/server.js';
-import { mulberry } from '../client/mulberry.js';
+import { seededRandom } from '../../server/lib/random.js';
 import { freePort } from '../harness/ports.js';
 import { firstSeed, runs } from '../harness/seed.js';
 import { ask, memberList, untilVoting } from './members-client.js';
@@ -93,7 +93,7 @@ async function load(client: Client, witness: Witness, signal: AbortSignal): Prom
 
 it(`${RESTORES} restores give out nothing twice, and lose nothing that was saved`, async () => {
   const seed = firstSeed();
-  const random = mulberry(seed);
+  const random = seededRandom(seed).below;
   const witness = new Witness();
   const file = join(folder, 'backup.db');
   let [a, b] = await Promise.all([start('a', 'a0'), start('b', 'b0')]);

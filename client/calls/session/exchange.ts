@@ -9,16 +9,16 @@ import { MalformedMessage } from '../../wire/byte-reader.js';
 import { closeSessionFrame, openFrame } from '../../wire/client-frames.js';
 import { eachReply, type Leadership, serverFrame, type Welcome } from '../../wire/server-frames.js';
 import { codeOfFailure, faultOf } from '../call-faults.js';
-import { Incoming } from '../incoming.js';
-import { WelcomePatience } from './handshake-timeout.js';
+import { TrafficMonitor } from '../traffic-monitor.js';
+import { HandshakeTimeout } from './handshake-timeout.js';
 
 const METHOD = '/quorate.v1.Session/Exchange';
 /** How long `closeSession` waits for its reply at most. A session that stays open expires later. */
 const SESSION_CLOSE_MS_MAX = 1_000;
-const LOOK_MS = 1_000;
+const CHECK_INTERVAL_MS = 1_000;
 /** After so many looks at a silent member that owes an answer it is asked for a sign of life, and after more it is left. */
-const SILENT_LOOKS = 2;
-const SILENT_LOOKS_MAX = 3;
+const SILENT_CHECKS_BEFORE_PROBE = 2;
+const SILENT_CHECKS_MAX = 3;
 
 export type ExchangeEnd =
   | { readonly kind: 'goodbye'; readonly refusal: Refusal }
@@ -49,7 +49,7 @@ export interface ExchangeHandler {
   /** Once, and the last thing; not after `leave`. */
   onEnd(end: ExchangeEnd): void;
   /** Whether the member owes an answer. */
-  isOwed(): boolean;
+  expectsReply(): boolean;
   /** It owes one and has said nothing for a while: not every answer is due at once. */
   onSilence?(): void;
 }
@@ -62,37 +62,37 @@ export interface ExchangeOptions {
   readonly clientName: string;
   readonly clock: Clock;
   /** How many looks may find the member silent though it owes an answer. Default: 3. */
-  readonly silentLooksMax?: number;
+  readonly silentChecksMax?: number;
   /** Default: that of one who has asked nobody before. */
-  readonly patience?: WelcomePatience;
+  readonly handshakeTimeout?: HandshakeTimeout;
 }
 
 export class Exchange {
   #handler: ExchangeHandler;
   readonly #clock: Clock;
-  readonly #incoming: Incoming;
+  readonly #traffic: TrafficMonitor;
   readonly #stream: Stream;
-  readonly #silentLooksMax: number;
-  readonly #patience: WelcomePatience;
+  readonly #silentChecksMax: number;
+  readonly #handshakeTimeout: HandshakeTimeout;
   #isWelcome = false;
   #hasEnded = false;
-  #silentLooks = 0;
+  #silentChecks = 0;
   #timer: Timer;
 
   constructor(options: ExchangeOptions, handler: ExchangeHandler) {
-    const { connection, metadata, sessionId, clientName, clock, silentLooksMax = SILENT_LOOKS_MAX } = options;
+    const { connection, metadata, sessionId, clientName, clock, silentChecksMax = SILENT_CHECKS_MAX } = options;
     this.#handler = handler;
     this.#clock = clock;
-    this.#incoming = new Incoming(connection);
-    this.#silentLooksMax = silentLooksMax;
-    this.#patience = options.patience ?? new WelcomePatience();
+    this.#traffic = new TrafficMonitor(connection);
+    this.#silentChecksMax = silentChecksMax;
+    this.#handshakeTimeout = options.handshakeTimeout ?? new HandshakeTimeout();
     this.#stream = connection.stream(METHOD, metadata, {
       onMessage: (bytes) => this.#onMessage(bytes),
       onEnd: (status) => this.#end({ kind: 'status', status }),
     });
-    const { ms } = this.#patience;
+    const { ms } = this.#handshakeTimeout;
     this.#timer = clock.setTimer(() => {
-      this.#patience.late();
+      this.#handshakeTimeout.timedOut();
       this.#endWith(`no answer within ${ms} ms`);
     }, ms);
     this.#stream.send(openFrame(sessionId, clientName));
@@ -116,7 +116,7 @@ export class Exchange {
         onLeadership: ignore,
         onReplies: (bytes) => void eachReply(bytes, 0, (answered) => (answered === number ? resolve() : undefined)),
         onEnd: () => resolve(),
-        isOwed: () => false,
+        expectsReply: () => false,
       };
       this.#timer = this.#clock.setTimer(resolve, Math.min(timeoutMs, SESSION_CLOSE_MS_MAX));
       this.#stream.send(closeSessionFrame(number));
@@ -134,7 +134,7 @@ export class Exchange {
 
   #onMessage(bytes: Uint8Array): void {
     if (this.#hasEnded) return;
-    this.#silentLooks = 0;
+    this.#silentChecks = 0;
     try {
       this.#onFrame(bytes);
     } catch (error) {
@@ -152,9 +152,9 @@ export class Exchange {
       case 'welcome':
         if (this.#isWelcome) return;
         this.#isWelcome = true;
-        this.#patience.welcomed();
+        this.#handshakeTimeout.succeeded();
         this.#timer.cancel();
-        this.#look();
+        this.#scheduleCheck();
         this.#handler.onWelcome(frame.welcome);
         return;
       case 'leadership':
@@ -170,13 +170,13 @@ export class Exchange {
   }
 
   /** Counts looks, not time: a process that stood still itself has looked but once. */
-  #look(): void {
+  #scheduleCheck(): void {
     this.#timer = this.#clock.setTimer(() => {
-      this.#silentLooks = this.#handler.isOwed() && !this.#incoming.look() ? this.#silentLooks + 1 : 0;
-      if (this.#silentLooks > this.#silentLooksMax) return this.#endWith('it owes answers and says nothing');
-      if (this.#silentLooks === SILENT_LOOKS) this.#handler.onSilence?.();
-      this.#look();
-    }, LOOK_MS);
+      this.#silentChecks = this.#handler.expectsReply() && !this.#traffic.hasNewData() ? this.#silentChecks + 1 : 0;
+      if (this.#silentChecks > this.#silentChecksMax) return this.#endWith('it owes answers and says nothing');
+      if (this.#silentChecks === SILENT_CHECKS_BEFORE_PROBE) this.#handler.onSilence?.();
+      this.#scheduleCheck();
+    }, CHECK_INTERVAL_MS);
   }
 
   #endWith(reason: string): void {

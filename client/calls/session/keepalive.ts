@@ -4,12 +4,12 @@ import { requestFields, serializableFreshness } from '../../wire/client-frames.j
 import type { Request } from '../../wire/request.js';
 import { PendingCall } from '../pending-call.js';
 
-const NOTHING = Buffer.alloc(0);
+const EMPTY = Buffer.alloc(0);
 /** A RangeRequest of one key, of which only the count is wanted: { key: '\0', count_only: true }. */
-const ANYBODY = Buffer.from([0x0a, 1, 0, 0x48, 1]);
+const PROBE_REQUEST = Buffer.from([0x0a, 1, 0, 0x48, 1]);
 const ignore = (): void => undefined;
 
-export class SessionUpkeep {
+export class SessionKeepalive {
   readonly #clock: Clock;
   readonly #submit: (call: PendingCall) => void;
   #timer: Timer | undefined;
@@ -30,8 +30,8 @@ export class SessionUpkeep {
       const isQuiet = this.#clock.now() - this.wroteAt >= periodMs / 2;
       // In an outage the one that waits says as much as many.
       if (isQuiet && ![...this.calls].some(({ isWrite }) => isWrite)) {
-        const request = { kind: 'put', isWrite: true, consistency: undefined, body: NOTHING, decode: ignore } as const;
-        this.#ask(request, undefined, requestFields.keepSession);
+        const request = { kind: 'put', isWrite: true, consistency: undefined, body: EMPTY, decode: ignore } as const;
+        this.#send(request, undefined, requestFields.keepSession);
       }
       this.keepSession(ttlMs);
     }, periodMs);
@@ -43,13 +43,13 @@ export class SessionUpkeep {
       kind: 'range',
       isWrite: false,
       consistency: 'serializable',
-      body: ANYBODY,
+      body: PROBE_REQUEST,
       decode: ignore,
     } as const;
-    this.#ask(request, serializableFreshness);
+    this.#send(request, serializableFreshness);
   }
 
-  #ask(request: Request<unknown>, freshness: Buffer | undefined, field?: number): void {
+  #send(request: Request<unknown>, freshness: Buffer | undefined, field?: number): void {
     const forget = (): void => void this.calls.delete(call);
     const call: PendingCall = new PendingCall(request, freshness, forget, forget, field);
     this.calls.add(call);

@@ -21,7 +21,7 @@ export class KnownLeader {
     return this.#address;
   }
 
-  told({ leaderId, term, clientUrls, memberUrls }: Leadership): void {
+  update({ leaderId, term, clientUrls, memberUrls }: Leadership): void {
     this.#rotation.learn(memberUrls.map(addressOf));
     this.#address = this.#rotation.prefer(clientUrls.map(addressOf));
     if (term < this.#term || (term === this.#term && leaderId === this.#id)) return;

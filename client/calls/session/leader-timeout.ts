@@ -11,30 +11,30 @@ const LEADERLESS_MS = 3_000;
 const MISSED_MS = 1_000;
 const MISSED_MS_MAX = 60_000;
 
-export class LeaderPatience {
+export class LeaderTimeout {
   readonly #clock: Clock;
-  readonly #onOver: () => void;
+  readonly #onTimeout: () => void;
   #timer: Timer | undefined;
-  #isLed = true;
+  #hasLeader = true;
   #misses = 0;
 
   /** `onOver`: it is time to turn to another member; again and again, until one is in use that knows a leader. */
-  constructor(clock: Clock, onOver: () => void) {
+  constructor(clock: Clock, onTimeout: () => void) {
     this.#clock = clock;
-    this.#onOver = onOver;
+    this.#onTimeout = onTimeout;
   }
 
   /** From the member in use: also of one that has just become it. */
-  heard(isLed: boolean): void {
+  update(hasLeader: boolean): void {
     this.stop();
-    this.#isLed = isLed;
+    this.#hasLeader = hasLeader;
     this.#misses = 0;
-    if (!isLed) this.#wait(LEADERLESS_MS);
+    if (!hasLeader) this.#wait(LEADERLESS_MS);
   }
 
   /** The member that was turned to did not become the one in use. */
   missed(): void {
-    if (!this.#isLed) return;
+    if (!this.#hasLeader) return;
     this.#wait(Math.min(MISSED_MS_MAX, MISSED_MS * 2 ** this.#misses));
     this.#misses += 1;
   }
@@ -46,8 +46,8 @@ export class LeaderPatience {
   #wait(ms: number): void {
     this.stop();
     this.#timer = this.#clock.setTimer(() => {
-      if (!this.#isLed) this.#wait(LEADERLESS_MS);
-      this.#onOver();
+      if (!this.#hasLeader) this.#wait(LEADERLESS_MS);
+      this.#onTimeout();
     }, ms);
   }
 }

@@ -5,54 +5,54 @@
 import { BACKOFF_CAP_MS } from '../../core/backoff.js';
 import type { Clock } from '../../lib/clock.js';
 import type { PendingCall } from '../pending-call.js';
-import { ReadLine, type ReadLineHooks, type ReadLineOptions } from './read-stream.js';
+import { ReadStream, type ReadStreamHooks, type ReadStreamOptions } from './read-stream.js';
 
 const PAUSE_MS_MAX = 60_000;
 
-interface Place {
-  line: ReadLine | undefined;
+interface MemberSlot {
+  stream: ReadStream | undefined;
   failures: number;
   /** No line is opened before. */
   closedUntil: number;
 }
 
-export interface ReadLinesOptions {
+export interface ReadBalancerOptions {
   readonly addresses: readonly string[];
   readonly clock: Clock;
-  readonly optionsFor: (member: string) => ReadLineOptions;
+  readonly optionsFor: (member: string) => ReadStreamOptions;
   /** What a line has left unanswered is returned call by call. */
-  readonly hooks: Omit<ReadLineHooks, 'onEnd'>;
+  readonly hooks: Omit<ReadStreamHooks, 'onEnd'>;
 }
 
-export class ReadLines {
-  readonly #options: ReadLinesOptions;
-  readonly #places: ReadonlyMap<string, Place>;
-  #turn = 0;
+export class ReadBalancer {
+  readonly #options: ReadBalancerOptions;
+  readonly #slots: ReadonlyMap<string, MemberSlot>;
+  #nextIndex = 0;
   #isClosed = false;
 
-  constructor(options: ReadLinesOptions) {
+  constructor(options: ReadBalancerOptions) {
     this.#options = options;
-    const place = (): Place => ({ line: undefined, failures: 0, closedUntil: 0 });
-    this.#places = new Map(options.addresses.map((address) => [address, place()]));
+    const slot = (): MemberSlot => ({ stream: undefined, failures: 0, closedUntil: 0 });
+    this.#slots = new Map(options.addresses.map((address) => [address, slot()]));
   }
 
   /** Takes the read unless it is the turn of `main`, the member of the main stream, or of one that is not there. */
   take(call: PendingCall, main: string): boolean {
     const { addresses } = this.#options;
-    this.#turn = (this.#turn + 1) % addresses.length;
-    const member = addresses[this.#turn] as string;
-    const place = this.#places.get(member);
-    if (member === main || place === undefined || this.#isClosed) return false;
-    if (place.line === undefined) this.#open(member, place);
-    if (place.line?.isOpen !== true) return false;
-    place.failures = 0;
-    place.line.submit(call);
+    this.#nextIndex = (this.#nextIndex + 1) % addresses.length;
+    const member = addresses[this.#nextIndex] as string;
+    const slot = this.#slots.get(member);
+    if (member === main || slot === undefined || this.#isClosed) return false;
+    if (slot.stream === undefined) this.#open(member, slot);
+    if (slot.stream?.isOpen !== true) return false;
+    slot.failures = 0;
+    slot.stream.submit(call);
     return true;
   }
 
   /** The session is another one now, or none. */
   leaveAll(): void {
-    for (const { line } of this.#places.values()) line?.leave();
+    for (const { stream } of this.#slots.values()) stream?.leave();
   }
 
   close(): void {
@@ -60,20 +60,20 @@ export class ReadLines {
     this.leaveAll();
   }
 
-  #open(member: string, place: Place): void {
+  #open(member: string, slot: MemberSlot): void {
     const { clock, optionsFor, hooks } = this.#options;
-    if (clock.now() < place.closedUntil) return;
-    const line = new ReadLine(optionsFor(member), {
+    if (clock.now() < slot.closedUntil) return;
+    const stream = new ReadStream(optionsFor(member), {
       ...hooks,
       onEnd: (unanswered) => {
-        if (place.line !== line) return;
-        place.line = undefined;
-        place.failures += 1;
-        const pauseMs = Math.min(PAUSE_MS_MAX, BACKOFF_CAP_MS * 2 ** Math.min(place.failures - 1, 10));
-        place.closedUntil = clock.now() + pauseMs;
+        if (slot.stream !== stream) return;
+        slot.stream = undefined;
+        slot.failures += 1;
+        const pauseMs = Math.min(PAUSE_MS_MAX, BACKOFF_CAP_MS * 2 ** Math.min(slot.failures - 1, 10));
+        slot.closedUntil = clock.now() + pauseMs;
         for (const call of unanswered) hooks.onReturned(call);
       },
     });
-    place.line = line;
+    slot.stream = stream;
   }
 }

@@ -16,10 +16,10 @@ import type { Tokens } from '../unary-caller.js';
 
 const FRAME_BYTES_MAX = 512 * 1024;
 /** A member that owes a read and is silent for so many seconds is left: another one can answer at once. */
-const SILENT_LOOKS_MAX = 1;
+const SILENT_CHECKS_MAX = 1;
 
-export interface ReadLineHooks {
-  onAnswer(call: PendingCall, reader: AnswerReader): void;
+export interface ReadStreamHooks {
+  onResponse(call: PendingCall, reader: AnswerReader): void;
   onRefusal(call: PendingCall, refusal: Refusal): void;
   /** The member cannot answer it now; another may. */
   onReturned(call: PendingCall): void;
@@ -27,7 +27,7 @@ export interface ReadLineHooks {
   onEnd(unanswered: readonly PendingCall[]): void;
 }
 
-export interface ReadLineOptions {
+export interface ReadStreamOptions {
   readonly member: string;
   readonly connection: Connection;
   readonly metadata: Metadata;
@@ -40,21 +40,21 @@ export interface ReadLineOptions {
   readonly stats: CallerStats;
 }
 
-export class ReadLine {
-  readonly #options: ReadLineOptions;
-  readonly #hooks: ReadLineHooks;
+export class ReadStream {
+  readonly #options: ReadStreamOptions;
+  readonly #hooks: ReadStreamHooks;
   readonly #ledger: SessionLedger<PendingCall>;
   readonly #exchange: Exchange;
   #isOpen = false;
   #isFlushDue = false;
   #isSending = false;
 
-  constructor(options: ReadLineOptions, hooks: ReadLineHooks) {
+  constructor(options: ReadStreamOptions, hooks: ReadStreamHooks) {
     this.#options = options;
     this.#hooks = hooks;
     this.#ledger = new SessionLedger(options.random);
     this.#exchange = new Exchange(
-      { ...options, silentLooksMax: SILENT_LOOKS_MAX },
+      { ...options, silentChecksMax: SILENT_CHECKS_MAX },
       {
         onWelcome: (welcome) => {
           this.#isOpen = true;
@@ -67,7 +67,7 @@ export class ReadLine {
           if (needsToken(end)) options.tokens.refresh().catch(() => undefined);
           this.#end();
         },
-        isOwed: () => this.#ledger.inFlightCount > 0,
+        expectsReply: () => this.#ledger.inFlightCount > 0,
       },
     );
   }
@@ -95,7 +95,7 @@ export class ReadLine {
 
   #end(): void {
     this.#isOpen = false;
-    this.#hooks.onEnd(this.#ledger.everything());
+    this.#hooks.onEnd(this.#ledger.pendingEntries());
   }
 
   #flushSoon(): void {
@@ -114,7 +114,7 @@ export class ReadLine {
     const cancels = this.#ledger.takeCancels().map((number) => cancelRequest(this.#ledger.nextNumber(), number));
     const calls = this.#ledger.take(now, FRAME_BYTES_MAX);
     if (cancels.length + calls.length === 0) return;
-    for (const call of calls) call.isSentTo(member, now);
+    for (const call of calls) call.markSent(member, now);
     stats.sent += calls.length;
     stats.frames += 1;
     this.#isSending = true;
@@ -128,7 +128,7 @@ export class ReadLine {
     eachReply(bytes, this.#options.namespaceLength, (number, field, reader) => {
       const call = this.#ledger.answered(number);
       if (call === undefined) return;
-      if (field !== FAILURE_FIELD) return this.#hooks.onAnswer(call, reader);
+      if (field !== FAILURE_FIELD) return this.#hooks.onResponse(call, reader);
       const refusal = readFailure(reader);
       if (refusal.retryable) this.#hooks.onReturned(call);
       else this.#hooks.onRefusal(call, refusal);

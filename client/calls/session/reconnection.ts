@@ -24,7 +24,7 @@ export class Reconnection {
   }
 
   /** The connection does its job: the next loss is the first one. */
-  isWell(): void {
+  resetBackoff(): void {
     this.#failures = 0;
   }
 

@@ -25,7 +25,7 @@ import {
   VOID_FIELD,
   type Welcome,
 } from '../../wire/server-frames.js';
-import { refusalOf } from '../admission.js';
+import { admissionError } from '../admission.js';
 import { codeOfFailure } from '../call-faults.js';
 import type { Caller, CallerEvent, CallerStats, CallOptions } from '../caller.js';
 import { Deadlines } from '../deadlines.js';
@@ -33,16 +33,16 @@ import { Exchange, type ExchangeEnd, needsToken, reasonOf } from './exchange.js'
 import { freshnessOf, isLocalRead } from './freshness.js';
 import type { History } from '../history.js';
 import { KnownLeader } from './known-leader.js';
-import { LeaderPatience } from './leader-timeout.js';
-import { type Opening, openingOf } from './opening.js';
+import { LeaderTimeout } from './leader-timeout.js';
+import { type Protocol, detectProtocol } from './protocol-detection.js';
 import { PendingCall } from '../pending-call.js';
 import { PendingWrites } from '../pending-writes.js';
-import type { ReadLineOptions } from './read-stream.js';
-import { ReadLines } from './read-balancer.js';
+import type { ReadStreamOptions } from './read-stream.js';
+import { ReadBalancer } from './read-balancer.js';
 import { Reconnection } from './reconnection.js';
-import { SessionUpkeep } from './keepalive.js';
+import { SessionKeepalive } from './keepalive.js';
 import type { Tokens } from '../unary-caller.js';
-import { WelcomePatience } from './handshake-timeout.js';
+import { HandshakeTimeout } from './handshake-timeout.js';
 import { within } from '../with-timeout.js';
 
 /** Members accept 2 MiB in a message; a single request may be larger than this, and then it goes alone. */
@@ -72,11 +72,11 @@ export class SessionCaller implements Caller {
   readonly #stats: CallerStats;
   readonly #ledger: SessionLedger<PendingCall>;
   readonly #deadlines: Deadlines<PendingCall>;
-  readonly #readLines: ReadLines;
+  readonly #readBalancer: ReadBalancer;
   readonly #leader: KnownLeader;
-  readonly #patience: LeaderPatience;
-  readonly #welcomePatience: WelcomePatience;
-  readonly #upkeep: SessionUpkeep;
+  readonly #leaderTimeout: LeaderTimeout;
+  readonly #handshakeTimeout: HandshakeTimeout;
+  readonly #keepalive: SessionKeepalive;
   readonly writes = new PendingWrites<PendingCall>();
   #sessionId = 0n;
   #requestBytesMax = Infinity;
@@ -88,7 +88,7 @@ export class SessionCaller implements Caller {
   #successor: { readonly member: string; readonly welcome: Welcome; readonly exchange: Exchange } | undefined;
   #drainTimer: Timer | undefined;
   readonly #reconnection: Reconnection;
-  #holdTimer: Timer | undefined;
+  #backoffTimer: Timer | undefined;
   #isFlushDue = false;
   #isSending = false;
   #isClosing = false;
@@ -96,7 +96,7 @@ export class SessionCaller implements Caller {
   #waiting = 0;
   #idle: Deferred<void> | undefined;
   /** Until the first member has answered. */
-  #onOpening: Deferred<Opening> | undefined;
+  #detected: Deferred<Protocol> | undefined;
 
   constructor(options: SessionCallerOptions) {
     this.#options = options;
@@ -107,16 +107,16 @@ export class SessionCaller implements Caller {
       const detail = this.#current === undefined ? `no member could be reached: ${options.rotation.troubles}` : '';
       this.#giveUp(call, 'DEADLINE_EXCEEDED', detail);
     });
-    this.#readLines = this.#createReadLines();
+    this.#readBalancer = this.#createReadBalancer();
     this.#reconnection = new Reconnection({
       ...options,
       connect: () => this.#connect(options.rotation.current),
       onRefused: (error) => this.#onNoToken(error),
     });
-    this.#welcomePatience = new WelcomePatience(() => options.rotation.addresses.length);
+    this.#handshakeTimeout = new HandshakeTimeout(() => options.rotation.addresses.length);
     this.#leader = new KnownLeader(options.rotation, options.onEvent);
-    this.#patience = new LeaderPatience(options.clock, () => this.#turnAgain());
-    this.#upkeep = new SessionUpkeep(options.clock, (call) => {
+    this.#leaderTimeout = new LeaderTimeout(options.clock, () => this.#retryMove());
+    this.#keepalive = new SessionKeepalive(options.clock, (call) => {
       if (this.#isClosing) return;
       this.#waiting += 1;
       this.#submit(call);
@@ -124,13 +124,13 @@ export class SessionCaller implements Caller {
   }
 
   /** Reads that any member may answer, on their way to others than the main one. */
-  #createReadLines(): ReadLines {
-    return new ReadLines({
+  #createReadBalancer(): ReadBalancer {
+    return new ReadBalancer({
       addresses: this.#options.rotation.addresses,
       clock: this.#clock,
-      optionsFor: (member) => this.#lineTo(member),
+      optionsFor: (member) => this.#streamOptions(member),
       hooks: {
-        onAnswer: (call, reader) => this.#answer(call, reader),
+        onResponse: (call, reader) => this.#resolve(call, reader),
         onRefusal: (call, refusal) => this.#refuse(call, refusal),
         onReturned: (call) => {
           call.place = 'fresh';
@@ -141,20 +141,20 @@ export class SessionCaller implements Caller {
   }
 
   /** What a stream to this member begins with. */
-  #lineTo(member: string): ReadLineOptions {
+  #streamOptions(member: string): ReadStreamOptions {
     const { connectionTo, tokens } = this.#options;
     const sessionId = this.#sessionId;
     return { ...this.#options, member, connection: connectionTo(member), metadata: tokens.metadata(), sessionId };
   }
 
   /** Turns to the members until one answers. Rejects when the time is over first: `leftMs` of the `timeoutMs` that the caller knows. */
-  async start(leftMs: number, timeoutMs = leftMs): Promise<Opening> {
-    const opening = createDeferred<Opening>();
+  async start(leftMs: number, timeoutMs = leftMs): Promise<Protocol> {
+    const opening = createDeferred<Protocol>();
     const timer = this.#clock.setTimer(() => {
       const detail = `no member answered within ${timeoutMs} ms: ${this.#options.rotation.troubles}`;
       opening.reject(new QuorateError('UNAVAILABLE', { outcome: 'notApplied', detail }));
     }, leftMs);
-    this.#onOpening = opening;
+    this.#detected = opening;
     this.#connect(this.#options.rotation.current);
     try {
       return await opening.promise;
@@ -163,29 +163,29 @@ export class SessionCaller implements Caller {
       throw error;
     } finally {
       timer.cancel();
-      this.#onOpening = undefined;
+      this.#detected = undefined;
     }
   }
 
-  call<Answer>(request: Request<Answer>, { signal, timeout = this.#options.timeoutMs }: CallOptions): Promise<Answer> {
+  call<Result>(request: Request<Result>, { signal, timeout = this.#options.timeoutMs }: CallOptions): Promise<Result> {
     const admission = {
       isClosing: this.#isClosing,
       waiting: this.#waiting,
       requestBytes: request.body.length,
       requestBytesMax: this.#requestBytesMax,
     };
-    const refusal = refusalOf(admission, signal);
+    const refusal = admissionError(admission, signal);
     if (refusal !== undefined) return Promise.reject(refusal);
     return new Promise((resolve, reject) => {
       const { seen } = this.#options.history;
-      const call = new PendingCall(request, freshnessOf(request, seen), resolve as (answer: unknown) => void, reject);
+      const call = new PendingCall(request, freshnessOf(request, seen), resolve as (response: unknown) => void, reject);
       call.deadlineAt = deadlineAfter(this.#clock.now(), timeout);
       if (signal !== undefined) call.watch(signal, () => this.#giveUp(call, 'CANCELED', '', signal.reason));
       this.#waiting += 1;
       this.writes.begin(call);
       this.#deadlines.add(call);
       const main = isLocalRead(request, seen) ? this.#current?.member : undefined;
-      if (main === undefined || !this.#readLines.take(call, main)) this.#submit(call);
+      if (main === undefined || !this.#readBalancer.take(call, main)) this.#submit(call);
     });
   }
 
@@ -199,7 +199,7 @@ export class SessionCaller implements Caller {
     const deadlineAt = this.#clock.now() + timeoutMs;
     this.#isClosing = true;
     // These wait for others, for as long as that takes, or nobody waits for them.
-    this.#dismiss([...this.#ledger.everything().filter(({ isPatient }) => isPatient), ...this.#upkeep.calls]);
+    this.#rejectAll([...this.#ledger.pendingEntries().filter(({ isLongPoll }) => isLongPoll), ...this.#keepalive.calls]);
     if (this.#waiting > 0 && !this.#isClosed) {
       this.#idle ??= createDeferred();
       await within(this.#clock, { timeout: timeoutMs }, this.#idle.promise).catch(() => undefined);
@@ -221,32 +221,32 @@ export class SessionCaller implements Caller {
     this.#isClosing = true;
     this.#isClosed = true;
     this.#reconnection.stop();
-    for (const timer of [this.#holdTimer, this.#drainTimer]) timer?.cancel();
-    this.#upkeep.stop();
-    this.#patience.stop();
+    for (const timer of [this.#backoffTimer, this.#drainTimer]) timer?.cancel();
+    this.#keepalive.stop();
+    this.#leaderTimeout.stop();
     this.#deadlines.stop();
-    this.#readLines.close();
-    this.#onOpening?.reject(new QuorateError('CLOSED'));
+    this.#readBalancer.close();
+    this.#detected?.reject(new QuorateError('CLOSED'));
     this.#leaveStreams();
-    this.#dismiss(this.#ledger.everything());
+    this.#rejectAll(this.#ledger.pendingEntries());
   }
 
-  #dismiss(calls: readonly PendingCall[], code: ErrorCode = 'CLOSED', detail = 'the client was closed first'): void {
+  #rejectAll(calls: readonly PendingCall[], code: ErrorCode = 'CLOSED', detail = 'the client was closed first'): void {
     for (const call of calls) this.#giveUp(call, code, detail);
   }
 
   #connect(member: string): void {
     if (this.#isClosed) return;
-    const options = { ...this.#lineTo(member), patience: this.#welcomePatience };
+    const options = { ...this.#streamOptions(member), handshakeTimeout: this.#handshakeTimeout };
     const exchange: Exchange = new Exchange(options, {
       onWelcome: (welcome) => this.#onWelcome(exchange, member, welcome),
       onReplies: (bytes) => this.#onReplies(bytes),
       onLeadership: (leadership) => this.#onLeadership(member, leadership),
       onEnd: (end) => this.#onEnd(exchange, member, end),
       // Also a frame that does not leave: what was in it may be given up by now, and nothing else is sent before it.
-      isOwed: () => this.#ledger.inFlightCount > 0 || this.#isSending,
+      expectsReply: () => this.#ledger.inFlightCount > 0 || this.#isSending,
       onSilence: () => {
-        if (this.#ledger.inFlightCount > 0 && !this.#ledger.isAnswerDue) this.#upkeep.probe();
+        if (this.#ledger.inFlightCount > 0 && !this.#ledger.isReplyDue) this.#keepalive.probe();
       },
     });
     this.#opening = { exchange, member };
@@ -257,11 +257,11 @@ export class SessionCaller implements Caller {
     if (this.#current === undefined) return this.#use(exchange, member, welcome);
     // The present stream goes on until it has answered what it has, so that nothing is in doubt for the move's sake.
     this.#successor = { exchange, member, welcome };
-    this.#drainTimer = this.#clock.setTimer(() => this.#succeed(), DRAIN_MS);
-    if (!this.#ledger.isAnswerDue) this.#succeed();
+    this.#drainTimer = this.#clock.setTimer(() => this.#switchToSuccessor(), DRAIN_MS);
+    if (!this.#ledger.isReplyDue) this.#switchToSuccessor();
   }
 
-  #succeed(): void {
+  #switchToSuccessor(): void {
     const successor = this.#successor;
     if (successor === undefined) return;
     this.#drainTimer?.cancel();
@@ -272,7 +272,7 @@ export class SessionCaller implements Caller {
   }
 
   #use(exchange: Exchange, member: string, welcome: Welcome): void {
-    this.#options.history.isOf(welcome.clusterId);
+    this.#options.history.observeClusterId(welcome.clusterId);
     const isNew = this.#sessionId !== welcome.sessionId;
     this.#sessionId = welcome.sessionId;
     if (isNew) this.#ledger.begin(welcome);
@@ -283,8 +283,8 @@ export class SessionCaller implements Caller {
     this.#isSending = false;
     this.#options.logger.debug('connected', { member, sessionId: welcome.sessionId });
     this.#options.onEvent({ kind: 'connected', member });
-    this.#onOpening?.resolve('session');
-    this.#upkeep.keepSession(welcome.sessionTtlMs);
+    this.#detected?.resolve('session');
+    this.#keepalive.keepSession(welcome.sessionTtlMs);
     this.#onLeadership(member, welcome.leadership);
     this.#flush();
   }
@@ -304,14 +304,14 @@ export class SessionCaller implements Caller {
       this.#stats.reconnects += 1;
     }
     const isRefused = needsToken(end);
-    if ((!isRefused && this.#decideOpening(end)) || this.#isClosed) return;
+    if ((!isRefused && this.#detectProtocol(end)) || this.#isClosed) return;
     if (end.kind === 'goodbye' && end.refusal.code === 'SESSION_EXPIRED') this.#leaveSession();
     // The move to the leader came to nothing: things stay as they are for now.
     if (this.#current !== undefined) {
       if (isRefused) this.#options.tokens.refresh().catch(() => undefined);
-      return this.#patience.missed();
+      return this.#leaderTimeout.missed();
     }
-    if (this.#successor !== undefined) return this.#succeed();
+    if (this.#successor !== undefined) return this.#switchToSuccessor();
     if (this.#opening !== undefined) return;
     const reason = reasonOf(end);
     logger.debug('connection lost', { member, reason });
@@ -321,27 +321,27 @@ export class SessionCaller implements Caller {
 
   /** Whoever waits would wait in vain. Calls that come later wait for the next attempt. */
   #onNoToken(error: QuorateError): void {
-    this.#onOpening?.reject(error);
-    if (!error.retryable) this.#dismiss(this.#ledger.everything(), error.code, error.detail);
+    this.#detected?.reject(error);
+    if (!error.retryable) this.#rejectAll(this.#ledger.pendingEntries(), error.code, error.detail);
   }
 
   /** While nobody has answered yet, some ends tell what the members are. */
-  #decideOpening(end: ExchangeEnd): boolean {
-    const found = this.#onOpening === undefined ? undefined : openingOf(end);
+  #detectProtocol(end: ExchangeEnd): boolean {
+    const found = this.#detected === undefined ? undefined : detectProtocol(end);
     if (found === undefined) return false;
-    if (found instanceof QuorateError) this.#onOpening?.reject(found);
-    else this.#onOpening?.resolve(found);
+    if (found instanceof QuorateError) this.#detected?.reject(found);
+    else this.#detected?.resolve(found);
     return true;
   }
 
   #onLeadership(member: string, leadership: Leadership): void {
-    this.#leader.told(leadership);
+    this.#leader.update(leadership);
     if (this.#current?.member !== member) return;
-    this.#patience.heard(leadership.leaderId !== 0n);
+    this.#leaderTimeout.update(leadership.leaderId !== 0n);
     if (this.#leader.address !== undefined) this.#moveTo(this.#leader.address);
   }
 
-  #turnAgain(): void {
+  #retryMove(): void {
     const { rotation } = this.#options;
     const member = this.#current?.member;
     if (member === undefined) return;
@@ -373,8 +373,8 @@ export class SessionCaller implements Caller {
     if (cancels.length + calls.length === 0) return this.#flushWhenAllowed(now);
     const { exchange, member } = this.#current;
     for (const call of calls) {
-      call.isSentTo(member, now);
-      if (call.isWrite) this.#upkeep.wroteAt = now;
+      call.markSent(member, now);
+      if (call.isWrite) this.#keepalive.wroteAt = now;
       if (call.attempts > 1) this.#stats.retries += 1;
     }
     const requests: readonly FramedRequest[] = cancels.length === 0 ? calls : [...cancels, ...calls];
@@ -388,30 +388,30 @@ export class SessionCaller implements Caller {
   }
 
   #flushWhenAllowed(now: number): void {
-    const { heldUntil } = this.#ledger;
-    if (heldUntil <= now || this.#ledger.waitingCount === 0) return;
-    this.#holdTimer?.cancel();
-    this.#holdTimer = this.#clock.setTimer(() => this.#flush(), heldUntil - now);
+    const { backoffUntil } = this.#ledger;
+    if (backoffUntil <= now || this.#ledger.waitingCount === 0) return;
+    this.#backoffTimer?.cancel();
+    this.#backoffTimer = this.#clock.setTimer(() => this.#flush(), backoffUntil - now);
   }
 
   #onReplies(bytes: Uint8Array): void {
-    this.#reconnection.isWell();
+    this.#reconnection.resetBackoff();
     let isExpired = false;
     const now = this.#clock.now();
     const wallTime = eachReply(bytes, this.#options.namespaceLength, (number, field, reader) => {
       if (field === FAILURE_FIELD) isExpired = this.#onRefusal(number, readFailure(reader)) || isExpired;
-      else this.#onAnswer(number, field, reader);
+      else this.#onResponse(number, field, reader);
     });
-    this.#options.memberTime.heard(wallTime, now);
+    this.#options.memberTime.update(wallTime, now);
     if (isExpired) {
       this.#leaveSession();
       return this.#reconnection.again();
     }
-    if (this.#successor !== undefined && !this.#ledger.isAnswerDue) return this.#succeed();
+    if (this.#successor !== undefined && !this.#ledger.isReplyDue) return this.#switchToSuccessor();
     if (this.#ledger.waitingCount > 0) this.#flushSoon();
   }
 
-  #onAnswer(number: number, field: number, reader: AnswerReader): void {
+  #onResponse(number: number, field: number, reader: AnswerReader): void {
     const call = this.#ledger.answered(number);
     if (call === undefined) return;
     if (call.isVoid) {
@@ -422,22 +422,22 @@ export class SessionCaller implements Caller {
         return this.#refuse(call, call.refusal);
       }
     }
-    this.#answer(call, reader);
+    this.#resolve(call, reader);
   }
 
-  #answer(call: PendingCall, reader: AnswerReader): void {
-    let answer: unknown;
+  #resolve(call: PendingCall, reader: AnswerReader): void {
+    let response: unknown;
     try {
-      answer = call.decode(reader);
+      response = call.decode(reader);
     } catch (error) {
       if (!(error instanceof MalformedMessage)) throw error;
       call.outcome = 'applied';
       return this.#reject(call, 'UNRECOGNIZED', error.message);
     }
     this.#options.history.saw(reader.revision);
-    this.#over(call);
+    this.#finish(call);
     this.writes.answered(call);
-    call.resolve(answer, reader.revision);
+    call.resolve(response, reader.revision);
   }
 
   /** True: the whole session has expired. */
@@ -457,18 +457,18 @@ export class SessionCaller implements Caller {
     this.#leaveStreams();
     this.#drainTimer?.cancel();
     this.#sessionId = 0n;
-    this.#readLines.leaveAll();
+    this.#readBalancer.leaveAll();
     for (const call of this.#ledger.expired()) {
       call.outcome = 'unknown';
       this.#reject(call, 'SESSION_EXPIRED', '');
     }
-    for (const call of this.#ledger.everything()) call.forgetSeen();
-    this.#options.history.doubt();
+    for (const call of this.#ledger.pendingEntries()) call.forgetSeen();
+    this.#options.history.verify();
     this.#options.onEvent({ kind: 'sessionExpired' });
   }
 
   #leaveStreams(): void {
-    for (const line of [this.#current, this.#opening, this.#successor]) line?.exchange.leave();
+    for (const stream of [this.#current, this.#opening, this.#successor]) stream?.exchange.leave();
     [this.#current, this.#opening, this.#successor] = [undefined, undefined, undefined];
   }
 
@@ -485,12 +485,12 @@ export class SessionCaller implements Caller {
   }
 
   #reject(call: PendingCall, code: ErrorCode, detail: string, cause?: unknown): void {
-    this.#over(call);
+    this.#finish(call);
     this.writes.rejected(call);
     call.reject(code, detail, cause);
   }
 
-  #over(call: PendingCall): void {
+  #finish(call: PendingCall): void {
     this.#deadlines.remove(call);
     this.#waiting -= 1;
     if (this.#waiting === 0) this.#idle?.resolve();

@@ -9,20 +9,20 @@ import type { StreamRotation } from '../../core/stream-rotation.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { Random } from '../../lib/random.js';
 import type { CallStatus, Connection, Stream } from '../../transport/transport.js';
-import { keepAliveAnswer, keepAliveMessage, type Renewed } from '../../wire/lease-wire.js';
+import { readKeepAliveResponse, keepAliveMessage, type Renewed } from '../../wire/lease-wire.js';
 import { faultOf } from '../call-faults.js';
 import type { Tokens } from '../unary-caller.js';
 
 const METHOD = '/etcdserverpb.Lease/LeaseKeepAlive';
 /** A renewal that is not answered for a sixth of the ttl, at most so long, is sent to another member. */
-const ANSWER_MS_MAX = 2_000;
+const RESPONSE_MS_MAX = 2_000;
 /** Where one member after the other is that late, all of them are slow: each next one gets twice as long, up to four times. */
-const PATIENCE_MAX = 4;
+const TIMEOUT_FACTOR_MAX = 4;
 /** How often the clocks are compared: the machine may have slept, which no timer tells. */
-const LOOK_MS = 1_000;
+const CHECK_INTERVAL_MS = 1_000;
 /** When a renewal was held back, until it is looked at again. */
 const RETRY_MS = 50;
-const answerMs = (ttlMs: number): number => Math.min(ANSWER_MS_MAX, ttlMs / 6);
+const responseTimeoutMs = (ttlMs: number): number => Math.min(RESPONSE_MS_MAX, ttlMs / 6);
 
 /** A lease that is kept alive. */
 export interface HeldLease {
@@ -118,7 +118,7 @@ export class KeptLease implements HeldLease {
     return this.state === 'atRisk' ? -Infinity : this.#deadline.renewAt;
   }
 
-  get isAsked(): boolean {
+  get hasPendingRenewal(): boolean {
     return this.#unanswered.length > 0;
   }
 
@@ -126,12 +126,12 @@ export class KeptLease implements HeldLease {
    * By when the oldest renewal under way must be answered, or the member is left. Another one can still be asked then, however patient this
    * one is. Infinity: none is under way.
    */
-  answerDueAt(patience: number): number {
+  responseDueAt(timeoutFactor: number): number {
     const oldest = this.#unanswered[0];
     if (oldest === undefined) return Infinity;
-    const waitMs = answerMs(this.ttlMs);
+    const waitMs = responseTimeoutMs(this.ttlMs);
     const latest = this.#deadline.lostAt - waitMs;
-    return Math.max(oldest.now + waitMs, Math.min(oldest.now + patience * waitMs, latest));
+    return Math.max(oldest.now + waitMs, Math.min(oldest.now + timeoutFactor * waitMs, latest));
   }
 
   schedule(renew: () => void): void {
@@ -202,13 +202,13 @@ export class LeaseKeeper implements Keeper<KeptLease> {
   #stream: Stream | undefined;
   #member = '';
   /** Whose renewals the present stream has not answered: it does so in this order. */
-  #asked: KeptLease[] = [];
+  #pending: KeptLease[] = [];
   #failures = 0;
   #openTimer: Timer | undefined;
-  #answerTimer: Timer | undefined;
+  #responseTimer: Timer | undefined;
   /** When the timer fires. */
-  #answerDueAt = Infinity;
-  #lookTimer: Timer | undefined;
+  #responseDueAt = Infinity;
+  #clockCheckTimer: Timer | undefined;
 
   constructor(options: LeaseKeeperOptions) {
     this.#options = options;
@@ -235,7 +235,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     const lease: KeptLease = new KeptLease(granted, this.#clock, ownEvents);
     this.#leases.set(lease.id, lease);
     this.#schedule(lease);
-    this.#lookTimer ??= this.#clock.setTimer(() => this.#lookAtClocks(), LOOK_MS);
+    this.#clockCheckTimer ??= this.#clock.setTimer(() => this.#checkClocks(), CHECK_INTERVAL_MS);
     return lease;
   }
 
@@ -247,7 +247,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
   close(): void {
     for (const lease of this.#leases.values()) lease.stop();
     this.#leases.clear();
-    this.#rest();
+    this.#becomeIdle();
   }
 
   #schedule(lease: KeptLease): void {
@@ -256,7 +256,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
 
   #forget(lease: KeptLease): void {
     this.#leases.delete(lease.id);
-    if (this.#leases.size === 0) this.#rest();
+    if (this.#leases.size === 0) this.#becomeIdle();
   }
 
   #renew(lease: KeptLease): void {
@@ -268,18 +268,18 @@ export class LeaseKeeper implements Keeper<KeptLease> {
       return;
     }
     lease.sent();
-    this.#asked.push(lease);
+    this.#pending.push(lease);
     this.#stream.send(keepAliveMessage(lease.id));
-    this.#awaitAnswer(lease.answerDueAt(this.#patience));
+    this.#awaitResponse(lease.responseDueAt(this.#timeoutFactor));
   }
 
   verify(lease: KeptLease): void {
-    if (!lease.isAsked) this.#renew(lease);
+    if (!lease.hasPendingRenewal) this.#renew(lease);
   }
 
-  #lookAtClocks(): void {
+  #checkClocks(): void {
     for (const lease of this.leases) if (lease.state === 'atRisk') this.verify(lease);
-    if (this.#leases.size > 0) this.#lookTimer = this.#clock.setTimer(() => this.#lookAtClocks(), LOOK_MS);
+    if (this.#leases.size > 0) this.#clockCheckTimer = this.#clock.setTimer(() => this.#checkClocks(), CHECK_INTERVAL_MS);
   }
 
   #openSoon(pauseMs: number): void {
@@ -295,7 +295,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     this.#member = rotation.current;
     const stream = connectionTo(this.#member).stream(METHOD, tokens.metadata(), {
       onMessage: (bytes) => {
-        if (this.#stream === stream) this.#onAnswer(bytes);
+        if (this.#stream === stream) this.#onResponse(bytes);
       },
       onEnd: (status) => {
         if (this.#stream === stream) this.#onEnd(status);
@@ -308,21 +308,21 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     }
   }
 
-  #onAnswer(bytes: Uint8Array): void {
-    let answer: ReturnType<typeof keepAliveAnswer>;
+  #onResponse(bytes: Uint8Array): void {
+    let response: ReturnType<typeof readKeepAliveResponse>;
     try {
-      answer = keepAliveAnswer(bytes);
+      response = readKeepAliveResponse(bytes);
     } catch {
       return this.#lost();
     }
     this.#failures = 0;
-    this.#asked.shift();
-    this.#leases.get(answer.id)?.answered(answer);
+    this.#pending.shift();
+    this.#leases.get(response.id)?.answered(response);
   }
 
   #onEnd(status: CallStatus): void {
     const { code } = faultOf(status);
-    const [refused] = this.#asked;
+    const [refused] = this.#pending;
     if (code === 'PERMISSION_DENIED' && refused !== undefined) return this.#goOnWithout(refused);
     if (code !== 'INVALID_AUTH_TOKEN') return this.#lost();
     this.#leave();
@@ -340,24 +340,24 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     if (this.#leases.size > 0) this.#openSoon(0);
   }
 
-  get #patience(): number {
-    return Math.min(PATIENCE_MAX, 2 ** this.#failures);
+  get #timeoutFactor(): number {
+    return Math.min(TIMEOUT_FACTOR_MAX, 2 ** this.#failures);
   }
 
   /** The lease that is in the greatest hurry counts. */
-  #awaitAnswer(dueAt: number): void {
-    if (dueAt >= this.#answerDueAt) return;
-    this.#answerTimer?.cancel();
-    this.#answerDueAt = dueAt;
-    this.#answerTimer = this.#clock.setTimer(() => this.#lookForAnswers(), Math.max(0, dueAt - this.#clock.now()));
+  #awaitResponse(dueAt: number): void {
+    if (dueAt >= this.#responseDueAt) return;
+    this.#responseTimer?.cancel();
+    this.#responseDueAt = dueAt;
+    this.#responseTimer = this.#clock.setTimer(() => this.#checkResponseTimeouts(), Math.max(0, dueAt - this.#clock.now()));
   }
 
-  #lookForAnswers(): void {
-    const patience = this.#patience;
-    const soonest = this.leases.reduce((least, lease) => Math.min(least, lease.answerDueAt(patience)), Infinity);
-    this.#answerDueAt = Infinity;
+  #checkResponseTimeouts(): void {
+    const timeoutFactor = this.#timeoutFactor;
+    const soonest = this.leases.reduce((least, lease) => Math.min(least, lease.responseDueAt(timeoutFactor)), Infinity);
+    this.#responseDueAt = Infinity;
     if (soonest <= this.#clock.now()) this.#lost();
-    else this.#awaitAnswer(soonest);
+    else this.#awaitResponse(soonest);
   }
 
   #lost(): void {
@@ -373,21 +373,21 @@ export class LeaseKeeper implements Keeper<KeptLease> {
   }
 
   /** There is no lease. The next one begins anew. */
-  #rest(): void {
+  #becomeIdle(): void {
     this.#failures = 0;
-    this.#lookTimer?.cancel();
-    this.#lookTimer = undefined;
+    this.#clockCheckTimer?.cancel();
+    this.#clockCheckTimer = undefined;
     this.#leave();
   }
 
   #leave(): void {
-    this.#answerTimer?.cancel();
-    this.#answerDueAt = Infinity;
+    this.#responseTimer?.cancel();
+    this.#responseDueAt = Infinity;
     this.#openTimer?.cancel();
     this.#openTimer = undefined;
     const stream = this.#stream;
     this.#stream = undefined;
-    this.#asked = [];
+    this.#pending = [];
     for (const lease of this.#leases.values()) lease.streamLost();
     stream?.cancel();
   }

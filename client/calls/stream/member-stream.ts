@@ -11,7 +11,7 @@ import type { Clock, Timer } from '../../lib/clock.js';
 import type { Random } from '../../lib/random.js';
 import type { CallStatus, Connection, Stream } from '../../transport/transport.js';
 import { faultOf } from '../call-faults.js';
-import { Incoming } from '../incoming.js';
+import { TrafficMonitor } from '../traffic-monitor.js';
 import type { OpenStreams } from './open-streams.js';
 import type { Tokens } from '../unary-caller.js';
 
@@ -58,8 +58,8 @@ export class MemberStream {
     return this.#member;
   }
   /** What comes from the present member from now on, on this stream and beside it. */
-  get incoming(): Incoming {
-    return new Incoming(this.#options.connectionTo(this.#member));
+  get traffic(): TrafficMonitor {
+    return new TrafficMonitor(this.#options.connectionTo(this.#member));
   }
   get isOpen(): boolean {
     return this.#stream !== undefined;
@@ -94,7 +94,7 @@ export class MemberStream {
   }
 
   /** The member does its job: the next loss is the first one. */
-  isWell(): void {
+  resetBackoff(): void {
     this.#failures = 0;
   }
 

@@ -19,7 +19,7 @@ export class ObserveStream {
   readonly #stream: MemberStream;
   /** Of the newest state that came; -1: none did. A cluster that never had a grant stands at 0. */
   #change = -1;
-  #news: Observed | undefined;
+  #latest: Observed | undefined;
   #wake: (() => void) | undefined;
   #error: QuorateError | undefined;
 
@@ -43,9 +43,9 @@ export class ObserveStream {
   /** The newest state that was not taken yet; undefined once it was ended. Rejects with what no other member can mend. */
   async next(): Promise<Observed | undefined> {
     for (;;) {
-      const news = this.#news;
-      this.#news = undefined;
-      if (news !== undefined) return news;
+      const latest = this.#latest;
+      this.#latest = undefined;
+      if (latest !== undefined) return latest;
       if (this.#error !== undefined) throw this.#error;
       if (this.#stream.isOver) return undefined;
       await new Promise<void>((resolve) => {
@@ -63,11 +63,11 @@ export class ObserveStream {
   #onMessage(bytes: Uint8Array): void {
     try {
       const observed = readObserved(bytes);
-      this.#stream.isWell();
+      this.#stream.resetBackoff();
       if (observed.change <= this.#change) return;
       this.#change = observed.change;
       this.#history.saw(observed.revision);
-      this.#news = observed;
+      this.#latest = observed;
       this.#wake?.();
     } catch (error) {
       if (!(error instanceof MalformedMessage)) throw error;

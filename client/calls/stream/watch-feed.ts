@@ -16,7 +16,7 @@ export type StreamNews =
 
 export interface WatchFeedHooks {
   /** The feed is full: everything up to `told` is in it, or was read. */
-  readonly onFull: (told: Revision) => void;
+  readonly onFull: (deliveredRevision: Revision) => void;
   /** The feed was full, and takes more now. */
   readonly onRoom: () => void;
   /** Its reader has left. May be called again. */
@@ -31,15 +31,15 @@ export class WatchFeed {
   readonly #spec: WatchSpec;
   readonly #hooks: WatchFeedHooks;
   readonly #position: WatchPosition;
-  #news: StreamNews[] = [];
+  #notifications: StreamNews[] = [];
   #wake: (() => void) | undefined;
   #error: QuorateError | undefined;
   #isFull = false;
   #hasBegun = false;
   /** It stands on the history already of which it is still to be told. */
-  #isAhead = false;
+  #isOnNewHistory = false;
   /** Up to where that history was told meanwhile. */
-  #toldAhead = 0;
+  #deliveredInNewHistory = 0;
   #isOver = false;
   /** The start revision that the user gave, until the cluster is known to have reached it. */
   #unverifiedFrom: number | undefined;
@@ -56,8 +56,8 @@ export class WatchFeed {
     return { ...this.#spec, from: this.#position.next };
   }
   /** Up to where everything was told. 0: nothing yet. */
-  get told(): number {
-    return this.#position.told;
+  get deliveredRevision(): number {
+    return this.#position.deliveredRevision;
   }
   get unverifiedFrom(): number | undefined {
     return this.#unverifiedFrom;
@@ -71,10 +71,10 @@ export class WatchFeed {
   /** What came next; undefined once the feed was ended. Rejects with what no other member can mend. */
   async next(): Promise<StreamNews | undefined> {
     for (;;) {
-      const news = this.#news.shift();
-      if (news !== undefined) {
-        if (this.#isFull && this.#news.length < WAITING_MAX / 2) this.#takeMore();
-        return news;
+      const notification = this.#notifications.shift();
+      if (notification !== undefined) {
+        if (this.#isFull && this.#notifications.length < WAITING_MAX / 2) this.#takeMore();
+        return notification;
       }
       if (this.#error !== undefined) throw this.#error;
       if (this.#isOver) return undefined;
@@ -87,7 +87,7 @@ export class WatchFeed {
   /** Safe to call again. What was not taken is forgotten. */
   end(): void {
     this.#isOver = true;
-    this.#news = [];
+    this.#notifications = [];
     this.#wake?.();
     this.#hooks.onEnd();
   }
@@ -95,7 +95,7 @@ export class WatchFeed {
   // For the stream
 
   began(revision: Revision): void {
-    if (this.#position.next === undefined) this.#isAhead = this.#hooks.isChanging();
+    if (this.#position.next === undefined) this.#isOnNewHistory = this.#hooks.isChanging();
     this.#position.began(revision);
     if (revision + 1 >= (this.#unverifiedFrom ?? 0)) this.#unverifiedFrom = undefined;
     if (this.#hasBegun) return;
@@ -105,35 +105,35 @@ export class WatchFeed {
 
   /** Without events: nothing has happened up to `revision`. */
   take(all: readonly WatchEvent[], revision: Revision): void {
-    if (all.length === 0) return this.#position.toldUpTo(revision);
-    const events = all.filter((event) => this.#position.isNews(revisionOf(event)));
+    if (all.length === 0) return this.#position.advanceTo(revision);
+    const events = all.filter((event) => this.#position.isNew(revisionOf(event)));
     const last = events.at(-1);
     if (last === undefined) return;
-    this.#position.toldUpTo(revisionOf(last));
-    if (this.#hooks.isChanging()) this.#toldAhead = revisionOf(last);
+    this.#position.advanceTo(revisionOf(last));
+    if (this.#hooks.isChanging()) this.#deliveredInNewHistory = revisionOf(last);
     this.#push({ kind: 'events', events, revision: revisionOf(last) });
   }
 
   compacted(revision: Revision): void {
-    this.#isAhead = this.#hooks.isChanging();
+    this.#isOnNewHistory = this.#hooks.isChanging();
     this.#position.compactedTo(revision);
     this.#push({ kind: 'compacted', revision });
   }
 
   /** The history is another one, which stands at `revision`: what was not told of it is lost. */
   beginAnew(revision: Revision): void {
-    const isThere = this.#isAhead;
-    const last = Math.max(revision, this.#toldAhead);
-    this.#isAhead = false;
-    this.#toldAhead = 0;
-    if (isThere || this.#position.told === 0) return;
+    const isThere = this.#isOnNewHistory;
+    const last = Math.max(revision, this.#deliveredInNewHistory);
+    this.#isOnNewHistory = false;
+    this.#deliveredInNewHistory = 0;
+    if (isThere || this.#position.deliveredRevision === 0) return;
     this.#position.beginAnew(last);
     this.#push({ kind: 'compacted', revision: (last + 1) as Revision });
   }
 
   /** The start revision lies beyond `newest`, the newest revision of the cluster. The watch resyncs and continues after it. */
   rewind(newest: Revision): void {
-    const last = Math.max(newest, this.told);
+    const last = Math.max(newest, this.deliveredRevision);
     this.#unverifiedFrom = undefined;
     this.#position.beginAnew(last);
     this.#push({ kind: 'compacted', revision: (last + 1) as Revision });
@@ -144,12 +144,12 @@ export class WatchFeed {
     this.#wake?.();
   }
 
-  #push(news: StreamNews): void {
+  #push(notification: StreamNews): void {
     if (this.#isOver) return;
-    this.#news.push(news);
-    if (this.#news.length >= WAITING_MAX && !this.#isFull) {
+    this.#notifications.push(notification);
+    if (this.#notifications.length >= WAITING_MAX && !this.#isFull) {
       this.#isFull = true;
-      this.#hooks.onFull(this.told as Revision);
+      this.#hooks.onFull(this.deliveredRevision as Revision);
     }
     this.#wake?.();
   }

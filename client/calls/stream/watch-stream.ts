@@ -12,14 +12,14 @@ import { MalformedMessage } from '../../wire/byte-reader.js';
 import type { Namespace } from '../../wire/key-range.js';
 import {
   readWatchAnswer,
-  type WatchAnswer,
+  type DecodedWatchResponse,
   watchCancelMessage,
   watchCreateMessage,
   type WatchSpec,
 } from '../../wire/watch-wire.js';
 import { faultOfText } from '../call-faults.js';
 import type { History } from '../history.js';
-import type { Incoming } from '../incoming.js';
+import type { TrafficMonitor } from '../traffic-monitor.js';
 import { MemberStream, type MemberStreamOptions } from './member-stream.js';
 import { WatchFeed } from './watch-feed.js';
 
@@ -27,8 +27,8 @@ const METHOD = '/etcdserverpb.Watch/Watch';
 /** A member that was asked for a watch is left after so long in which nothing came from it. */
 const SILENCE_MS = 3_000;
 /** Events of any size may be ahead of its answer. But behind a proxy, what comes may also be from another member. */
-const ANSWER_MS_MAX = 120_000;
-const LOOK_MS = 1_000;
+const RESPONSE_MS_MAX = 120_000;
+const CHECK_INTERVAL_MS = 1_000;
 /** How long the stream outlives its last watch: a reset for each short watch would cost the connection. */
 const IDLE_MS = 1_000;
 /** A watch that a member refuses for now is asked for again after a random part of the longest pause. */
@@ -39,7 +39,7 @@ const ignore = (): void => undefined;
 export interface WatchStreamOptions extends MemberStreamOptions {
   readonly namespace: Namespace;
   readonly logger: Pick<Logger, 'warn'>;
-  readonly history: Pick<History, 'isChanging' | 'isOf' | 'saw' | 'doubt'>;
+  readonly history: Pick<History, 'isChanging' | 'observeClusterId' | 'saw' | 'verify'>;
 }
 
 export class WatchStream {
@@ -48,11 +48,11 @@ export class WatchStream {
   readonly #feeds = new Map<WatchFeed, bigint | undefined>();
   readonly #byId = new Map<bigint, WatchFeed>();
   /** Asked for on the present stream and not answered yet. Members answer in order. */
-  #asked = new Queue<WatchFeed>();
+  #pending = new Queue<WatchFeed>();
   readonly #refused = new Map<WatchFeed, Timer>();
   /** Undefined: there has been no watch for a while. */
   #stream: MemberStream | undefined;
-  #heardAt = 0;
+  #lastMessageAt = 0;
   #silence: Timer | undefined;
   #idle: Timer | undefined;
 
@@ -60,24 +60,24 @@ export class WatchStream {
     this.#options = options;
   }
 
-  open(spec: WatchSpec, onFull: (told: Revision) => void = ignore): WatchFeed {
+  open(spec: WatchSpec, onFull: (deliveredRevision: Revision) => void = ignore): WatchFeed {
     const feed: WatchFeed = new WatchFeed(spec, {
       onFull,
-      onRoom: () => this.#ask(feed),
+      onRoom: () => this.#requestWatch(feed),
       onEnd: () => this.#forget(feed),
       isChanging: () => this.#options.history.isChanging,
     });
     this.#idle?.cancel();
     this.#feeds.set(feed, undefined);
     if (this.#stream === undefined) this.#begin();
-    else this.#ask(feed);
+    else this.#requestWatch(feed);
     return feed;
   }
 
   #begin(): void {
     this.#stream = new MemberStream(METHOD, this.#options, {
       onOpened: () => {
-        for (const feed of this.#feeds.keys()) this.#ask(feed);
+        for (const feed of this.#feeds.keys()) this.#requestWatch(feed);
       },
       onMessage: (bytes) => this.#onMessage(bytes),
       onHistory: (revision) => {
@@ -108,7 +108,7 @@ export class WatchStream {
     this.#silence = undefined;
     for (const timer of this.#refused.values()) timer.cancel();
     this.#refused.clear();
-    this.#asked = new Queue();
+    this.#pending = new Queue();
     this.#byId.clear();
     for (const feed of this.#feeds.keys()) this.#feeds.set(feed, undefined);
   }
@@ -116,30 +116,30 @@ export class WatchStream {
   // Requests out
 
   /** Does nothing while no stream is open: the next one begins with every watch. */
-  #ask(feed: WatchFeed): void {
+  #requestWatch(feed: WatchFeed): void {
     if (this.#stream?.isOpen !== true || feed.isFull) return;
     this.#stream.send(watchCreateMessage(this.#options.namespace, feed.wanted));
-    this.#asked.push(feed);
+    this.#pending.push(feed);
     if (this.#silence !== undefined) return;
-    this.#heardAt = this.#options.clock.now();
-    this.#awaitAnswer(this.#stream.incoming, this.#heardAt);
+    this.#lastMessageAt = this.#options.clock.now();
+    this.#awaitResponse(this.#stream.traffic, this.#lastMessageAt);
   }
 
   /** `cameAt`: when `incoming` last brought anything. */
-  #awaitAnswer(incoming: Incoming, cameAt: number): void {
+  #awaitResponse(traffic: TrafficMonitor, cameAt: number): void {
     const { clock } = this.#options;
-    const leftMs = Math.max(this.#heardAt, cameAt) + SILENCE_MS - clock.now();
+    const leftMs = Math.max(this.#lastMessageAt, cameAt) + SILENCE_MS - clock.now();
     this.#silence = clock.setTimer(
       () => {
         this.#silence = undefined;
-        if (this.#asked.length === 0) return;
+        if (this.#pending.length === 0) return;
         const now = clock.now();
-        const lastAt = incoming.look() ? now : cameAt;
-        const isSilent = now - Math.max(this.#heardAt, lastAt) >= SILENCE_MS;
-        if (isSilent || now - this.#heardAt >= ANSWER_MS_MAX) this.#stream?.lost('it does not answer');
-        else this.#awaitAnswer(incoming, lastAt);
+        const lastAt = traffic.hasNewData() ? now : cameAt;
+        const isSilent = now - Math.max(this.#lastMessageAt, lastAt) >= SILENCE_MS;
+        if (isSilent || now - this.#lastMessageAt >= RESPONSE_MS_MAX) this.#stream?.lost('it does not answer');
+        else this.#awaitResponse(traffic, lastAt);
       },
-      Math.min(LOOK_MS, leftMs),
+      Math.min(CHECK_INTERVAL_MS, leftMs),
     );
   }
 
@@ -164,11 +164,11 @@ export class WatchStream {
     this.#idle = this.#options.clock.setTimer(() => this.#leave(), IDLE_MS);
   }
 
-  #beginAnew(feed: WatchFeed, revision: Revision): void {
+  #resetHistory(feed: WatchFeed, revision: Revision): void {
     if (!this.#feeds.has(feed)) return;
     this.#release(feed);
     feed.beginAnew(revision);
-    this.#ask(feed);
+    this.#requestWatch(feed);
   }
 
   /** The member has not reached `from`. It may only lag, so a linearizable read decides whether the cluster has. */
@@ -181,76 +181,76 @@ export class WatchStream {
       );
       this.#release(feed);
       feed.rewind(newest);
-      this.#ask(feed);
+      this.#requestWatch(feed);
     };
-    this.#options.history.doubt({ told: from - 1, beginAnew: rewind });
+    this.#options.history.verify({ deliveredRevision: from - 1, beginAnew: rewind });
   }
 
   // Answers in
 
   #onMessage(bytes: Uint8Array): void {
-    let answer: WatchAnswer;
+    let response: DecodedWatchResponse;
     try {
-      answer = readWatchAnswer(bytes, this.#options.namespace?.length ?? 0);
+      response = readWatchAnswer(bytes, this.#options.namespace?.length ?? 0);
     } catch (error) {
       if (!(error instanceof MalformedMessage)) throw error;
       return this.#stream?.lost(error.message);
     }
-    this.#heardAt = this.#options.clock.now();
-    if (answer.created) return this.#onCreated(answer);
+    this.#lastMessageAt = this.#options.clock.now();
+    if (response.created) return this.#onCreated(response);
     // Of one that was canceled there may be more under way.
-    const feed = this.#byId.get(answer.watchId);
+    const feed = this.#byId.get(response.watchId);
     if (feed === undefined) return;
-    if (answer.events.length > 0 || !answer.canceled) feed.take(answer.events, answer.revision);
-    this.#options.history.saw(feed.told);
-    if (answer.canceled) this.#onCanceled(feed, answer);
+    if (response.events.length > 0 || !response.canceled) feed.take(response.events, response.revision);
+    this.#options.history.saw(feed.deliveredRevision);
+    if (response.canceled) this.#onCanceled(feed, response);
     else if (feed.isFull) this.#release(feed);
   }
 
-  #onCreated(answer: WatchAnswer): void {
-    const feed = this.#asked.shift();
+  #onCreated(response: DecodedWatchResponse): void {
+    const feed = this.#pending.shift();
     if (feed === undefined) return this.#stream?.lost('it answers what nobody asked');
-    this.#stream?.isWell();
+    this.#stream?.resetBackoff();
     const { history } = this.#options;
-    if (answer.clusterId !== undefined) history.isOf(answer.clusterId);
+    if (response.clusterId !== undefined) history.observeClusterId(response.clusterId);
     const isWanted = this.#feeds.has(feed);
-    if (answer.canceled) {
-      if (isWanted) this.#onCanceled(feed, answer);
+    if (response.canceled) {
+      if (isWanted) this.#onCanceled(feed, response);
     } else if (isWanted) {
       this.#release(feed);
-      this.#feeds.set(feed, answer.watchId);
-      this.#byId.set(answer.watchId, feed);
-      feed.began(answer.revision);
-      if (feed.told === 0 && feed.unverifiedFrom !== undefined) this.#verifyFrom(feed, feed.unverifiedFrom);
-      else if (answer.revision >= feed.told) history.saw(feed.told);
-      else history.doubt({ told: feed.told, beginAnew: (revision) => this.#beginAnew(feed, revision) });
+      this.#feeds.set(feed, response.watchId);
+      this.#byId.set(response.watchId, feed);
+      feed.began(response.revision);
+      if (feed.deliveredRevision === 0 && feed.unverifiedFrom !== undefined) this.#verifyFrom(feed, feed.unverifiedFrom);
+      else if (response.revision >= feed.deliveredRevision) history.saw(feed.deliveredRevision);
+      else history.verify({ deliveredRevision: feed.deliveredRevision, beginAnew: (revision) => this.#resetHistory(feed, revision) });
     } else {
-      this.#cancel(answer.watchId);
+      this.#cancel(response.watchId);
     }
   }
 
-  #onCanceled(feed: WatchFeed, { watchId, compactRevision, cancelReason }: WatchAnswer): void {
+  #onCanceled(feed: WatchFeed, { watchId, compactRevision, cancelReason }: DecodedWatchResponse): void {
     this.#byId.delete(watchId);
     this.#feeds.set(feed, undefined);
     if (compactRevision > 0) {
       feed.compacted(compactRevision);
-      return this.#ask(feed);
+      return this.#requestWatch(feed);
     }
     const fault = faultOfText(cancelReason);
     // All that is asked on this stream comes with the same token.
     if (fault?.code === 'INVALID_AUTH_TOKEN') return this.#stream?.refresh();
-    if (fault === undefined || fault.retryable) return this.#askLater(feed);
+    if (fault === undefined || fault.retryable) return this.#retryLater(feed);
     feed.fail(
       new QuorateError(fault.code, { detail: cancelReason, member: this.#stream?.member, outcome: 'notApplied' }),
     );
   }
 
   /** The member refuses this watch alone, for now. */
-  #askLater(feed: WatchFeed): void {
+  #retryLater(feed: WatchFeed): void {
     const { clock, random } = this.#options;
     const again = (): void => {
       this.#refused.delete(feed);
-      this.#ask(feed);
+      this.#requestWatch(feed);
     };
     this.#refused.set(feed, clock.setTimer(again, backoffMs(REFUSALS, random)));
   }

@@ -13,8 +13,8 @@ it('a watch that came further while the cluster was asked is not set back by the
     onReplaced: () => events.push('replaced'),
   });
   history.begin(() => new Promise((resolve) => void answers.push(resolve)));
-  const doubtAt = (told: number): void =>
-    history.doubt({ told, beginAnew: (from) => events.push(`${told} begins anew from ${from}`) });
+  const doubtAt = (deliveredRevision: number): void =>
+    history.verify({ deliveredRevision, beginAnew: (from) => events.push(`${deliveredRevision} begins anew from ${from}`) });
   doubtAt(100);
   history.saw(105);
   doubtAt(105);

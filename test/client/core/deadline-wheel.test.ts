@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { DeadlineWheel, SLOT_MS, WheelEntry } from '../../../client/core/deadline-wheel.js';
-import { mulberry } from '../mulberry.js';
+import { seededRandom } from '../../../server/lib/random.js';
 
 function entryAt(deadlineAt: number): WheelEntry {
   const entry = new WheelEntry();
@@ -47,7 +47,7 @@ describe('the deadline wheel', () => {
   });
 
   it('finds each entry once, not before its deadline and within a slot after it', () => {
-    const below = mulberry(3);
+    const below = seededRandom(3).below;
     const wheel = new DeadlineWheel();
     const waiting = new Set<WheelEntry>();
     for (let now = 0; now < 10_000; now += below(10)) {

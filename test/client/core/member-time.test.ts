@@ -6,18 +6,18 @@ const noon = Date.UTC(2026, 0, 1, 12);
 it('nobody knows what time it is at members that do not say', () => {
   const time = new MemberTime();
   expect(time.wallTime(5)).toBeUndefined();
-  time.heard(0, 5);
+  time.update(0, 5);
   expect(time.wallTime(6)).toBeUndefined();
 });
 
 it('what a member said goes on with the monotonic clock, until a member says something else', () => {
   const time = new MemberTime();
-  time.heard(noon, 1_000);
+  time.update(noon, 1_000);
   expect([time.wallTime(1_000), time.wallTime(3_601_000)]).toEqual([noon, noon + 3_600_000]);
   // An older member takes nothing back.
-  time.heard(0, 2_000);
+  time.update(0, 2_000);
   expect(time.wallTime(3_000)).toBe(noon + 2_000);
   // The next member's clock is behind.
-  time.heard(noon - 60_000, 4_000);
+  time.update(noon - 60_000, 4_000);
   expect(time.wallTime(4_500)).toBe(noon - 59_500);
 });

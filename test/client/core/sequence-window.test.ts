@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { SequenceWindow } from '../../../client/core/sequence-window.js';
-import { mulberry } from '../mulberry.js';
+import { seededRandom } from '../../../server/lib/random.js';
 
 describe('the sequence window', () => {
   it('numbers from 1 and settles in order, whatever the order of the ends', () => {
@@ -50,7 +50,7 @@ describe('the sequence window', () => {
   });
 
   it('agrees with a plain list over 5,000 random steps', () => {
-    const below = mulberry(7);
+    const below = seededRandom(7).below;
     const size = 5;
     const window = new SequenceWindow(size);
     const open = new Set<number>();

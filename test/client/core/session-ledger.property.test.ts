@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Outcome } from '../../../client/core/outcome.js';
 import { LedgerEntry, type Refusal, SessionLedger } from '../../../client/core/session-ledger.js';
-import { mulberry } from '../mulberry.js';
+import { seededRandom } from '../../../server/lib/random.js';
 
 type Kind = 'plain' | 'refusedByStore' | 'refusedAtDoor' | 'read';
 
@@ -79,7 +79,7 @@ class World {
   #withFaults = true;
 
   constructor(seed: number) {
-    this.#below = mulberry(seed);
+    this.#below = seededRandom(seed).below;
     this.#ledger = new SessionLedger({ below: this.#below });
     this.#ledger.begin({ windowReplies: 6, requestsInFlight: 9 });
   }

@@ -4,14 +4,14 @@ import { LedgerEntry, type Refusal, SessionLedger } from '../../../client/core/s
 
 class Entry extends LedgerEntry {
   readonly frameBytesMax = 10;
-  override readonly isPatient: boolean;
+  override readonly isLongPoll: boolean;
 
   constructor(
     readonly name: string,
     readonly isWrite = true,
   ) {
     super();
-    this.isPatient = name.startsWith('patient');
+    this.isLongPoll = name.startsWith('patient');
   }
 }
 
@@ -73,9 +73,9 @@ describe('the session ledger', () => {
     const ledger = begun({ requestsInFlight: 4 });
     submitted(ledger, 'patient1', 'patient2', 'patient3', 'r');
     expect(sent(ledger)).toEqual(['r #1 s0', 'patient1 #2 s0', 'patient2 #3 s0']);
-    expect(ledger.isAnswerDue).toBe(true);
+    expect(ledger.isReplyDue).toBe(true);
     ledger.answered(1);
-    expect([sent(ledger), ledger.isAnswerDue, ledger.waitingCount]).toEqual([[], false, 1]);
+    expect([sent(ledger), ledger.isReplyDue, ledger.waitingCount]).toEqual([[], false, 1]);
     ledger.streamLost();
     ledger.resume({ requestsInFlight: 4 });
     submitted(ledger, 'r');
@@ -103,7 +103,7 @@ describe('the session ledger', () => {
     sent(ledger);
     expect(ledger.refused(1, passing, 1_000).verdict).toBe('again');
     submitted(ledger, 'b', 'r');
-    expect(ledger.heldUntil).toBe(1_050);
+    expect(ledger.backoffUntil).toBe(1_050);
     expect(sent(ledger, 1_049)).toEqual(['r #2 s0']);
     expect(sent(ledger, 1_050)).toEqual(['a #3 s1', 'b #4 s2']);
   });
@@ -113,10 +113,10 @@ describe('the session ledger', () => {
     submitted(ledger, 'a', 'b', 'c');
     sent(ledger);
     for (const number of [1, 2, 3]) ledger.refused(number, passing, 0);
-    expect(ledger.heldUntil).toBe(50);
+    expect(ledger.backoffUntil).toBe(50);
     sent(ledger, 50);
     for (const number of [4, 5, 6]) ledger.refused(number, passing, 50);
-    expect(ledger.heldUntil).toBe(150);
+    expect(ledger.backoffUntil).toBe(150);
   });
 
   it('sends a write that came too early when the one before it has been sent again', () => {

@@ -14,16 +14,16 @@ describe('the position of a watch', () => {
   it('goes on behind what was told, and takes nothing twice', () => {
     const position = new WatchPosition(10);
     position.began(99);
-    expect([9, 10, 11].map((revision) => position.isNews(revision))).toEqual([false, true, true]);
-    position.toldUpTo(10);
-    expect([10, 11].map((revision) => position.isNews(revision))).toEqual([false, true]);
+    expect([9, 10, 11].map((revision) => position.isNew(revision))).toEqual([false, true, true]);
+    position.advanceTo(10);
+    expect([10, 11].map((revision) => position.isNew(revision))).toEqual([false, true]);
     expect(position.next).toBe(11);
   });
 
   it('does not go back for a member that is behind', () => {
     const position = new WatchPosition(10);
-    position.toldUpTo(20);
-    position.toldUpTo(15);
+    position.advanceTo(20);
+    position.advanceTo(15);
     position.compactedTo(12);
     expect(position.next).toBe(21);
   });
@@ -32,6 +32,6 @@ describe('the position of a watch', () => {
     const position = new WatchPosition(10);
     position.compactedTo(30);
     expect(position.next).toBe(30);
-    expect(position.isNews(30)).toBe(true);
+    expect(position.isNew(30)).toBe(true);
   });
 });

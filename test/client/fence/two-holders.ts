@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { isQuorateError } from '../../../client/index.js';
 import type { FencingGrant } from '../../../client/fence/index.js';
-import { mulberry } from '../mulberry.js';
+import { seededRandom } from '../../../server/lib/random.js';
 
 /** The full size is 500. */
 const seeds = Number(process.env['QUORATE_FENCE_SEEDS'] ?? 30);
@@ -94,7 +94,7 @@ interface Work {
  * however old. So a write can arrive after any number of later grants, and before or after writes that were sent later.
  */
 async function anySchedule(register: Register, seed: number, claimsFirst: boolean): Promise<Tally> {
-  const random = mulberry(seed);
+  const random = seededRandom(seed).below;
   const underWay: Work[] = [];
   let newest = 0;
   let acknowledged = 0;
@@ -133,7 +133,7 @@ async function anySchedule(register: Register, seed: number, claimsFirst: boolea
 }
 
 async function atOnce(register: TransactionalRegister, seed: number, claimsFirst: boolean): Promise<Tally> {
-  const random = mulberry(seed);
+  const random = seededRandom(seed).below;
   const pause = (): Promise<void> => delay(random(6));
   let newest = 0;
   let acknowledged = 0;

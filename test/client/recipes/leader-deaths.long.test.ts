@@ -5,7 +5,6 @@
 import { describe, expect, it } from 'vitest';
 import { type Client, type Grant, isQuorateError } from '../../../client/index.js';
 import { seededRandom } from '../../../server/lib/random.js';
-import { mulberry } from '../mulberry.js';
 import { SdkCluster } from '../sdk-cluster.js';
 
 /** Nothing here waits for real time, but a busy machine may take its own. */
@@ -27,7 +26,7 @@ async function rigged(seed: number): Promise<Rig> {
     // Attempts are named by chance: each client has its own.
     clients.push(await cluster.connect({ random: seededRandom(seed * 1_000 + place) }));
   }
-  return { cluster, clients, below: mulberry(seed) };
+  return { cluster, clients, below: seededRandom(seed).below };
 }
 
 /** What all holders of one name say of themselves, and what must hold of it. */

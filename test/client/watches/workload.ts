@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Client } from '../../../client/client.js';
 import { del, type Op, put } from '../../../client/api/txn.js';
 import { isQuorateError } from '../../../client/core/quorate-error.js';
-import { mulberry } from '../mulberry.js';
+import { seededRandom } from '../../../server/lib/random.js';
 
 /** The keys that watchers watch, and others beside them. */
 export const WATCHED = 'w/';
@@ -26,7 +26,7 @@ export class Workload {
 
   constructor(client: Client, seed: number) {
     this.#client = client;
-    this.#below = mulberry(seed);
+    this.#below = seededRandom(seed).below;
   }
 
   start(): void {

@@ -2,7 +2,7 @@ import { Outcome } from '@quorate/proto/quorate/v1/session.js';
 import { describe, expect, it } from 'vitest';
 import { noTokens } from '../../../../client/calls/authenticator.js';
 import type { CallerEvent, CallerStats, CallOptions } from '../../../../client/calls/caller.js';
-import type { Opening } from '../../../../client/calls/session/opening.js';
+import type { Protocol } from '../../../../client/calls/session/protocol-detection.js';
 import { History } from '../../../../client/calls/history.js';
 import { SessionCaller } from '../../../../client/calls/session/session-caller.js';
 import { leaseId, revision } from '../../../../client/core/ids.js';
@@ -18,7 +18,7 @@ import { writePutRequest, writeRangeRequest } from '../../../../client/wire/kv-r
 import type { Consistency, Request } from '../../../../client/wire/request.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';
 import { FakeCluster, failure } from '../../fake-cluster.js';
-import { mulberry } from '../../mulberry.js';
+import { seededRandom } from '../../../../server/lib/random.js';
 
 const writer = new ByteWriter();
 
@@ -281,7 +281,7 @@ describe('exactly once', () => {
   });
 
   it('over random faults: every error says the truth', async () => {
-    const below = mulberry(11);
+    const below = seededRandom(11).below;
     const setup = new Setup(['a:1', 'b:1', 'c:1'], below);
     const opening = setup.caller.start(5_000);
     await setup.clock.advance(10);
@@ -693,7 +693,7 @@ describe('members in trouble', () => {
   it('that offer no sessions are known as such', async () => {
     const setup = new Setup();
     setup.cluster.member('a:1').isPlain = true;
-    const opening: Promise<Opening> = setup.caller.start(5_000);
+    const opening: Promise<Protocol> = setup.caller.start(5_000);
     await setup.clock.advance(10);
     expect(await opening).toBe('plain');
   });

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import type { StateMachine } from '../../../../server/state/state-machine.js';
 import type { MemberStore } from '../../../../server/storage/member-store.js';
-import { mulberry } from '../../../client/mulberry.js';
+import { seededRandom } from '../../../../server/lib/random.js';
 import { firstSeed, runs } from '../../../harness/seed.js';
 import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
 import { compact, del, getAll, put, txn } from '../../node/requests.js';
@@ -63,7 +63,7 @@ async function seen(machine: StateMachine, store: MemberStore): Promise<unknown>
 
 it(`restores what was there in ${HISTORIES} histories`, async () => {
   for (let seed = firstSeed(), last = seed + HISTORIES; seed < last; seed += 1) {
-    const random = mulberry(seed);
+    const random = seededRandom(seed).below;
     const cluster = new NodeCluster(1, { seed });
     await cluster.startAll();
     const member = await cluster.untilLeader();

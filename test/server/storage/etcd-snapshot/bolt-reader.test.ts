@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { number64 } from '../../../../server/storage/etcd-snapshot/etcd-records.js';
 import { BackupError } from '../../../../server/storage/storage-errors.js';
-import { mulberry } from '../../../client/mulberry.js';
+import { seededRandom } from '../../../../server/lib/random.js';
 import { fileOf, readerOf } from './backup-kit.js';
 
 const entries = Array.from({ length: 1_000 }, (_, number) => ({
@@ -50,7 +50,7 @@ describe('a backup', async () => {
   });
 
   it('with any other damage ends in an error that says so, or in no damage to what was read', () => {
-    const random = mulberry(20_261_221);
+    const random = seededRandom(20_261_221).below;
     let refused = 0;
     for (let trial = 0; trial < 1_000; trial += 1) {
       const damaged = Buffer.from(file);

@@ -4,7 +4,7 @@ import type { Connection } from '../transport/transport.js';
 /** More than this between two looks is part of a message. */
 const CONTROL_BYTES_MAX = 1_024;
 
-export class Incoming {
+export class TrafficMonitor {
   readonly #connection: Pick<Connection, 'bytesReceived'>;
   #bytes: number;
 
@@ -14,7 +14,7 @@ export class Incoming {
   }
 
   /** Whether data came since the last look. */
-  look(): boolean {
+  hasNewData(): boolean {
     const { bytesReceived = 0 } = this.#connection;
     const bytes = bytesReceived - this.#bytes;
     this.#bytes = bytesReceived;

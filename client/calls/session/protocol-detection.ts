@@ -4,10 +4,10 @@ import { codeOfFailure, faultOf } from '../call-faults.js';
 import type { ExchangeEnd } from './exchange.js';
 
 /** What the first member that answers turns out to be. */
-export type Opening = 'session' | 'plain';
+export type Protocol = 'session' | 'plain';
 
 /** Undefined: the next one may say more. */
-export function openingOf(end: ExchangeEnd): Opening | QuorateError | undefined {
+export function detectProtocol(end: ExchangeEnd): Protocol | QuorateError | undefined {
   if (end.kind === 'status') {
     const { code, detail } = faultOf(end.status);
     if (code === 'UNIMPLEMENTED') return 'plain';
