@@ -1,4 +1,4 @@
-/** npm run docs:errors: writes docs/reference/errors.md from the table of codes; a test says when it is not current. */
+/** Writes docs/reference/errors.md (`npm run docs:errors`). A test fails if the page is out of date. */
 import { writeFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { errorReference } from './error-reference.js';

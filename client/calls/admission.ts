@@ -1,19 +1,19 @@
-/** What keeps a call from being made at all: nothing was sent then. */
+/** Checks that can reject a call before anything is sent. */
 import { QuorateError } from '../core/quorate-error.js';
 import { canceled } from './or-aborted.js';
 
-/** Of one client. */
+/** The maximum number of pending calls per client. */
 const WAITING_MAX = 65_536;
 
 export interface Admission {
   readonly isClosing: boolean;
   readonly waiting: number;
   readonly requestBytes: number;
-  /** A larger request would end the stream, and with it what others wait for. */
+  /** The member's request size limit. A larger request could end the stream that other calls share. */
   readonly requestBytesMax: number;
 }
 
-/** Undefined: it may be made. */
+/** Returns the error to reject the call with, or undefined if the call may be sent. */
 export function admissionError(call: Admission, signal: AbortSignal | undefined): QuorateError | undefined {
   if (call.isClosing) return new QuorateError('CLOSED');
   if (signal?.aborted === true) return canceled(signal);
@@ -22,5 +22,5 @@ export function admissionError(call: Admission, signal: AbortSignal | undefined)
     return new QuorateError('REQUEST_TOO_LARGE', { detail });
   }
   if (call.waiting < WAITING_MAX) return undefined;
-  return new QuorateError('TOO_MANY_WAITING', { detail: `at most ${WAITING_MAX} calls wait at a time` });
+  return new QuorateError('TOO_MANY_WAITING', { detail: `at most ${WAITING_MAX} calls can be pending` });
 }

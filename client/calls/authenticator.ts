@@ -1,4 +1,4 @@
-/** Keeps the token of a user: fetched with name and password, and again when it is no good any more. */
+/** Obtains an auth token with a user name and password, and replaces the token when a member rejects it. */
 import type { MemberRotation } from '../core/member-rotation.js';
 import { QuorateError } from '../core/quorate-error.js';
 import { AuthenticateRequest, AuthenticateResponse } from '../wire/auth-wire.js';
@@ -12,13 +12,13 @@ const METHOD = '/etcdserverpb.Auth/Authenticate';
 const ATTEMPT_MS = 3_000;
 const ATTEMPTS_MAX = 6;
 
-/** Who asks, where the members want to know. */
+/** The user name and password for a cluster that has authentication enabled. */
 export interface Credentials {
   readonly user: string;
   readonly password: string;
 }
 
-/** Of a client without credentials. */
+/** The token source of a client without credentials. */
 export const noTokens: Tokens = {
   metadata: () => ({}),
   refresh: () => Promise.reject(new QuorateError('AUTHENTICATION_FAILED', { detail: 'the client has no credentials' })),
@@ -41,7 +41,7 @@ export class Authenticator implements Tokens {
     return this.#metadata;
   }
 
-  /** One request, however many calls need a new token. */
+  /** Fetches a new token. Concurrent calls share one Authenticate request. */
   refresh(): Promise<void> {
     this.#refreshing ??= this.#fetch().finally(() => {
       this.#refreshing = undefined;
@@ -49,7 +49,7 @@ export class Authenticator implements Tokens {
     return this.#refreshing;
   }
 
-  /** Programs in JavaScript, and variables that are not set, may leave something out. */
+  /** False if `user` or `password` is missing at run time, for example because of an unset environment variable. */
   get #isComplete(): boolean {
     const { user, password }: Partial<Credentials> = this.#credentials;
     return typeof user === 'string' && typeof password === 'string';
@@ -64,11 +64,11 @@ export class Authenticator implements Tokens {
         return;
       }
       if (result.shouldFailOver) this.#rotation.failed(member, result.detail);
-      // A cluster without authentication takes everybody.
+      // Authentication is disabled, so no token is needed.
       if (result.code === 'AUTH_NOT_ENABLED') return;
       if (!result.shouldFailOver && !this.#isComplete) {
-        // To the members, what is missing is a wrong password.
-        throw new QuorateError('INVALID_ARGUMENT', { detail: 'auth must have the texts user and password', member });
+        // The member reports missing credentials as a wrong password. Report the real cause instead.
+        throw new QuorateError('INVALID_ARGUMENT', { detail: 'auth.user and auth.password must be strings', member });
       }
       if (!result.retryable || attempt >= ATTEMPTS_MAX) {
         const detail = result.shouldFailOver ? this.#rotation.troubles : result.detail;

@@ -1,6 +1,6 @@
 /**
- * What the end of a call tells: the code of the error, whether the request can have had an effect, and whether it may fare
- * better elsewhere or later. Members of Quorate name their code. Of etcd's there is only the text, compared as a whole.
+ * Classifies a failed call: its error code, whether it may have taken effect, and whether a retry may succeed. Quorate
+ * members send the code in a trailer. For etcd members, the code is looked up by the exact error text.
  */
 import { type ErrorCode, errorCodes, knownCode } from '../core/error-code.js';
 import { type AttemptEnd, NOTHING_SENT, outcomeAfter } from '../core/outcome.js';
@@ -13,11 +13,11 @@ export interface Fault {
   readonly detail: string;
   readonly end: AttemptEnd;
   readonly retryable: boolean;
-  /** Another member may do better than this one. */
+  /** Whether the failure may be specific to this member, so that the client should try another one. */
   readonly shouldFailOver: boolean;
 }
 
-/** etcd's texts that say more than their status. None of these requests had any effect, but for those of doubt. */
+/** Maps etcd's error texts, which are more specific than their gRPC status, to error codes. */
 const texts: Readonly<Record<string, ErrorCode>> = {
   'etcdserver: key is not provided': 'EMPTY_KEY',
   'etcdserver: key not found': 'KEY_NOT_FOUND',
@@ -66,7 +66,7 @@ const texts: Readonly<Record<string, ErrorCode>> = {
   'etcdserver: bad leader transferee': 'BAD_TRANSFEREE',
 };
 
-/** What is left where neither a code nor a known text says more: etcd may have done the write and still say so. */
+/** Fallback codes by gRPC status, for errors without a known code or text. etcd may still have applied such a write. */
 const statuses: Readonly<Partial<Record<StatusName, ErrorCode>>> = {
   UNAVAILABLE: 'UNAVAILABLE',
   DEADLINE_EXCEEDED: 'DEADLINE_EXCEEDED',
@@ -76,7 +76,7 @@ const statuses: Readonly<Partial<Record<StatusName, ErrorCode>>> = {
   UNKNOWN: 'UNAVAILABLE',
 };
 
-/** Another member may answer; so may the same one in a moment. */
+/** Error codes after which the client moves to another member. */
 const failoverCodes: ReadonlySet<ErrorCode> = new Set([
   'UNAVAILABLE',
   'DEADLINE_EXCEEDED',
@@ -85,7 +85,7 @@ const failoverCodes: ReadonlySet<ErrorCode> = new Set([
   'NO_LEADER',
 ]);
 
-/** etcd's gRPC says it with both numbers. */
+/** etcd's error for an oversized request. It is a pattern because the full text contains both sizes. */
 const TOO_LARGE = /^grpc: received message larger than max/;
 
 export function faultOf(status: CallStatus): Fault {
@@ -94,7 +94,7 @@ export function faultOf(status: CallStatus): Fault {
   const named = knownCode(status.quorateCode ?? '') ?? codeOfText(status.text);
   const code = named ?? statuses[status.name] ?? 'UNRECOGNIZED';
   const { outcome, retryable } = errorCodes[code];
-  // A text of etcd alone: its leader may have changed after the write was proposed.
+  // From etcd, "leader changed" can also mean that the write was already proposed.
   const isUnknown = outcome === 'unknown' || (status.quorateCode === undefined && code === 'LEADER_CHANGED');
   return {
     code,
@@ -105,7 +105,10 @@ export function faultOf(status: CallStatus): Fault {
   };
 }
 
-/** What the end of a single call means, for whoever uses a Transport by himself. `facts` have the last word. */
+/**
+ * Converts the status of a failed call to a {@link QuorateError}, for code that uses a {@link Transport} directly.
+ * @param facts Properties that override those derived from the status.
+ */
 export function callError(status: CallStatus, facts: ErrorFacts = {}): QuorateError {
   const { code, detail, end, retryable } = faultOf(status);
   return new QuorateError(code, { detail, retryable, outcome: outcomeAfter(NOTHING_SENT, end), ...facts });
@@ -115,16 +118,16 @@ function codeOfText(text: string): ErrorCode | undefined {
   return TOO_LARGE.test(text) ? 'REQUEST_TOO_LARGE' : texts[text];
 }
 
-/** As Go writes an error of gRPC, before the text itself. */
+/** The prefix that grpc-go puts before the message when it formats an error. */
 const GO_STATUS = /^rpc error: code = \w+ desc = /;
 
-/** Of a text alone; undefined: it says nothing that is known. */
+/** Classifies an etcd error text that has no status, such as a watch's cancel reason. Undefined if it is unknown. */
 export function faultOfText(text: string): Pick<Fault, 'code' | 'retryable'> | undefined {
   const code = texts[text.replace(GO_STATUS, '')];
   return code === undefined ? undefined : { code, retryable: errorCodes[code].retryable };
 }
 
-/** Of a failure that came over a session's stream. */
+/** Returns the error code and detail for a Failure message from a session stream. */
 export function codeOfFailure({ code, message, detail }: Refusal): {
   readonly code: ErrorCode;
   readonly detail: string;

@@ -1,33 +1,37 @@
-/** How requests are made, whatever carries them: over a session's stream, or one by one. */
+/** Options that every request accepts. */
 import type { AnswerReader } from '../wire/answer-reader.js';
 import type { Request } from '../wire/request.js';
 
 export interface CallOptions {
-  /** Gives the call up when it is aborted. */
+  /** Cancels the call when it is aborted. The call then rejects with `CANCELED`. */
   readonly signal?: AbortSignal | undefined;
-  /** Milliseconds; Infinity: none. Default: the client's. */
+  /**
+   * Timeout in milliseconds, including retries, or Infinity for none. When it expires, the call rejects with
+   * `DEADLINE_EXCEEDED`. Default: the `timeout` option of `connect` (5,000).
+   */
   readonly timeout?: number | undefined;
 }
 
-/** What became of all writes of a client. */
+/** Reports the progress of all writes of a client. */
 export interface Writes {
-  /** How many calls have ended without a word on whether they took effect, or from which revision on. */
+  /** The number of writes that failed although they were or may have been applied, at an unknown revision. */
   readonly doubts: number;
-  /** Resolves when every write that is under way now has ended. Undefined: none is. Never rejects. */
+  /** Returns a promise that resolves when all currently pending writes have ended, or undefined if there are none. */
   settled(): Promise<void> | undefined;
 }
 
+/** Sends requests with retries and deadlines, either over a session stream or as unary RPCs. */
 export interface Caller {
-  /** Rejects with QuorateError only. */
+  /** Sends a request and resolves with its decoded response. Rejects only with QuorateError. */
   call<Result>(request: Request<Result>, options: CallOptions): Promise<Result>;
   readonly writes: Writes;
-  /** Takes no more calls, and ends when those that were made have ended, or `timeoutMs` later. Never rejects. */
+  /** Rejects new calls, waits up to `timeoutMs` for pending calls, and then fails the rest. Never rejects. */
   close(timeoutMs: number): Promise<void>;
 }
 
 export type Decode = (reader: AnswerReader) => unknown;
 
-/** What happens to a client besides its calls. */
+/** An event about the client's connection or session. A `member` or `leader` is an address. */
 export type CallerEvent =
   | { readonly kind: 'connected'; readonly member: string }
   | { readonly kind: 'reconnecting'; readonly member: string; readonly reason: string }
@@ -36,18 +40,18 @@ export type CallerEvent =
   | { readonly kind: 'retry'; readonly member: string; readonly code: string };
 
 export interface CallerStats {
-  /** Requests that were sent and not answered. */
+  /** The number of requests that were sent and have no response yet. */
   inFlight: number;
-  /** Requests that wait to be sent. */
+  /** The number of requests that are queued to be sent. */
   waiting: number;
-  /** Times that requests were sent. */
+  /** The total number of requests sent, including retries. */
   sent: number;
-  /** Of these, again. */
+  /** The total number of retries sent. */
   retries: number;
-  /** Streams of sessions, or messages of single calls. */
+  /** The total number of messages sent: session frames, which batch requests, or unary calls. */
   frames: number;
-  /** Connections that were lost. */
+  /** How many times the session stream was lost. */
   reconnects: number;
-  /** The highest revision that any answer showed, or a watch was told. */
+  /** The highest revision that the client has seen in a response or a watch. */
   seenRevision: number;
 }

@@ -1,4 +1,4 @@
-/** Tells when the time of something is over: one timer for all of them. */
+/** Calls `onExpired` for each entry whose deadline passes, using one timer for all entries. */
 import { DeadlineWheel, type WheelEntry } from '../core/deadline-wheel.js';
 import type { Clock, Timer } from '../lib/clock.js';
 
@@ -19,12 +19,12 @@ export class Deadlines<Entry extends WheelEntry> {
     if (this.#wheel.nextAt < this.#armedFor) this.#arm();
   }
 
-  /** Safe for one that is not there. */
+  /** Removes the entry. Does nothing if it was not added or has expired. */
   remove(entry: Entry): void {
     this.#wheel.remove(entry);
   }
 
-  /** Nothing is waited for any more: lets the process end. */
+  /** Cancels the timer, so that it does not keep the process alive. */
   stop(): void {
     this.#timer?.cancel();
     this.#armedFor = Infinity;

@@ -1,7 +1,6 @@
 /**
- * Which history the members tell, and how much of it the client has seen. Revisions of one cluster never go back. They do when a
- * member was started anew on an empty disk, or when another cluster answers at the same address: then nothing that was seen
- * counts any more. One member that lags behind looks the same, so the whole cluster is asked before that is believed.
+ * Reports that the cluster's revision history was replaced: the cluster was restored from a backup or rebuilt on empty
+ * disks, or another cluster now serves the same endpoints. Revisions from before no longer apply, and watches resync.
  */
 import { backoffMs } from '../core/backoff.js';
 import type { Revision } from '../core/ids.js';
@@ -11,43 +10,47 @@ import type { Random } from '../lib/random.js';
 
 export interface HistoryChange {
   readonly kind: 'historyReplaced';
-  /** The newest revision of the history that the members tell now. */
+  /** The current revision of the new history. */
   readonly revision: Revision;
-  /** The highest that the client had seen before. */
+  /** The highest revision that the client had seen in the old history. */
   readonly seenRevision: number;
 }
 
 export function historyWarning({ revision, seenRevision }: HistoryChange): string {
   return (
-    `the cluster has another history than before: its newest revision is ${revision}, and this client had seen ${seenRevision}. ` +
-    'It was restored from a backup or started anew on empty disks, or another cluster answers at its addresses. Watches resync'
+    `the cluster's revision history was replaced: its revision is ${revision}, but this client had seen ${seenRevision}. ` +
+    'It was restored from a backup or rebuilt on empty disks, or another cluster uses its addresses. Watches resync'
   );
 }
 
-/** Something that goes on from where the cluster had got. */
+/** A consumer that resumes from a revision, such as a watch. */
 export interface HistoryReader {
-  /** Up to where it was told everything. */
+  /** The revision up to which the consumer has received all events. */
   readonly deliveredRevision: number;
-  /** The history is another one, which stands at `revision`. */
+  /** Restarts the consumer, because the cluster's history was replaced and its current revision is `revision`. */
   beginAnew(revision: Revision): void;
 }
 
 export interface HistoryOptions {
   readonly clock: Clock;
   readonly random: Random;
-  /** Holds the highest revision that any answer showed. */
+  /** Shared statistics, in which History maintains the highest revision that the client has seen. */
   readonly stats: { seenRevision: number };
   readonly onReplaced: (change: HistoryChange) => void;
 }
 
+/**
+ * Tracks the highest revision seen, and detects when the cluster's history is replaced (see HistoryChange). A lagging
+ * member also reports a lower revision, so a linearizable read confirms the change first.
+ */
 export class History {
   readonly #options: HistoryOptions;
-  /** Asks the whole cluster for its newest revision. */
+  /** Fetches the cluster's current revision with a linearizable read. */
   #newest: (() => Promise<Revision>) | undefined;
   #clusterId: bigint | undefined;
   #isOther = false;
   #isVerifying = false;
-  /** Those whose member has not got as far as they have. */
+  /** Consumers whose position is ahead of their member's revision, and which await verification. */
   #ahead: HistoryReader[] = [];
 
   constructor(options: HistoryOptions) {
@@ -58,23 +61,23 @@ export class History {
     this.#newest = newest;
   }
 
-  /** The highest revision that reads may count on. Undefined: none does, until the cluster was asked. */
+  /** The highest revision seen, for session reads. Undefined while the history is being verified. */
   get seen(): number | undefined {
     return this.#isVerifying ? undefined : this.#options.stats.seenRevision;
   }
 
-  /** The members belong to another cluster than before, and followers are still to be told where its history stands. */
+  /** True after the cluster ID has changed, until consumers are reset to the new cluster's revision. */
   get isChanging(): boolean {
     return this.#isOther;
   }
 
-  /** An answer showed this revision, or a watch was told everything up to it. */
+  /** Records a revision from a response or a watch. */
   saw(revision: number): void {
     const { stats } = this.#options;
     if (revision > stats.seenRevision) stats.seenRevision = revision;
   }
 
-  /** A member says which cluster it belongs to. */
+  /** Records the cluster ID in a response, and starts a verification if the ID has changed. */
   observeClusterId(clusterId: bigint): void {
     const isOther = this.#clusterId !== undefined && this.#clusterId !== clusterId;
     this.#clusterId = clusterId;
@@ -83,7 +86,7 @@ export class History {
     this.verify();
   }
 
-  /** Something that was seen is not there. `ahead`: what a member cannot tell the rest of. */
+  /** Starts checking whether the history was replaced. `ahead` is a consumer that is ahead of its member's revision. */
   verify(ahead?: HistoryReader): void {
     if (this.#newest === undefined) return;
     if (ahead !== undefined) this.#ahead.push(ahead);
@@ -103,15 +106,15 @@ export class History {
           this.#endVerification();
           return this.#replaced(revision, seenRevision);
         }
-        // These come from before a change that was noticed long ago.
+        // A consumer that is ahead of the whole cluster has its position from an earlier history.
         for (const reader of this.#ahead.splice(0, count)) {
           if (reader.deliveredRevision > revision) reader.beginAnew(revision);
         }
         if (this.#ahead.length === 0) return this.#endVerification();
-        // The answer is older than what the others were told: the cluster is asked once more.
+        // More consumers were added during the read, and may be newer than its result. Read again.
         continue;
       } catch (error) {
-        // The client is closed, or may not read.
+        // The client is closed or has no read permission, so stop verifying.
         if (!isQuorateError(error) || !error.retryable) return this.#endVerification();
       }
       await new Promise<void>((resolve) => void clock.setTimer(resolve, backoffMs(failures, random)));

@@ -1,4 +1,4 @@
-/** Work that would be in its own way: for each name one at a time, first come, first served. */
+/** Runs asynchronous tasks one at a time per name, in FIFO order. Tasks with different names run concurrently. */
 import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import { createDeferred } from '../lib/deferred.js';
@@ -8,17 +8,20 @@ import { within } from './with-timeout.js';
 export class Turns {
   readonly #clock: Clock;
   readonly #waitingMax: number;
-  /** By the name of the work that runs: how to begin each that waits for it. */
+  /** For each name that has a running task, the callbacks that start its queued tasks. */
   readonly #queues = new Map<string, Set<() => void>>();
   #waiting = 0;
 
-  /** `waitingMax`: how many may wait, for all names together. */
+  /** `waitingMax` limits the number of queued tasks across all names. */
   constructor(clock: Clock, waitingMax: number) {
     this.#clock = clock;
     this.#waitingMax = waitingMax;
   }
 
-  /** Runs `work` in its turn. Rejects with DEADLINE_EXCEEDED or CANCELED when the turn does not come in time. */
+  /**
+   * Runs `work` after the earlier tasks of `name`. Rejects with DEADLINE_EXCEEDED or CANCELED if it cannot start in
+   * time.
+   */
   async run<Result>(name: string, work: () => Promise<Result>, options: CallOptions): Promise<Result> {
     const queue = this.#queues.get(name);
     if (queue === undefined) this.#queues.set(name, new Set());
@@ -33,16 +36,16 @@ export class Turns {
   async #wait(name: string, queue: Set<() => void>, options: CallOptions): Promise<void> {
     if (this.#waiting >= this.#waitingMax) {
       throw new QuorateError('TOO_MANY_WAITING', {
-        detail: `at most ${this.#waitingMax} wait for their turn at a time`,
+        detail: `at most ${this.#waitingMax} calls can be queued`,
       });
     }
     const { promise, resolve: begin } = createDeferred<void>();
     queue.add(begin);
     this.#waiting += 1;
     try {
-      await within(this.#clock, options, promise, 'while it waited for its turn');
+      await within(this.#clock, options, promise, 'timed out while queued behind earlier calls');
     } catch (error) {
-      // The turn may have come in the same moment: then it is the next one's.
+      // If this task was dequeued just as its wait ended, start the next task instead.
       if (!queue.delete(begin)) this.#next(name);
       throw error;
     } finally {

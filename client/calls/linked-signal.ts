@@ -1,7 +1,9 @@
-/** Several signals as one, for as long as some work takes. `AbortSignal.any` would leave an entry at each of them. */
 import { onAbort } from '../lib/on-abort.js';
 
-/** Runs `work` with a signal that is aborted with the first of `signals`. Nothing is left at them once it has ended. */
+/**
+ * Runs `work` with a signal that is aborted when any of `signals` is. Unlike `AbortSignal.any`, it leaves no reference
+ * on long-lived signals after the work ends.
+ */
 export async function linked<Result>(
   signals: readonly (AbortSignal | undefined)[],
   work: (signal: AbortSignal) => Promise<Result>,

@@ -1,8 +1,7 @@
-/** Work that somebody waits for, who may stop waiting. */
 import { QuorateError } from '../core/quorate-error.js';
 import { onAbort } from '../lib/on-abort.js';
 
-/** `work`, unless the signal is aborted first: then it rejects with CANCELED, and `abandon` ends what goes on. */
+/** Settles like `work`, unless `signal` is aborted first: then it calls `abandon` and rejects with CANCELED. */
 export function orAborted<T>(
   work: Promise<T>,
   signal: AbortSignal | undefined,
@@ -10,7 +9,7 @@ export function orAborted<T>(
 ): Promise<T> {
   if (signal === undefined) return work;
   return new Promise((resolve, reject) => {
-    // Heard in any case, also where the signal turns out to be none.
+    // Attach the handlers first, to avoid an unhandled rejection if `onAbort` throws for an invalid signal.
     const settled = work.then(resolve, reject);
     const forget = onAbort(signal, () => {
       void abandon?.();

@@ -1,4 +1,4 @@
-/** A call that its caller waits for. Settles its promise exactly once. */
+/** The state of one pending call. It settles the caller's promise exactly once. */
 import { type ErrorCode, errorCodes } from '../core/error-code.js';
 import { UINT32_MAX } from '../core/numbers.js';
 import type { Revision } from '../core/ids.js';
@@ -28,11 +28,11 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
   field: number;
   body: Buffer;
   readonly traceparent: string | undefined;
-  /** What the member is told; set when it is sent. */
+  /** The timeout that is sent to the member. `markSent` sets it for each attempt. */
   timeoutMs = 0;
-  /** The member that it was sent to last. */
+  /** The address of the member that the request was last sent to. */
   member: string | undefined;
-  /** Tells whoever sends it that nobody waits for it any more, and what can be said of the outcome then. */
+  /** Cancels the call on the stream that currently owns it, and returns the outcome so far. */
   giveUp: () => Outcome = () => this.outcome;
   readonly #resolve: (response: unknown) => void;
   readonly #reject: (error: QuorateError) => void;
@@ -67,28 +67,28 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
     this.body = EMPTY;
   }
 
-  /** What the client has seen counts no more: the whole cluster is asked. */
+  /** Upgrades a session read to a linearizable read, because the revision that the client saw may no longer exist. */
   forgetSeen(): void {
     if (isSessionFreshness(this.freshness)) this.freshness = linearizableFreshness;
   }
 
   /**
-   * It is about to be sent. A void takes as long as it takes: the time of the caller is over, and a void that the member
-   * gave up for it could never settle what it is there to settle.
+   * Records the member and computes the timeout for the next attempt. A no-op that replaces a write has no timeout: the
+   * caller's deadline may have passed, but the no-op must still resolve the write's sequence number.
    */
   markSent(member: string, now: number): void {
     this.member = member;
     const leftMs = Math.max(1, Math.ceil(this.deadlineAt - now));
-    // Longer than the wire can say: this client alone ends it.
+    // A timeout that does not fit in a uint32 is sent as 0, and only the client enforces it.
     this.timeoutMs = this.isVoid || leftMs > UINT32_MAX ? 0 : leftMs;
   }
 
-  /** Calls `callback` when the signal is aborted before the call is over. */
+  /** Calls `callback` if the signal is aborted before the call settles. */
   watch(signal: AbortSignal, callback: () => void): void {
     this.#forgetSignal = onAbort(signal, callback);
   }
 
-  /** `revision`: the one that the answer shows; 0: it shows none. */
+  /** Resolves the call. `revision` is from the response header, or 0 if there is none. */
   resolve(response: unknown, revision: Revision): void {
     this.#unwatch();
     if (this.#trace !== undefined) {
@@ -103,7 +103,7 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
     const { attempts, member } = this;
     const outcome = this.isWrite ? this.outcome : 'notApplied';
     if (this.#trace !== undefined) this.#note(this.#trace, outcome);
-    // Nothing happened and the time was too short: the same call may well succeed later.
+    // A call that timed out without any effect is retryable.
     const isLate = code === 'DEADLINE_EXCEEDED' && outcome === 'notApplied';
     const retryable = isLate || (errorCodes[code].retryable && outcome !== 'applied');
     const facts = { detail, outcome, attempts, member, retryable };

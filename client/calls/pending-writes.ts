@@ -1,11 +1,8 @@
-/**
- * Writes that somebody waits for, and how many were left in doubt. What has an answer has taken effect or never will; what is
- * in doubt may take effect at any time.
- */
+/** Tracks a client's pending writes, and counts those that failed but were or may still be applied. */
 import type { Writes } from './caller.js';
 
 export class PendingWrites<Call extends { readonly isWrite: boolean; readonly outcome: string }> implements Writes {
-  /** With the order in which they began. */
+  /** Maps each pending write to its position in the order of submission. */
   readonly #pending = new Map<Call, number>();
   readonly #waiting: { readonly last: number; readonly resolve: () => void }[] = [];
   #begun = 0;

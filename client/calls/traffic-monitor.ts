@@ -1,7 +1,7 @@
-/** Whether a connection brings data: a message is heard of only once it is whole, and a large one may take long on a slow line. */
+/** Detects incoming data on a connection, so that a large message on a slow link is not mistaken for silence. */
 import type { Connection } from '../transport/transport.js';
 
-/** More than this between two looks is part of a message. */
+/** Up to this many bytes between two checks count as control frames, such as pings, and not as message data. */
 const CONTROL_BYTES_MAX = 1_024;
 
 export class TrafficMonitor {
@@ -13,7 +13,7 @@ export class TrafficMonitor {
     this.#bytes = connection.bytesReceived ?? 0;
   }
 
-  /** Whether data came since the last look. */
+  /** Returns whether message data has arrived since the previous call. */
   hasNewData(): boolean {
     const { bytesReceived = 0 } = this.#connection;
     const bytes = bytesReceived - this.#bytes;

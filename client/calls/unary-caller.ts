@@ -1,6 +1,6 @@
 /**
- * Requests one by one, as etcd's members take them. Nobody there knows a request from its repetition: so a write is sent
- * again only while every attempt before has surely come to nothing.
+ * Sends each request as a unary RPC, for servers without sessions, such as etcd. These servers do not deduplicate
+ * requests, so a write is only retried if all its earlier attempts are known not to have been applied.
  */
 import { backoffMs } from '../core/backoff.js';
 import type { ErrorCode } from '../core/error-code.js';
@@ -25,7 +25,7 @@ import { PendingCall } from './pending-call.js';
 import { PendingWrites } from './pending-writes.js';
 import { within } from './with-timeout.js';
 
-/** Undefined: only members that keep sessions know it. */
+/** The gRPC method for each request kind, or undefined if the request needs a session. */
 const methods: Readonly<Record<RequestKind, string | undefined>> = {
   range: '/etcdserverpb.KV/Range',
   put: '/etcdserverpb.KV/Put',
@@ -41,13 +41,13 @@ const methods: Readonly<Record<RequestKind, string | undefined>> = {
   grantAwait: undefined,
 };
 
-/** A read that one member does not answer for so long is asked of the next. */
+/** The timeout for one attempt of a read, after which the read is retried on the next member. */
 const READ_ATTEMPT_MS = 2_000;
 
-/** Where tokens come from. */
+/** Supplies the auth token as gRPC metadata. */
 export interface Tokens {
   metadata(): Metadata;
-  /** The one that was used is no good any more. Rejects with QuorateError. */
+  /** Fetches a new token after a member rejected the current one. Rejects with QuorateError. */
   refresh(): Promise<void>;
 }
 
@@ -64,15 +64,17 @@ export interface UnaryCallerOptions {
   readonly onEvent: (event: CallerEvent) => void;
 }
 
-/** A call, and what is under way for it. */
+/** A pending unary call, with the state of its current attempt. */
 class UnaryCall extends PendingCall {
   readonly method: string;
-  /** Gives the present attempt up. Undefined: none is under way. */
+  /** Cancels the attempt in flight. Undefined between attempts. */
   cancel: (() => void) | undefined;
   timer: Timer | undefined;
-  /** Attempts that came to nothing, also those that were never sent. */
+  /** The number of failed attempts, including those that were never sent. */
   failures = 0;
-  /** Why it is being given up: what can be said of the outcome is known once the attempt has ended. */
+  /**
+   * The error for a call that is being canceled. It is reported once the attempt ends and shows whether it was sent.
+   */
   ending: { readonly code: ErrorCode; readonly detail: string; readonly cause: unknown } | undefined;
   isOver = false;
 
@@ -116,7 +118,7 @@ export class UnaryCaller implements Caller {
     if (refusal !== undefined) return Promise.reject(refusal);
     const method = methods[request.kind];
     if (method === undefined) {
-      const detail = `${request.kind} needs members that keep sessions`;
+      const detail = `${request.kind} needs a Quorate server with session support`;
       return Promise.reject(new QuorateError('UNSUPPORTED', { detail }));
     }
     this.#budget.deposit();
@@ -137,11 +139,11 @@ export class UnaryCaller implements Caller {
       this.#idle ??= createDeferred();
       await within(this.#clock, { timeout: timeoutMs }, this.#idle.promise).catch(() => undefined);
     }
-    for (const call of this.#calls) this.#giveUp(call, 'CLOSED', 'the client was closed first');
+    for (const call of this.#calls) this.#giveUp(call, 'CLOSED', 'the client was closed before the call finished');
     this.#deadlines.stop();
   }
 
-  /** Counts as of now. */
+  /** Updates `inFlight` and `waiting` in the statistics. */
   count(): void {
     this.#stats.inFlight = this.#calls.size;
     this.#stats.waiting = 0;
@@ -211,7 +213,9 @@ export class UnaryCaller implements Caller {
     call.timer = this.#clock.setTimer(() => this.#attempt(call), pauseMs);
   }
 
-  /** What was never sent adds nothing to anybody's load. */
+  /**
+   * Returns whether a retry is safe and within the retry budget. A request that was never sent does not use the budget.
+   */
   #mayRetry(call: UnaryCall): boolean {
     if (call.isWrite && call.outcome !== 'notApplied') return false;
     return call.attempts === 0 || this.#budget.withdraw();
@@ -228,7 +232,7 @@ export class UnaryCaller implements Caller {
 
   #expire(call: UnaryCall): void {
     const { rotation } = this.#options;
-    // Nothing came for all that time: the next call had better turn to somebody else.
+    // The member did not respond before the deadline, so send the next call to another member.
     if (call.cancel !== undefined && call.member !== undefined) rotation.failed(call.member, 'no answer in time');
     this.#giveUp(call, 'DEADLINE_EXCEEDED', rotation.troubles);
   }

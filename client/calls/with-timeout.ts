@@ -1,4 +1,3 @@
-/** Work that somebody waits for, for so long. */
 import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import { onAbort } from '../lib/on-abort.js';
@@ -6,8 +5,8 @@ import type { CallOptions } from './caller.js';
 import { canceled } from './or-aborted.js';
 
 /**
- * `work`, unless the time is over first, which rejects with DEADLINE_EXCEEDED, or the signal is aborted. Nothing is left of the wait
- * then, neither a timer nor a listener, though the work may never end.
+ * Settles like `work`, but rejects with DEADLINE_EXCEEDED after `timeout`, or with CANCELED when `signal` is aborted.
+ * The timer and the abort listener are always removed, even if `work` never settles.
  */
 export async function within<T>(
   clock: Clock,
@@ -18,7 +17,7 @@ export async function within<T>(
   const ends: (() => void)[] = [];
   try {
     return await new Promise((resolve, reject) => {
-      // Heard in any case, also where the signal turns out to be none.
+      // Attach the handlers first, to avoid an unhandled rejection if `onAbort` throws for an invalid signal.
       work.then(resolve, reject);
       if (timeout !== Infinity) {
         const timer = clock.setTimer(

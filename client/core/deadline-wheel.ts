@@ -1,24 +1,23 @@
 /**
- * The deadlines of everything that waits, without a timer each: entries hang in slots of a few milliseconds, so that
- * adding and removing one costs the same however many there are. An entry is found no earlier than its deadline and at
- * most one slot later.
+ * A timer wheel tracks many deadlines without one timer each. Entries are grouped in slots of SLOT_MS, so adding and
+ * removing take constant time. An entry expires at its deadline or at most one slot later.
  */
 export const SLOT_MS = 4;
 
-/** What can hang in the wheel. An entry is in one wheel at a time, or in none. */
+/** An item with a deadline, and a node of its slot's linked list. It belongs to at most one wheel. */
 export class WheelEntry {
-  /** Set before the entry is added, and left alone while it is in. */
+  /** Must be set before the entry is added to a wheel, and must not change until it is removed. */
   deadlineAt = Infinity;
   previous: WheelEntry = this;
   next: WheelEntry = this;
 }
 
 export class DeadlineWheel<Entry extends WheelEntry> {
-  /** By slot number; each is the head of a ring of entries. */
+  /** Maps a slot number to the sentinel node of a circular list of entries. */
   readonly #slots = new Map<number, WheelEntry>();
   #earliest = Infinity;
 
-  /** How many there are: what the wheel takes in memory, besides its entries. */
+  /** The number of non-empty slots, which determines the wheel's own memory use. */
   get slots(): number {
     return this.#slots.size;
   }
@@ -38,18 +37,18 @@ export class DeadlineWheel<Entry extends WheelEntry> {
     head.previous = entry;
   }
 
-  /** Safe for an entry that is not in. */
+  /** Removes the entry. Does nothing if the entry is not in the wheel. */
   remove(entry: Entry): void {
     const { previous, next } = entry;
     previous.next = next;
     next.previous = previous;
     entry.previous = entry;
     entry.next = entry;
-    // Only the head of the ring is left.
+    // Delete the slot if only its sentinel node is left.
     if (previous === next && next !== entry) this.#slots.delete(slotOf(entry));
   }
 
-  /** Takes out every entry whose time has come. */
+  /** Removes and returns all expired entries, earliest deadline first. */
   takeExpired(now: number): readonly Entry[] {
     const expired: Entry[] = [];
     const last = Math.floor(now / SLOT_MS);
@@ -66,7 +65,7 @@ export class DeadlineWheel<Entry extends WheelEntry> {
     return expired.sort((a, b) => a.deadlineAt - b.deadlineAt);
   }
 
-  /** When to look next; Infinity: when something is added. There may be nothing to find by then. */
+  /** When to call `takeExpired` next, or Infinity if the wheel is empty. Removals can make this too early. */
   get nextAt(): number {
     return this.#earliest * SLOT_MS;
   }

@@ -1,20 +1,29 @@
-/** Where the members are, as people write it: `a:2379,b:2379`, `https://a:2379`, `[::1]:2379`. Pure. */
+/** Parses endpoint lists such as `a:2379,b:2379`, `https://a:2379` and `[::1]:2379`. */
 import { QuorateError } from './quorate-error.js';
 
 const DEFAULT_PORT = 2379;
 const PORT_MAX = 65_535;
 const EXPECTED = "expected 'host:port', 'https://host:port' or a list of these";
 
+/** A list of member endpoints, as returned by {@link parseEndpoints}. */
 export interface Endpoints {
-  /** host:port, each once, in the order given. At least one. */
+  /** The distinct `host:port` addresses in their original order. Never empty. */
   readonly addresses: readonly string[];
-  /** Undefined: nothing was said. */
+  /** True for `https://`, false for `http://`, and undefined if no endpoint has a scheme. */
   readonly isSecure: boolean | undefined;
 }
 
 const HOST_AND_PORT = /^(?:(https?):\/\/)?(\[[0-9a-fA-F:.]+\]|[^:/[\]\s]+)(?::(\d+))?\/?$/i;
 
-/** Throws INVALID_ARGUMENT for anything that is no list of members: programs in JavaScript may give anything. */
+/**
+ * Parses an endpoint, a comma-separated list of endpoints, or an array of either. The default port is 2379.
+ *
+ * @throws {@link QuorateError} `INVALID_ARGUMENT` if the list is empty, is malformed, or mixes `http` and `https`.
+ * @example
+ * ```ts
+ * parseEndpoints('https://a,https://b:2479'); // { addresses: ['a:2379', 'b:2479'], isSecure: true }
+ * ```
+ */
 export function parseEndpoints(given: unknown): Endpoints {
   const texts = (Array.isArray(given) ? given : [given]).flatMap((one: unknown) => {
     if (typeof one !== 'string') throw invalid(`${shown(one)} is not an endpoint: ${EXPECTED}`);
@@ -27,7 +36,7 @@ export function parseEndpoints(given: unknown): Endpoints {
   return { addresses: [...new Set(parsed.map(({ address }) => address))], isSecure: [...schemes][0] };
 }
 
-/** Undefined for what is no endpoint: hints of servers may be anything. */
+/** Returns the `host:port` of an endpoint, or undefined if it is malformed, as a URL from a server may be. */
 export function addressOf(text: string): string | undefined {
   const [, , host, port = DEFAULT_PORT] = HOST_AND_PORT.exec(text) ?? [];
   return host === undefined || !isPort(port) ? undefined : `${host.toLowerCase()}:${Number(port)}`;

@@ -1,4 +1,4 @@
-/** Where the members are and who asks, as the environment says it for `connect()`. Pure. */
+/** Reads the endpoints, TLS files and credentials for `connect()` from environment variables. */
 import { QuorateError } from './quorate-error.js';
 
 type Environment = Readonly<Record<string, string | undefined>>;
@@ -10,8 +10,8 @@ interface EnvironmentSettings {
 }
 
 /**
- * All of it comes from the variables of one program: the password for one cluster must not reach another. `read` gives the text of
- * a file.
+ * Reads either the QUORATE_* or the ETCDCTL_* variables, never a mix, so that one cluster's password is not sent to
+ * another cluster. `read` returns the content of a password file.
  */
 export function environmentSettings(environment: Environment, read: (path: string) => string): EnvironmentSettings {
   const prefix = ['QUORATE', 'ETCDCTL'].find((name) => isSet(environment[`${name}_ENDPOINTS`]));
@@ -26,7 +26,7 @@ export function environmentSettings(environment: Environment, read: (path: strin
   const endpoints = valueOf('ENDPOINTS') ?? '';
   const files = { caFile: valueOf('CACERT'), certFile: valueOf('CERT'), keyFile: valueOf('KEY') };
   const given = Object.fromEntries(Object.entries(files).filter(([, path]) => path !== undefined));
-  // As for etcdctl, an address with http wins over certificates that are there for other clusters.
+  // As in etcdctl, an http:// endpoint disables TLS even if certificate variables are set.
   const hasTls = Object.keys(given).length > 0 && !/^\s*http:/i.test(endpoints);
   const [user, ...rest] = (valueOf('USER') ?? '').split(':');
   if (user === undefined || user === '') return { endpoints, ...(hasTls && { tls: given }) };

@@ -1,14 +1,15 @@
 /**
- * Every code that an error of this package can carry, and what it means: docs/errors.md is made from this table. A code
- * never changes its meaning and is never reused.
+ * Lists every error code of the client. `npm run docs:errors` generates docs/reference/errors.md from this table. A
+ * code never changes its meaning and is never reused.
  */
 import type { Outcome } from './outcome.js';
 
 export interface CodeFacts {
-  /** What one attempt that ended so tells about a write, unless the server says otherwise. */
+  /** The outcome of a write attempt that fails with this code, unless the server reports another. */
   readonly outcome: Outcome;
-  /** The same call, made again, may succeed. */
+  /** Whether a retry of the same call may succeed. */
   readonly retryable: boolean;
+  /** What the error means and what to do about it. This is also the default error message. */
   readonly meaning: string;
 }
 
@@ -18,132 +19,128 @@ const ambiguous = (meaning: string, retryable = true): CodeFacts => ({ outcome: 
 const applied = (meaning: string): CodeFacts => ({ outcome: 'applied', retryable: false, meaning });
 
 const table = {
-  // Found by the client itself.
-  INVALID_ARGUMENT: permanent('The client refused the call before sending it, because an argument is invalid.'),
-  INVALID_VALUE: permanent('A value does not match the schema of its keyspace. `cause` holds the issues.'),
-  CLOSED: permanent('The client is closed or closing. Connect a new one.'),
-  CANCELED: ambiguous('The signal of the call was aborted. `cause` is the reason of the signal.', false),
-  DEADLINE_EXCEEDED: ambiguous('The timeout of the call passed.', false),
-  UNAVAILABLE: ambiguous('No member could be reached, or the connection broke before the answer came.'),
-  TOO_MANY_WAITING: transient('Too many calls of this client wait for an answer. Wait for some of them first.'),
-  LEASE_LOST: permanent('The lease has ended, or may have ended. Another process may own what it guarded.'),
-  LEASE_AT_RISK: permanent('The machine seems to have been suspended. The lease counts again after its next renewal.'),
-  GRANT_LOST: permanent('The grant has ended. Another process may hold the lock, the permits or the leadership.'),
-  BARRIER_FULL: permanent('The barrier has all its participants, or the last group has not left completely.'),
-  TERM_OVERRUN: permanent('The function of a term was still running too long after the term was lost.'),
-  ROLLED_BACK: permanent('The database that a fence guards has rolled the transaction back.'),
-  UNSUPPORTED: permanent('The member does not offer this call, or a package that it needs is not installed.'),
-  UNRECOGNIZED: ambiguous('The member sent an answer that this client does not understand.', false),
+  // Errors that the client detects.
+  INVALID_ARGUMENT: permanent('An argument is invalid, so the request was not sent. Correct the argument.'),
+  INVALID_VALUE: permanent('A value does not match the keyspace schema. Fix the issues listed in `cause`.'),
+  CLOSED: permanent('The client is closed or closing. Create a new client with `connect`.'),
+  CANCELED: ambiguous('The call was aborted by its signal. Check `outcome` before you repeat a write.', false),
+  DEADLINE_EXCEEDED: ambiguous('The call timed out. Check `outcome`, then retry or raise the timeout.', false),
+  UNAVAILABLE: ambiguous('No member was reachable, or the connection broke. Check the endpoints and the network.'),
+  TOO_MANY_WAITING: transient('This client has too many pending calls. Wait for some to finish, then retry.'),
+  LEASE_LOST: permanent('The lease has or may have ended. Stop the work that it protects and grant a new lease.'),
+  LEASE_AT_RISK: permanent('The machine seems to have been suspended. Wait until the lease is renewed.'),
+  GRANT_LOST: permanent('The lock, permit or leadership was lost. Stop the protected work and acquire it again.'),
+  BARRIER_FULL: permanent('The barrier is full, or the previous group has not left yet. Enter it later.'),
+  TERM_OVERRUN: permanent('A function still ran `stopTimeout` after its leadership was lost. Stop it on abort.'),
+  ROLLED_BACK: permanent('The fenced database transaction was rolled back. Check `cause`, then run it again.'),
+  UNSUPPORTED: permanent('The server lacks this feature, or a package is missing. Upgrade or install it.'),
+  UNRECOGNIZED: ambiguous('The client cannot understand the response. Check the client and server versions.', false),
 
-  // The request is at fault.
-  EMPTY_KEY: permanent('The key is empty.'),
-  VALUE_PROVIDED: permanent('A put that keeps the value of the key must not have a value.'),
-  LEASE_PROVIDED: permanent('A write that keeps the lease of the key must not name another lease.'),
-  TOO_MANY_OPS: permanent('The transaction has too many operations.'),
-  TXN_TOO_DEEP: permanent('The transaction is nested too deeply.'),
-  DUPLICATE_KEY: permanent('The transaction writes the same key twice.'),
-  INVALID_SORT_OPTION: permanent('The sort option is unknown.'),
-  INVALID_COMPARE: permanent('The comparison is unknown.'),
-  INVALID_REVISION: permanent('The revision is not a valid one.'),
-  NO_LEADER_KEY: permanent('The call does not name the leader that it speaks for.'),
-  REQUEST_TOO_LARGE: permanent('The request is larger than the member accepts.'),
-  LEASE_TTL_TOO_LARGE: permanent('The ttl is larger than the cluster accepts.'),
-  INVALID_LEASE: permanent('The lease id is not a valid one.'),
-  INVALID_SESSION: permanent('The session id is not a valid one, or its request is invalid.'),
-  INVALID_GRANT: permanent(
-    'A field of the grant request is invalid, or contradicts what other requests for this name say.',
-  ),
-  INVALID_SEQUENCE: permanent('A write of a session has no sequence number, or another request has one.'),
-  INVALID_FRAME: permanent('The stream carries a frame that is not allowed at this point.'),
-  UNSUPPORTED_VERSION: permanent('The member does not speak this version of the session protocol.'),
-  UNIMPLEMENTED: permanent('The member does not implement this call.'),
+  // Invalid requests.
+  EMPTY_KEY: permanent('The key is empty. Use a key of at least one byte.'),
+  VALUE_PROVIDED: permanent('The put both keeps the current value and sets a new one. Do only one.'),
+  LEASE_PROVIDED: permanent('The put both keeps the current lease and sets a new one. Do only one.'),
+  TOO_MANY_OPS: permanent('The transaction has too many operations. Split it, or raise `--max-txn-ops`.'),
+  TXN_TOO_DEEP: permanent('The transaction is nested too deeply. Use fewer levels.'),
+  DUPLICATE_KEY: permanent('The transaction writes a key twice. Write each key at most once per branch.'),
+  INVALID_SORT_OPTION: permanent('The sort target or order is unknown. Correct the `sort` option.'),
+  INVALID_COMPARE: permanent('A comparison in the transaction is invalid. Check its target and operator.'),
+  INVALID_REVISION: permanent('The revision is not valid. Use a revision that the cluster returned.'),
+  NO_LEADER_KEY: permanent('The election request has no leader key. Pass the key that Campaign returned.'),
+  REQUEST_TOO_LARGE: permanent('The request is too large. Send less data, or raise `--max-request-bytes`.'),
+  LEASE_TTL_TOO_LARGE: permanent('The lease TTL is above the maximum. Use a shorter TTL.'),
+  INVALID_LEASE: permanent('The lease ID or TTL is not valid. Correct the request.'),
+  INVALID_SESSION: permanent('The session ID or the request to open a session is invalid. Reconnect.'),
+  INVALID_GRANT: permanent('A lock option is invalid, or differs from other clients of this name. Correct it.'),
+  INVALID_SEQUENCE: permanent('A session request has an invalid sequence number. Report this client bug.'),
+  INVALID_FRAME: permanent('The session stream received an unexpected frame. Report this client bug.'),
+  UNSUPPORTED_VERSION: permanent('The member lacks this session protocol version. Use matching releases.'),
+  UNIMPLEMENTED: permanent('The server does not implement this RPC. Check the endpoint and its version.'),
 
-  // The state refuses.
-  KEY_NOT_FOUND: permanent('The key does not exist.'),
-  LEASE_NOT_FOUND: permanent('The lease does not exist. It may have ended.'),
-  LEASE_EXISTS: permanent('Another lease has this id.'),
-  LEASE_TOO_LARGE: permanent('The lease has too many keys.'),
-  MEMBER_NOT_FOUND: permanent('The member is not part of the cluster.'),
-  MEMBER_BAD_URLS: permanent('The peer URLs of the member are invalid.'),
-  PEER_URL_EXISTS: permanent('Another member has this peer URL.'),
-  NOT_ENOUGH_STARTED: permanent('Too few members would remain that have started.'),
-  UNHEALTHY_CLUSTER: transient('The leader does not reach enough members to change them.'),
-  MEMBER_NOT_LEARNER: permanent('The member votes already. Only a learner can be promoted.'),
-  LEARNER_NOT_READY: transient('The learner has not caught up with the leader.'),
-  TOO_MANY_LEARNERS: permanent('The cluster has as many learners as it takes.'),
-  NOT_LEADER: transient('Only the leader does this, and the member that was asked does not lead.'),
-  BAD_TRANSFEREE: permanent('The member cannot lead, because it does not vote.'),
-  TRANSFER_TIMEOUT: transient('The other member did not take the leadership over in time.'),
-  TURN_LOST: permanent('The place in the queue is gone, because its key was deleted or its lease has ended.'),
-  NOT_ELECTED: permanent('The leadership that the call names has ended.'),
-  NO_ELECTED: permanent('This election has no leader.'),
-  GRANT_OWNED: permanent('This owner already has the grant, or waits for it. It would wait for itself.'),
-  GRANT_NOT_FOUND: permanent('The grant does not exist. It may have ended.'),
-  FENCED: permanent('The fencing token is not current: a newer holder exists or existed.'),
-  TOO_MANY_WRITES: permanent('The request writes too many keys or bytes.'),
-  COMPACTED: permanent('The revision was compacted and is no longer part of the history.'),
-  FUTURE_REVISION: permanent('The store has not reached this revision.'),
-  UNKNOWN_COMMAND: permanent('The cluster does not know this kind of write.'),
-  NO_SPACE: permanent('A member has no space for more data. Delete keys and compact; leases and locks go on.'),
-  CORRUPT: permanent('The cluster found that its data is damaged.'),
-  TOO_MANY_ALARMS: permanent('The cluster has reached its limit of alarms.'),
-  PERMISSION_DENIED: permanent('The user has no permission for this call.'),
-  INVALID_AUTH_TOKEN: permanent('The authentication token is invalid or has expired.'),
-  AUTHENTICATION_FAILED: permanent('The user name or the password is wrong.'),
-  AUTH_NOT_ENABLED: permanent('Authentication is not enabled in this cluster.'),
-  NO_PASSWORD_USER: permanent('The user has no password: it proves itself by a certificate.'),
-  ROOT_USER_NOT_FOUND: permanent('Authentication needs the user root first.'),
-  ROOT_ROLE_NOT_GRANTED: permanent('Authentication needs the role root for the user root first.'),
-  USER_EXISTS: permanent('There is a user of this name.'),
-  USER_NOT_FOUND: permanent('There is no user of this name.'),
-  ROLE_EMPTY: permanent('The role has no name.'),
-  ROLE_EXISTS: permanent('There is a role of this name.'),
-  ROLE_NOT_FOUND: permanent('There is no role of this name.'),
-  ROLE_NOT_GRANTED: permanent('The user does not have the role.'),
-  PERMISSION_NOT_GIVEN: permanent('The request names no permission.'),
-  PERMISSION_NOT_GRANTED: permanent('The role does not have a permission for exactly these keys.'),
-  INVALID_AUTH_MANAGEMENT: permanent('The change of users and roles is not allowed, or makes no sense.'),
-  DOWNGRADE_BAD_VERSION: permanent('The release to go back to is not written like 0.1.'),
-  DOWNGRADE_BAD_TARGET: permanent('The cluster cannot go back to that release.'),
-  NO_DOWNGRADE: permanent('No downgrade is under way.'),
+  // Requests that conflict with the current state of the cluster.
+  KEY_NOT_FOUND: permanent('The key does not exist. Create it before you keep its value or lease in a put.'),
+  LEASE_NOT_FOUND: permanent('The lease does not exist, or has expired or been revoked. Grant a new lease.'),
+  LEASE_EXISTS: permanent('A lease with this ID already exists. Let the server choose the ID.'),
+  LEASE_TOO_LARGE: permanent('The lease has too many keys or key bytes. Spread the keys over more leases.'),
+  MEMBER_NOT_FOUND: permanent('The cluster has no member with this ID. Check the member list.'),
+  MEMBER_BAD_URLS: permanent('The peer URLs are invalid. Give each a scheme, a host and a port.'),
+  PEER_URL_EXISTS: permanent('Another member has this peer URL. Remove that member, or use another URL.'),
+  NOT_ENOUGH_STARTED: permanent('The change would leave no quorum. Start the missing members first.'),
+  UNHEALTHY_CLUSTER: transient('Too few members are reachable to change the membership. Restore them first.'),
+  MEMBER_NOT_LEARNER: permanent('The member is already a voter. Only promote learners.'),
+  LEARNER_NOT_READY: transient('The learner has not caught up with the leader. Retry later.'),
+  TOO_MANY_LEARNERS: permanent('The cluster is at its limit of learners. Promote or remove one first.'),
+  NOT_LEADER: transient('Only the leader handles this request. Send it to the leader.'),
+  BAD_TRANSFEREE: permanent('The target of the leadership transfer is not a voter. Choose a voting member.'),
+  TRANSFER_TIMEOUT: transient('The leadership transfer timed out. Check the target member and retry.'),
+  TURN_LOST: permanent('The key of a Lock or Campaign call was deleted while it waited. Retry with a live lease.'),
+  NOT_ELECTED: permanent('The caller no longer leads this election. Campaign again.'),
+  NO_ELECTED: permanent('The election has no leader. Observe it to wait for one.'),
+  GRANT_OWNED: permanent('This owner already holds or awaits the lock, and would deadlock. Release it first.'),
+  GRANT_NOT_FOUND: permanent('The lock, permit or leadership was released or lost. Acquire it again.'),
+  FENCED: permanent('The fencing token is no longer current. Stop the protected work and acquire the lock again.'),
+  TOO_MANY_WRITES: permanent('The request writes too many keys or bytes. Split it into smaller requests.'),
+  COMPACTED: permanent('The revision has been compacted. Read the current state and continue from there.'),
+  FUTURE_REVISION: permanent('The store has not reached this revision. Use an existing revision.'),
+  UNKNOWN_COMMAND: permanent('The cluster does not support this kind of write. Upgrade all members.'),
+  NO_SPACE: permanent('A member is out of space. Delete keys and compact. Leases and locks keep working.'),
+  CORRUPT: permanent('The cluster has detected corrupt data. List the alarms and replace the affected member.'),
+  TOO_MANY_ALARMS: permanent('The cluster is at its limit of alarms. Clear some first.'),
+  PERMISSION_DENIED: permanent('The user lacks permission for this call. Grant it to one of their roles.'),
+  INVALID_AUTH_TOKEN: permanent('The auth token is missing, invalid or expired. Connect with credentials.'),
+  AUTHENTICATION_FAILED: permanent('The user name or password is wrong. Check the credentials.'),
+  AUTH_NOT_ENABLED: permanent('Authentication is not enabled. Enable it, or connect without credentials.'),
+  NO_PASSWORD_USER: permanent('The user has no password. Authenticate with a client certificate.'),
+  ROOT_USER_NOT_FOUND: permanent('The user root does not exist. Add it before you enable authentication.'),
+  ROOT_ROLE_NOT_GRANTED: permanent('The user root lacks the role root. Grant that role first.'),
+  USER_EXISTS: permanent('The user already exists. Choose another name.'),
+  USER_NOT_FOUND: permanent('The user does not exist. Check the user list.'),
+  ROLE_EMPTY: permanent('The role name is empty. Provide a name.'),
+  ROLE_EXISTS: permanent('The role already exists. Choose another name.'),
+  ROLE_NOT_FOUND: permanent('The role does not exist. Check the role list.'),
+  ROLE_NOT_GRANTED: permanent('The user does not have this role. List the roles of the user.'),
+  PERMISSION_NOT_GIVEN: permanent('The request has no permission in it. Specify a type and a key range.'),
+  PERMISSION_NOT_GRANTED: permanent('The role has no permission for this exact range. Check its permissions.'),
+  INVALID_AUTH_MANAGEMENT: permanent('This change to users or roles is not allowed. Correct the request.'),
+  DOWNGRADE_BAD_VERSION: permanent('The downgrade version is malformed. Write it like 0.1.'),
+  DOWNGRADE_BAD_TARGET: permanent('The cluster cannot be downgraded to this release. Choose another.'),
+  NO_DOWNGRADE: permanent('No downgrade is in progress, so there is nothing to cancel.'),
 
-  // The cluster cannot take the request now; it surely did not happen.
-  NO_LEADER: transient('The cluster has no leader at the moment.'),
-  LEADER_CHANGED: transient('The leader changed before the read was confirmed.'),
-  TOO_MANY_REQUESTS: transient('The member has too many requests in flight.'),
-  PROPOSAL_DROPPED: transient('A new leader replaced the log entry of the write before it was committed.'),
-  STOPPED: transient('The member is stopping.'),
-  NOT_ON_LEARNER: transient('The member is a learner, which serves only status and serializable reads.'),
-  TIMEOUT: transient('The member could not confirm the read in time.'),
-  TOO_MANY_GRANTS: transient('The cluster, the name or the lease has reached its limit of grants.'),
-  TOO_MANY_LEASES: transient('The cluster has reached its limit of leases.'),
-  TOO_MANY_SESSIONS: transient('The cluster has reached its limit of sessions.'),
-  SEQUENCE_GAP: transient('An earlier write of the session has not been applied yet.'),
-  SESSION_WINDOW_FULL: transient('The session has reached its limit of kept replies.'),
+  // Temporary conditions. The request was not applied.
+  NO_LEADER: transient('The cluster has no leader. Retry, and check that a majority of members is running.'),
+  LEADER_CHANGED: transient('The leader changed before the read was confirmed. Retry.'),
+  TOO_MANY_REQUESTS: transient('The member has too many requests in flight. Retry with backoff.'),
+  PROPOSAL_DROPPED: transient('The write was dropped during a leader change. Retry.'),
+  STOPPED: transient('The member is shutting down. Retry on another member.'),
+  NOT_ON_LEARNER: transient('A learner serves only status and serializable reads. Use a voting member.'),
+  TIMEOUT: transient('The member could not confirm the read in time. Retry.'),
+  TOO_MANY_GRANTS: transient('The cluster, lock or lease has too many holders and waiters. Release some.'),
+  TOO_MANY_LEASES: transient('The cluster is at its limit of leases. Revoke or share some, then retry.'),
+  TOO_MANY_SESSIONS: transient('The cluster is at its limit of sessions. Reuse clients and close idle ones.'),
+  SEQUENCE_GAP: transient('An earlier write of the session is not applied yet. The client retries by itself.'),
+  SESSION_WINDOW_FULL: transient('The session has too many unacknowledged writes. The client retries by itself.'),
 
-  // About the outcome itself.
-  OUTCOME_UNKNOWN: ambiguous('The member does not know whether the write happened.'),
-  SESSION_EXPIRED: ambiguous(
-    'The session expired, and the cluster forgot which of its writes were applied. The client began a new session.',
-    false,
-  ),
-  SEQUENCE_SETTLED: permanent('The client gave this write up before, or it was refused before and the answer was lost.'),
-  RESPONSE_TOO_LARGE: applied('The answer is larger than the member sends. Use `limit`, or `scan`.'),
-  REPLY_TOO_LARGE: applied('The write happened. Its reply was too large to be kept for a repeated request.'),
-  REPLY_TOO_OLD: applied('The write happened. The values that it read have been compacted since.'),
+  // Errors about the outcome of a write or the delivery of its reply.
+  OUTCOME_UNKNOWN: ambiguous('The member cannot tell whether the write was applied. Read to find out.'),
+  SESSION_EXPIRED: ambiguous('The session expired with this write in flight. Read to see if it was applied.', false),
+  SEQUENCE_SETTLED: permanent('The write was canceled or rejected in an earlier attempt. Make a new call.'),
+  RESPONSE_TOO_LARGE: applied('The response is above the size limit. Use `limit` or `scan`.'),
+  REPLY_TOO_LARGE: applied('The write was applied, but its reply was too large to cache. Do not repeat it.'),
+  REPLY_TOO_OLD: applied('The write was applied, but the values it read are compacted. Do not repeat it.'),
 } as const satisfies Readonly<Record<string, CodeFacts>>;
 
+/** The stable `code` of a {@link QuorateError}. The error reference explains each code. */
 export type ErrorCode = keyof typeof table;
 
 export const errorCodes: Readonly<Record<ErrorCode, CodeFacts>> = table;
 
-/** What members tell apart, and a client does not: it logs in again. */
+/** Server codes that the client treats as an invalid token, because the remedy is the same: authenticate again. */
 const aliases: Readonly<Record<string, ErrorCode>> = {
   USER_EMPTY: 'INVALID_AUTH_TOKEN',
   AUTH_OLD_REVISION: 'INVALID_AUTH_TOKEN',
 };
 
-/** Undefined for a code that this release has never heard of. */
+/** Converts a server's error code to the client's. Returns undefined if this release does not know the code. */
 export function knownCode(text: string): ErrorCode | undefined {
   if (Object.hasOwn(aliases, text)) return aliases[text];
   return Object.hasOwn(table, text) ? (text as ErrorCode) : undefined;

@@ -1,23 +1,29 @@
-/** Numbers and names that must not be mixed up: each has a type of its own. */
+/** Branded types, so that the compiler rejects a plain number or string as a revision or lease ID. */
 
 declare const revisionBrand: unique symbol;
 declare const leaseIdBrand: unique symbol;
 
-/** A point in the history of the store. Rises by one with every change. */
+/** A revision of the key-value store, as in etcd. Every write that changes keys increments it by one. */
 export type Revision = number & { readonly [revisionBrand]: true };
 
-/** Names a lease: 16 hexadecimal digits, as etcdctl prints them. */
+/** A lease ID: 16 lowercase hexadecimal digits, as etcdctl prints it. */
 export type LeaseId = string & { readonly [leaseIdBrand]: true };
 
-/** For a revision that was stored somewhere. Throws a RangeError for what cannot be one. */
+/**
+ * Converts a number, such as a saved watch position, to a {@link Revision}.
+ * @throws RangeError if the value is not a non-negative safe integer.
+ */
 export function revision(value: number): Revision {
-  if (!Number.isSafeInteger(value) || value < 0) throw new RangeError(`${value} is no revision`);
+  if (!Number.isSafeInteger(value) || value < 0) throw new RangeError(`${value} is not a valid revision`);
   return value as Revision;
 }
 
-/** For a lease id that was stored somewhere. Throws a RangeError for what cannot be one. */
+/**
+ * Converts a string, such as a saved ID, to a {@link LeaseId}.
+ * @throws RangeError if the value is not 16 lowercase hexadecimal digits.
+ */
 export function leaseId(value: string): LeaseId {
-  if (!/^[0-9a-f]{16}$/.test(value)) throw new RangeError(`${JSON.stringify(value)} is no lease id`);
+  if (!/^[0-9a-f]{16}$/.test(value)) throw new RangeError(`${JSON.stringify(value)} is not a valid lease ID`);
   return value as LeaseId;
 }
 
@@ -25,7 +31,7 @@ export function leaseIdFrom(id: bigint): LeaseId {
   return BigInt.asUintN(64, id).toString(16).padStart(16, '0') as LeaseId;
 }
 
-/** As the wire has it: signed. */
+/** Returns the lease ID as the signed 64-bit integer that the gRPC API uses. */
 export function leaseIdNumber(id: LeaseId): bigint {
   return BigInt.asIntN(64, BigInt(`0x${id}`));
 }

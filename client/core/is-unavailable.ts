@@ -1,8 +1,7 @@
-/** Tells an outage from a refusal: it ends by itself, so a caller without a deadline waits for that. */
 import type { ErrorCode } from './error-code.js';
 import { isQuorateError, type QuorateError } from './quorate-error.js';
 
-/** The cluster could not be asked, or nobody knows whether it was. */
+/** Error codes of a temporary outage, as opposed to a rejected request. Callers without a deadline keep retrying. */
 const UNAVAILABLE_CODES: ReadonlySet<ErrorCode> = new Set([
   'DEADLINE_EXCEEDED',
   'UNAVAILABLE',

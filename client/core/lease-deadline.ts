@@ -1,25 +1,26 @@
 /**
- * Until when a lease may be believed in. The server counts the ttl from when a renewal reached it, which is after it was
- * sent; so a deadline counted from the sending, and shortened by what two clocks may drift apart, is never too late. When
- * the reply came does not matter.
+ * Computes how long the client may rely on a lease. The server counts the TTL from when it receives a renewal. The
+ * client counts from when it sent the renewal and subtracts the possible clock drift, so the client's deadline always
+ * comes first. The arrival time of the response does not matter.
  *
- *   sent ------- reached the server -------- reply           mine: sent + ttl x (1 - drift)
- *    |-- ttl x (1 - drift) --------------------------| .     the server's: reached + ttl
- *                |-- ttl --------------------------------|
+ * client: sent + ttl x (1 - CLOCK_DRIFT); server: received + ttl
  */
 
-/** How much faster the server's clock may run than this one. Far above what crystals do, small against any ttl. */
+/** How much faster the server's clock may run than the client's: 1 %, far more than real hardware drifts. */
 export const CLOCK_DRIFT = 0.01;
 
-/** One instant on both clocks. */
+/** One instant, read from the monotonic clock (`now`) and the wall clock (`wall`). */
 export interface Moment {
   readonly now: number;
   readonly wall: number;
 }
 
 /**
- * `held`: within the deadline. `atRisk`: within it by the monotonic clock, but the wall clock says that the machine may
- * have slept: not to be relied on before the next renewal. `lost`: over, for good.
+ * Whether the client can rely on a lease.
+ *
+ * - `held`: the lease has not expired.
+ * - `atRisk`: the wall clock suggests that the machine was suspended. Do not rely on the lease until it is renewed.
+ * - `lost`: the lease was revoked, or has or may have expired. This state is final.
  */
 export type LeaseState = 'held' | 'atRisk' | 'lost';
 
@@ -28,42 +29,42 @@ export class LeaseDeadline {
   #ttlMs: number;
   #isLost = false;
 
-  /** `sent`: just before the grant was sent for the first time. `ttlMs`: what was granted. */
+  /** `sent` is the time just before the first attempt to grant the lease, and `ttlMs` is the granted TTL. */
   constructor(sent: Moment, ttlMs: number) {
     this.#sent = sent;
     this.#ttlMs = ttlMs;
   }
 
-  /** A renewal sent at `sent` was answered with `ttlMs`. Too late when the lease was lost in between. */
+  /** Extends the deadline after a successful renewal that was sent at `sent`. A lost lease stays lost. */
   renewed(sent: Moment, ttlMs: number): void {
     if (this.#isLost || sent.now < this.#sent.now) return;
     this.#sent = sent;
     this.#ttlMs = ttlMs;
   }
 
-  /** The server says that there is no such lease, or it was revoked. */
+  /** Marks the lease as lost, because it was revoked or the server does not know it. */
   end(): void {
     this.#isLost = true;
   }
 
-  /** Once lost, always lost: a late answer must not bring back what others may have taken. */
+  /** Returns the state at `at`. `lost` is final, because another client may already hold the lease's locks. */
   state(at: Moment): LeaseState {
     if (!this.#isLost && at.now >= this.#at) this.#isLost = true;
     if (this.#isLost) return 'lost';
     return this.#remaining(at) > 0 ? 'held' : 'atRisk';
   }
 
-  /** 0 when the lease must not be relied on. */
+  /** Returns how long the client can still rely on the lease, or 0 if the lease is lost or at risk. */
   remainingMs(at: Moment): number {
     return this.state(at) === 'lost' ? 0 : Math.max(0, this.#remaining(at));
   }
 
-  /** When the lease is lost unless it is renewed, on the monotonic clock. */
+  /** The monotonic time at which the lease is lost unless it is renewed. */
   get lostAt(): number {
     return this.#isLost ? -Infinity : this.#at;
   }
 
-  /** When the next renewal is to be sent: a third of the ttl after the last one that was answered. */
+  /** When the next renewal is due: a third of the TTL after the last successful renewal was sent. */
   get renewAt(): number {
     return this.#sent.now + this.#ttlMs / 3;
   }
@@ -77,8 +78,8 @@ export class LeaseDeadline {
   }
 
   #remaining(at: Moment): number {
-    // The monotonic clock stands still while a machine sleeps, for a moment only where a virtual one moves to another host. The wall clock
-    // may have been set instead; then the lease seems shorter until its next renewal.
+    // The monotonic clock stops during a suspend or a VM migration, so check the wall clock too. If the wall clock was
+    // merely set forward, the lease appears shorter until its next renewal.
     const elapsed = Math.max(at.now - this.#sent.now, at.wall - this.#sent.wall);
     return this.#ttlMs * (1 - CLOCK_DRIFT) - elapsed;
   }

@@ -1,14 +1,14 @@
 /**
- * Which member to turn to: the leader where it is known, else the next one that did not fail just now. Remembers why
- * members failed, for the error of a call that none of them answered. Pure.
+ * Chooses the member for the next request: the leader if it is known, otherwise round-robin on failure. Records why
+ * each member failed, for the error message when no member responds.
  */
 import { assert } from '../lib/assert.js';
 import type { Random } from '../lib/random.js';
 
-/** Members that the cluster has told of. The rotations of a client share them. */
+/** Member addresses that the cluster advertised. All rotations of a client share one instance. */
 export interface ToldMembers {
   addresses: readonly string[];
-  /** The one that answers calls while none of those does that were named. */
+  /** The advertised member that currently serves requests because no configured endpoint is reachable. */
   refuge?: string | undefined;
 }
 
@@ -16,13 +16,13 @@ export class MemberRotation {
   readonly #configured: readonly string[];
   readonly #discovered: ToldMembers;
   #current: string;
-  /** Why each member failed since one answered last. */
+  /** Maps each address to its latest failure. Cleared when any member responds. */
   readonly #reasons = new Map<string, string>();
 
-  /** Begins anywhere, so that the clients of a cluster spread. */
+  /** Starts at a random endpoint, to spread clients across the members. */
   constructor(configured: readonly string[], random: Random, discovered: ToldMembers = { addresses: [] }) {
     const first = configured[random.below(Math.max(1, configured.length))];
-    assert(first !== undefined, 'there is a member to turn to');
+    assert(first !== undefined, 'there is at least one endpoint');
     this.#configured = configured;
     this.#discovered = discovered;
     this.#current = first;
@@ -32,13 +32,15 @@ export class MemberRotation {
     return this.#current;
   }
 
-  /** Those that were named to this client, and then, while none of these can be reached, those that it was told of. */
+  /** The configured endpoints, followed by the advertised ones while no configured endpoint is reachable. */
   get addresses(): readonly string[] {
-    const others = this.#isCutOff ? this.#discovered.addresses.filter((address) => !this.#configured.includes(address)) : [];
+    const others = this.#isCutOff
+      ? this.#discovered.addresses.filter((address) => !this.#configured.includes(address))
+      : [];
     return [...this.#configured, ...others];
   }
 
-  /** What became of each member since one answered last, for people. */
+  /** Lists each address with its latest failure, for error messages. */
   get troubles(): string {
     const reasonOf = (address: string): string =>
       this.#reasons.get(address) ?? (address === this.current ? 'no answer' : 'not tried');
@@ -50,7 +52,7 @@ export class MemberRotation {
     this.#discovered.refuge = this.#configured.includes(address) ? undefined : address;
   }
 
-  /** `address` did not do its job. Many calls that fail at the same member move on by one, not by many. */
+  /** Records a failure and moves to the next member. Concurrent failures at one member move only one step. */
   failed(address: string, reason?: string): void {
     if (reason !== undefined) this.#reasons.set(address, reason);
     if (address !== this.current) return;
@@ -58,18 +60,20 @@ export class MemberRotation {
     this.#current = addresses[(addresses.indexOf(address) + 1) % addresses.length] ?? address;
   }
 
-  /** Somebody said where the leader is. Undefined when that is none of the members that this client turns to. */
+  /** Switches to the first eligible address that is among the leader's addresses (`hints`), and returns it if any. */
   prefer(hints: readonly (string | undefined)[]): string | undefined {
-    // Whoever was named a proxy or a public address may not reach members where they reach each other.
+    // Stay with the configured endpoints: a client behind a proxy may be unable to reach advertised addresses.
     const isConfigured = this.#configured.includes(this.current);
-    const found = (isConfigured ? this.#configured : this.#discovered.addresses).find((address) => hints.includes(address));
+    const found = (isConfigured ? this.#configured : this.#discovered.addresses).find((address) =>
+      hints.includes(address),
+    );
     this.#current = found ?? this.current;
     return found;
   }
 
-  /** Where the members say that clients reach them: of use once nobody answers where this client was sent. */
+  /** Stores the members' advertised client addresses, as a fallback for when all configured endpoints fail. */
   learn(addresses: readonly (string | undefined)[]): void {
-    // Behind a proxy all members may tell the same one.
+    // Remove duplicates: behind a proxy, all members may advertise the same address.
     const known = new Set(addresses.filter((address) => address !== undefined));
     if (known.size > 0) this.#discovered.addresses = [...known];
   }

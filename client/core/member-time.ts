@@ -1,20 +1,20 @@
 /**
- * What a member's wall clock shows, for a client whose own may be wrong. Members tell their time with every reply, and the
- * client's monotonic clock goes on from there: the last word stays useful for as long as no other comes.
+ * Estimates a member's wall-clock time, because the client's own wall clock may be wrong. Every reply frame carries the
+ * member's time, and the client extrapolates from the latest one with its monotonic clock.
  *
- * The estimate may be too low, but not too high, apart from what two clocks drift apart. A reply takes its time on the way,
- * and lies in the socket while the loop is blocked. The monotonic clock stands still while the machine sleeps.
+ * Apart from clock drift, the estimate can be early but never late: network delay, a blocked event loop and a suspended
+ * machine all make it lag.
  */
 export class MemberTime {
-  /** How far the member's wall clock is ahead of the client's monotonic one. */
+  /** The member's wall-clock time minus the client's monotonic time. */
   #ahead: number | undefined;
 
-  /** Heard at `now`; takes the place of what any member said before. 0: the member does not tell its time. */
+  /** Replaces the estimate with a member's `wallTime`, received at `now`. Ignores 0, which older members send. */
   update(wallTime: number, now: number): void {
     if (wallTime > 0) this.#ahead = wallTime - now;
   }
 
-  /** Milliseconds since 1970. Undefined: no member has said it. */
+  /** Returns the estimate in milliseconds since the Unix epoch, or undefined if no member has sent its time. */
   wallTime(now: number): number | undefined {
     return this.#ahead === undefined ? undefined : now + this.#ahead;
   }

@@ -1,11 +1,11 @@
-/** Numbers that callers give; programs in JavaScript may give anything. Each check throws INVALID_ARGUMENT with the value. */
+/** Validates numeric arguments at run time. Each check throws INVALID_ARGUMENT and names the value. */
 import { QuorateError } from './quorate-error.js';
 
 export const UINT32_MAX = 2 ** 32 - 1;
 export const INT32_MIN = -(2 ** 31);
 export const INT32_MAX = 2 ** 31 - 1;
 
-/** A time to wait. Infinity: without an end. */
+/** Checks that `ms` is a positive duration in milliseconds. Infinity is allowed. */
 export function checkMs(name: string, ms: unknown): void {
   if (!(typeof ms === 'number' && ms > 0)) throw invalid(`${name} must be above 0, in milliseconds`, ms);
 }
@@ -16,7 +16,7 @@ export function checkWhole(name: string, value: unknown, min: number, max = Numb
   throw invalid(`${name} must be a whole number ${range}`, value);
 }
 
-/** `now` and `timeout` ms. Callers compute what is left of their time, so that 0 and less are no fault: just too late. */
+/** Returns `now + timeout`. A timeout of 0 or less is valid, because callers pass their remaining time. */
 export function deadlineAfter(now: number, timeout: unknown): number {
   if (typeof timeout === 'number' && !Number.isNaN(timeout)) return now + timeout;
   throw invalid('timeout must be a number of milliseconds', timeout);

@@ -1,13 +1,10 @@
-/**
- * Options that nothing reads: misspelt ones, and those of other libraries. The compiler finds them only in programs of TypeScript, and
- * only where they are written in the call itself. Pure.
- */
+/** Detects unknown options at run time, such as typos. TypeScript only catches them in object literals. */
 import { QuorateError } from './quorate-error.js';
 
-/** The names of all options: the compiler asks for each. */
+/** An object with one key per option, so that the compiler checks that the list of option names is complete. */
 export type NamesOf<Options> = { readonly [Name in keyof Options]-?: true };
 
-/** What to say of options that have no effect; undefined: there are none. `of`: whose they are. */
+/** Returns a warning that lists the options in `given` that are not `known`, if any. `of` names the method. */
 export function unreadOptions(of: string, given: unknown, known: Readonly<Record<string, true>>): string | undefined {
   if (typeof given !== 'object' || given === null) return undefined;
   const unknown = Object.entries(given).filter(([name, value]) => value !== undefined && !Object.hasOwn(known, name));

@@ -1,30 +1,33 @@
-/**
- * Whether a write happened: the one thing that every error of this package says. Pure: what each attempt tells, and what
- * all of them together tell.
- */
+/** Combines the results of a write's attempts into the `outcome` that every QuorateError reports. */
 
-/** `notApplied`: it did not happen and never will. `unknown`: it may have happened, or may still. */
+/**
+ * Whether a failed write took effect.
+ *
+ * - `notApplied`: the write was not applied and never will be. It is safe to repeat.
+ * - `applied`: the write was applied, but its response could not be delivered.
+ * - `unknown`: the write may have been applied, or may be applied later.
+ */
 export type Outcome = 'notApplied' | 'applied' | 'unknown';
 
-/** How one attempt ended. */
+/** The result of one attempt to send a write. */
 export type AttemptEnd =
-  /** It never left this process. */
+  /** The request never left this process. */
   | 'notSent'
-  /** A member refused it before it could have any effect. Says nothing of the attempts before. */
+  /** A member rejected this attempt before it had any effect. Earlier attempts may still have been applied. */
   | 'refused'
-  /** It was sent, and what became of it nobody said. */
+  /** The request was sent, but the client did not learn its result. */
   | 'lost'
-  /** The state machine itself spoke, for this attempt and all before: it never happened and never will. */
+  /** The state machine confirmed that no attempt of this write was applied, and that none will be. */
   | 'provedNotApplied'
-  /** The state machine itself spoke: it happened once. */
+  /** The state machine confirmed that the write was applied exactly once. */
   | 'provedApplied';
 
-/** Before the first attempt. */
+/** The outcome of a write before its first attempt. */
 export const NOTHING_SENT: Outcome = 'notApplied';
 
 /**
- * The outcome of all attempts, given that of the ones before the last. A doubt stays until the state machine ends it: a
- * refusal of the second attempt does not say what became of the first.
+ * Returns a write's outcome after one more attempt. An unknown outcome stays unknown until the state machine confirms a
+ * result, because a rejected retry proves nothing about the first attempt.
  */
 export function outcomeAfter(earlier: Outcome, end: AttemptEnd): Outcome {
   switch (end) {

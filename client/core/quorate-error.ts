@@ -1,33 +1,39 @@
-/** The one error of this package. Programs read `code` and `outcome`; the message is for people. */
+/** Optional properties for the {@link QuorateError} constructor. */
 import { type ErrorCode, errorCodes } from './error-code.js';
 import type { Outcome } from './outcome.js';
 
 export interface ErrorFacts {
-  /** What exactly was wrong, for people. */
+  /** A human-readable description of this failure. It replaces the code's standard text in the message. */
   readonly detail?: string | undefined;
-  /** Default: what one attempt that ended with the code tells. */
+  /** Whether the write took effect. Default: the usual outcome of the error code. */
   readonly outcome?: Outcome | undefined;
-  /** Default: what the table says of the code. */
+  /** Whether a retry may succeed. Default: the usual value for the error code. */
   readonly retryable?: boolean | undefined;
-  /** How often the request was sent. */
+  /** How many times the request was sent. Default: 0. */
   readonly attempts?: number | undefined;
-  /** The member that spoke last. */
+  /** The `host:port` of the member that the request was last sent to. */
   readonly member?: string | undefined;
+  /** The underlying error, or the reason of an aborted signal. */
   readonly cause?: unknown;
 }
 
-/** Shared by all copies of this package in a process, so that an error of one is known to the others. */
+/** Marks errors with a global symbol, so that `isQuorateError` works across copies of this package. */
 const brand = Symbol.for('@quorate/client/QuorateError');
 
+/** The error that client operations fail with. Check `code` and `outcome`; the message text may change. */
 export class QuorateError extends Error {
   override readonly name: string = 'QuorateError';
+  /** A stable identifier of the kind of failure. */
   readonly code: ErrorCode;
+  /** A human-readable description of this failure, such as the value and its limit. May be empty. */
   readonly detail: string;
-  /** Whether the write happened. Of a read: `notApplied`. */
+  /** Whether the write took effect. Always `notApplied` for a read. */
   readonly outcome: Outcome;
-  /** The same call, made again, may succeed. Of a write whose outcome is unknown this does not make it safe. */
+  /** Whether a retry may succeed. If `outcome` is `unknown`, a retry could apply the write twice. */
   readonly retryable: boolean;
+  /** How many times the request was sent. */
   readonly attempts: number;
+  /** The `host:port` of the member that the request was last sent to, if any. */
   readonly member: string | undefined;
 
   constructor(code: ErrorCode, facts: ErrorFacts = {}) {
@@ -43,7 +49,7 @@ export class QuorateError extends Error {
     Object.defineProperty(this, brand, { value: true });
   }
 
-  /** With the message, which JSON leaves out of other errors. */
+  /** Returns the error's properties for `JSON.stringify`, including `message`, which plain errors omit. */
   toJSON(): object {
     const { name, code, message, detail, outcome, retryable, attempts, member, cause: reason } = this;
     const cause = reason instanceof Error ? String(reason) : undefined;
@@ -51,7 +57,15 @@ export class QuorateError extends Error {
   }
 }
 
-/** Whether `error` is of this package, and of `code` if one is given. Works across copies of the package. */
+/**
+ * Returns whether `error` is a {@link QuorateError} and, if `code` is given, has that code. Unlike `instanceof`, it
+ * also works when several copies of this package are installed.
+ *
+ * @example
+ * ```ts
+ * if (isQuorateError(error, 'COMPACTED')) await reload();
+ * ```
+ */
 export function isQuorateError(error: unknown, code?: ErrorCode): error is QuorateError {
   if (typeof error !== 'object' || error === null || !(brand in error)) return false;
   return code === undefined || ('code' in error && error.code === code);

@@ -1,6 +1,6 @@
 /**
- * Bounds what retries add to the load of a cluster that is in trouble already: about a fifth of the calls, plus a small
- * reserve, so that a client with little traffic still gets through an election.
+ * A token bucket that limits retries to about 20 % of calls, so that they do not overload a struggling cluster. The
+ * reserve lets a client with little traffic retry through a leader election.
  */
 const RESERVE = 50;
 const PER_CALL = 0.2;
@@ -8,12 +8,12 @@ const PER_CALL = 0.2;
 export class RetryBudget {
   #tokens = RESERVE;
 
-  /** A call was made. */
+  /** Adds the tokens that one new call earns. */
   deposit(): void {
     this.#tokens = Math.min(RESERVE, this.#tokens + PER_CALL);
   }
 
-  /** Whether one more retry fits. */
+  /** Takes the token for one retry. Returns false if the budget is used up. */
   withdraw(): boolean {
     if (this.#tokens < 1) return false;
     this.#tokens -= 1;

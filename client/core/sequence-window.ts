@@ -1,9 +1,9 @@
 /**
- * The sequence numbers of one session's writes: which are given out, which are over, and up to where all are. The server
- * applies them in order and keeps the replies above `settled`, so a number beyond the window is not given out.
+ * Tracks the sequence numbers of a session's writes. The server applies writes in sequence order and caches a limited
+ * window of replies above `settled`, so the client assigns no number beyond that window.
  *
- *   1 2 3 4 5 6 7        1, 2 applied; 3 a hole (refused before it came into the log); 4 open; 5 applied; 6 open; next is 7
- *   a a h o a o .        settled = 3: the server fills the hole at 3 once it hears so
+ * A number is open (no result yet), applied, or a hole (abandoned before it reached the log). For example, with 1 and 2
+ * applied, 3 a hole, 4 open and 5 applied, `settled` is 3. The server skips the hole once it receives that value.
  */
 import { assert } from '../lib/assert.js';
 
@@ -13,24 +13,24 @@ const HOLE = 2;
 
 export class SequenceWindow {
   readonly #size: number;
-  /** By sequence number modulo the size, for numbers above `settled`. */
+  /** The state of each sequence number above `settled`, indexed by the number modulo the window size. */
   readonly #states: Uint8Array;
   #next = 1;
   #settled = 0;
 
-  /** `size`: how many replies the server keeps for the session. */
+  /** `size` is the number of replies that the server caches for the session. */
   constructor(size: number) {
     assert(size >= 1, 'a window holds at least one number');
     this.#size = size;
     this.#states = new Uint8Array(size);
   }
 
-  /** Every number up to here is over. Invariant: settled < next, next - settled - 1 <= size. */
+  /** All writes up to this number are applied or abandoned. Invariant: settled < next <= settled + size + 1. */
   get settled(): number {
     return this.#settled;
   }
 
-  /** The number that is given out next. */
+  /** The sequence number of the next write. */
   get next(): number {
     return this.#next;
   }
@@ -39,7 +39,6 @@ export class SequenceWindow {
     return this.#next - this.#settled > this.#size;
   }
 
-  /** The next number. */
   assign(): number {
     assert(!this.isFull, 'a sequence number beyond the window');
     const sequence = this.#next;
@@ -48,17 +47,17 @@ export class SequenceWindow {
     return sequence;
   }
 
-  /** The log has the number: a later one may follow. */
+  /** Marks a write as applied, so that the server accepts the next sequence number. */
   applied(sequence: number): void {
     this.#end(sequence, APPLIED);
   }
 
-  /** The number is given up and never came into the log: a later one may follow once it is settled. */
+  /** Marks a write that never reached the log as a hole. The next write must wait until `settled` covers the hole. */
   abandoned(sequence: number): void {
     this.#end(sequence, HOLE);
   }
 
-  /** Whether the server will take the number, as far as the ones that are over decide that. */
+  /** Returns whether the previous write is applied or settled, so that the server will accept `sequence`. */
   mayFollow(sequence: number): boolean {
     const before = sequence - 1;
     return before <= this.#settled || this.#states[before % this.#size] === APPLIED;

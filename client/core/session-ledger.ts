@@ -1,14 +1,12 @@
 /**
- * What a session still owes its callers: which requests are to be sent, under which numbers, and what the replies say
- * about them. Pure: replies, broken streams and deadlines in; what to send, in which order, and outcomes out.
+ * Bookkeeping for a session's requests: which to send next, their numbers, and their outcomes. It does no I/O.
  *
- * A write keeps its sequence number however often it is sent, until the state machine has spoken about it. So a write
- * whose caller has left after it was sent is not forgotten: it becomes a void, which takes the number in its place.
+ * A write keeps its sequence number across retries until the state machine reports its result. If the caller cancels a
+ * write that was already sent, the ledger sends a no-op (a "void") with the same sequence number. Either the write or
+ * the void is applied, never both, so the sequence has no gap.
  *
- *   fresh ----take----> inFlight ----reply----> over
- *                        |    ^
- *     refused, or stream v    | take, in the order of the sequence numbers
- *     lost              again-+
+ * States of a request: fresh -> inFlight -> over. After a retryable failure or a broken stream, it goes from inFlight
+ * to again, and is resent in sequence order.
  */
 import type { Random } from '../lib/random.js';
 import { Queue } from '../lib/queue.js';
@@ -17,76 +15,80 @@ import { WheelEntry } from './deadline-wheel.js';
 import { NOTHING_SENT, type Outcome, outcomeAfter } from './outcome.js';
 import { SequenceWindow } from './sequence-window.js';
 
-/** What is given up while it waits is taken out of the queues many at a time. */
+/** Canceled requests stay in the send queues until this many have accumulated, and are then removed in one pass. */
 const ABANDONED_MAX = 1_024;
 
 export abstract class LedgerEntry extends WheelEntry {
   abstract readonly isWrite: boolean;
-  /** The bytes that it takes in a frame, at most. */
+  /** An upper bound on the request's encoded size in a frame. */
   abstract readonly frameBytesMax: number;
-  /** It is answered when something happens, and that may take as long as it likes. */
+  /** Whether the request is a long poll, whose reply only comes when an event occurs, such as a lock being granted. */
   readonly isLongPoll: boolean = false;
-  /** Patient ones that let others go first, and leave them a place. */
+  /** Whether this long poll is sent after all other requests and has a smaller share of the in-flight limit. */
   readonly isLowPriority: boolean = false;
-  /** Of a write that has been sent. */
+  /** The write's sequence number in the session. 0 for reads and for writes that were never sent. */
   sequence = 0;
-  /** Of the last time that it was sent. */
+  /** The request number of the latest attempt. Replies are matched to requests by this number. */
   number = 0;
-  /** The number under which the write went that the void replaces; a late reply to it still counts. */
+  /** The request number of the write that this no-op replaced. A late reply to that write is still accepted. */
   replacedNumber = 0;
   place: 'fresh' | 'inFlight' | 'again' | 'over' = 'fresh';
-  /** How often it was sent, as what it is. */
+  /** How many times the request was sent, not counting sends of the no-op that replaced it. */
   attempts = 0;
-  /** What all attempts so far say, those under way not counted. */
+  /** The combined outcome of all finished attempts. */
   outcome: Outcome = NOTHING_SENT;
   isVoid = false;
-  /** What the caller is told once the void has shown that the write never happened. Undefined: the caller has left. */
+  /**
+   * The error to report once the replacing no-op proves that the write was not applied. Unset if the caller gave up.
+   */
   refusal: Refusal | undefined;
 
-  /** From now on it is sent as a void. */
+  /** Turns this write into a no-op (a "void") that keeps its sequence number. */
   becomeVoid(): void {
     this.isVoid = true;
   }
 }
 
-/** What a member says of a request that it does not answer. */
+/** A member's error reply to a session request. */
 export interface Refusal {
   readonly code: string;
-  /** etcd's text where etcd has one. */
+  /** The error text, identical to etcd's if etcd has the same error. */
   readonly message: string;
-  /** For people: the limit and the value. */
+  /** A human-readable explanation, such as the offending value and its limit. */
   readonly detail: string;
-  /** Of this one request. */
+  /** The outcome of this attempt only. Earlier attempts of the same write may differ. */
   readonly outcome: Outcome;
   readonly retryable: boolean;
-  /** Of the state that it was refused for, at least. 0: the member does not say. */
+  /** The member's store revision when it rejected the request, or 0 if the member is too old to send it. */
   readonly revision: number;
 }
 
 export interface SessionLimits {
-  /** Replies that the session keeps. */
+  /** The maximum number of write replies that the server caches for the session. */
   readonly windowReplies: number;
-  /** Requests of a stream that the member reads before it has answered some. */
+  /** The maximum number of unanswered requests on a stream. At this limit, the member stops reading. */
   readonly requestsInFlight: number;
 }
 
-/** What a refusal comes to. `again`: it will be sent again. `expired`: so is everything else of the session. */
+/** The effect of an error reply: none, the request is retried (`again`), it fails, or the whole session has expired. */
 export type Verdict = 'ignored' | 'again' | 'rejected' | 'expired';
 
 export class SessionLedger<Entry extends LedgerEntry> {
   readonly #random: Random;
   readonly #freshWrites = new Queue<Entry>();
   readonly #freshReads = new Queue<Entry>();
-  /** By sequence number. */
+  /** Writes to resend, sorted by sequence number. */
   readonly #writeRetries: Entry[] = [];
   readonly #readRetries = new Queue<Entry>();
-  /** Fresh or again. They take at most half of what may be in flight, or nothing else would get through. */
+  /**
+   * Long polls to send or resend. They get at most half of the in-flight limit, so they cannot starve other requests.
+   */
   readonly #longPolls = new Queue<Entry>();
-  /** Those in no hurry. They take at most a quarter. */
+  /** Low-priority long polls to send or resend. They get at most a quarter of the in-flight limit. */
   readonly #lowPriorityPolls = new Queue<Entry>();
-  /** By number. A write that became a void stands here under both. */
+  /** Maps request numbers to unanswered requests. A write that a no-op replaced appears under both numbers. */
   readonly #inFlight = new Map<number, Entry>();
-  /** Writes that the state machine has not spoken about, by sequence number modulo the window. */
+  /** Sent writes without a final result, indexed by sequence number modulo the window size. */
   #open: (Entry | undefined)[] = [];
   #window = new SequenceWindow(1);
   #requestsInFlightMax = 1;
@@ -94,49 +96,48 @@ export class SessionLedger<Entry extends LedgerEntry> {
   #cancels: number[] = [];
   #refusals = 0;
   #backoffUntil = 0;
-  /** How many at most stand in the queues though they are over. */
+  /** An upper bound on the number of canceled requests that are still in the send queues. */
   #abandoned = 0;
 
   constructor(random: Random) {
     this.#random = random;
   }
 
-  /** Every write up to here is over. */
+  /** The sequence number up to which all writes are applied or abandoned. */
   get settled(): number {
     return this.#window.settled;
   }
 
-  /** What was sent and not answered. */
   get inFlightCount(): number {
     return this.#inFlight.size;
   }
 
-  /** Whether something was sent that is to be answered soon. */
+  /** Whether a request other than a long poll is in flight, so that a reply is expected soon. */
   get isReplyDue(): boolean {
     for (const { isLongPoll } of this.#inFlight.values()) if (!isLongPoll) return true;
     return false;
   }
 
-  /** What waits to be sent, whatever for. */
+  /** The number of requests that are queued to be sent or resent. */
   get waitingCount(): number {
     const reads =
       this.#freshReads.length + this.#readRetries.length + this.#longPolls.length + this.#lowPriorityPolls.length;
     return this.#freshWrites.length + this.#writeRetries.length + reads;
   }
 
-  /** What was refused is not sent again before. */
+  /** The end of the current backoff. Failed requests are not resent before this time. */
   get backoffUntil(): number {
     return this.#backoffUntil;
   }
 
-  /** A session has begun: nothing of it has been sent. */
+  /** Resets the sequence numbers for a new session. */
   begin({ windowReplies, requestsInFlight }: SessionLimits): void {
     this.#window = new SequenceWindow(windowReplies);
     this.#open = Array.from({ length: windowReplies }, () => undefined);
     this.resume({ requestsInFlight });
   }
 
-  /** The same session goes on, on another stream. */
+  /** Continues the current session on a new stream. */
   resume({ requestsInFlight }: Pick<SessionLimits, 'requestsInFlight'>): void {
     this.#requestsInFlightMax = Math.max(1, requestsInFlight);
     this.#backoffUntil = 0;
@@ -149,7 +150,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
     else this.#freshReads.push(entry);
   }
 
-  /** What goes out now, numbered, in order. At most about `bytesMax`, but always one if there is one. */
+  /** Dequeues and numbers the requests for the next frame. Only the last request can take the frame over `bytesMax`. */
   take(now: number, bytesMax: number): readonly Entry[] {
     const taken: Entry[] = [];
     let bytes = 0;
@@ -179,7 +180,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
     return taken;
   }
 
-  /** Numbers of requests whose replies nobody wants any more; each is told once. */
+  /** Returns and clears the numbers of canceled requests, for which Cancel messages must be sent. */
   takeCancels(): readonly number[] {
     if (this.#cancels.length === 0) return this.#cancels;
     const cancels = this.#cancels;
@@ -187,7 +188,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
     return cancels;
   }
 
-  /** Whatever is not over, but for voids that nobody waits for. */
+  /** Returns all unfinished requests, except no-ops that no caller waits for. */
   pendingEntries(): readonly Entry[] {
     const again = [
       ...this.#writeRetries,
@@ -201,13 +202,13 @@ export class SessionLedger<Entry extends LedgerEntry> {
     );
   }
 
-  /** For requests that the ledger does not track. */
+  /** Allocates a request number for a request that the ledger does not track, such as a Cancel. */
   nextNumber(): number {
     this.#number += 1;
     return this.#number;
   }
 
-  /** The request was answered: it is over. Undefined: nobody waits for it. */
+  /** Finishes and returns the request that a successful reply belongs to, or undefined if it is no longer tracked. */
   answered(number: number): Entry | undefined {
     const entry = this.#inFlight.get(number);
     if (entry === undefined) return undefined;
@@ -216,12 +217,12 @@ export class SessionLedger<Entry extends LedgerEntry> {
     return entry;
   }
 
-  /** The request was refused. A verdict of `rejected` leaves the entry with its final outcome. */
+  /** Handles an error reply. If the verdict is `rejected`, `entry.outcome` is the request's final outcome. */
   refused(number: number, refusal: Refusal, now: number): { readonly verdict: Verdict; readonly entry?: Entry } {
     const entry = this.#inFlight.get(number);
     if (entry === undefined) return { verdict: 'ignored' };
     this.#inFlight.delete(number);
-    // The void that took its place has yet to be answered.
+    // This reply is for a write that a no-op has replaced. Wait for the reply to the no-op.
     if (number !== entry.number) return { verdict: 'ignored' };
     if (!entry.isWrite) return { verdict: this.#refusedRead(entry, refusal, now), entry };
     if (refusal.code === 'SESSION_EXPIRED') {
@@ -240,7 +241,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
     return { verdict: this.#refusedPermanently(entry, refusal), entry };
   }
 
-  /** The stream broke: what was sent on it and not answered may have happened or not. */
+  /** Requeues all in-flight requests after the stream broke. The outcome of in-flight writes becomes unknown. */
   streamLost(): void {
     const lost = [...new Set(this.#inFlight.values())];
     this.#inFlight.clear();
@@ -255,7 +256,9 @@ export class SessionLedger<Entry extends LedgerEntry> {
     }
   }
 
-  /** The session is over. Returns the writes that nobody will ever speak about; unsent ones go on in the next session. */
+  /**
+   * Handles session expiry. Returns the writes whose outcome is lost, and requeues unapplied ones for a new session.
+   */
   expired(): readonly Entry[] {
     this.streamLost();
     const writes = this.#writeRetries.splice(0);
@@ -270,10 +273,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
     return lost.filter((entry) => !entry.isVoid || entry.refusal !== undefined);
   }
 
-  /**
-   * The caller waits no longer. Returns what can be said of the outcome now. A write that may have happened stays in the
-   * ledger as a void.
-   */
+  /** Cancels a request and returns its outcome so far. A write with an unknown outcome is replaced by a no-op. */
   giveUp(entry: Entry): Outcome {
     if (entry.place === 'over') return entry.outcome;
     entry.refusal = undefined;
@@ -295,7 +295,13 @@ export class SessionLedger<Entry extends LedgerEntry> {
   }
 
   #sweep(): void {
-    for (const queue of [this.#freshWrites, this.#freshReads, this.#readRetries, this.#longPolls, this.#lowPriorityPolls]) {
+    for (const queue of [
+      this.#freshWrites,
+      this.#freshReads,
+      this.#readRetries,
+      this.#longPolls,
+      this.#lowPriorityPolls,
+    ]) {
       queue.unshift(queue.drain().filter(({ place }) => place !== 'over'));
     }
     this.#abandoned = 0;
@@ -325,7 +331,12 @@ export class SessionLedger<Entry extends LedgerEntry> {
       else if (isLongPoll) inFlight += 1;
     }
     this.#takeFrom(this.#longPolls, Math.ceil(this.#requestsInFlightMax / 2) - inFlight, hasRoom, send);
-    this.#takeFrom(this.#lowPriorityPolls, Math.ceil(this.#requestsInFlightMax / 4) - lowPriorityInFlight, hasRoom, send);
+    this.#takeFrom(
+      this.#lowPriorityPolls,
+      Math.ceil(this.#requestsInFlightMax / 4) - lowPriorityInFlight,
+      hasRoom,
+      send,
+    );
   }
 
   #takeFrom(queue: Queue<Entry>, room: number, hasRoom: () => boolean, send: (entry: Entry) => void): void {
@@ -348,7 +359,9 @@ export class SessionLedger<Entry extends LedgerEntry> {
     else this.#readRetries.push(entry);
   }
 
-  /** A member takes writes in order: the one before is over, or was sent since this one was last refused. */
+  /**
+   * Returns whether a write can be resent in order: the previous write is finished, or is in flight and was sent later.
+   */
   #maySend({ sequence, number }: Entry): boolean {
     if (this.#window.mayFollow(sequence)) return true;
     const before = this.#open[(sequence - 1) % this.#open.length];
@@ -374,17 +387,17 @@ export class SessionLedger<Entry extends LedgerEntry> {
     return 'again';
   }
 
-  /** It will not fare better. What the caller may be told depends on what became of earlier attempts. */
+  /** Handles a write's non-retryable error. The outcome to report depends on the write's earlier attempts. */
   #refusedPermanently(entry: Entry, refusal: Refusal): Verdict {
     if (entry.isVoid) {
-      // Answered with what the write itself was answered: the state machine has spoken. Anything else proves nothing.
+      // A reply that is marked as applied, or repeats the write's error, is the cached result. Others prove nothing.
       const isProof = refusal.outcome === 'applied' || refusal.code === entry.refusal?.code;
       if (isProof && refusal.outcome === 'notApplied') entry.outcome = 'notApplied';
       this.#finish(entry, false);
       return entry.refusal === undefined ? 'ignored' : 'rejected';
     }
     if (entry.outcome === 'unknown') {
-      // An earlier attempt may still come into the log: a void finds out.
+      // An earlier attempt may still be applied. Send a no-op with the same sequence number to find out.
       entry.refusal = refusal;
       entry.becomeVoid();
       this.#retryWrite(entry);

@@ -1,6 +1,6 @@
 /**
- * At which member a lasting stream is opened: at one of those that were named to this client, or else where its calls are answered. A stream
- * does not try the members that the cluster has told of: behind a proxy they cannot be reached. Pure.
+ * Chooses the member for a long-lived stream: a configured endpoint, or the fallback member that currently serves the
+ * client's requests. Other advertised addresses are not tried, because they may be unreachable behind a proxy.
  */
 import { assert } from '../lib/assert.js';
 import type { Random } from '../lib/random.js';
@@ -12,7 +12,7 @@ export class StreamRotation {
   #index: number;
   #current: string;
 
-  /** Begins anywhere, so that the clients of a cluster spread. */
+  /** Starts at a random endpoint, to spread clients across the members. */
   constructor(configured: readonly string[], random: Random, discovered: Pick<ToldMembers, 'refuge'> = {}) {
     this.#configured = configured;
     this.#discovered = discovered;
@@ -24,7 +24,7 @@ export class StreamRotation {
     return this.#current;
   }
 
-  /** `address` did not do its job. */
+  /** Moves to another member after a stream to `address` has failed. */
   failed(address: string): void {
     if (address !== this.#current) return;
     const { refuge } = this.#discovered;
@@ -38,7 +38,7 @@ export class StreamRotation {
 
   #atIndex(): string {
     const address = this.#configured[this.#index];
-    assert(address !== undefined, 'there is a member to turn to');
+    assert(address !== undefined, 'there is at least one endpoint');
     return address;
   }
 }

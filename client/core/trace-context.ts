@@ -1,26 +1,26 @@
 /**
- * Which span of which trace something belongs to, as `traceparent` of W3C Trace Context says it. An attempt to get a grant
- * carries it in its own name, which the members keep and tell: so whoever waits can say which trace it has waited for.
+ * Handles W3C Trace Context `traceparent` values. A traced lock request embeds its trace and span IDs in its attempt
+ * ID. Members return the holder's attempt ID to waiters, so that a waiter's span can link to the holder's trace.
  */
 
 const TRACEPARENT = /^00-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})$/;
 const TRACED_ATTEMPT = /^[0-9a-f]{14}-([0-9a-f]{32})-([0-9a-f]{16})$/;
-/** Of a traced attempt: members take 64 characters in all. */
+/** Random digits in a traced attempt ID. With the trace and span IDs, they fill the limit of 64 characters. */
 const RANDOM_DIGITS = 14;
 
-/** Undefined: it is none. */
+/** Returns `text` if it is a valid `traceparent`, and otherwise undefined. */
 export function checkedTraceparent(text: unknown): string | undefined {
   return typeof text === 'string' && TRACEPARENT.test(text) ? text : undefined;
 }
 
-/** `id`: random digits. It stays as it is where the trace is not recorded, because nobody could look that trace up. */
+/** Embeds the trace and span IDs in the random attempt ID `id`. Returns `id` unchanged if the trace is not sampled. */
 export function tracedAttempt(id: string, traceparent: string): string {
   const [, trace, span, flags = '00'] = TRACEPARENT.exec(traceparent) ?? [];
   const isRecorded = Number.parseInt(flags, 16) % 2 === 1;
   return isRecorded ? `${id.slice(0, RANDOM_DIGITS)}-${trace}-${span}` : id;
 }
 
-/** Of whoever made the attempt. Undefined: it was not traced. */
+/** Returns the `traceparent` that is embedded in an attempt ID, or undefined if there is none. */
 export function traceparentOf(attempt: string): string | undefined {
   const [, trace, span] = TRACED_ATTEMPT.exec(attempt) ?? [];
   return trace === undefined ? undefined : `00-${trace}-${span}-01`;

@@ -1,55 +1,55 @@
 /**
- * Where a watch stands, so that it can go on elsewhere with no gap and no repeat. Everything below `next` has been told;
- * whatever a new stream brings from below is dropped.
+ * Tracks a watch's progress, so that it resumes on another stream without gaps or duplicates. All events below `next`
+ * have been delivered, and are dropped if a new stream sends them again.
  */
 export class WatchPosition {
-  /** Undefined: from now on, and no stream has said yet when that was. */
+  /** Undefined for a watch without a start revision, until a member reports its current revision. */
   #next: number | undefined;
 
   #isKnown: boolean;
 
-  /** `from`: the first revision of interest; undefined: whatever comes. `isKnown`: the cluster has told what was before. */
+  /** `from` is the start revision, or undefined for "now". `isKnown` means that the cluster has reached `from - 1`. */
   constructor(from: number | undefined, isKnown = false) {
     this.#next = from;
     this.#isKnown = isKnown;
   }
 
-  /** Up to where the cluster has told everything. 0: nothing was told yet. */
+  /** The revision up to which all events were delivered, or 0 if no member has confirmed a position yet. */
   get deliveredRevision(): number {
     return this.#isKnown && this.#next !== undefined ? this.#next - 1 : 0;
   }
 
-  /** The first revision that a new stream is asked for; undefined: whatever comes. */
+  /** The start revision for a new stream, or undefined to start at the current revision. */
   get next(): number | undefined {
     return this.#next;
   }
 
-  /** A stream began when the store stood at `revision`. */
+  /** Records that a member created the watcher when its store was at `revision`. */
   began(revision: number): void {
     this.#next ??= revision + 1;
-    // The store has got that far: what comes from there on goes on this history.
+    // The member has reached the watch's position, which confirms that the position exists in this cluster.
     if (revision >= this.#next - 1) this.#isKnown = true;
   }
 
-  /** Whether an event of `revision` is news. All events of one revision come together, so they are news together. */
+  /** Returns whether the events of `revision` are still undelivered. A revision's events always arrive together. */
   isNew(revision: number): boolean {
     return revision >= (this.#next ?? 0);
   }
 
-  /** Everything up to and with `revision` has been told. */
+  /** Records that all events up to and including `revision` were delivered. */
   advanceTo(revision: number): void {
     if (revision < (this.#next ?? 0)) return;
     this.#next = revision + 1;
     this.#isKnown = true;
   }
 
-  /** The history is another one, and goes on after `revision`. */
+  /** Restarts the watch after `revision`, because the cluster was restored or rebuilt. */
   beginAnew(revision: number): void {
     this.#next = revision + 1;
     this.#isKnown = true;
   }
 
-  /** History begins at `revision` now: what lay between is lost. */
+  /** Skips ahead to the compaction revision. Undelivered events before it are lost. */
   compactedTo(revision: number): void {
     if (revision > (this.#next ?? 0)) this.#next = revision;
   }

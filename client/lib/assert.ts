@@ -1,4 +1,4 @@
-/** Broken invariants: bugs of this package, never of its caller. Nothing catches them to go on. */
+/** A violated internal invariant. It always indicates a bug in this package, and is never caught to continue. */
 export class InvariantError extends Error {
   override readonly name = 'InvariantError';
 }
@@ -7,7 +7,7 @@ export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new InvariantError(message);
 }
 
-/** Ends a switch over a discriminated union: a new member becomes a compile error. */
+/** Exhaustiveness check for a switch over a union: an unhandled case becomes a compile error. */
 export function assertNever(value: never): never {
   throw new InvariantError(`unreachable case: ${JSON.stringify(value)}`);
 }

@@ -1,24 +1,25 @@
-/** Time as the client sees it. Injected, so that tests and simulators decide how it passes. */
+/** The client's source of time and timers. Tests can supply their own to run on virtual time. */
 export interface Clock {
-  /** Monotonic milliseconds from an arbitrary start; never goes back, not even when the wall clock does. */
+  /** Returns monotonic time in milliseconds from an arbitrary origin. */
   now(): number;
-  /** Wall-clock milliseconds since 1970: only to notice that the machine was suspended. */
+  /** Returns wall-clock time in milliseconds since the Unix epoch. Leases use it to detect a suspended machine. */
   wallTime(): number;
-  /** Runs `callback` once, no sooner than `ms` from now. */
+  /** Calls `callback` once, after at least `ms` milliseconds. */
   setTimer(callback: () => void, ms: number): Timer;
-  /** Runs `callback` once everything that the present tick brings about has happened: the batching point of requests. */
+  /** Calls `callback` after all pending promise callbacks have run. Requests made until then share one batch. */
   defer(callback: () => void): void;
 }
 
+/** A timer that {@link Clock.setTimer} has started. */
 export interface Timer {
-  /** Safe to call at any time, also after the timer fired. */
+  /** Cancels the timer. Does nothing if it has already fired or been canceled. */
   cancel(): void;
 }
 
-/** The longest wait that Node's timers know: a longer one would fire at once. */
+/** The longest delay that `setTimeout` supports. With a longer delay, it fires at once. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
-/** As they are now: the fake timers of a test belong to the program, and a client that waited for them would hang. */
+/** Captured at import, so that fake timers that an application's tests install later cannot make the client hang. */
 const { setTimeout, clearTimeout, queueMicrotask } = globalThis;
 const nextTick = process.nextTick.bind(process);
 const now = performance.now.bind(performance);
@@ -36,8 +37,8 @@ export const systemClock: Clock = {
     wait(ms);
     return { cancel: () => clearTimeout(handle) };
   },
-  // Promises settle before the next tick, and promises that those settle too: every chain of `await` that the tick set
-  // in motion has issued its requests by then.
+  // A nextTick callback queued from a microtask runs after the microtask queue is empty, so every `await` chain of this
+  // tick has made its requests by then.
   defer(callback) {
     queueMicrotask(() => nextTick(callback));
   },

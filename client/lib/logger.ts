@@ -1,4 +1,4 @@
-/** Where the client writes what it cannot tell a caller. pino, console and winston fit as they are. */
+/** Receives the client's log messages, such as background failures. `console`, pino and winston need no adapter. */
 export interface Logger {
   debug(message: string, ...more: readonly unknown[]): void;
   info(message: string, ...more: readonly unknown[]): void;
@@ -9,11 +9,11 @@ export interface Logger {
 const ignore = (): void => undefined;
 export const silentLogger: Logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
 
-/** How many warnings a minute may have: an outage can end thousands of leases at once. */
+/** The maximum number of warnings per minute. An outage can end thousands of leases at once. */
 const WARNINGS_MAX = 20;
 const MINUTE_MS = 60_000;
 
-/** Makes warnings and errors warnings of the process, which Node.js prints, and drops the rest. */
+/** Returns a logger that passes warnings and errors to `process.emitWarning`, rate-limited, and drops the rest. */
 export function createWarningLogger(): Logger {
   let minuteEndsAt = -Infinity;
   let count = 0;
@@ -25,17 +25,19 @@ export function createWarningLogger(): Logger {
     }
     count += 1;
     if (count > WARNINGS_MAX) return;
-    const end = count === WARNINGS_MAX ? '. Further warnings of this minute are not shown' : '';
+    const end = count === WARNINGS_MAX ? '. Further warnings are suppressed for the rest of this minute' : '';
     process.emitWarning(`${message}${end}`, 'QuorateWarning');
   };
   return { ...silentLogger, warn, error: warn };
 }
 
 const warned = new WeakMap<Logger, Set<string>>();
-/** Of texts that are made of what a program says: more than that are no advice any more. */
+/**
+ * Limits the messages that `warnOnce` remembers and logs. They contain user input, so they could grow without bound.
+ */
 const DISTINCT_WARNINGS_MAX = 100;
 
-/** A warning of how a program is written, which would else come with each of its calls. */
+/** Logs each distinct warning once per logger. For API misuse that would otherwise be reported on every call. */
 export function warnOnce(logger: Logger, message: string): void {
   const before = warned.get(logger) ?? new Set();
   warned.set(logger, before);

@@ -1,6 +1,6 @@
 /**
- * Many callbacks behind one listener at a signal. Node.js warns of a memory leak when a signal has eleven listeners, which is a
- * usual number of calls.
+ * The callbacks that share one listener on an AbortSignal. With a listener per call, Node.js would warn of a memory
+ * leak at 11 concurrent calls.
  */
 interface Waiting {
   readonly callbacks: Set<{ readonly run: () => void }>;
@@ -11,8 +11,8 @@ const waitingAt = new WeakMap<AbortSignal, Waiting>();
 const ignore = (): void => undefined;
 
 /**
- * Calls `callback` when the signal is aborted, at once if it is already. Returns what takes the callback away again; once all are
- * taken away, nothing is left at the signal. Without a signal it does nothing.
+ * Calls `callback` when `signal` is aborted, or immediately if it already is. Returns a function that unregisters the
+ * callback. Unregistering the last callback also removes the listener from the signal.
  */
 export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
   if (signal === undefined) return ignore;
@@ -32,7 +32,7 @@ export function onAbort(signal: AbortSignal | undefined, callback: () => void): 
 
 function listenTo(signal: AbortSignal): Waiting {
   if (typeof signal.addEventListener !== 'function') {
-    throw new TypeError('signal must be an AbortSignal: that of an AbortController, not the controller');
+    throw new TypeError('signal must be an AbortSignal: pass controller.signal, not the controller');
   }
   const callbacks: Waiting['callbacks'] = new Set();
   const listener = (): void => {

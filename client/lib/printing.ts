@@ -1,4 +1,4 @@
-/** How objects look to people who print them, or write them to a log. */
+/** Controls how the client's objects appear in `console.log` and `JSON.stringify`. */
 
 interface Printable {
   toJSON(): object;
@@ -6,7 +6,7 @@ interface Printable {
 
 type Inspect = (value: object, options: object) => string;
 
-/** Makes `console.log` show objects of a class as JSON shows them. */
+/** Makes `console.log` and `util.inspect` print the result of `toJSON()` for instances of a class. */
 export function printAsJson(type: { readonly name: string; readonly prototype: Printable }): void {
   Object.defineProperty(type.prototype, Symbol.for('nodejs.util.inspect.custom'), {
     value(this: Printable, depth: number | null, options: object, inspect: Inspect): string {
@@ -15,14 +15,14 @@ export function printAsJson(type: { readonly name: string; readonly prototype: P
   });
 }
 
-/** The object, which JSON shows as `json` says. */
+/** Adds `json` to the object as a non-enumerable `toJSON` method, and returns the object. */
 export function withJson<Value extends object>(object: Value, json: () => object): Value {
   return Object.defineProperty(object, 'toJSON', { value: json });
 }
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** Text where the bytes are such. */
+/** Returns the bytes as a string if they are valid UTF-8, and otherwise as `{ base64 }`. */
 export function printedBytes(bytes: Uint8Array): string | { readonly base64: string } {
   try {
     return decoder.decode(bytes);

@@ -1,4 +1,4 @@
-/** First in, first out, without moving everything for each that leaves. */
+/** A FIFO queue with amortized constant-time `shift`. */
 export class Queue<Item> {
   #items: (Item | undefined)[] = [];
   #head = 0;
@@ -34,7 +34,7 @@ export class Queue<Item> {
     return this.#items.slice(this.#head) as Item[];
   }
 
-  /** Everything, in order; the queue is empty afterwards. */
+  /** Removes and returns all items, in order. */
   drain(): readonly Item[] {
     const items = this.toArray();
     this.#items = [];
@@ -42,7 +42,7 @@ export class Queue<Item> {
     return items;
   }
 
-  /** Puts items before everything else, in their order. */
+  /** Inserts the items at the front of the queue, keeping their order. */
   unshift(items: readonly Item[]): void {
     if (items.length > 0) this.#items = [...items, ...this.drain()];
   }

@@ -1,6 +1,6 @@
-/** The only source of randomness. Injected, so that one seed repeats a whole run. */
+/** The client's source of randomness, such as for retry jitter. Tests can supply a seeded one to be deterministic. */
 export interface Random {
-  /** A uniform integer in [0, bound). `bound` is at least 1. */
+  /** Returns a uniformly distributed integer in [0, bound). `bound` is at least 1. */
   below(bound: number): number;
 }
 

@@ -1,4 +1,4 @@
-/** One connection to each member, made when it is first needed. */
+/** A pool with one connection per member address, created on first use. */
 import type { Connection, Transport } from './transport.js';
 
 export class Connections {
@@ -15,7 +15,7 @@ export class Connections {
     if (connection === undefined) {
       connection = this.#transport.connect(address);
       this.#byAddress.set(address, connection);
-      // Whoever was asking when the client ended may still turn to the next member.
+      // A retry can still arrive after `close`. Give it a closed connection, so that it fails.
       if (this.#isClosed) connection.close();
     }
     return connection;

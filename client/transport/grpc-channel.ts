@@ -22,9 +22,9 @@ import type { CallStatus } from './transport.js';
 
 /** The system resolver waits 5 s for each of up to three name servers, and a lookup cannot be canceled. */
 export const RESOLVE_TIMEOUT_MS = 20_000;
-/** For the TCP connection, including the tunnel through a proxy. */
+/** The timeout for opening the TCP connection, including the tunnel through a proxy. */
 export const DIAL_TIMEOUT_MS = 3_000;
-/** For the TLS and HTTP/2 handshakes. An overloaded member needs longer, so each consecutive timeout adds one step. */
+/** The timeout for the TLS and HTTP/2 handshakes. It grows after each consecutive timeout, for overloaded members. */
 export const HANDSHAKE_TIMEOUT_MS = 3_000;
 const HANDSHAKE_TIMEOUT_STEP_MS = 1_000;
 export const HANDSHAKE_TIMEOUT_MS_MAX = 10_000;
@@ -51,13 +51,16 @@ export class GrpcChannel {
   readonly #settings: ChannelSettings;
   readonly #sockets = new AbortController();
   #socket: Socket | undefined;
-  /** Undefined: no connection attempt is in progress. */
+  /** The phase and deadline timer of the connection attempt in progress, if any. */
   #attempt: { readonly phase: Phase; readonly timer: Timer } | undefined;
   #handshakeTimeoutMs: number;
   #dials = 0;
   #closeReason: string | undefined;
 
-  /** The caller starts a call at once, which starts the first attempt. `previous`: the channel that this one replaces. */
+  /**
+   * The caller must start a call immediately, which triggers the first connection attempt. `previous` is the channel
+   * that this one replaces, whose handshake timeout carries over.
+   */
   constructor(settings: ChannelSettings, previous?: GrpcChannel) {
     const { address, proxy } = settings;
     this.#settings = settings;
@@ -73,12 +76,12 @@ export class GrpcChannel {
     this.#followState();
   }
 
-  /** Set when the channel has closed itself, at a deadline or after too many dials. */
+  /** Why the channel closed itself (a connect timeout or too many dials), or undefined if it has not. */
   get closeReason(): string | undefined {
     return this.#closeReason;
   }
 
-  /** On the latest socket, including parts of messages: grpc-js reports a message only when it is complete. */
+  /** Bytes received on the latest socket. This includes partial messages, which grpc-js does not report. */
   get bytesReceived(): number {
     return this.#socket?.bytesRead ?? 0;
   }

@@ -1,6 +1,6 @@
 /**
- * One gRPC channel to one member. A unary call waits until the channel stands before it is handed over, so that a call
- * which never left is known as such without reading error texts.
+ * A Connection to one member over grpc-js. A unary call is only passed to grpc-js once the channel is ready, so that
+ * the client knows for certain, without parsing error texts, when a request was never sent.
  */
 import { type ClientDuplexStream, connectivityState, Metadata as GrpcMetadata, type StatusObject } from '@grpc/grpc-js';
 import { type ChannelSettings, GrpcChannel } from './grpc-channel.js';
@@ -12,7 +12,7 @@ const identity = (bytes: Uint8Array): Buffer =>
 const asReceived = (bytes: Buffer): Buffer => bytes;
 const ignore = (): void => undefined;
 const EMPTY = Buffer.alloc(0);
-/** Has no effect on any server. */
+/** An RPC without side effects, which is only called to obtain the reason for a connection failure. */
 const HARMLESS_METHOD = '/grpc.health.v1.Health/Check';
 
 const notSent = (name: CallStatus['name'], text: string): CallStatus => ({ name, text, wasSent: false });
@@ -21,7 +21,7 @@ const GIVEN_UP: CallStatus = { name: 'CANCELLED', text: 'given up', wasSent: tru
 export class GrpcConnection implements Connection {
   readonly #settings: ChannelSettings;
   readonly #calls = new OpenCalls();
-  /** Undefined before the first call. */
+  /** The current channel, created by the first call. */
   #channel: GrpcChannel | undefined;
   #isClosed = false;
 
@@ -87,7 +87,7 @@ export class GrpcConnection implements Connection {
     return this.#channel;
   }
 
-  /** Returns what leaves the call. */
+  /** Starts a unary call, and returns a function that abandons it. */
   #send(
     method: string,
     request: Uint8Array,
@@ -112,7 +112,9 @@ export class GrpcConnection implements Connection {
     return () => this.#calls.leave(call);
   }
 
-  /** Calls back with what stands in the way, or with nothing once the channel stands. Never before it has returned. */
+  /**
+   * Calls `callback` asynchronously: with undefined once the channel is ready, or with a status if it cannot connect.
+   */
   #whenReady(deadline: number, callback: (failure: CallStatus | undefined) => void): void {
     let channel: GrpcChannel | undefined;
     const check = (isLate: boolean): void => {
@@ -128,7 +130,7 @@ export class GrpcConnection implements Connection {
     queueMicrotask(() => check(false));
   }
 
-  /** A channel without a connection ends every call at once, and its status alone tells the reason. */
+  /** Gets the reason for a connection failure by making a call, because grpc-js only reports it in a call's status. */
   #explainFailure(channel: GrpcChannel, deadline: number, callback: (failure: CallStatus) => void): void {
     channel.client.makeUnaryRequest(HARMLESS_METHOD, identity, asReceived, EMPTY, { deadline }, (error) => {
       callback(notSent('UNAVAILABLE', error === null ? 'no connection' : channel.statusOf(error, false).text));
@@ -155,7 +157,7 @@ class GrpcStream implements Stream {
     call.on('data', (bytes: Uint8Array) => {
       if (!this.#hasEnded) handler.onMessage(bytes);
     });
-    // Says the same as the status, which comes with every end; unheard it would end the process.
+    // The 'status' event reports the same failure, but an 'error' event without a listener would crash the process.
     call.on('error', ignore);
     call.on('status', (status: StatusObject) => this.#end(channel.statusOf(status, true)));
   }
@@ -179,7 +181,7 @@ class GrpcStream implements Stream {
     this.#call.resume();
   }
 
-  /** Members end a stream, in order, once its client says no more; what they say until then is read and dropped. */
+  /** Half-closes the stream so that the member ends it without a stream reset. Remaining messages are discarded. */
   cancel(): void {
     if (this.#hasEnded) return;
     this.#call.end();

@@ -1,4 +1,4 @@
-/** gRPC's way of saying how a call ended, in the words of the Transport port. */
+/** Converts grpc-js statuses to the CallStatus type of the Transport interface. */
 import { type Metadata as GrpcMetadata, type StatusObject, status } from '@grpc/grpc-js';
 import { plainText } from './connect-failure.js';
 import type { CallStatus, StatusName } from './transport.js';
@@ -11,7 +11,7 @@ export function statusName(code: number): StatusName {
   return names.get(code) ?? 'UNKNOWN';
 }
 
-/** `wasSent` must be true unless it is certain that nothing was. */
+/** Converts a status and its Quorate trailers. Pass false for `wasSent` only if the request was certainly not sent. */
 export function callStatus({ code, details, metadata }: StatusObject, wasSent: boolean): CallStatus {
   return {
     name: statusName(code),
@@ -32,7 +32,7 @@ function decoded(text: string | undefined): string | undefined {
   try {
     return decodeURIComponent(text);
   } catch {
-    // It is for people: as it came is better than nothing.
+    // The detail is only shown to people, so the undecoded text is better than none.
     return text;
   }
 }

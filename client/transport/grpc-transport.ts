@@ -1,4 +1,3 @@
-/** Members reached by gRPC, each over connections of its own. */
 import { type ChannelCredentials, type ChannelOptions, credentials } from '@grpc/grpc-js';
 import { systemClock } from '../lib/clock.js';
 import { type Logger, silentLogger } from '../lib/logger.js';
@@ -7,11 +6,13 @@ import { TlsCredentials, TlsMaterial, type TlsOptions } from './tls-credentials.
 import type { Connection, Transport } from './transport.js';
 
 /**
- * gRPC's own retries are off: only this package knows what may be sent twice. Its pause between connection attempts grows
- * to two minutes by default, which outlives every lease. It looks a name up again after half a minute at the soonest, and a
- * restarted pod has another address. A ping each 10 s is what etcd's members allow with open streams.
- * HTTP/2's default windows of 64 KiB would let a connection with a round trip of 40 ms carry 1.6 MB a second. These carry
- * 50 MB, and no more than a line of 6 Mbit/s carries before the answer to a ping, which waits behind it, is late.
+ * Overrides of the grpc-js defaults:
+ * - Retries are off, because only this package knows which requests are safe to repeat.
+ * - Reconnect backoff is at most 1 s. The default of two minutes is longer than typical lease TTLs.
+ * - DNS is resolved again after 1 s instead of 30 s, because a restarted pod has a new address.
+ * - Keepalive pings are sent every 10 s, which etcd members allow while streams are open.
+ * - The 2 MiB flow-control window allows 50 MB/s at a 40 ms round trip, where the default 64 KiB allows 1.6 MB/s. A
+ *   larger window would delay ping responses past their timeout on a 6 Mbit/s link.
  */
 const CHANNEL_OPTIONS: ChannelOptions = {
   'grpc.enable_retries': 0,
@@ -23,19 +24,26 @@ const CHANNEL_OPTIONS: ChannelOptions = {
   'grpc.dns_min_time_between_resolutions_ms': 1_000,
   'grpc.keepalive_time_ms': 10_000,
   'grpc.keepalive_timeout_ms': 3_000,
-  // Variables of the environment would send calls through a proxy for web pages.
+  // Ignore `http_proxy` and similar environment variables, which are usually meant for web traffic.
   'grpc.enable_http_proxy': 0,
   'grpc-node.flow_control_window': 2 * 1024 * 1024,
   'grpc.max_receive_message_length': -1,
   'grpc.max_send_message_length': -1,
 };
 
+/** The default {@link Transport}: gRPC through `@grpc/grpc-js`. Each connection has its own channel. */
 export class GrpcTransport implements Transport {
   readonly #tls: TlsMaterial | undefined;
   readonly #options: ChannelOptions;
   readonly #proxy: URL | undefined;
 
-  /** `tls` undefined: without. `proxy`: the URL of an HTTP proxy that connects to members. */
+  /**
+   * Creates a transport. It opens no connection until a call is made.
+   * @param tls TLS settings. Default: no TLS.
+   * @param proxy The URL of an HTTP proxy to tunnel through with CONNECT. Default: connect directly.
+   * @param logger Receives warnings about certificate files. Default: no logging.
+   * @throws TypeError if `proxy` is not a valid URL.
+   */
   constructor(tls?: TlsOptions, proxy?: string, logger: Logger = silentLogger) {
     this.#proxy = proxy === undefined ? undefined : new URL(proxy);
     this.#tls = tls && new TlsMaterial(tls, logger);
@@ -48,6 +56,12 @@ export class GrpcTransport implements Transport {
     const channelCredentials: ChannelCredentials =
       this.#tls === undefined ? credentials.createInsecure() : new TlsCredentials(this.#tls, address);
     const options = { 'grpc.default_authority': address, ...this.#options };
-    return new GrpcConnection({ address, proxy: this.#proxy, credentials: channelCredentials, options, clock: systemClock });
+    return new GrpcConnection({
+      address,
+      proxy: this.#proxy,
+      credentials: channelCredentials,
+      options,
+      clock: systemClock,
+    });
   }
 }

@@ -1,4 +1,4 @@
-/** Members in this process, reached without a network: each offers a door that takes the same calls. */
+/** A Transport that calls members in the same process directly, without a network. */
 import type {
   CallStatus,
   Connection,
@@ -10,7 +10,7 @@ import type {
   UnaryOptions,
 } from './transport.js';
 
-/** What a member offers clients in its own process. */
+/** The in-process transport of an embedded member. It accepts the same calls as a gRPC connection. */
 export type MemberDoor = Pick<Connection, 'unary' | 'stream'>;
 
 const NOT_THERE: CallStatus = { name: 'UNAVAILABLE', text: 'the connection is closed', wasSent: false };
@@ -19,7 +19,7 @@ const ignore = (): void => undefined;
 export class MemoryTransport implements Transport {
   readonly #members: ReadonlyMap<string, MemberDoor>;
 
-  /** By address: any host:port, as long as each has its own. */
+  /** `members` maps a `host:port` to each member. The addresses are only labels, and need not exist. */
   constructor(members: ReadonlyMap<string, MemberDoor>) {
     this.#members = members;
   }
@@ -31,7 +31,7 @@ export class MemoryTransport implements Transport {
 
 class MemoryConnection implements Connection {
   readonly #transport: MemberDoor | undefined;
-  /** What ends each call that is under way. */
+  /** The cancel functions of the calls in progress. */
   readonly #open = new Set<() => void>();
   #isClosed = false;
 

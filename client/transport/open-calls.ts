@@ -1,19 +1,19 @@
 /**
- * The gRPC calls of a connection that have not ended. HTTP/2 servers close a connection on which many streams are reset, so a
- * call that its caller has left gets some time to end by itself, and is reset only then.
+ * Tracks a connection's unfinished gRPC calls. HTTP/2 servers close a connection that resets many streams, so an
+ * abandoned call gets a grace period to finish before it is reset.
  */
 
-/** Calls of every kind, as grpc-js has them. */
+/** The methods that unary and streaming grpc-js calls have in common. */
 export interface GrpcCall {
   cancel(): void;
   once(event: 'status', listener: () => void): unknown;
 }
 
-/** How long a call that was left may take to end. */
+/** The grace period before an abandoned call is reset. */
 const ENDING_MS = 5_000;
 
 export class OpenCalls {
-  /** With the timer that resets the call, if its caller has left it. */
+  /** Maps each unfinished call to its reset timer, which is only set once the call is abandoned. */
   readonly #calls = new Map<GrpcCall, NodeJS.Timeout | undefined>();
 
   add(call: GrpcCall): void {
@@ -24,13 +24,15 @@ export class OpenCalls {
     });
   }
 
-  /** Safe to call again, and after the end of the call. */
+  /** Abandons a call and starts its grace period. Does nothing if the call has ended or was already abandoned. */
   leave(call: GrpcCall): void {
     if (!this.#calls.has(call) || this.#calls.get(call) !== undefined) return;
     this.#calls.set(call, setTimeout(() => call.cancel(), ENDING_MS).unref());
   }
 
-  /** Resets all calls. Not at once: grpc-js forgets to end a call that is canceled in the tick in which it began. */
+  /**
+   * Cancels all calls on the next event loop iteration: grpc-js never ends a call that is canceled in its first tick.
+   */
   reset(): void {
     setImmediate(() => {
       for (const call of [...this.#calls.keys()]) call.cancel();

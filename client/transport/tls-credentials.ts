@@ -1,7 +1,4 @@
-/**
- * TLS on the connections to one member. Files are read for each connection anew, so that certificates can be replaced while the client
- * runs. Not grpc-js's own credentials: those hold what they are given for ever, and give IP addresses as names, which TLS does not allow.
- */
+/** The client's TLS settings. Give each certificate or key either as PEM content or as a file path. */
 import { readFile } from 'node:fs/promises';
 import { isIP, type Socket } from 'node:net';
 import { connect, createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
@@ -13,12 +10,15 @@ import { identityProblem } from './server-identity.js';
 export interface TlsOptions {
   /** CA certificates that verify the members, in PEM. Each is a trust anchor. Default: the CAs that Node.js trusts. */
   readonly ca?: string | Uint8Array;
-  /** Who this client is, where members want to know, in PEM: certificate and key together. */
+  /** The client certificate for mutual TLS, in PEM. Requires `key` or `keyFile`. */
   readonly cert?: string | Uint8Array;
+  /** The private key of the client certificate, in PEM. */
   readonly key?: string | Uint8Array;
-  /** Paths of the same, instead. The files are read for each new connection, so they can be replaced at any time. */
+  /** The path of a file to use as `ca`. Files are read for each new connection, so they can be rotated at any time. */
   readonly caFile?: string;
+  /** The path of a file to use as `cert`. */
   readonly certFile?: string;
+  /** The path of a file to use as `key`. */
   readonly keyFile?: string;
   /** The name to check the members' certificates against. Default: the host of the endpoint. */
   readonly serverName?: string;
@@ -31,12 +31,12 @@ export class TlsMaterialError extends Error {
   override readonly name = 'TlsMaterialError';
 }
 
-/** What all connections of a client show and trust: new files only once they can be used, as on members. */
+/** Loads the certificates and key that all connections of a client use. Invalid new files do not replace valid ones. */
 export class TlsMaterial {
   readonly tls: TlsOptions;
   readonly #logger: Logger;
   #last: SecureContext | undefined;
-  /** Why the files could not be used, which is told once. */
+  /** The last load error, remembered so that it is logged only once. */
   #problem = '';
   #caWarning: string | undefined;
 
@@ -45,7 +45,7 @@ export class TlsMaterial {
     this.#logger = logger;
   }
 
-  /** Throws what is wrong with the files as long as there are no former ones. */
+  /** Reloads the TLS files. If they are invalid, returns the last valid context, or throws if there is none. */
   async read(): Promise<SecureContext> {
     try {
       this.#last = createSecureContext(await this.#readOptions());
@@ -74,11 +74,15 @@ export class TlsMaterial {
   }
 }
 
+/**
+ * TLS credentials for one member. Those of grpc-js cannot reload certificates, and send IP addresses as the SNI server
+ * name, which TLS forbids.
+ */
 export class TlsCredentials extends ChannelCredentials {
   readonly #material: TlsMaterial;
   readonly #host: string;
 
-  /** `address`: host:port of the member. */
+  /** `address` is the member's `host:port`. */
   constructor(material: TlsMaterial, address: string) {
     super();
     const { tls } = material;

@@ -1,9 +1,9 @@
 /**
- * The port to the members: bytes go out, bytes come back, and every call ends exactly once. What the bytes mean is none of
- * its business. gRPC and a server in the same process stand behind it; tests and simulators bring their own.
+ * The interface between the client and the network. A transport carries opaque bytes and ends every call exactly once.
+ * The package has a gRPC and an in-process implementation, and tests can supply their own.
  */
 
-/** How a call ended, in gRPC's words. */
+/** The name of a gRPC status code. */
 export type StatusName =
   | 'OK'
   | 'CANCELLED'
@@ -23,62 +23,77 @@ export type StatusName =
   | 'DATA_LOSS'
   | 'UNAUTHENTICATED';
 
+/** The final status of a call or stream. `callError` converts a failed status to a `QuorateError`. */
 export interface CallStatus {
   readonly name: StatusName;
-  /** What the member said, or the transport when no member said anything. */
+  /** The error message from the member, or from the transport if no member responded. */
   readonly text: string;
-  /** False only when nothing of the call has left this process: the member surely does not know of it. */
+  /** False only if no part of the request left this process, which makes a retry safe. */
   readonly wasSent: boolean;
-  /** The code and the detail that members of Quorate send along. */
+  /** Quorate's error code, from the `quorate-code` trailer. etcd servers do not send it. */
   readonly quorateCode?: string | undefined;
+  /** A human-readable explanation of the error, from the `quorate-detail` trailer. */
   readonly quorateDetail?: string | undefined;
 }
 
+/** gRPC request metadata (headers), such as the auth token. */
 export type Metadata = Readonly<Record<string, string>>;
 
+/** Options for {@link Connection.unary}. */
 export interface UnaryOptions {
-  /** Told to the member, which drops what nobody waits for. */
+  /** The call's timeout in milliseconds. It is sent to the member, so that the member can drop expired requests. */
   readonly timeoutMs: number;
   readonly metadata?: Metadata | undefined;
 }
 
-/** Called once, never before the call has returned. With status OK there is an answer. */
+/** Receives the result of a unary call, exactly once and asynchronously. `response` is set if the status is `OK`. */
 export type UnaryDone = (status: CallStatus, response: Uint8Array | undefined) => void;
 
+/** Receives the messages and the final status of a {@link Stream}. */
 export interface StreamHandler {
-  /** The bytes belong to the receiver. Never before the call that opened the stream has returned. */
+  /** Called for each message, never before {@link Connection.stream} has returned. The handler may keep the bytes. */
   onMessage(bytes: Uint8Array): void;
-  /** Once, and the last thing: also when the stream was canceled from here. */
+  /** Called exactly once as the last callback, even if the client canceled the stream. */
   onEnd(status: CallStatus): void;
 }
 
+/** The client's side of a bidirectional gRPC stream. */
 export interface Stream {
   /**
-   * Sends a message; nobody writes into the bytes any more. `done`, if given, is called when the next one may be sent
-   * without piling up, or never when the stream has ended.
+   * Sends a message. The caller must not modify `bytes` afterward.
+   * @param done Called when the stream can accept the next message, for backpressure. Not called if the stream ends.
    */
   send(bytes: Uint8Array, done?: () => void): void;
-  /** Says that no more messages follow; those of the member still come. Missing where a transport cannot say it. */
+  /** Half-closes the stream: the client sends no more messages, but still receives. Not every transport supports it. */
   finish?(): void;
-  /** No more messages come until `resume`, except a few that were under way. */
+  /** Stops delivering messages until `resume` is called. A few buffered messages may still arrive. */
   pause(): void;
+  /** Continues delivering messages after `pause`. */
   resume(): void;
-  /** Ends the stream from here. Safe to call again. */
+  /** Cancels the stream. Idempotent. */
   cancel(): void;
 }
 
-/** A connection to one member. Connects when it is first used, and again after it broke. */
+/** A connection to one member. It connects on first use, and reconnects after a failure. */
 export interface Connection {
-  /** Since it was made last, also parts of messages. Undefined: not known. */
+  /**
+   * Bytes received since the last reconnect, including partial messages. Undefined if the transport does not count
+   * them.
+   */
   readonly bytesReceived?: number;
-  /** Returns what gives the call up: `done` is then called with CANCELLED. Safe to call again. */
+  /**
+   * Starts a unary call to `method`, such as `/etcdserverpb.KV/Range`.
+   * @returns An idempotent function that cancels the call. `done` then receives `CANCELLED`.
+   */
   unary(method: string, request: Uint8Array, options: UnaryOptions, done: UnaryDone): () => void;
+  /** Opens a bidirectional stream to `method`, such as `/etcdserverpb.Watch/Watch`. */
   stream(method: string, metadata: Metadata, handler: StreamHandler): Stream;
-  /** Ends everything on it. Safe to call again. */
+  /** Closes the connection and ends all its calls and streams. Idempotent. */
   close(): void;
 }
 
+/** Creates connections to members. Implement it to replace gRPC, for example in tests. */
 export interface Transport {
-  /** `address` is host:port. Nothing is sent yet; two connections to one member do not hold each other up. */
+  /** Returns a new connection to `address` (`host:port`) without doing I/O. Connections do not block each other. */
   connect(address: string): Connection;
 }

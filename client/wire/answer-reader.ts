@@ -1,4 +1,4 @@
-/** Reads the answers of members: what they share, and the keys in them. */
+/** Decodes the protobuf messages that many responses contain: ResponseHeader and KeyValue. */
 import { leaseIdFrom, type Revision } from '../core/ids.js';
 import { ByteReader } from './byte-reader.js';
 import { KeyValue } from './key-value.js';
@@ -6,9 +6,9 @@ import { KeyValue } from './key-value.js';
 const EMPTY: Uint8Array = new Uint8Array(0);
 
 export class AnswerReader extends ByteReader {
-  /** Of the last header that was read; 0: none was. */
+  /** The revision in the last response header that was read, or 0 if none was read. */
   revision = 0 as Revision;
-  /** How much of each key is the namespace of the client. */
+  /** The length in bytes of the client's namespace prefix, which is stripped from each key. */
   readonly #namespaceLength: number;
 
   constructor(bytes: Uint8Array, namespaceLength = 0) {
@@ -16,7 +16,7 @@ export class AnswerReader extends ByteReader {
     this.#namespaceLength = namespaceLength;
   }
 
-  /** Of an answer's header only the revision matters here. */
+  /** Reads a ResponseHeader and keeps only its revision. */
   header(): void {
     const outer = this.enter();
     while (!this.isAtEnd) {

@@ -1,7 +1,4 @@
-/**
- * Protobuf by hand, the other direction. Reads one message or part of one; whatever does not add up throws
- * MalformedMessage, and whatever field is not known is skipped.
- */
+/** Thrown when received bytes are not a valid protobuf message, or not the expected one. */
 import { DELIMITED, FIXED64, VARINT } from './byte-writer.js';
 import { copyOf } from './bytes.js';
 
@@ -12,10 +9,11 @@ export class MalformedMessage extends Error {
 const TWO_32 = 2 ** 32;
 const FIXED32 = 5;
 
+/** A hand-written protobuf decoder for frequent messages. Throws MalformedMessage on invalid input. */
 export class ByteReader {
   readonly buffer: Buffer;
   at: number;
-  /** Where the message ends that is being read. */
+  /** The offset at which the current message or nested message ends. */
   end: number;
 
   constructor(bytes: Uint8Array) {
@@ -28,12 +26,12 @@ export class ByteReader {
     return this.at >= this.end;
   }
 
-  /** Field number times eight, plus how the field is written. */
+  /** Reads a field tag: the field number times 8, plus the wire type. */
   tag(): number {
     return this.number();
   }
 
-  /** A whole number; anything that is no safe integer is malformed. */
+  /** Reads an unsigned varint. Throws MalformedMessage if it exceeds Number.MAX_SAFE_INTEGER. */
   number(): number {
     const { buffer } = this;
     let byte = this.#byte(buffer);
@@ -43,13 +41,13 @@ export class ByteReader {
       byte = this.#byte(buffer);
       value += (byte & 127) * factor;
       if (byte < 128) break;
-      if (factor > TWO_32 * TWO_32) throw new MalformedMessage('a number of more than ten bytes');
+      if (factor > TWO_32 * TWO_32) throw new MalformedMessage('varint is longer than 10 bytes');
     }
-    if (value > Number.MAX_SAFE_INTEGER) throw new MalformedMessage('a number above 2^53');
+    if (value > Number.MAX_SAFE_INTEGER) throw new MalformedMessage('integer is above 2^53');
     return value;
   }
 
-  /** A number of 64 bits, with its sign. */
+  /** Reads a varint as a signed 64-bit integer. */
   bigint(): bigint {
     let value = 0n;
     for (let shift = 0n; shift < 70n; shift += 7n) {
@@ -57,18 +55,18 @@ export class ByteReader {
       value |= BigInt(byte & 127) << shift;
       if (byte < 128) return BigInt.asIntN(64, value);
     }
-    throw new MalformedMessage('a number of more than ten bytes');
+    throw new MalformedMessage('varint is longer than 10 bytes');
   }
 
   boolean(): boolean {
     return this.bigint() !== 0n;
   }
 
-  /** Enters a message inside the message; pass what is returned to `leave`. */
+  /** Starts reading a nested message. Pass the result to `leave` to return to the outer message. */
   enter(): number {
     const length = this.number();
     const outerEnd = this.end;
-    if (this.at + length > outerEnd) throw new MalformedMessage('a field beyond the end of its message');
+    if (this.at + length > outerEnd) throw new MalformedMessage('field extends past the end of its message');
     this.end = this.at + length;
     return outerEnd;
   }
@@ -78,7 +76,7 @@ export class ByteReader {
     this.end = outerEnd;
   }
 
-  /** Bytes of the caller's own. */
+  /** Reads a `bytes` field and returns a copy. */
   bytes(): Uint8Array {
     const to = this.#delimitedEnd();
     const copy = copyOf(this.buffer, this.at, to);
@@ -108,9 +106,9 @@ export class ByteReader {
         this.at += 4;
         break;
       default:
-        throw new MalformedMessage(`a field written in way ${tag & 7}`);
+        throw new MalformedMessage(`unknown wire type ${tag & 7}`);
     }
-    if (this.at > this.end) throw new MalformedMessage('a field beyond the end of its message');
+    if (this.at > this.end) throw new MalformedMessage('field extends past the end of its message');
   }
 
   #byte(buffer: Buffer): number {
@@ -122,7 +120,7 @@ export class ByteReader {
 
   #delimitedEnd(): number {
     const to = this.number() + this.at;
-    if (to > this.end) throw new MalformedMessage('a field beyond the end of its message');
+    if (to > this.end) throw new MalformedMessage('field extends past the end of its message');
     return to;
   }
 }

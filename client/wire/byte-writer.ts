@@ -1,11 +1,10 @@
 /**
- * Protobuf by hand, for the messages of which there are many: a request is written once, into a large buffer that many
- * requests share, and is never copied into a buffer of its own.
+ * A hand-written protobuf encoder for frequent requests. It writes many messages into one shared buffer (a slab), which
+ * avoids an allocation and a copy per request.
  */
 import type { Bytes } from './bytes.js';
 
 const SLAB_BYTES = 64 * 1024;
-/** The longest a varint of 64 bits can be. */
 const VARINT_BYTES_MAX = 10;
 const TWO_32 = 2 ** 32;
 
@@ -15,23 +14,23 @@ export const DELIMITED = 2;
 
 export class ByteWriter {
   #slab = Buffer.allocUnsafeSlow(SLAB_BYTES);
-  /** Where the message begins that is being written; what lies before belongs to others. */
+  /** The slab offset of the current message. The bytes before it belong to finished messages. */
   #start = 0;
   #at = 0;
 
-  /** What was written since the last call. It belongs to the caller, and nobody writes there again. */
+  /** Ends the current message and returns a view of its bytes, which the writer never modifies again. */
   finish(): Buffer {
     const message = this.#slab.subarray(this.#start, this.#at);
     this.#start = this.#at;
     return message;
   }
 
-  /** Forgets what was written since the last `finish`. */
+  /** Discards everything that was written since the last `finish`. */
   discard(): void {
     this.#at = this.#start;
   }
 
-  /** A whole number from 0 to 2^53 - 1. Nothing is written for 0, which is what an absent field means. */
+  /** Writes an integer field in the range 0 to 2^53 - 1. Omits the field for 0, the protobuf default. */
   number(field: number, value: number): void {
     if (value === 0) return;
     this.#reserve(2 * VARINT_BYTES_MAX);
@@ -39,7 +38,7 @@ export class ByteWriter {
     this.#varint(value);
   }
 
-  /** Any integer of 64 bits. */
+  /** Writes a signed or unsigned 64-bit integer field. Omits the field for 0. */
   bigint(field: number, value: bigint): void {
     if (value === 0n) return;
     this.#reserve(2 * VARINT_BYTES_MAX);
@@ -53,7 +52,7 @@ export class ByteWriter {
     if (value) this.number(field, 1);
   }
 
-  /** Nothing is written for no bytes: absent and empty are the same, except among alternatives: `delimited`. */
+  /** Writes `prefix` and `value` as one bytes field, or omits the field if it is empty. In a oneof, use `delimited`. */
   bytes(field: number, prefix: Buffer | undefined, value: Bytes): void {
     const prefixLength = prefix === undefined ? 0 : prefix.length;
     const length = typeof value === 'string' ? Buffer.byteLength(value) : value.length;
@@ -61,7 +60,7 @@ export class ByteWriter {
     this.delimited(field, prefix, value);
   }
 
-  /** Written even when there are none. */
+  /** Writes `prefix` and `value` as one bytes field, even if it is empty. */
   delimited(field: number, prefix: Buffer | undefined, value: Bytes): void {
     const prefixLength = prefix === undefined ? 0 : prefix.length;
     const length = typeof value === 'string' ? Buffer.byteLength(value) : value.length;
@@ -77,11 +76,11 @@ export class ByteWriter {
     this.#at += length;
   }
 
-  /** Begins a message inside the message; pass what is returned to `end`. */
+  /** Starts a nested message. Pass the result to `end` after writing the message's fields. */
   begin(field: number): number {
     this.#reserve(2 * VARINT_BYTES_MAX);
     this.#varint(field * 8 + DELIMITED);
-    // One byte for the length, which most messages need; `end` makes room for more.
+    // Reserve one byte for the length, which is usually enough. Otherwise `end` shifts the content.
     this.#at += 1;
     return this.#at - this.#start;
   }
@@ -129,7 +128,7 @@ export class ByteWriter {
     this.#at += 1;
   }
 
-  /** Goes on in a new slab when the present one has no room, and takes along what was written of the message. */
+  /** Ensures room for `count` more bytes. If the slab is full, copies the unfinished message to a new slab. */
   #reserve(count: number): void {
     if (this.#at + count <= this.#slab.length) return;
     const written = this.#at - this.#start;
@@ -141,7 +140,7 @@ export class ByteWriter {
   }
 }
 
-/** How many bytes a whole number takes. */
+/** Returns the number of bytes in the varint encoding of `value`. */
 export function varintLength(value: number): number {
   let length = 1;
   for (let rest = value; rest >= 128; rest = Math.floor(rest / 128)) length += 1;

@@ -1,16 +1,16 @@
 /**
- * What a client says over a session's stream (proto/quorate/v1/session.proto). Requests, of which there are many, by
- * hand; the rest by the generated code.
+ * Encodes the frames that a client sends on a session stream (proto/quorate/v1/session.proto). Request frames are
+ * encoded by hand for speed, and the other frames by the generated code.
  */
 import { ClientFrame } from '@quorate/proto/quorate/v1/session.js';
 import { varintLength } from './byte-writer.js';
 import type { RequestKind } from './request.js';
 
 export const PROTOCOL_VERSION = 1;
-/** Of Request, behind the alternatives. */
+/** The field number of `Request.traceparent`. */
 const TRACEPARENT_FIELD = 20;
 
-/** Where each kind of request stands among the alternatives of Request. */
+/** The field number of each request kind in the `Request.request` oneof. */
 export const requestFields: Readonly<Record<RequestKind | 'void' | 'cancel' | 'keepSession', number>> = {
   range: 4,
   put: 5,
@@ -29,18 +29,18 @@ export const requestFields: Readonly<Record<RequestKind | 'void' | 'cancel' | 'k
   grantAwait: 19,
 };
 
-/** One request of a frame. */
+/** A session request that is ready to be encoded into a frame. */
 export interface FramedRequest {
   readonly number: number;
-  /** 0: no write. */
+  /** The write's sequence number in the session, or 0 if the request is not a write. */
   readonly sequence: number;
-  /** 0: as long as the member's own limit. */
+  /** The timeout that the member applies, or 0 for the member's own limit. */
   readonly timeoutMs: number;
   readonly field: number;
   readonly body: Buffer;
-  /** Of a range: how fresh it must be, as the fields of Read that say so. Undefined: it is no range. */
+  /** The encoded `Read.consistency` field of a range request. Undefined for other requests. */
   readonly freshness: Buffer | undefined;
-  /** The span that it belongs to: 55 characters. Undefined: it is not traced. */
+  /** The W3C `traceparent` of the request's span (55 characters), or undefined if it is not traced. */
   readonly traceparent?: string | undefined;
 }
 
@@ -50,7 +50,7 @@ export function openFrame(sessionId: bigint, clientName: string): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** Closes the session: a void write that settles every sequence number, so that no write of the session can apply after it. */
+/** Returns the frame that closes a session: a no-op that settles all sequence numbers, so no later write can apply. */
 export function closeSessionFrame(number: number): Buffer {
   const write = {
     number,
@@ -63,7 +63,7 @@ export function closeSessionFrame(number: number): Buffer {
   return requestsFrame([write], Number.MAX_SAFE_INTEGER);
 }
 
-/** Gives up an earlier request, by its number. */
+/** Returns a Cancel request for the earlier request with the number `givenUp`. */
 export function cancelRequest(number: number, givenUp: number): FramedRequest {
   const body = Buffer.allocUnsafe(1 + varintLength(givenUp));
   body[0] = 8;
@@ -79,7 +79,7 @@ export function cancelRequest(number: number, givenUp: number): FramedRequest {
   };
 }
 
-/** The bytes that a request takes in a frame, at most. */
+/** Returns an upper bound on the request's encoded size in a frame. */
 export function framedLengthMax({
   body,
   freshness,
@@ -88,7 +88,7 @@ export function framedLengthMax({
   return body.length + (freshness?.length ?? 0) + traceparentLength(traceparent) + 48;
 }
 
-/** One frame with all the requests, in order. */
+/** Encodes the requests, in order, as one ClientFrame. */
 export function requestsFrame(requests: readonly FramedRequest[], settled: number): Buffer {
   let length = settled === 0 ? 0 : 1 + varintLength(settled);
   const lengths: number[] = [];
@@ -120,12 +120,12 @@ function lengthOf({ number, sequence, timeoutMs, field, body, freshness, tracepa
   return length + (field > ONE_BYTE_FIELD_MAX ? 2 : 1) + varintLength(content) + content;
 }
 
-/** Its tag takes two bytes, and its length one. */
+/** Returns the encoded size of the `traceparent` field: a 2-byte tag, a 1-byte length and the text. */
 function traceparentLength(traceparent: string | undefined): number {
   return traceparent === undefined ? 0 : 3 + traceparent.length;
 }
 
-/** The tags of fields above this one take two bytes. */
+/** The highest field number whose protobuf tag fits in one byte. */
 const ONE_BYTE_FIELD_MAX = 15;
 
 function readLength(body: Buffer, freshness: Buffer): number {
@@ -180,12 +180,12 @@ export const serializableFreshness: Buffer = Buffer.from([4 * 8 + 2, 0]);
 
 const SESSION_TAG = 3 * 8 + 2;
 
-/** Whether the answer must not be older than something that the client has seen. */
+/** Returns whether an encoded consistency level is `session`, which carries a revision that the client has seen. */
 export function isSessionFreshness(freshness: Buffer | undefined): boolean {
   return freshness?.[0] === SESSION_TAG;
 }
 
-/** Never older than `seen`. */
+/** Encodes the `session` consistency level: the member must reach revision `seen` before it serves the read. */
 export function sessionFreshness(seen: number): Buffer {
   const length = seen === 0 ? 0 : 1 + varintLength(seen);
   const bytes = Buffer.allocUnsafe(2 + length);

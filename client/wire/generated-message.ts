@@ -1,20 +1,20 @@
-/** Between the generated code, which knows whole messages, and requests and readers, which share buffers. */
+/** Adapts the generated protobuf code to the hand-written reader and writer. */
 import type { AnswerReader } from './answer-reader.js';
 import { MalformedMessage } from './byte-reader.js';
 
-/** The same bytes. */
+/** Returns a Buffer view of the bytes, without copying them. */
 export function bufferOf(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** What is left of the answer's message, which is read then. */
+/** Consumes and returns the remaining bytes of the reader's current message. */
 export function restOf(reader: AnswerReader): Uint8Array {
   const rest = reader.buffer.subarray(reader.at, reader.end);
   reader.at = reader.end;
   return rest;
 }
 
-/** Throws MalformedMessage, where the generated code throws whatever comes to hand. */
+/** Decodes a message with the generated code, and converts any decoding error to MalformedMessage. */
 export function decoded<Message>(type: { decode(bytes: Uint8Array): Message }, bytes: Uint8Array): Message {
   try {
     return type.decode(bytes);

@@ -1,4 +1,4 @@
-/** Grants: few enough to be left to the generated code. */
+/** Encodes the requests for grants (locks, permits and leadership) and decodes their responses. */
 import {
   GrantAcquireRequest,
   GrantAcquireResponse,
@@ -14,7 +14,7 @@ import { bufferOf, decoded, restOf } from './generated-message.js';
 import { readPut } from './kv-answers.js';
 import type { Request } from './request.js';
 
-/** What is asked for. Names as the members have them. */
+/** The fields of a GrantAcquireRequest. `names` already include the client's namespace prefix. */
 export interface Wish {
   readonly attempt: string;
   readonly names: readonly Buffer[];
@@ -24,7 +24,7 @@ export interface Wish {
   readonly capacity: number;
   readonly priority: number;
   readonly lockDelayMs: number;
-  /** How many come with the grant: its own, and those after it. */
+  /** How many consecutive fencing tokens to reserve, so that the client can reuse a lock without releasing it. */
   readonly tokens: number;
   readonly metadata: Buffer;
   readonly value: Buffer;
@@ -32,18 +32,18 @@ export interface Wish {
 }
 
 export interface Place {
-  /** 0: it was not free, and was not waited for. */
+  /** The request's entry number in the lock queue, or 0 if the lock was busy and `mayWait` was false. */
   readonly place: number;
-  /** 0: it waits. */
+  /** The fencing token, or 0 if the request was not granted yet. */
   readonly token: number;
   readonly slots: readonly number[];
   readonly change: number;
-  /** An attempt that holds what this one waits for, or held it last. Empty: it does not wait, or the member does not say. */
+  /** The attempt ID of the current or last holder that this request waited for. Empty if none, or not disclosed. */
   readonly holder: string;
 }
 
 export function grantAcquire(fields: Wish): Request<Place> {
-  // Written out: spreads cost V8 more than all else that is done for a lock.
+  // The fields are listed one by one, because object spread would dominate the CPU cost of acquiring a lock.
   const message: GrantAcquireRequest = {
     attempt: fields.attempt,
     names: [...fields.names],
@@ -73,11 +73,11 @@ export function grantAcquire(fields: Wish): Request<Place> {
 }
 
 export interface AwaitResponse extends Omit<Place, 'place'> {
-  /** It is held, and somebody waits for it. */
+  /** True if this client holds the grant and another acquire request is waiting for it. */
   readonly isWanted: boolean;
 }
 
-/** Answered as it stands when the member's patience is over. */
+/** Returns a long poll that waits for the `until` condition. On timeout, the member returns the current state. */
 export function grantAwait(
   attempt: string,
   name: Buffer,
@@ -95,14 +95,14 @@ export function grantAwait(
     decode(reader) {
       const response = decoded(GrantAwaitResponse, restOf(reader));
       const { header, token, slots, change: at, wanted: isWanted, holder } = response;
-      // What the holder before has written is below: reads of the new one must show it.
+      // This revision covers the previous holder's writes, which the new holder's session reads must see.
       reader.revision = Number(header?.revision ?? 0n) as Revision;
       return { token: Number(token), slots, change: Number(at), isWanted, holder };
     },
   };
 }
 
-/** False: there was no such attempt any more. */
+/** Returns a release request. Its result is false if the attempt no longer existed. */
 export function grantRelease(attempt: string, to = ''): Request<boolean> {
   return {
     kind: 'grantRelease',

@@ -1,22 +1,25 @@
-/** Which keys: as callers name them, and as the wire has them. */
+/** Converts the API's key ranges to etcd's `key` and `range_end` fields. */
 import { type Bytes, bufferFrom } from './bytes.js';
 import type { ByteWriter } from './byte-writer.js';
 
-/** One key, all keys with a prefix, or all from `start` on, up to but without `end`. */
+/**
+ * Selects a single key, all keys with a `prefix`, or the keys from `start` (inclusive) to `end` (exclusive). Without
+ * `end`, the range has no upper bound.
+ */
 export type KeyRange = Bytes | { readonly prefix: Bytes } | { readonly start: Bytes; readonly end?: Bytes };
 
-/** On the wire this end means "to the very last key", and this key "from the very first". */
+/** The byte `\0`. As `range_end` it means no upper bound, and as `key` it is the lowest possible key. */
 const BOUNDLESS = Buffer.from([0]);
 const EMPTY = Buffer.alloc(0);
 
-/** The namespace of a client: what all its keys begin with. Undefined: none. */
+/** The prefix that a client adds to all its keys, or undefined if it has none. */
 export type Namespace = Buffer | undefined;
 
 export function namespaceFrom(prefix: Bytes | undefined): Namespace {
   return prefix === undefined || prefix.length === 0 ? undefined : Buffer.from(bufferFrom(prefix));
 }
 
-/** Writes a range into fields 1 and 2 of a request, where all requests about ranges have it. */
+/** Writes `key` and `range_end` as fields 1 and 2, their numbers in both RangeRequest and DeleteRangeRequest. */
 export function writeRange(writer: ByteWriter, namespace: Namespace, range: KeyRange): void {
   if (typeof range === 'string' || range instanceof Uint8Array) {
     writer.bytes(1, namespace, range);
@@ -42,13 +45,13 @@ export function boundsOf(
   return { key: key.length === 0 ? BOUNDLESS : key, rangeEnd };
 }
 
-/** Whether no key can be in the range, because it ends where it begins, or before. */
+/** Returns whether the range cannot contain a key, because its end is not after its start. */
 export function isEmptyRange(namespace: Namespace, range: KeyRange): boolean {
   const { key, rangeEnd } = boundsOf(namespace, range);
   return rangeEnd.length > 0 && !BOUNDLESS.equals(rangeEnd) && Buffer.compare(rangeEnd, key) <= 0;
 }
 
-/** The first key that is above every key with the prefix. */
+/** Returns the lowest key that sorts after all keys with the prefix. */
 function endOfPrefix(prefix: Buffer): Buffer {
   for (let last = prefix.length - 1; last >= 0; last -= 1) {
     const byte = prefix[last] ?? 0;
@@ -57,7 +60,7 @@ function endOfPrefix(prefix: Buffer): Buffer {
   return BOUNDLESS;
 }
 
-/** What of the range comes after a key of it. */
+/** Returns the part of the range after the key `last`, for fetching the next page. */
 export function rangeAfter(range: Exclude<KeyRange, Bytes>, last: Uint8Array): KeyRange {
   const start = Buffer.concat([last, BOUNDLESS]);
   if ('start' in range) return range.end === undefined ? { start } : { start, end: range.end };
@@ -65,7 +68,6 @@ export function rangeAfter(range: Exclude<KeyRange, Bytes>, last: Uint8Array): K
   return end === BOUNDLESS ? { start } : { start, end };
 }
 
-/** Whether the range can name more than one key. */
 export function isSingleKey(range: KeyRange): range is Bytes {
   return typeof range === 'string' || range instanceof Uint8Array;
 }

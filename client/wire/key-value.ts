@@ -1,24 +1,24 @@
-/** One key with its value, as of some revision. Its bytes are its own. */
 import type { LeaseId, Revision } from '../core/ids.js';
 import { printAsJson, printedBytes } from '../lib/printing.js';
 
-/** A byte order mark belongs to the text, or what is written back would lack it. */
+/** Keeps a leading byte order mark, so that text that is read and written back stays unchanged. */
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
-/** It belongs to no JSON. */
+/** Strips a leading byte order mark, which `JSON.parse` would reject. */
 const jsonDecoder = new TextDecoder();
 
+/** A key with its value and metadata at some revision. The byte arrays are copies that the caller may keep. */
 export class KeyValue {
-  /** The key's bytes, without the namespace of the client. */
+  /** The key as bytes, without the client's namespace prefix. */
   readonly keyBytes: Uint8Array;
-  /** Empty also when only keys were asked for. */
+  /** The value as bytes. Empty if the read used `keysOnly`. */
   readonly value: Uint8Array;
-  /** Of the put that created the key in its present life. */
+  /** The revision at which the key was created, or last re-created after a deletion. */
   readonly createRevision: Revision;
-  /** Of the last change. */
+  /** The revision at which the key was last modified. */
   readonly modRevision: Revision;
-  /** Number of puts in the present life, from 1. */
+  /** The number of puts since the key was created, starting at 1. Deleting the key resets it. */
   readonly version: number;
-  /** What deletes the key when it ends. */
+  /** The lease that the key is attached to, if any. The key is deleted when the lease ends. */
   readonly lease: LeaseId | undefined;
 
   constructor(
@@ -37,22 +37,25 @@ export class KeyValue {
     this.lease = lease;
   }
 
-  /** The key as text. Bytes that are no UTF-8 are replaced: use `keyBytes` where there may be such. */
+  /** The key decoded as UTF-8. Invalid bytes become U+FFFD, so use `keyBytes` for binary keys. */
   get key(): string {
     return decoder.decode(this.keyBytes);
   }
 
-  /** The value as text. */
+  /** Returns the value decoded as UTF-8. Invalid bytes become U+FFFD. */
   text(): string {
     return decoder.decode(this.value);
   }
 
-  /** The value as JSON. Throws a SyntaxError for anything else. */
+  /**
+   * Parses the value as JSON.
+   * @throws SyntaxError if the value is not valid JSON.
+   */
   json(): unknown {
     return JSON.parse(jsonDecoder.decode(this.value));
   }
 
-  /** Key and value are text, or `{ base64 }` where their bytes are no UTF-8. */
+  /** Returns a plain object for `JSON.stringify`. A key or value that is not valid UTF-8 appears as `{ base64 }`. */
   toJSON(): object {
     const { keyBytes, value, createRevision, modRevision, version, lease } = this;
     return {

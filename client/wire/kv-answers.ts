@@ -1,34 +1,38 @@
-/** What members answer to ranges, puts, deletions and compactions. Fields are numbered as in proto/etcd/kv.proto. */
+/** Decodes Range, Put, DeleteRange and Compact responses. Field numbers follow proto/etcd/kv.proto. */
 import type { Revision } from '../core/ids.js';
 import type { AnswerReader } from './answer-reader.js';
 import type { KeyValue } from './key-value.js';
 
 const HEADER = 10;
 
+/** The result of reading a range of keys. */
 export interface RangeResult {
   readonly entries: readonly KeyValue[];
-  /** The limit cut keys off. */
+  /** True if the range has more keys than `limit` allowed. */
   readonly more: boolean;
-  /** Keys in the whole range, whatever the limit. */
+  /** The number of keys in the whole range, regardless of `limit`. */
   readonly count: number;
-  /** As of when. */
+  /** The store revision when the read was served. */
   readonly revision: Revision;
 }
 
+/** The result of a put. `revision` is the store revision after the write. */
 export interface PutResult {
   readonly revision: Revision;
-  /** The key before, when that was asked for; null when it did not exist. */
+  /** The previous key-value pair, or null if the key did not exist. Only present with `prevKv`. */
   readonly prev?: KeyValue | null;
 }
 
+/** The result of a delete. `revision` is the store revision after it, which is unchanged if no key matched. */
 export interface DeleteResult {
   readonly revision: Revision;
-  /** How many keys were deleted. */
+  /** The number of deleted keys. */
   readonly deleted: number;
-  /** The deleted keys as they were, when that was asked for. */
+  /** The deleted key-value pairs. Only present with `prevKv`. */
   readonly prev?: readonly KeyValue[];
 }
 
+/** The result of a compaction. `revision` is the current store revision, not the compaction revision. */
 export interface CompactResult {
   readonly revision: Revision;
 }
@@ -59,7 +63,7 @@ export function readRange(reader: AnswerReader): RangeResult {
   return { entries, more, count, revision: reader.revision };
 }
 
-/** Of a range of one key. */
+/** Decodes the RangeResponse for a single key. Returns null if the key does not exist. */
 export function readOne(reader: AnswerReader): KeyValue | null {
   let found: KeyValue | null = null;
   while (!reader.isAtEnd) {
@@ -91,7 +95,7 @@ export function readPutWithPrev(reader: AnswerReader): PutResult {
   return { revision: reader.revision, prev };
 }
 
-/** `prev`: what was deleted was asked for. */
+/** Decodes a DeleteRangeResponse. `hasPrev` is true if the request set `prev_kv`. */
 export function readDelete(reader: AnswerReader, hasPrev: boolean): DeleteResult {
   const prev: KeyValue[] = [];
   let deleted = 0;

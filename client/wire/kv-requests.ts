@@ -1,15 +1,16 @@
-/** Ranges, puts, deletions and compactions: to bytes. Fields are numbered as in proto/etcd/kv.proto. */
+/** Encodes Range, Put, DeleteRange and Compact requests. Field numbers follow proto/etcd/kv.proto. */
 import { type LeaseId, leaseIdNumber, type Revision } from '../core/ids.js';
 import type { ByteWriter } from './byte-writer.js';
 import type { Bytes } from './bytes.js';
 import { type KeyRange, type Namespace, writeRange } from './key-range.js';
 
-/** What ranges can be sorted by. */
+/** The properties of a key that a range read can sort by. */
 export type SortTarget = 'key' | 'version' | 'createRevision' | 'modRevision' | 'value';
 
+/** The sort order of a range read. */
 export interface Sort {
   readonly by: SortTarget;
-  /** Default: ascending. */
+  /** Default: `'ascending'`. */
   readonly order?: 'ascending' | 'descending';
 }
 

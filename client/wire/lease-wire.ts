@@ -1,4 +1,4 @@
-/** Leases: few enough to be left to the generated code. */
+/** Encodes lease requests and decodes their responses, using the generated protobuf code. */
 import type { ResponseHeader } from '@quorate/proto/etcd/header.js';
 import {
   LeaseGrantRequest,
@@ -22,11 +22,11 @@ export interface Granted {
   readonly id: LeaseId;
   readonly ttlMs: number;
   readonly revision: Revision;
-  /** '' when the member does not say it. */
+  /** The cluster ID in hexadecimal, or '' if the response has none. */
   readonly clusterId: string;
 }
 
-/** The wire knows whole seconds, of which it holds more than a member grants. */
+/** Returns a LeaseGrant request. The TTL is rounded up to whole seconds, and the server enforces its maximum. */
 export function leaseGrant(ttlMs: number): Request<Granted> {
   const message = LeaseGrantRequest.fromPartial({
     TTL: BigInt(Math.ceil(Math.min(ttlMs, Number.MAX_SAFE_INTEGER) / 1_000)),
@@ -56,10 +56,10 @@ export function leaseRevoke(id: LeaseId): Request<{ readonly revision: Revision 
 }
 
 export interface TimeToLive {
-  /** Undefined: there is no such lease. */
+  /** The remaining TTL, or undefined if the lease does not exist. */
   readonly remainingMs: number | undefined;
   readonly grantedMs: number;
-  /** As the client knows them. */
+  /** The keys that are attached to the lease, without the client's namespace prefix. */
   readonly keys: readonly Uint8Array[];
 }
 
@@ -82,7 +82,7 @@ export function leaseTimeToLive(namespace: Namespace, id: LeaseId, wantsKeys: bo
   };
 }
 
-/** Keys of others may hang on the same lease. */
+/** Returns the keys inside the namespace, without its prefix. Keys of other namespaces can share the lease. */
 function keysIn(namespace: Namespace = EMPTY, keys: readonly Uint8Array[]): readonly Uint8Array[] {
   const { length } = namespace;
   return keys.filter((key) => namespace.equals(key.subarray(0, length))).map((key) => copyOf(key, length, key.length));
@@ -94,9 +94,9 @@ export function keepAliveMessage(id: LeaseId): Uint8Array {
 
 export interface Renewed {
   readonly id: LeaseId;
-  /** 0 when there is no such lease any more. */
+  /** The renewed TTL, or 0 if the lease no longer exists. */
   readonly ttlMs: number;
-  /** '' when the member does not say it. */
+  /** The cluster ID in hexadecimal, or '' if the response has none. */
   readonly clusterId: string;
 }
 
@@ -105,7 +105,7 @@ export function readKeepAliveResponse(bytes: Uint8Array): Renewed {
   return { id: leaseIdFrom(ID), ttlMs: Math.max(0, Number(TTL)) * 1_000, clusterId: clusterIdIn(header) };
 }
 
-/** As text, because whoever traces calls may write their results down as JSON. */
+/** Returns the cluster ID as a string, because tracers may serialize results as JSON, which has no bigint. */
 function clusterIdIn(header: ResponseHeader | undefined): string {
   return header === undefined || header.clusterId === 0n ? '' : header.clusterId.toString(16);
 }

@@ -1,9 +1,9 @@
-/** What observers of a name are told. */
+/** Encodes and decodes the messages of the Observe RPC, which streams the holders of a lock or election. */
 import { GrantObserveRequest, GrantObserveResponse } from '@quorate/proto/quorate/v1/coordination.js';
 import { MalformedMessage } from './byte-reader.js';
 import { decoded } from './generated-message.js';
 
-/** Who holds it. */
+/** A current holder of the observed lock or election. */
 export interface Holder {
   readonly attempt: string;
   readonly token: number;
@@ -11,11 +11,11 @@ export interface Holder {
 }
 
 export interface Observed {
-  /** The version of all grants then. */
+  /** The cluster-wide counter of grant changes at this observation. A higher value means a newer state. */
   readonly change: number;
-  /** Of the store then. */
+  /** The store revision at this observation. */
   readonly revision: number;
-  /** In the order of their tokens; without those that are lost and only keep others out. */
+  /** The holders, ordered by fencing token. Excludes lost grants that only block others during their lock-delay. */
   readonly holders: readonly Holder[];
 }
 
@@ -25,7 +25,7 @@ export function observeMessage(name: Buffer, change: number): Uint8Array {
 
 export function readObserved(bytes: Uint8Array): Observed {
   const { header, queue } = decoded(GrantObserveResponse, bytes);
-  if (queue === undefined) throw new MalformedMessage('an observation of nothing');
+  if (queue === undefined) throw new MalformedMessage('Observe response has no queue');
   const holders = queue.granted.filter(({ isBar }) => !isBar);
   return {
     change: Number(queue.change),

@@ -1,9 +1,9 @@
-/** What a request does, and to what, for whoever traces it. Read from its bytes when somebody asks; no key is told. */
+/** Derives the operation and target of an encoded request, for tracing. It never exposes keys. */
 import { ByteReader } from './byte-reader.js';
 import { DELIMITED } from './byte-writer.js';
 import type { Request, RequestKind } from './request.js';
 
-/** As the methods of the client are called. */
+/** The operation that a request trace reports, named after the client method that sends the request. */
 export type RequestOperation =
   | 'get'
   | 'list'
@@ -22,11 +22,11 @@ export type RequestOperation =
 export interface RequestSubject {
   readonly operation: RequestOperation;
   readonly target: 'key' | 'keys' | 'history' | 'lease' | 'lock';
-  /** Of a transaction: how many it runs if its conditions hold. Of everything else: 1. */
+  /** The number of operations in a transaction's success branch, or 1 for other requests. */
   readonly operations: number;
 }
 
-/** Of the other kinds the bytes say more. */
+/** The subjects of the request kinds that can be described without decoding the request body. */
 const subjects: Readonly<Record<Exclude<RequestKind, 'range' | 'deleteRange' | 'txn'>, RequestSubject>> = {
   put: { operation: 'put', target: 'key', operations: 1 },
   compact: { operation: 'compact', target: 'history', operations: 1 },
@@ -39,7 +39,7 @@ const subjects: Readonly<Record<Exclude<RequestKind, 'range' | 'deleteRange' | '
   grantAwait: { operation: 'await', target: 'lock', operations: 1 },
 };
 
-/** The end of a range, and each operation of a transaction whose conditions hold. */
+/** The tag of field 2, which is `range_end` in range and delete requests, and `success` in a TxnRequest. */
 const SECOND_FIELD = 2 * 8 + DELIMITED;
 
 export function subjectOf({ kind, body }: Pick<Request<unknown>, 'kind' | 'body'>): RequestSubject {

@@ -1,12 +1,15 @@
-/** A request as it is about to be sent: etcd's message in bytes, and how to read the answer. */
 import type { Revision } from '../core/ids.js';
 import type { Outcome } from '../core/outcome.js';
 import type { AnswerReader } from './answer-reader.js';
 
 /**
- * How fresh a read must be. `linearizable`: the newest of the whole cluster. `session`: any member's state, but never
- * older than what this client has seen. `serializable`: any member's state, however old. `revision`: the store as it was
- * then. `maxStalenessMs`: any member's state that is at most so old.
+ * The consistency level of a read.
+ *
+ * - `'linearizable'`: sees every write that completed before the read began. Needs a quorum.
+ * - `'session'`: served by any member, but never older than a revision that this client has already seen.
+ * - `'serializable'`: served from any member's local state, which may be arbitrarily stale.
+ * - `{ revision }`: reads the store as it was at that revision.
+ * - `{ maxStalenessMs }`: served by any member from state that is at most this many milliseconds old.
  */
 export type Consistency =
   | 'linearizable'
@@ -15,6 +18,7 @@ export type Consistency =
   | { readonly revision: Revision }
   | { readonly maxStalenessMs: number };
 
+/** The type of a request on the wire, as request traces report it. */
 export type RequestKind =
   | 'range'
   | 'put'
@@ -29,31 +33,32 @@ export type RequestKind =
   | 'grantProclaim'
   | 'grantAwait';
 
-/** What became of a request, noted for whoever traces it before the call settles. */
+/** Tracing data about a request. The client fills it in before the call's promise settles. */
 export interface CallTrace {
-  /** How often it was sent. */
+  /** How many times the request was sent. */
   attempts: number;
-  /** The member that it was sent to last, as host:port. */
+  /** The `host:port` of the member that the request was last sent to. */
   member: string | undefined;
-  /** The one that the answer shows. */
+  /** The revision in the response header. */
   revision: Revision | undefined;
-  /** Whether a write happened. Of a read: `notApplied`. */
+  /** Whether the write took effect. Always `notApplied` for a read. */
   outcome: Outcome;
 }
 
+/** An encoded request, with the function that decodes its response. */
 export interface Request<Result> {
   readonly kind: RequestKind;
-  /** It may change something: sent twice without care, it may happen twice. */
+  /** Whether the request can change state, so that a retry without deduplication could apply it twice. */
   readonly isWrite: boolean;
-  /** Of ranges. */
+  /** The consistency level of a range request. Undefined for other requests. */
   readonly consistency: Consistency | undefined;
-  /** The message of etcd's API. Nobody writes there again. */
+  /** The encoded protobuf message. It must not be modified. */
   readonly body: Buffer;
-  /** Reads the answer's message, which fills the reader to its end. Throws MalformedMessage. */
+  /** Decodes the response, which spans the rest of the reader. Throws MalformedMessage. */
   readonly decode: (reader: AnswerReader) => Result;
-  /** Others go first: its answer is news of a rare event, for which nothing stands still. */
+  /** Marks a long poll for a rare event that blocks no caller, so that other requests are sent first. */
   readonly isLowPriority?: boolean;
-  /** The span that it belongs to, as in W3C Trace Context: told to the member. */
+  /** The W3C `traceparent` of the request's span, which is sent to the member. */
   readonly traceparent?: string | undefined;
   readonly trace?: CallTrace | undefined;
 }

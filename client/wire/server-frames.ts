@@ -1,6 +1,6 @@
 /**
- * What a member says over a session's stream (proto/quorate/v1/session.proto). Replies, of which there are many, by hand;
- * the rest by the generated code.
+ * Decodes the frames that a member sends on a session stream (proto/quorate/v1/session.proto). Reply frames are decoded
+ * by hand for speed, and the other frames by the generated code.
  */
 import { Failure, Outcome as WireOutcome, ServerFrame as GeneratedFrame } from '@quorate/proto/quorate/v1/session.js';
 import type { Outcome } from '../core/outcome.js';
@@ -13,7 +13,7 @@ export interface Leadership {
   readonly leaderId: bigint;
   readonly term: number;
   readonly clientUrls: readonly string[];
-  /** Of all members. */
+  /** The advertised client URLs of all members. */
   readonly memberUrls: readonly string[];
 }
 
@@ -25,7 +25,7 @@ export interface Welcome {
   readonly sessionTtlMs: number;
   readonly windowReplies: number;
   readonly requestsInFlight: number;
-  /** Infinity: the member does not say. */
+  /** The member's request size limit in bytes, or Infinity if the member does not report it. */
   readonly requestBytesMax: number;
 }
 
@@ -34,13 +34,13 @@ export type ServerFrame =
   | { readonly kind: 'replies' }
   | { readonly kind: 'leadership'; readonly leadership: Leadership }
   | { readonly kind: 'goodbye'; readonly refusal: Refusal }
-  /** Of a later release. */
+  /** A frame type from a newer server release, which the client ignores. */
   | { readonly kind: 'other' };
 
 const REPLIES = 18;
 const REPLIES_FRAME: ServerFrame = { kind: 'replies' };
 
-/** What comes in the frame; replies are then read one by one with `eachReply`. Throws MalformedMessage. */
+/** Decodes a frame, but only identifies a `replies` frame: read that with `eachReply`. Throws MalformedMessage. */
 export function serverFrame(bytes: Uint8Array): ServerFrame {
   if (bytes[0] === REPLIES) return REPLIES_FRAME;
   const { frame } = decoded(GeneratedFrame, bytes);
@@ -65,7 +65,7 @@ export function serverFrame(bytes: Uint8Array): ServerFrame {
       return { kind: 'leadership', leadership: leadershipOf(frame.value) };
     case 'goodbye':
       return { kind: 'goodbye', refusal: failureOf(frame.value.failure) };
-    // No replies at all have no bytes to begin with.
+    // Frames with replies were recognized by their first byte above. Any other frame is ignored.
     case 'replies':
     case undefined:
       return { kind: 'other' };
@@ -83,14 +83,14 @@ function leadershipOf(value: GeneratedLeadership | undefined): Leadership {
 
 type GeneratedLeadership = NonNullable<Extract<GeneratedFrame['frame'], { $case: 'leadership' }>>['value'];
 
-/** The field of a reply that is a failure; other replies stand in the field of their kind. */
+/** The field number of `Reply.failure`. A successful reply uses the field of its request type. */
 export const FAILURE_FIELD = 2;
-/** A write was given up in time, or a session kept. */
+/** The field number of `Reply.void`, the reply to a no-op that replaced a canceled write or kept the session alive. */
 export const VOID_FIELD = 12;
 
 /**
- * Calls `handle` for each reply, with a reader that is filled by the reply's message and reads no further. `handle` may
- * leave it half read. Returns the member's wall-clock time when it wrote the frame; 0: it does not say.
+ * Calls `handle` for each reply in a frame, with a reader that is limited to that reply. `handle` need not read it to
+ * the end. Returns the member's wall-clock time from the frame, or 0 if the frame has none.
  */
 export function eachReply(
   bytes: Uint8Array,
@@ -148,7 +148,7 @@ export function readFailure(reader: AnswerReader): Refusal {
 }
 
 function failureOf(failure: Failure | undefined): Refusal {
-  if (failure === undefined) throw new MalformedMessage('a failure without a reason');
+  if (failure === undefined) throw new MalformedMessage('the Failure message is missing');
   const { code, message, detail, outcome, retryable, revision } = failure;
   return { code, message, detail, outcome: outcomes[outcome] ?? 'unknown', retryable, revision: Number(revision) };
 }

@@ -1,4 +1,4 @@
-/** Transactions: conditions and operations as plain data, to bytes; and their answers, by place. */
+/** Encodes transactions and decodes their responses. Results are matched to operations by position. */
 import { type LeaseId, leaseIdNumber, type Revision } from '../core/ids.js';
 import type { AnswerReader } from './answer-reader.js';
 import { MalformedMessage } from './byte-reader.js';
@@ -24,7 +24,9 @@ import {
 
 export type Relation = 'equal' | 'greater' | 'less' | 'notEqual';
 
-/** How a property of a key must stand to an operand. A key that does not exist has version and revisions 0. */
+/**
+ * A transaction condition that compares a key's property with an operand. A missing key has version and revisions 0.
+ */
 export type Condition = { readonly key: Bytes; readonly is: Relation } & (
   | { readonly target: 'version'; readonly operand: number }
   | { readonly target: 'createRevision' | 'modRevision'; readonly operand: Revision }
@@ -32,7 +34,7 @@ export type Condition = { readonly key: Bytes; readonly is: Relation } & (
   | { readonly target: 'lease'; readonly operand: LeaseId | undefined }
 );
 
-/** A grant that must be current: else nothing of the transaction is looked at. */
+/** A grant (lock name and fencing token) that must still be held for a transaction to run at all. */
 export interface Guard {
   readonly name: Buffer;
   readonly token: number;
@@ -59,7 +61,7 @@ export function writeTxnRequest(
   for (const op of failure) writeOp(writer, 3, namespace, op);
 }
 
-/** The whole as one operation of another transaction, which runs it when all guards are current. */
+/** Encodes an outer transaction that checks all guards and, if they hold, runs the one that `writeGuarded` encodes. */
 export function writeGuardedTxn(writer: ByteWriter, guards: readonly Guard[], writeGuarded: () => void): void {
   for (const { name, token } of guards) {
     const begun = writer.begin(1);
@@ -75,7 +77,7 @@ export function writeGuardedTxn(writer: ByteWriter, guards: readonly Guard[], wr
   writer.end(op);
 }
 
-/** Of a comparison: the target, and the field of its operand. */
+/** Both the enum value `CompareTarget.GRANT` and the field number of `Compare.grant_token`. */
 const GRANT_TARGET = 1000;
 
 function writeCondition(writer: ByteWriter, namespace: Namespace, condition: Condition): void {
@@ -153,11 +155,11 @@ const FENCE_FIELD = 1000;
 export interface TxnAnswer {
   readonly succeeded: boolean;
   readonly revision: Revision;
-  /** One for each operation of the list that ran. */
+  /** One result for each operation of the branch that ran. */
   readonly results: readonly unknown[];
 }
 
-/** Which list ran, and where the answer to each of its operations stands. */
+/** Scans a TxnResponse and returns `succeeded` and the byte range of each operation's response. */
 function readTxnParts(reader: AnswerReader) {
   let succeeded = false;
   const places: { readonly at: number; readonly end: number }[] = [];
@@ -178,12 +180,12 @@ function readTxnParts(reader: AnswerReader) {
   return { succeeded, places };
 }
 
-/** The answer does not say which list ran before it says what came of it, nor how a single key was asked for. */
+/** Decodes a TxnResponse in two passes, because each result's type depends on the branch that `succeeded` selects. */
 export function readTxn(reader: AnswerReader, success: readonly TxnOp[], failure: readonly TxnOp[]): TxnAnswer {
   const { succeeded, places } = readTxnParts(reader);
   const { revision } = reader;
   const ops = succeeded ? success : failure;
-  if (ops.length !== places.length) throw new MalformedMessage('an answer for each operation was expected');
+  if (ops.length !== places.length) throw new MalformedMessage('expected one response per operation');
   const whole = reader.end;
   const results = places.map(({ at, end }, place) => {
     reader.at = at;
@@ -196,7 +198,7 @@ export function readTxn(reader: AnswerReader, success: readonly TxnOp[], failure
   return { succeeded, revision, results };
 }
 
-/** Undefined: some guard was not current. */
+/** Decodes the response to `writeGuardedTxn`. Returns undefined if a guarding grant was no longer held. */
 export function readGuardedTxn(
   reader: AnswerReader,
   success: readonly TxnOp[],
@@ -208,7 +210,7 @@ export function readGuardedTxn(
   const { revision, end: whole } = reader;
   reader.at = place.at;
   reader.end = place.end;
-  if (reader.tag() !== 34) throw new MalformedMessage('an operation was answered as if it were another');
+  if (reader.tag() !== 34) throw new MalformedMessage('response type does not match its operation');
   reader.enter();
   const response = readTxn(reader, success, failure);
   reader.at = whole;
@@ -217,7 +219,7 @@ export function readGuardedTxn(
   return { ...response, revision };
 }
 
-/** Its own header has the revision that the store has inside the transaction: that of the whole when it writes. */
+/** Decodes one operation's response. Its revision is the transaction's, unless it has a header of its own. */
 function readOpResponse(reader: AnswerReader, op: TxnOp, revision: Revision): unknown {
   const tag = reader.tag();
   const outer = reader.enter();
@@ -235,5 +237,5 @@ function readAs(reader: AnswerReader, tag: number, op: TxnOp): unknown {
   }
   if (tag === 18 && op.kind === 'fence') return readPut(reader);
   if (tag === 26 && op.kind === 'delete') return readDelete(reader, op.prevKv) satisfies DeleteResult;
-  throw new MalformedMessage('an operation was answered as if it were another');
+  throw new MalformedMessage('response type does not match its operation');
 }

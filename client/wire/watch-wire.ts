@@ -1,4 +1,4 @@
-/** What is asked of a watch stream, and what comes over it. Fields are numbered as in proto/etcd/watch.proto. */
+/** Encodes watch requests and decodes watch responses. Field numbers follow proto/etcd/watch.proto. */
 import { WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
 import type { Revision } from '../core/ids.js';
 import { printedBytes } from '../lib/printing.js';
@@ -7,9 +7,10 @@ import { decoded } from './generated-message.js';
 import { KeyValue } from './key-value.js';
 import { boundsOf, type KeyRange, type Namespace } from './key-range.js';
 
-/** Why a key was deleted, where the member says so. */
+/** Why a key was deleted: by a delete request, by a transaction, or because its lease expired or was revoked. */
 export type DeleteCause = 'delete' | 'txn' | 'leaseExpired' | 'leaseRevoked';
 
+/** A change to a watched key. `prev` needs the option `prevKv`. etcd servers do not report a delete's `cause`. */
 export type WatchEvent =
   | { readonly kind: 'put'; readonly kv: KeyValue; readonly prev?: KeyValue }
   | {
@@ -23,10 +24,10 @@ export type WatchEvent =
 
 export interface WatchSpec {
   readonly range: KeyRange;
-  /** The first revision of interest; undefined: whatever comes. */
+  /** The first revision to deliver, or undefined to deliver only future changes. */
   readonly from: number | undefined;
   readonly prevKv: boolean;
-  /** `from` follows what the cluster has told. Default: it is the user's. */
+  /** True if `from` was derived from a cluster response. By default it is user input that may be in the future. */
   readonly isKnown?: boolean;
   /** Wait for a `from` that the cluster has not reached, instead of resyncing. */
   readonly allowFuture?: boolean;
@@ -54,15 +55,15 @@ export function watchCancelMessage(watchId: bigint): Uint8Array {
 }
 
 export interface DecodedWatchResponse {
-  /** Chosen by the member. */
+  /** The watcher's ID on this stream, assigned by the member. */
   readonly watchId: bigint;
-  /** As of when. */
+  /** The revision in the response header. */
   readonly revision: Revision;
-  /** Only when the watch was created. */
+  /** The cluster ID, which is only decoded when `created` is true. */
   readonly clusterId: bigint | undefined;
   readonly created: boolean;
   readonly canceled: boolean;
-  /** Above 0: a compaction took what the watch needed; the oldest revision left. */
+  /** If positive, the watcher was canceled by a compaction, and this is the oldest available revision. */
   readonly compactRevision: Revision;
   readonly cancelReason: string;
   readonly events: readonly WatchEvent[];
@@ -117,7 +118,7 @@ export function readWatchAnswer(bytes: Uint8Array, namespaceLength: number): Dec
 }
 
 const NO_KEY = new KeyValue(new Uint8Array(0), new Uint8Array(0), 0 as Revision, 0 as Revision, 0, undefined);
-/** Field 1000 of an event, a number. */
+/** The protobuf tag of `Event.delete_cause` (field 1000, varint). */
 const DELETE_CAUSE = 8_000;
 const causes: readonly (DeleteCause | undefined)[] = [undefined, 'delete', 'txn', 'leaseExpired', 'leaseRevoked'];
 
@@ -141,7 +142,7 @@ function readEvent(reader: AnswerReader): WatchEvent {
   return new Deletion(kv, cause, prev);
 }
 
-/** A class for the sake of `toJSON`: to add a method to each event costs more. */
+/** A delete event. It is a class because a shared `toJSON` method is cheaper than adding one to each event. */
 class Deletion {
   readonly kind = 'delete';
   readonly key: string;

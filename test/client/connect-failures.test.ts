@@ -74,8 +74,8 @@ describe('connect names the endpoint and the reason', () => {
     ['a port nobody listens on', freeAddress, '', 'connection refused'],
     ['a web server', () => listening(createHttp1Server()), '', 'does not speak HTTP/2: another service'],
     ['an HTTP/2 web server', () => listening(createHttp2Server((_, answer) => answer.end())), '', 'not speak gRPC'],
-    ['http against TLS', () => listening(createSecureServer()), 'http://', 'write https://'],
-    ['https against plain text', () => listening(createHttp2Server()), 'HTTPS://', 'write http://'],
+    ['http against TLS', () => listening(createSecureServer()), 'http://', 'use https://'],
+    ['https against plain text', () => listening(createHttp2Server()), 'HTTPS://', 'use http://'],
     // Too long for a name, which no name server needs to be asked for.
     ['an unknown host', async () => `${'x'.repeat(64)}.invalid:2379`, 'Http://', 'the host name was not found'],
   ])('%s', async (_name, start, scheme, reason) => {

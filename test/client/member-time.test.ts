@@ -14,7 +14,7 @@ afterEach(() => {
 
 it('of a member whose clock is a day behind', async () => {
   vi.spyOn(memberClock, 'wallTime').mockImplementation(() => Date.now() - DAY_MS);
-  const heard = vi.spyOn(MemberTime.prototype, 'heard');
+  const heard = vi.spyOn(MemberTime.prototype, 'update');
   const server = await startServer({ dataDir: ':memory:' });
   const client = await connect(server, { timeout: 15_000 });
   const before = Date.now() - DAY_MS;

@@ -74,7 +74,7 @@ describe('a cluster that was started anew', () => {
     const change = { kind: 'historyReplaced', revision: 1, seenRevision: KEYS + 1 };
     expect(await next(statuses, 'historyReplaced')).toEqual(change);
     expect(heard).toEqual([change]);
-    expect(warnings.filter((text) => text.includes('another history'))).toHaveLength(1);
+    expect(warnings.filter((text) => text.includes('history was replaced'))).toHaveLength(1);
     channel('quorate:history').unsubscribe(listen);
   });
 

@@ -1,6 +1,6 @@
 /**
- * One stream of a session to one member, from its opening to its end. Knows frames, and nothing of what the requests in
- * them are for. A member that owes an answer and says nothing for a while is left: it may be stopped, or cut off.
+ * One session stream (the Exchange RPC) to one member. It handles the handshake and frames, but does not interpret
+ * requests. It closes the stream if the member stays silent while replies are pending, as in a hang or a partition.
  */
 import type { Refusal } from '../../core/session-ledger.js';
 import type { Clock, Timer } from '../../lib/clock.js';
@@ -13,20 +13,20 @@ import { TrafficMonitor } from '../traffic-monitor.js';
 import { HandshakeTimeout } from './handshake-timeout.js';
 
 const METHOD = '/quorate.v1.Session/Exchange';
-/** How long `closeSession` waits for its reply at most. A session that stays open expires later. */
+/** The longest that `closeSession` waits for its reply. A session that is not closed expires later. */
 const SESSION_CLOSE_MS_MAX = 1_000;
 const CHECK_INTERVAL_MS = 1_000;
-/** After so many looks at a silent member that owes an answer it is asked for a sign of life, and after more it is left. */
+/** Consecutive silent checks, with replies pending, before the client probes the member and before it disconnects. */
 const SILENT_CHECKS_BEFORE_PROBE = 2;
 const SILENT_CHECKS_MAX = 3;
 
 export type ExchangeEnd =
   | { readonly kind: 'goodbye'; readonly refusal: Refusal }
   | { readonly kind: 'status'; readonly status: CallStatus }
-  /** The member said nothing for too long, or something that is no frame. */
+  /** The client closed the stream, because the member timed out or sent a malformed frame. */
   | { readonly kind: 'left'; readonly reason: string };
 
-/** In words. */
+/** Describes why a stream ended, for logs and error messages. */
 export function reasonOf(end: ExchangeEnd): string {
   if (end.kind === 'left') return end.reason;
   if (end.kind === 'goodbye') return `${end.refusal.code}: ${end.refusal.message}`;
@@ -34,7 +34,7 @@ export function reasonOf(end: ExchangeEnd): string {
   return name === 'UNAVAILABLE' ? text : `${name}: ${text}`;
 }
 
-/** The member wants to know who asks, or does not believe the token. */
+/** Returns whether the stream ended because the auth token was missing or invalid. */
 export function needsToken(end: ExchangeEnd): boolean {
   if (end.kind === 'left') return false;
   const { code } = end.kind === 'status' ? faultOf(end.status) : codeOfFailure(end.refusal);
@@ -42,28 +42,30 @@ export function needsToken(end: ExchangeEnd): boolean {
 }
 
 export interface ExchangeHandler {
-  /** Once, and before anything else. */
+  /** Called once when the handshake completes, before any other callback. */
   onWelcome(welcome: Welcome): void;
   onReplies(bytes: Uint8Array): void;
   onLeadership(leadership: Leadership): void;
-  /** Once, and the last thing; not after `leave`. */
+  /** Called once when the stream ends, as the last callback. Not called after `leave`. */
   onEnd(end: ExchangeEnd): void;
-  /** Whether the member owes an answer. */
+  /** Returns whether the client is waiting for the member, so that silence counts toward the timeout. */
   expectsReply(): boolean;
-  /** It owes one and has said nothing for a while: not every answer is due at once. */
+  /**
+   * Called after a period of silence with replies pending. Long polls can cause this, so the handler may send a probe.
+   */
   onSilence?(): void;
 }
 
 export interface ExchangeOptions {
   readonly connection: Connection;
   readonly metadata: Metadata;
-  /** 0: begins a new session. */
+  /** The session to resume, or 0 to open a new session. */
   readonly sessionId: bigint;
   readonly clientName: string;
   readonly clock: Clock;
-  /** How many looks may find the member silent though it owes an answer. Default: 3. */
+  /** How many consecutive one-second checks may find the member silent while replies are pending. Default: 3. */
   readonly silentChecksMax?: number;
-  /** Default: that of one who has asked nobody before. */
+  /** The timeout for the Welcome frame, shared between attempts so that it can grow. Default: a fixed 3 s. */
   readonly handshakeTimeout?: HandshakeTimeout;
 }
 
@@ -98,14 +100,16 @@ export class Exchange {
     this.#stream.send(openFrame(sessionId, clientName));
   }
 
-  /** Calls `done` when the next frame may follow; never once the exchange has ended. */
+  /** Sends a frame, and calls `done` when the stream can take the next one. `done` is not called if the stream ends. */
   send(frame: Uint8Array, done: () => void): void {
     this.#stream.send(frame, () => {
       if (!this.#hasEnded) done();
     });
   }
 
-  /** Closes the session with request `number`, then leaves. The handler is not called again. Never rejects. */
+  /**
+   * Closes the session with request `number`, then closes the stream. The handler is not called again. Never rejects.
+   */
   async closeSession(number: number, timeoutMs: number): Promise<void> {
     if (this.#hasEnded || timeoutMs <= 0) return this.leave();
     this.#timer.cancel();
@@ -124,7 +128,7 @@ export class Exchange {
     this.leave();
   }
 
-  /** Ends it from here, and says nothing more. Safe to call again. */
+  /** Closes the stream without calling the handler. Idempotent. */
   leave(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
@@ -139,7 +143,7 @@ export class Exchange {
       this.#onFrame(bytes);
     } catch (error) {
       if (!(error instanceof MalformedMessage)) throw error;
-      this.#endWith(`a frame that makes no sense: ${error.message}`);
+      this.#endWith(`malformed frame: ${error.message}`);
     }
   }
 
@@ -169,11 +173,13 @@ export class Exchange {
     }
   }
 
-  /** Counts looks, not time: a process that stood still itself has looked but once. */
+  /**
+   * Schedules the next silence check. It counts checks, not elapsed time, so a pause of this process counts only once.
+   */
   #scheduleCheck(): void {
     this.#timer = this.#clock.setTimer(() => {
       this.#silentChecks = this.#handler.expectsReply() && !this.#traffic.hasNewData() ? this.#silentChecks + 1 : 0;
-      if (this.#silentChecks > this.#silentChecksMax) return this.#endWith('it owes answers and says nothing');
+      if (this.#silentChecks > this.#silentChecksMax) return this.#endWith('the member stopped responding');
       if (this.#silentChecks === SILENT_CHECKS_BEFORE_PROBE) this.#handler.onSilence?.();
       this.#scheduleCheck();
     }, CHECK_INTERVAL_MS);

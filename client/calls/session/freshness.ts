@@ -1,4 +1,3 @@
-/** How fresh a read must be, as a session's stream says it. */
 import {
   linearizableFreshness,
   serializableFreshness,
@@ -8,8 +7,8 @@ import {
 import type { Request } from '../../wire/request.js';
 
 /**
- * Undefined: the request is no range. `seen`: the highest revision that the client has seen; undefined: that counts no more, and
- * the whole cluster is asked.
+ * Encodes the consistency level of a range request, or returns undefined for other requests. `seen` is the highest
+ * revision that the client has seen. If it is undefined, session reads become linearizable.
  */
 export function freshnessOf({ kind, consistency }: Request<unknown>, seen: number | undefined): Buffer | undefined {
   if (kind !== 'range') return undefined;
@@ -17,12 +16,12 @@ export function freshnessOf({ kind, consistency }: Request<unknown>, seen: numbe
   if (consistency === 'session') return seen === undefined ? linearizableFreshness : sessionFreshness(seen);
   if (consistency === 'serializable') return serializableFreshness;
   if ('maxStalenessMs' in consistency) return stalenessFreshness(consistency.maxStalenessMs);
-  // Any member that has the revision may answer. One that nobody is known to have is asked of the whole cluster.
+  // Any member can serve a revision that the client has seen. An unseen revision needs a linearizable read.
   const isSeen = seen !== undefined && consistency.revision <= seen;
   return isSeen ? sessionFreshness(consistency.revision) : linearizableFreshness;
 }
 
-/** Whether any member may answer, from its own state. */
+/** Returns whether any member can serve the request from its local state, so that it can be load-balanced. */
 export function isLocalRead({ kind, consistency }: Request<unknown>, seen: number | undefined): boolean {
   if (kind !== 'range' || consistency === undefined || consistency === 'linearizable') return false;
   if (consistency === 'serializable' || (typeof consistency === 'object' && 'maxStalenessMs' in consistency))

@@ -1,14 +1,13 @@
 /**
- * How long a member may take to say welcome. It registers a session through the log, which may have to find a leader first. Where one
- * member after the other is late, all of them are slow: each round gives them twice as long.
+ * The timeout for a member's Welcome frame. Opening a session is a Raft write, which may have to wait for an election.
+ * The timeout doubles each time that all members in turn have exceeded it, because then the whole cluster is slow.
  */
 const HANDSHAKE_MS = 3_000;
 const HANDSHAKE_MS_MAX = 24_000;
 
 export class HandshakeTimeout {
-  /** How many members there are to turn to. */
+  /** Returns the number of members that the client can try. */
   readonly #members: () => number;
-  /** Members in a row. */
   #consecutiveTimeouts = 0;
 
   constructor(members: () => number = () => Infinity) {

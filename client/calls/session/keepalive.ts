@@ -1,11 +1,11 @@
-/** What is asked of a member for the asking's sake: that the session lives on, and whether anybody is there. */
+/** Sends the session's background requests: no-op writes that keep it from expiring, and liveness probes. */
 import type { Clock, Timer } from '../../lib/clock.js';
 import { requestFields, serializableFreshness } from '../../wire/client-frames.js';
 import type { Request } from '../../wire/request.js';
 import { PendingCall } from '../pending-call.js';
 
 const EMPTY = Buffer.alloc(0);
-/** A RangeRequest of one key, of which only the count is wanted: { key: '\0', count_only: true }. */
+/** An encoded RangeRequest `{ key: '\0', count_only: true }`, the cheapest possible read. */
 const PROBE_REQUEST = Buffer.from([0x0a, 1, 0, 0x48, 1]);
 const ignore = (): void => undefined;
 
@@ -13,9 +13,9 @@ export class SessionKeepalive {
   readonly #clock: Clock;
   readonly #submit: (call: PendingCall) => void;
   #timer: Timer | undefined;
-  /** When anything was written: a session lives by its writes. */
+  /** When the client last sent a write. Every write renews the session. */
   wroteAt = 0;
-  /** What was asked and has not ended. Nobody else waits for it. */
+  /** The pending keepalives and probes. No user call waits for them. */
   readonly calls = new Set<PendingCall>();
 
   constructor(clock: Clock, submit: (call: PendingCall) => void) {
@@ -28,7 +28,7 @@ export class SessionKeepalive {
     const periodMs = ttlMs / 3;
     this.#timer = this.#clock.setTimer(() => {
       const isQuiet = this.#clock.now() - this.wroteAt >= periodMs / 2;
-      // In an outage the one that waits says as much as many.
+      // Keep at most one keepalive pending, so that they do not pile up during an outage.
       if (isQuiet && ![...this.calls].some(({ isWrite }) => isWrite)) {
         const request = { kind: 'put', isWrite: true, consistency: undefined, body: EMPTY, decode: ignore } as const;
         this.#send(request, undefined, requestFields.keepSession);
@@ -37,7 +37,7 @@ export class SessionKeepalive {
     }, periodMs);
   }
 
-  /** A member that answers at all answers this at once. */
+  /** Sends a serializable read, which a live member answers immediately even without a leader. */
   probe(): void {
     const request = {
       kind: 'range',

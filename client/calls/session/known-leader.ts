@@ -1,4 +1,4 @@
-/** Who leads, as the members have told it last. */
+/** Tracks the leader that the members last reported, and emits `leaderChanged` events. */
 import { addressOf } from '../../core/endpoints.js';
 import type { MemberRotation } from '../../core/member-rotation.js';
 import type { Leadership } from '../../wire/server-frames.js';
@@ -16,7 +16,9 @@ export class KnownLeader {
     this.#onEvent = onEvent;
   }
 
-  /** Where this client turns to it. Undefined: nobody leads, or it is none of those that this client turns to. */
+  /**
+   * The leader's address. Undefined if there is no leader, or if it is not among the addresses that this client uses.
+   */
   get address(): string | undefined {
     return this.#address;
   }

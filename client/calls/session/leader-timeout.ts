@@ -1,13 +1,12 @@
 /**
- * How long a client stays with a member that is not the leader. One that knows none may be cut off from the others, or removed
- * for good. And a leader that could not be reached from here may be reached again later: each write at another member takes a
- * way more.
+ * Decides when a client that is not connected to the leader tries another member. A member without a leader may be
+ * partitioned or removed. An unreachable leader is retried too, because writes through a follower take an extra hop.
  */
 import type { Clock, Timer } from '../../lib/clock.js';
 
-/** Three election timeouts, as they are by default. */
+/** How long the client stays with a member that has no leader: three default election timeouts. */
 const LEADERLESS_MS = 3_000;
-/** After the leader was missed for the first time; then twice as long each time. */
+/** The delay before the client retries connecting to the leader. It doubles after each failure. */
 const MISSED_MS = 1_000;
 const MISSED_MS_MAX = 60_000;
 
@@ -18,13 +17,13 @@ export class LeaderTimeout {
   #hasLeader = true;
   #misses = 0;
 
-  /** `onOver`: it is time to turn to another member; again and again, until one is in use that knows a leader. */
+  /** `onTimeout` is called when it is time to try another member, repeatedly while the current member has no leader. */
   constructor(clock: Clock, onTimeout: () => void) {
     this.#clock = clock;
     this.#onTimeout = onTimeout;
   }
 
-  /** From the member in use: also of one that has just become it. */
+  /** Restarts the timeout after the current member, or a newly connected one, reports whether it has a leader. */
   update(hasLeader: boolean): void {
     this.stop();
     this.#hasLeader = hasLeader;
@@ -32,7 +31,7 @@ export class LeaderTimeout {
     if (!hasLeader) this.#wait(LEADERLESS_MS);
   }
 
-  /** The member that was turned to did not become the one in use. */
+  /** Schedules another attempt after a move to the leader has failed. */
   missed(): void {
     if (!this.#hasLeader) return;
     this.#wait(Math.min(MISSED_MS_MAX, MISSED_MS * 2 ** this.#misses));

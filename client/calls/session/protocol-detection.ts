@@ -1,12 +1,11 @@
-/** What an end of the first stream says of the members, while none of them has answered yet. */
 import { QuorateError } from '../../core/quorate-error.js';
 import { codeOfFailure, faultOf } from '../call-faults.js';
 import type { ExchangeEnd } from './exchange.js';
 
-/** What the first member that answers turns out to be. */
+/** The protocol that the cluster supports: Quorate's session stream, or only etcd's unary RPCs (`plain`). */
 export type Protocol = 'session' | 'plain';
 
-/** Undefined: the next one may say more. */
+/** Interprets a failure of the first session stream: the protocol to use, a fatal error, or undefined to try again. */
 export function detectProtocol(end: ExchangeEnd): Protocol | QuorateError | undefined {
   if (end.kind === 'status') {
     const { code, detail } = faultOf(end.status);

@@ -1,6 +1,6 @@
 /**
- * Spreads reads that any member may answer over all members, in turn. A member whose line is not open takes none: the line
- * is opened for the reads to come, and after a failure not before a pause that grows.
+ * Distributes reads that any member can serve across all members, round-robin. A member only receives reads once its
+ * stream is open. Streams are opened on first use, and reopened with exponential backoff after a failure.
  */
 import { BACKOFF_CAP_MS } from '../../core/backoff.js';
 import type { Clock } from '../../lib/clock.js';
@@ -12,7 +12,7 @@ const PAUSE_MS_MAX = 60_000;
 interface MemberSlot {
   stream: ReadStream | undefined;
   failures: number;
-  /** No line is opened before. */
+  /** The end of the backoff: no stream to this member is opened before this time. */
   closedUntil: number;
 }
 
@@ -20,7 +20,7 @@ export interface ReadBalancerOptions {
   readonly addresses: readonly string[];
   readonly clock: Clock;
   readonly optionsFor: (member: string) => ReadStreamOptions;
-  /** What a line has left unanswered is returned call by call. */
+  /** Callbacks for all read streams. When a stream ends, each of its pending reads is passed to `onReturned`. */
   readonly hooks: Omit<ReadStreamHooks, 'onEnd'>;
 }
 
@@ -36,7 +36,10 @@ export class ReadBalancer {
     this.#slots = new Map(options.addresses.map((address) => [address, slot()]));
   }
 
-  /** Takes the read unless it is the turn of `main`, the member of the main stream, or of one that is not there. */
+  /**
+   * Sends the read to the next member. Returns false if that is `main`, the main stream's member, or has no open
+   * stream.
+   */
   take(call: PendingCall, main: string): boolean {
     const { addresses } = this.#options;
     this.#nextIndex = (this.#nextIndex + 1) % addresses.length;
@@ -50,7 +53,7 @@ export class ReadBalancer {
     return true;
   }
 
-  /** The session is another one now, or none. */
+  /** Closes all read streams, because their session has ended. */
   leaveAll(): void {
     for (const { stream } of this.#slots.values()) stream?.leave();
   }

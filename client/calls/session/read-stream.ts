@@ -1,6 +1,6 @@
 /**
- * A stream of the session to one member besides the main one, for reads that any member may answer. When it ends, what it
- * has not answered is handed back: such reads are asked elsewhere.
+ * An additional session stream to another member, for reads that any member can serve. When it ends, its pending reads
+ * are handed back to be retried on the main stream.
  */
 import { type Refusal, SessionLedger } from '../../core/session-ledger.js';
 import type { Clock } from '../../lib/clock.js';
@@ -15,15 +15,17 @@ import type { PendingCall } from '../pending-call.js';
 import type { Tokens } from '../unary-caller.js';
 
 const FRAME_BYTES_MAX = 512 * 1024;
-/** A member that owes a read and is silent for so many seconds is left: another one can answer at once. */
+/**
+ * Silent one-second checks to tolerate while a read is pending. It is low because another member can serve the read.
+ */
 const SILENT_CHECKS_MAX = 1;
 
 export interface ReadStreamHooks {
   onResponse(call: PendingCall, reader: AnswerReader): void;
   onRefusal(call: PendingCall, refusal: Refusal): void;
-  /** The member cannot answer it now; another may. */
+  /** Called for a read that failed with a retryable error, so that it can be sent to another member. */
   onReturned(call: PendingCall): void;
-  /** Once, and the last thing: with whatever was not answered. */
+  /** Called once when the stream ends, as the last callback, with the reads that have no reply. */
   onEnd(unanswered: readonly PendingCall[]): void;
 }
 
@@ -63,7 +65,7 @@ export class ReadStream {
         onReplies: (bytes) => this.#onReplies(bytes),
         onLeadership: () => undefined,
         onEnd: (end) => {
-          // The next line begins with another one.
+          // Refresh the token, so that the next stream opens with a valid one.
           if (needsToken(end)) options.tokens.refresh().catch(() => undefined);
           this.#end();
         },
@@ -72,7 +74,7 @@ export class ReadStream {
     );
   }
 
-  /** The member has said welcome. */
+  /** True from the completed handshake until the stream ends. */
   get isOpen(): boolean {
     return this.#isOpen;
   }
@@ -87,7 +89,7 @@ export class ReadStream {
     this.#flushSoon();
   }
 
-  /** Ends it from here. */
+  /** Closes the stream and hands back its pending reads. */
   leave(): void {
     this.#exchange.leave();
     this.#end();

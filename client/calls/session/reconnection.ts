@@ -1,4 +1,4 @@
-/** When to connect again: at once after the first loss, later and later after others, and with a new token where the old one was refused. */
+/** Schedules reconnects: immediately after the first failure, then with backoff. Replaces a rejected token first. */
 import { backoffMs } from '../../core/backoff.js';
 import type { QuorateError } from '../../core/quorate-error.js';
 import type { Clock, Timer } from '../../lib/clock.js';
@@ -10,7 +10,7 @@ export interface ReconnectionParts {
   readonly random: Random;
   readonly tokens: Pick<Tokens, 'refresh'>;
   readonly connect: () => void;
-  /** No token is to be had. It is tried again all the same: an operator may mend that. */
+  /** Called when the token refresh fails. Reconnecting continues, because an operator may fix the user's account. */
   readonly onRefused: (error: QuorateError) => void;
 }
 
@@ -23,7 +23,7 @@ export class Reconnection {
     this.#parts = parts;
   }
 
-  /** The connection does its job: the next loss is the first one. */
+  /** Marks the connection as healthy, so that the next failure reconnects immediately. */
   resetBackoff(): void {
     this.#failures = 0;
   }
@@ -52,7 +52,7 @@ export class Reconnection {
       if (this.#timer === timer) connect();
     } catch (error) {
       if (this.#timer !== timer) return;
-      // Without a new one: users may not count any more, or only that member did not know this one.
+      // Retry with the old token: authentication may have been disabled, or only one member may have rejected it.
       this.again();
       onRefused(error as QuorateError);
     }

@@ -1,6 +1,6 @@
 /**
- * Requests over a session: one stream to one member at a time, everything of one tick in one frame, every write at most
- * once. Drives the ledger: frames out, replies in, streams opened and left, deadlines kept.
+ * Sends requests over a session, which applies each write at most once despite retries. It keeps one main stream,
+ * preferably to the leader, and batches the requests of one tick into one frame. SessionLedger does the bookkeeping.
  */
 import type { ErrorCode } from '../../core/error-code.js';
 import type { MemberRotation } from '../../core/member-rotation.js';
@@ -45,9 +45,9 @@ import type { Tokens } from '../unary-caller.js';
 import { HandshakeTimeout } from './handshake-timeout.js';
 import { within } from '../with-timeout.js';
 
-/** Members accept 2 MiB in a message; a single request may be larger than this, and then it goes alone. */
+/** The target size of a frame, well below the 2 MiB that members accept by default. One large request may exceed it. */
 const FRAME_BYTES_MAX = 512 * 1024;
-/** How long a stream to another member than the leader may take to finish what it has, once the leader's is open. */
+/** How long the old stream may take to finish its pending requests once a stream to the leader is open. */
 const DRAIN_MS = 1_000;
 
 export interface SessionCallerOptions {
@@ -80,11 +80,11 @@ export class SessionCaller implements Caller {
   readonly writes = new PendingWrites<PendingCall>();
   #sessionId = 0n;
   #requestBytesMax = Infinity;
-  /** The stream in use. Undefined: none is open. */
+  /** The main stream, or undefined while the client is disconnected. */
   #current: { readonly exchange: Exchange; readonly member: string } | undefined;
-  /** A stream that is being opened, to be used once the member says welcome. */
+  /** A stream whose handshake is in progress. */
   #opening: { readonly exchange: Exchange; readonly member: string } | undefined;
-  /** The leader's stream is open, and takes over when the current one owes nothing any more. */
+  /** An open stream that replaces the main stream once the main stream's pending replies have arrived. */
   #successor: { readonly member: string; readonly welcome: Welcome; readonly exchange: Exchange } | undefined;
   #drainTimer: Timer | undefined;
   readonly #reconnection: Reconnection;
@@ -95,7 +95,7 @@ export class SessionCaller implements Caller {
   #isClosed = false;
   #waiting = 0;
   #idle: Deferred<void> | undefined;
-  /** Until the first member has answered. */
+  /** The result of `start`. Set only until the first member has responded. */
   #detected: Deferred<Protocol> | undefined;
 
   constructor(options: SessionCallerOptions) {
@@ -123,7 +123,7 @@ export class SessionCaller implements Caller {
     });
   }
 
-  /** Reads that any member may answer, on their way to others than the main one. */
+  /** Creates the balancer that spreads non-linearizable reads across the other members. */
   #createReadBalancer(): ReadBalancer {
     return new ReadBalancer({
       addresses: this.#options.rotation.addresses,
@@ -140,14 +140,16 @@ export class SessionCaller implements Caller {
     });
   }
 
-  /** What a stream to this member begins with. */
+  /** Returns the options for opening a session stream to `member`. */
   #streamOptions(member: string): ReadStreamOptions {
     const { connectionTo, tokens } = this.#options;
     const sessionId = this.#sessionId;
     return { ...this.#options, member, connection: connectionTo(member), metadata: tokens.metadata(), sessionId };
   }
 
-  /** Turns to the members until one answers. Rejects when the time is over first: `leftMs` of the `timeoutMs` that the caller knows. */
+  /**
+   * Tries members until one responds. Rejects after `leftMs`; `timeoutMs` is the total that the error message names.
+   */
   async start(leftMs: number, timeoutMs = leftMs): Promise<Protocol> {
     const opening = createDeferred<Protocol>();
     const timer = this.#clock.setTimer(() => {
@@ -198,8 +200,11 @@ export class SessionCaller implements Caller {
   async close(timeoutMs: number): Promise<void> {
     const deadlineAt = this.#clock.now() + timeoutMs;
     this.#isClosing = true;
-    // These wait for others, for as long as that takes, or nobody waits for them.
-    this.#rejectAll([...this.#ledger.pendingEntries().filter(({ isLongPoll }) => isLongPoll), ...this.#keepalive.calls]);
+    // Do not wait for long polls, which can take indefinitely, or for keepalives, which no caller awaits.
+    this.#rejectAll([
+      ...this.#ledger.pendingEntries().filter(({ isLongPoll }) => isLongPoll),
+      ...this.#keepalive.calls,
+    ]);
     if (this.#waiting > 0 && !this.#isClosed) {
       this.#idle ??= createDeferred();
       await within(this.#clock, { timeout: timeoutMs }, this.#idle.promise).catch(() => undefined);
@@ -215,7 +220,7 @@ export class SessionCaller implements Caller {
     this.#stats.waiting = this.#ledger.waitingCount;
   }
 
-  /** Ends everything; whoever still waits is told so. */
+  /** Closes all streams, stops all timers, and rejects the remaining calls with CLOSED. */
   #end(): void {
     if (this.#isClosed) return;
     this.#isClosing = true;
@@ -231,7 +236,11 @@ export class SessionCaller implements Caller {
     this.#rejectAll(this.#ledger.pendingEntries());
   }
 
-  #rejectAll(calls: readonly PendingCall[], code: ErrorCode = 'CLOSED', detail = 'the client was closed first'): void {
+  #rejectAll(
+    calls: readonly PendingCall[],
+    code: ErrorCode = 'CLOSED',
+    detail = 'the client was closed before the call finished',
+  ): void {
     for (const call of calls) this.#giveUp(call, code, detail);
   }
 
@@ -243,7 +252,7 @@ export class SessionCaller implements Caller {
       onReplies: (bytes) => this.#onReplies(bytes),
       onLeadership: (leadership) => this.#onLeadership(member, leadership),
       onEnd: (end) => this.#onEnd(exchange, member, end),
-      // Also a frame that does not leave: what was in it may be given up by now, and nothing else is sent before it.
+      // A frame that is stuck in the send buffer counts too: it blocks later frames even if its calls were canceled.
       expectsReply: () => this.#ledger.inFlightCount > 0 || this.#isSending,
       onSilence: () => {
         if (this.#ledger.inFlightCount > 0 && !this.#ledger.isReplyDue) this.#keepalive.probe();
@@ -255,7 +264,7 @@ export class SessionCaller implements Caller {
   #onWelcome(exchange: Exchange, member: string, welcome: Welcome): void {
     this.#opening = undefined;
     if (this.#current === undefined) return this.#use(exchange, member, welcome);
-    // The present stream goes on until it has answered what it has, so that nothing is in doubt for the move's sake.
+    // Drain the current stream first, so that switching members leaves no write with an unknown outcome.
     this.#successor = { exchange, member, welcome };
     this.#drainTimer = this.#clock.setTimer(() => this.#switchToSuccessor(), DRAIN_MS);
     if (!this.#ledger.isReplyDue) this.#switchToSuccessor();
@@ -306,7 +315,7 @@ export class SessionCaller implements Caller {
     const isRefused = needsToken(end);
     if ((!isRefused && this.#detectProtocol(end)) || this.#isClosed) return;
     if (end.kind === 'goodbye' && end.refusal.code === 'SESSION_EXPIRED') this.#leaveSession();
-    // The move to the leader came to nothing: things stay as they are for now.
+    // The move to another member failed, but the current stream still works. Try again later.
     if (this.#current !== undefined) {
       if (isRefused) this.#options.tokens.refresh().catch(() => undefined);
       return this.#leaderTimeout.missed();
@@ -319,13 +328,15 @@ export class SessionCaller implements Caller {
     this.#reconnection.again(isRefused);
   }
 
-  /** Whoever waits would wait in vain. Calls that come later wait for the next attempt. */
+  /**
+   * Handles a failed token refresh. A permanent error rejects all pending calls; later calls wait for the next attempt.
+   */
   #onNoToken(error: QuorateError): void {
     this.#detected?.reject(error);
     if (!error.retryable) this.#rejectAll(this.#ledger.pendingEntries(), error.code, error.detail);
   }
 
-  /** While nobody has answered yet, some ends tell what the members are. */
+  /** Settles `start` if the end of the stream shows an etcd server or a fatal error. Returns whether it did. */
   #detectProtocol(end: ExchangeEnd): boolean {
     const found = this.#detected === undefined ? undefined : detectProtocol(end);
     if (found === undefined) return false;
@@ -349,7 +360,7 @@ export class SessionCaller implements Caller {
     this.#moveTo(this.#leader.address ?? rotation.current);
   }
 
-  /** The present stream is used until the other one is open. */
+  /** Opens a stream to `member`. The current stream stays in use until the new one is ready. */
   #moveTo(member: string): void {
     if (member !== this.#current?.member && (this.#opening ?? this.#successor) === undefined) this.#connect(member);
   }
@@ -364,10 +375,10 @@ export class SessionCaller implements Caller {
   }
 
   #flush(): void {
-    // While a frame is on its way out, the next one collects.
+    // While a frame is being sent, new requests accumulate for the next frame.
     if (this.#current === undefined || this.#successor !== undefined || this.#isSending) return;
     const now = this.#clock.now();
-    // First, because numbers rise within a stream.
+    // Number the Cancel requests first, because request numbers must increase within a stream.
     const cancels = this.#ledger.takeCancels().map((number) => cancelRequest(this.#ledger.nextNumber(), number));
     const calls = this.#ledger.take(now, FRAME_BYTES_MAX);
     if (cancels.length + calls.length === 0) return this.#flushWhenAllowed(now);
@@ -415,7 +426,7 @@ export class SessionCaller implements Caller {
     const call = this.#ledger.answered(number);
     if (call === undefined) return;
     if (call.isVoid) {
-      // The caller has left, or waits to hear whether an earlier attempt of what was refused came through after all.
+      // A no-op replaced this write. Either the caller gave up, or it waits to learn if an earlier attempt was applied.
       if (call.refusal === undefined) return;
       if (field === VOID_FIELD) {
         call.outcome = 'notApplied';
@@ -440,7 +451,7 @@ export class SessionCaller implements Caller {
     call.resolve(response, reader.revision);
   }
 
-  /** True: the whole session has expired. */
+  /** Handles an error reply. Returns true if the session has expired. */
   #onRefusal(number: number, refusal: Refusal): boolean {
     const { verdict, entry } = this.#ledger.refused(number, refusal, this.#clock.now());
     if (verdict === 'rejected' && entry !== undefined) this.#refuse(entry, refusal);
@@ -450,8 +461,8 @@ export class SessionCaller implements Caller {
   }
 
   /**
-   * The session is over, and with it all streams: also the one in use, and one that is being opened. What was sent of it is in
-   * doubt for ever, and the rest goes on in the next one.
+   * Closes all streams of an expired session. Writes that may have been applied fail with an unknown outcome, and the
+   * other requests continue in the next session.
    */
   #leaveSession(): void {
     this.#leaveStreams();

@@ -1,6 +1,6 @@
 /**
- * Keeps leases alive: each is renewed on its own schedule, over one stream that all of them share and that nothing else
- * uses. A member that does not answer is left long before any lease is in danger.
+ * Keeps leases alive. Each lease has its own renewal schedule, and all share one dedicated keepalive stream. If a
+ * member does not respond, the keeper fails over well before a lease can expire.
  */
 import { backoffMs } from '../../core/backoff.js';
 import type { LeaseId } from '../../core/ids.js';
@@ -14,17 +14,17 @@ import { faultOf } from '../call-faults.js';
 import type { Tokens } from '../unary-caller.js';
 
 const METHOD = '/etcdserverpb.Lease/LeaseKeepAlive';
-/** A renewal that is not answered for a sixth of the ttl, at most so long, is sent to another member. */
+/** The keeper fails over when a renewal gets no response for a sixth of the TTL, or for this long if that is less. */
 const RESPONSE_MS_MAX = 2_000;
-/** Where one member after the other is that late, all of them are slow: each next one gets twice as long, up to four times. */
+/** The response timeout doubles after each consecutive failure, up to this factor, in case all members are slow. */
 const TIMEOUT_FACTOR_MAX = 4;
-/** How often the clocks are compared: the machine may have slept, which no timer tells. */
+/** How often to compare the wall clock with the monotonic clock, to detect that the machine was suspended. */
 const CHECK_INTERVAL_MS = 1_000;
-/** When a renewal was held back, until it is looked at again. */
+/** The delay before a renewal that `mayRenew` postponed is tried again. */
 const RETRY_MS = 50;
 const responseTimeoutMs = (ttlMs: number): number => Math.min(RESPONSE_MS_MAX, ttlMs / 6);
 
-/** A lease that is kept alive. */
+/** The current state of a lease that is being kept alive. */
 export interface HeldLease {
   readonly id: LeaseId;
   readonly state: LeaseState;
@@ -32,53 +32,55 @@ export interface HeldLease {
   readonly ttlMs: number;
 }
 
-/** A lease as it was granted. */
+/** A newly granted lease, with the data needed to compute its deadline. */
 export interface GrantedLease {
   readonly id: LeaseId;
-  /** Just before the grant was asked for. */
+  /** The time just before the LeaseGrant request was first sent. */
   readonly sent: Moment;
   readonly ttlMs: number;
-  /** Of the cluster that has granted it; '': its member does not say. */
+  /** The ID of the cluster that granted the lease, or '' if the response had none. */
   readonly clusterId: string;
 }
 
-/** What keeps leases alive, wherever it runs. */
+/** Renews leases, either on the main thread or in a worker thread. */
 export interface Keeper<Held extends HeldLease = HeldLease> {
   keep(granted: GrantedLease, events: LeaseEvents): Held;
-  /** The lease is renewed no more. */
+  /** Stops renewing the lease, without revoking it. */
   release(lease: Held): void;
-  /** The wall clock says that the machine may have slept: only a renewal tells. */
+  /** Renews the lease now, to find out whether it survived a suspected suspend of the machine. */
   verify(lease: Held): void;
   close(): void;
 }
 
 export interface LeaseKeeperOptions {
   readonly rotation: StreamRotation;
-  /** To connections that carry nothing but renewals. */
+  /** Returns a connection that is reserved for renewals, so that other traffic cannot delay them. */
   readonly connectionTo: (address: string) => Connection;
   readonly tokens: Tokens;
   readonly clock: Clock;
   readonly random: Random;
-  /** Whether a renewal that is due may be sent now; it is asked again a little later. Default: always. */
+  /** Returns whether a due renewal may be sent now. If not, it is called again shortly. Default: always true. */
   readonly mayRenew?: (lease: HeldLease) => boolean;
 }
 
 export interface LeaseEvents {
-  /** A renewal that was sent at `sent` was answered, when so much was left of the time before it. */
+  /**
+   * Called after a renewal, which was sent at `sent`, succeeds. `marginMs` is the time that the lease still had left.
+   */
   onRenewed(marginMs: number, sent: Moment): void;
-  /** Two thirds of the ttl have passed without an answer, or the machine may have slept. */
+  /** Called when two thirds of the TTL have passed without a successful renewal. */
   onRisk(remainingMs: number): void;
-  /** Once, and the last thing. */
+  /** Called once when the lease is lost. No callback follows. */
   onLost(): void;
 }
 
-/** One lease as its keeper sees it. */
+/** The deadline, timers and pending renewals of one lease in a LeaseKeeper. */
 export class KeptLease implements HeldLease {
   readonly id: LeaseId;
   readonly #clock: Clock;
   readonly #events: LeaseEvents;
   readonly #deadline: LeaseDeadline;
-  /** When the renewals were sent that the present stream has not answered, in order. */
+  /** The send times of the renewals that have no response on the current stream, oldest first. */
   #unanswered: Moment[] = [];
   #renewTimer: Timer | undefined;
   #lossTimer: Timer | undefined;
@@ -96,7 +98,7 @@ export class KeptLease implements HeldLease {
 
   get state(): LeaseState {
     const state = this.#deadline.state(momentOf(this.#clock));
-    // Whoever looks first finds out, also before the timer can run.
+    // Report the loss now, even if the loss timer has not fired yet.
     if (state === 'lost') this.lose();
     return state;
   }
@@ -113,7 +115,7 @@ export class KeptLease implements HeldLease {
     return this.#isOver;
   }
 
-  /** When the next renewal is to be sent. */
+  /** When the next renewal is due. A lease that is at risk is due immediately. */
   get dueAt(): number {
     return this.state === 'atRisk' ? -Infinity : this.#deadline.renewAt;
   }
@@ -123,8 +125,8 @@ export class KeptLease implements HeldLease {
   }
 
   /**
-   * By when the oldest renewal under way must be answered, or the member is left. Another one can still be asked then, however patient this
-   * one is. Infinity: none is under way.
+   * Returns when to fail over if the oldest pending renewal has no response, or Infinity if none is pending.
+   * `timeoutFactor` extends the wait only as far as leaves time to try another member before the lease is lost.
    */
   responseDueAt(timeoutFactor: number): number {
     const oldest = this.#unanswered[0];
@@ -150,7 +152,7 @@ export class KeptLease implements HeldLease {
     this.#renewTimer = this.#clock.setTimer(renew, pauseMs);
   }
 
-  /** Timers may come a little early by the clock that counts. */
+  /** Starts the timer that reports the loss at the deadline. It restarts itself if it fires slightly early. */
   #awaitLoss(): void {
     const leftMs = Math.max(1, this.#deadline.lostAt - this.#clock.now());
     this.#lossTimer = this.#clock.setTimer(() => {
@@ -162,16 +164,16 @@ export class KeptLease implements HeldLease {
     this.#unanswered.push(momentOf(this.#clock));
   }
 
-  /** The stream is gone, and with it whatever it would have answered. */
+  /** Forgets the pending renewals, because their stream has ended. */
   streamLost(): void {
     this.#unanswered = [];
   }
 
-  /** The oldest renewal that waits was answered, if not a later one: to believe that is safe. */
+  /** Handles a renewal response. It is matched to the oldest pending renewal, which can only shorten the deadline. */
   answered({ ttlMs, clusterId }: Pick<Renewed, 'ttlMs' | 'clusterId'>): void {
     const sent = this.#unanswered.shift();
     if (sent === undefined || this.#isOver) return;
-    // A cluster that was restored from a backup may know the lease, but not what has hung on it since.
+    // A cluster that was restored from a backup may have the lease, but not the locks and keys attached to it since.
     const isElsewhere = this.#clusterId !== '' && clusterId !== '' && clusterId !== this.#clusterId;
     if (ttlMs === 0 || isElsewhere) return this.lose();
     const marginMs = this.remainingMs;
@@ -186,7 +188,7 @@ export class KeptLease implements HeldLease {
     this.#events.onLost();
   }
 
-  /** Nothing more is done for it. */
+  /** Cancels the lease's timers for good, without reporting a loss. */
   stop(): void {
     this.#isOver = true;
     this.#renewTimer?.cancel();
@@ -201,12 +203,12 @@ export class LeaseKeeper implements Keeper<KeptLease> {
   readonly #leases = new Map<LeaseId, KeptLease>();
   #stream: Stream | undefined;
   #member = '';
-  /** Whose renewals the present stream has not answered: it does so in this order. */
+  /** The leases whose renewals have no response on the current stream. The member responds in this order. */
   #pending: KeptLease[] = [];
   #failures = 0;
   #openTimer: Timer | undefined;
   #responseTimer: Timer | undefined;
-  /** When the timer fires. */
+  /** When `#responseTimer` fires, or Infinity if it is not running. */
   #responseDueAt = Infinity;
   #clockCheckTimer: Timer | undefined;
 
@@ -215,7 +217,6 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     this.#clock = options.clock;
   }
 
-  /** The leases that are kept alive. */
   get leases(): readonly KeptLease[] {
     return [...this.#leases.values()];
   }
@@ -263,7 +264,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     if (lease.isOver) return;
     if (this.#options.mayRenew?.(lease) === false) return lease.renewLater(() => this.#renew(lease), RETRY_MS);
     if (this.#stream === undefined) {
-      // The stream that is about to open renews all that are due.
+      // `#open` renews all leases that are due.
       this.#openSoon(0);
       return;
     }
@@ -279,7 +280,8 @@ export class LeaseKeeper implements Keeper<KeptLease> {
 
   #checkClocks(): void {
     for (const lease of this.leases) if (lease.state === 'atRisk') this.verify(lease);
-    if (this.#leases.size > 0) this.#clockCheckTimer = this.#clock.setTimer(() => this.#checkClocks(), CHECK_INTERVAL_MS);
+    if (this.#leases.size > 0)
+      this.#clockCheckTimer = this.#clock.setTimer(() => this.#checkClocks(), CHECK_INTERVAL_MS);
   }
 
   #openSoon(pauseMs: number): void {
@@ -333,7 +335,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     );
   }
 
-  /** A member ends the stream of all leases because of one. */
+  /** Marks one lease as lost and reopens the stream, which the member ended because it denied that lease's renewal. */
   #goOnWithout(refused: KeptLease): void {
     this.#leave();
     refused.lose();
@@ -344,12 +346,15 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     return Math.min(TIMEOUT_FACTOR_MAX, 2 ** this.#failures);
   }
 
-  /** The lease that is in the greatest hurry counts. */
+  /** Moves the response timer forward to `dueAt` if that is earlier. One timer covers all leases. */
   #awaitResponse(dueAt: number): void {
     if (dueAt >= this.#responseDueAt) return;
     this.#responseTimer?.cancel();
     this.#responseDueAt = dueAt;
-    this.#responseTimer = this.#clock.setTimer(() => this.#checkResponseTimeouts(), Math.max(0, dueAt - this.#clock.now()));
+    this.#responseTimer = this.#clock.setTimer(
+      () => this.#checkResponseTimeouts(),
+      Math.max(0, dueAt - this.#clock.now()),
+    );
   }
 
   #checkResponseTimeouts(): void {
@@ -372,7 +377,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     return pauseMs;
   }
 
-  /** There is no lease. The next one begins anew. */
+  /** Closes the stream and resets the backoff when no lease is left. */
   #becomeIdle(): void {
     this.#failures = 0;
     this.#clockCheckTimer?.cancel();

@@ -1,6 +1,6 @@
 /**
- * A stream that outlives members: it is opened at one of them, and again at the next one when it is lost, until it is ended
- * or fails for good. Whoever holds it knows what to ask first and what the messages mean.
+ * A long-lived gRPC stream that fails over to the next member when it breaks, until it is ended or fails permanently.
+ * Its owner sends the initial requests and decodes the messages through MemberStreamHooks.
  */
 import { isAway } from '../../core/is-unavailable.js';
 import { backoffMs } from '../../core/backoff.js';
@@ -26,15 +26,19 @@ export interface MemberStreamOptions {
 }
 
 export interface MemberStreamHooks {
-  /** A stream is open, and takes what is to be asked of its member. */
+  /** Called each time a stream opens, so that the owner can send its initial requests. */
   readonly onOpened: () => void;
-  /** Throws MalformedMessage. */
+  /** Called for each message that the member sends. */
   readonly onMessage: (bytes: Uint8Array) => void;
-  /** The members tell another history, which stands at `revision`. The stream is opened anew then. */
+  /**
+   * Called before the stream is reopened because the cluster's history was replaced. `revision` is its new revision.
+   */
   readonly onHistory: (revision: Revision) => void;
-  /** The present stream is over, by whatever end. */
+  /** Called whenever the current underlying stream is closed, for any reason. */
   readonly onLeft: () => void;
-  /** It is over for good, though nobody called `end`: no other member can mend `error`, or the client was closed. */
+  /**
+   * Called when the stream ends permanently without a call to `end`: with a fatal error, or because the client closed.
+   */
   readonly onOver: (error: QuorateError | undefined) => void;
 }
 
@@ -57,7 +61,7 @@ export class MemberStream {
   get member(): string {
     return this.#member;
   }
-  /** What comes from the present member from now on, on this stream and beside it. */
+  /** A new monitor for data from the current member, on this stream or any other stream of the connection. */
   get traffic(): TrafficMonitor {
     return new TrafficMonitor(this.#options.connectionTo(this.#member));
   }
@@ -68,14 +72,14 @@ export class MemberStream {
     return this.#isOver;
   }
 
-  /** Leaves the present stream, if there is one, and opens one at the member whose turn it is. */
+  /** Closes the current stream, if any, and opens a new one to the rotation's current member. */
   open(): void {
     this.#leave();
     if (this.#isOver) return;
     if (!this.#options.openStreams.add(this)) return this.close();
     const { rotation, connectionTo, tokens } = this.#options;
     this.#member = rotation.current;
-    // A member that has no leader knows no news; with this it says so instead of keeping still.
+    // With `hasleader`, a member that has no leader fails the stream instead of silently sending no updates.
     const metadata = { ...tokens.metadata(), hasleader: 'true' };
     const stream = connectionTo(this.#member).stream(this.#method, metadata, {
       onMessage: (bytes) => {
@@ -93,12 +97,12 @@ export class MemberStream {
     this.#stream?.send(bytes);
   }
 
-  /** The member does its job: the next loss is the first one. */
+  /** Marks the stream as healthy, so that the next failure reconnects immediately. */
   resetBackoff(): void {
     this.#failures = 0;
   }
 
-  /** The present stream is no good: another one is opened after a while. */
+  /** Closes the failed stream and reconnects to the next member, with backoff after repeated failures. */
   lost(reason: string): void {
     this.#leave();
     if (this.#isOver) return;
@@ -110,13 +114,13 @@ export class MemberStream {
     this.#timer = clock.setTimer(() => this.open(), pauseMs);
   }
 
-  /** The token of the present stream is no good: another one is opened with a new token. */
+  /** Reopens the stream with a new auth token, after the member rejected the current one. */
   refresh(): void {
     this.#leave();
     const isFirst = this.#failures === 0;
     this.#failures += 1;
     this.#options.tokens.refresh().then(
-      () => (isFirst ? this.open() : this.lost('it refuses each token')),
+      () => (isFirst ? this.open() : this.lost('the member rejected a new auth token')),
       (error: QuorateError) => {
         if (isAway(error)) this.lost(error.message);
         else if (!this.#isOver) this.#fail(error);
@@ -124,7 +128,7 @@ export class MemberStream {
     );
   }
 
-  /** Safe to call again. */
+  /** Ends the stream permanently. Idempotent. */
   end(): void {
     this.#isOver = true;
     this.#options.openStreams.remove(this);
@@ -136,7 +140,7 @@ export class MemberStream {
     this.open();
   }
 
-  /** The client is closed. */
+  /** Ends the stream because the client is closing, and notifies the owner. */
   close(): void {
     this.end();
     this.#hooks.onOver(undefined);
@@ -151,7 +155,7 @@ export class MemberStream {
     this.#stream = undefined;
     const { code, detail, retryable } = faultOf(status);
     if (code === 'INVALID_AUTH_TOKEN') return this.refresh();
-    // etcd ends a stream whose member stops or loses its leader in many words: what cannot be mended is named.
+    // etcd has many error texts for shutdown and leader loss, so only errors that are known to be permanent are final.
     const isFinal = !retryable && code !== 'UNRECOGNIZED' && status.name !== 'OK';
     if (isFinal) return this.#fail(new QuorateError(code, { detail, member: this.#member, outcome: 'notApplied' }));
     this.lost(`${status.name}: ${status.text}`);

@@ -1,6 +1,6 @@
 /**
- * Who holds a name, over as many streams as it takes. Only the newest state counts: what the reader has not taken is
- * replaced, and no member is believed that is behind what was told before.
+ * Follows the holders of a lock or election across member failovers. It keeps only the latest state, so a slow reader
+ * skips intermediate states. States that are older than one already received are ignored.
  */
 import type { QuorateError } from '../../core/quorate-error.js';
 import { MalformedMessage } from '../../wire/byte-reader.js';
@@ -17,7 +17,9 @@ export interface ObserveOptions extends MemberStreamOptions {
 export class ObserveStream {
   readonly #history: ObserveOptions['history'];
   readonly #stream: MemberStream;
-  /** Of the newest state that came; -1: none did. A cluster that never had a grant stands at 0. */
+  /**
+   * The change counter of the latest state received, or -1 if none was. 0 is valid in a cluster that never had a grant.
+   */
   #change = -1;
   #latest: Observed | undefined;
   #wake: (() => void) | undefined;
@@ -40,7 +42,7 @@ export class ObserveStream {
     this.#stream.open();
   }
 
-  /** The newest state that was not taken yet; undefined once it was ended. Rejects with what no other member can mend. */
+  /** Waits for the latest unread state. Resolves with undefined after `end`, and rejects on a permanent error. */
   async next(): Promise<Observed | undefined> {
     for (;;) {
       const latest = this.#latest;
@@ -54,7 +56,7 @@ export class ObserveStream {
     }
   }
 
-  /** Safe to call again. */
+  /** Stops observing. Idempotent. */
   end(): void {
     this.#stream.end();
     this.#wake?.();

@@ -1,9 +1,9 @@
-/** The streams that a client has begun and not ended. Closing the client ends them all, of whatever kind they are. */
+/** A long-lived stream of a client, such as a watch stream. Closing the client closes all of them. */
 import type { Revision } from '../../core/ids.js';
 
 export interface OpenStream {
   close(): void;
-  /** The members tell another history, which stands at `revision`. */
+  /** Restarts the stream, because the cluster's history was replaced and its current revision is `revision`. */
   beginAnew(revision: Revision): void;
 }
 
@@ -11,7 +11,7 @@ export class OpenStreams {
   readonly #streams = new Set<OpenStream>();
   #isClosed = false;
 
-  /** False: the client is closed, and the stream must not begin. */
+  /** Registers a stream. Returns false if the client is closed, in which case the stream must not be opened. */
   add(stream: OpenStream): boolean {
     if (!this.#isClosed) this.#streams.add(stream);
     return !this.#isClosed;

@@ -1,32 +1,33 @@
-/**
- * What a watch stream brings for one watch, until its reader takes it. Bounded: a full feed takes nothing more before half of
- * it was read. Knows where to go on, so that no event is missing and none comes twice.
- */
+/** An item that a WatchFeed delivers to the reader of a watch. */
 import type { Revision } from '../../core/ids.js';
 import type { QuorateError } from '../../core/quorate-error.js';
 import { WatchPosition } from '../../core/watch-position.js';
 import type { WatchEvent, WatchSpec } from '../../wire/watch-wire.js';
 
 export type StreamNews =
-  /** The watch stands: everything after `revision` will be told. Once, before any events of streams that begin now. */
+  /** The watch is established at `revision`. Delivered once, before any events. */
   | { readonly kind: 'began'; readonly revision: Revision }
   | { readonly kind: 'events'; readonly events: readonly WatchEvent[]; readonly revision: Revision }
-  /** History now begins at `revision`: what lay between the last event and that is lost. */
+  /** The watch continues at `revision`. Earlier undelivered events were lost to a compaction or a cluster restore. */
   | { readonly kind: 'compacted'; readonly revision: Revision };
 
 export interface WatchFeedHooks {
-  /** The feed is full: everything up to `told` is in it, or was read. */
+  /** Called when the buffer becomes full. All events up to `deliveredRevision` are buffered or were read. */
   readonly onFull: (deliveredRevision: Revision) => void;
-  /** The feed was full, and takes more now. */
+  /** Called when a full buffer can accept events again. */
   readonly onRoom: () => void;
-  /** Its reader has left. May be called again. */
+  /** Called when the reader ends the watch, possibly more than once. */
   readonly onEnd: () => void;
-  /** Whether a call of `beginAnew` is still to come, for a history that members tell already. */
+  /** Returns whether the cluster ID has changed and the resulting `resetHistory` call is still pending. */
   readonly isChanging: () => boolean;
 }
 
 const WAITING_MAX = 64;
 
+/**
+ * Buffers one watch's events for its reader, and tracks the revision to resume from without gaps or duplicates. Once
+ * the bounded buffer is full, the watch is paused until half of it has been read.
+ */
 export class WatchFeed {
   readonly #spec: WatchSpec;
   readonly #hooks: WatchFeedHooks;
@@ -36,9 +37,11 @@ export class WatchFeed {
   #error: QuorateError | undefined;
   #isFull = false;
   #hasBegun = false;
-  /** It stands on the history already of which it is still to be told. */
+  /**
+   * True if the watch's position already comes from the new history, so the pending `resetHistory` must not move it.
+   */
   #isOnNewHistory = false;
-  /** Up to where that history was told meanwhile. */
+  /** The last revision of the new history that was delivered while `resetHistory` was pending. */
   #deliveredInNewHistory = 0;
   #isOver = false;
   /** The start revision that the user gave, until the cluster is known to have reached it. */
@@ -51,11 +54,11 @@ export class WatchFeed {
     this.#unverifiedFrom = spec.isKnown === true || spec.allowFuture === true ? undefined : spec.from;
   }
 
-  /** What a member must be asked for now. */
+  /** The parameters for creating this watcher on a member, starting at the first undelivered revision. */
   get wanted(): WatchSpec {
     return { ...this.#spec, from: this.#position.next };
   }
-  /** Up to where everything was told. 0: nothing yet. */
+  /** The revision up to which all events were buffered or read, or 0 if no member has confirmed a position yet. */
   get deliveredRevision(): number {
     return this.#position.deliveredRevision;
   }
@@ -66,9 +69,9 @@ export class WatchFeed {
     return this.#isFull;
   }
 
-  // For the reader
+  // Methods that the reader of the watch calls.
 
-  /** What came next; undefined once the feed was ended. Rejects with what no other member can mend. */
+  /** Waits for the next notification. Resolves with undefined after `end`, and rejects on a permanent error. */
   async next(): Promise<StreamNews | undefined> {
     for (;;) {
       const notification = this.#notifications.shift();
@@ -84,7 +87,7 @@ export class WatchFeed {
     }
   }
 
-  /** Safe to call again. What was not taken is forgotten. */
+  /** Ends the watch and discards unread notifications. Idempotent. */
   end(): void {
     this.#isOver = true;
     this.#notifications = [];
@@ -92,7 +95,7 @@ export class WatchFeed {
     this.#hooks.onEnd();
   }
 
-  // For the stream
+  // Methods that WatchStream calls.
 
   began(revision: Revision): void {
     if (this.#position.next === undefined) this.#isOnNewHistory = this.#hooks.isChanging();
@@ -103,7 +106,7 @@ export class WatchFeed {
     this.#push({ kind: 'began', revision });
   }
 
-  /** Without events: nothing has happened up to `revision`. */
+  /** Buffers the events that are not duplicates. An empty list is a progress notification up to `revision`. */
   take(all: readonly WatchEvent[], revision: Revision): void {
     if (all.length === 0) return this.#position.advanceTo(revision);
     const events = all.filter((event) => this.#position.isNew(revisionOf(event)));
@@ -120,7 +123,7 @@ export class WatchFeed {
     this.#push({ kind: 'compacted', revision });
   }
 
-  /** The history is another one, which stands at `revision`: what was not told of it is lost. */
+  /** Resumes after `revision` because the cluster's history was replaced, and reports the gap like a compaction. */
   beginAnew(revision: Revision): void {
     const isThere = this.#isOnNewHistory;
     const last = Math.max(revision, this.#deliveredInNewHistory);

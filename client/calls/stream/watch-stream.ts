@@ -1,6 +1,6 @@
 /**
- * All watches of a client, on one stream that goes on at whichever member answers. A slow reader holds up no other watch:
- * the member is told to forget a watch whose feed is full, and is asked again, from where it stood, once there is room.
+ * Multiplexes all watches of a client over one gRPC stream that fails over between members. A slow reader does not
+ * block other watches: when its buffer is full, its watcher is canceled, and later re-created where it stopped.
  */
 import { backoffMs } from '../../core/backoff.js';
 import type { Revision } from '../../core/ids.js';
@@ -24,14 +24,19 @@ import { MemberStream, type MemberStreamOptions } from './member-stream.js';
 import { WatchFeed } from './watch-feed.js';
 
 const METHOD = '/etcdserverpb.Watch/Watch';
-/** A member that was asked for a watch is left after so long in which nothing came from it. */
+/** The client fails over if a create request is pending and the member sends no data at all for this long. */
 const SILENCE_MS = 3_000;
-/** Events of any size may be ahead of its answer. But behind a proxy, what comes may also be from another member. */
+/**
+ * The longest wait for a complete message while data keeps arriving. Large events can delay the create response, but
+ * behind a proxy the data may also come from another member.
+ */
 const RESPONSE_MS_MAX = 120_000;
 const CHECK_INTERVAL_MS = 1_000;
-/** How long the stream outlives its last watch: a reset for each short watch would cost the connection. */
+/** How long the stream stays open without watches. Servers close connections that reset streams too often. */
 const IDLE_MS = 1_000;
-/** A watch that a member refuses for now is asked for again after a random part of the longest pause. */
+/**
+ * The attempt number passed to `backoffMs` for a temporarily rejected watch, high enough to select the maximum backoff.
+ */
 const REFUSALS = 10;
 
 const ignore = (): void => undefined;
@@ -44,13 +49,13 @@ export interface WatchStreamOptions extends MemberStreamOptions {
 
 export class WatchStream {
   readonly #options: WatchStreamOptions;
-  /** With the id under which the present stream carries the watch; undefined: it does not. */
+  /** Maps each watch to its watcher ID on the current stream, or to undefined if it has no watcher there. */
   readonly #feeds = new Map<WatchFeed, bigint | undefined>();
   readonly #byId = new Map<bigint, WatchFeed>();
-  /** Asked for on the present stream and not answered yet. Members answer in order. */
+  /** The watches whose create request has no response yet. Members respond in this order. */
   #pending = new Queue<WatchFeed>();
   readonly #refused = new Map<WatchFeed, Timer>();
-  /** Undefined: there has been no watch for a while. */
+  /** Undefined while the client has no watches, apart from a short idle period. */
   #stream: MemberStream | undefined;
   #lastMessageAt = 0;
   #silence: Timer | undefined;
@@ -113,9 +118,9 @@ export class WatchStream {
     for (const feed of this.#feeds.keys()) this.#feeds.set(feed, undefined);
   }
 
-  // Requests out
+  // Outgoing requests.
 
-  /** Does nothing while no stream is open: the next one begins with every watch. */
+  /** Sends a create request for the watch. Does nothing without an open stream: a new stream creates all watchers. */
   #requestWatch(feed: WatchFeed): void {
     if (this.#stream?.isOpen !== true || feed.isFull) return;
     this.#stream.send(watchCreateMessage(this.#options.namespace, feed.wanted));
@@ -125,7 +130,7 @@ export class WatchStream {
     this.#awaitResponse(this.#stream.traffic, this.#lastMessageAt);
   }
 
-  /** `cameAt`: when `incoming` last brought anything. */
+  /** Fails over if the member stays silent while a create request is pending. `cameAt` is when data last arrived. */
   #awaitResponse(traffic: TrafficMonitor, cameAt: number): void {
     const { clock } = this.#options;
     const leftMs = Math.max(this.#lastMessageAt, cameAt) + SILENCE_MS - clock.now();
@@ -136,14 +141,15 @@ export class WatchStream {
         const now = clock.now();
         const lastAt = traffic.hasNewData() ? now : cameAt;
         const isSilent = now - Math.max(this.#lastMessageAt, lastAt) >= SILENCE_MS;
-        if (isSilent || now - this.#lastMessageAt >= RESPONSE_MS_MAX) this.#stream?.lost('it does not answer');
+        if (isSilent || now - this.#lastMessageAt >= RESPONSE_MS_MAX)
+          this.#stream?.lost('the member stopped responding');
         else this.#awaitResponse(traffic, lastAt);
       },
       Math.min(CHECK_INTERVAL_MS, leftMs),
     );
   }
 
-  /** The stream carries the watch no longer. */
+  /** Cancels the watch's watcher on the member, but keeps its buffer and position. */
   #release(feed: WatchFeed): void {
     const id = this.#feeds.get(feed);
     if (id === undefined) return;
@@ -186,7 +192,7 @@ export class WatchStream {
     this.#options.history.verify({ deliveredRevision: from - 1, beginAnew: rewind });
   }
 
-  // Answers in
+  // Incoming responses.
 
   #onMessage(bytes: Uint8Array): void {
     let response: DecodedWatchResponse;
@@ -198,7 +204,7 @@ export class WatchStream {
     }
     this.#lastMessageAt = this.#options.clock.now();
     if (response.created) return this.#onCreated(response);
-    // Of one that was canceled there may be more under way.
+    // Responses for a canceled watcher may still arrive, and are ignored.
     const feed = this.#byId.get(response.watchId);
     if (feed === undefined) return;
     if (response.events.length > 0 || !response.canceled) feed.take(response.events, response.revision);
@@ -209,7 +215,7 @@ export class WatchStream {
 
   #onCreated(response: DecodedWatchResponse): void {
     const feed = this.#pending.shift();
-    if (feed === undefined) return this.#stream?.lost('it answers what nobody asked');
+    if (feed === undefined) return this.#stream?.lost('unexpected watch creation response');
     this.#stream?.resetBackoff();
     const { history } = this.#options;
     if (response.clusterId !== undefined) history.observeClusterId(response.clusterId);
@@ -221,9 +227,14 @@ export class WatchStream {
       this.#feeds.set(feed, response.watchId);
       this.#byId.set(response.watchId, feed);
       feed.began(response.revision);
-      if (feed.deliveredRevision === 0 && feed.unverifiedFrom !== undefined) this.#verifyFrom(feed, feed.unverifiedFrom);
+      if (feed.deliveredRevision === 0 && feed.unverifiedFrom !== undefined)
+        this.#verifyFrom(feed, feed.unverifiedFrom);
       else if (response.revision >= feed.deliveredRevision) history.saw(feed.deliveredRevision);
-      else history.verify({ deliveredRevision: feed.deliveredRevision, beginAnew: (revision) => this.#resetHistory(feed, revision) });
+      else
+        history.verify({
+          deliveredRevision: feed.deliveredRevision,
+          beginAnew: (revision) => this.#resetHistory(feed, revision),
+        });
     } else {
       this.#cancel(response.watchId);
     }
@@ -237,7 +248,7 @@ export class WatchStream {
       return this.#requestWatch(feed);
     }
     const fault = faultOfText(cancelReason);
-    // All that is asked on this stream comes with the same token.
+    // The token belongs to the stream, so the whole stream must be reopened with a new one.
     if (fault?.code === 'INVALID_AUTH_TOKEN') return this.#stream?.refresh();
     if (fault === undefined || fault.retryable) return this.#retryLater(feed);
     feed.fail(
@@ -245,7 +256,7 @@ export class WatchStream {
     );
   }
 
-  /** The member refuses this watch alone, for now. */
+  /** Retries a watch that the member rejected temporarily, after a random delay. */
   #retryLater(feed: WatchFeed): void {
     const { clock, random } = this.#options;
     const again = (): void => {

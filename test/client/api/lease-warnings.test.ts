@@ -40,7 +40,7 @@ describe('without a logger', () => {
     await new Promise((done) => setImmediate(done));
     expect([warnings.length, warnings.at(-1)]).toEqual([
       20,
-      'QuorateWarning: warning 20. Further warnings of this minute are not shown',
+      'QuorateWarning: warning 20. Further warnings are suppressed for the rest of this minute',
     ]);
   });
 });

@@ -43,7 +43,7 @@ it.each([{}, { user: 'u' }, { username: 'u', password: 'p' }])(
     await asked('etcdserver: authentication is not enabled');
     await expect(asked('etcdserver: authentication failed, invalid user ID or password')).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
-      message: expect.stringContaining('auth must have the texts user and password'),
+      message: expect.stringContaining('auth.user and auth.password must be strings'),
     });
   },
 );

@@ -14,7 +14,10 @@ it('a watch that came further while the cluster was asked is not set back by the
   });
   history.begin(() => new Promise((resolve) => void answers.push(resolve)));
   const doubtAt = (deliveredRevision: number): void =>
-    history.verify({ deliveredRevision, beginAnew: (from) => events.push(`${deliveredRevision} begins anew from ${from}`) });
+    history.verify({
+      deliveredRevision,
+      beginAnew: (from) => events.push(`${deliveredRevision} begins anew from ${from}`),
+    });
   doubtAt(100);
   history.saw(105);
   doubtAt(105);

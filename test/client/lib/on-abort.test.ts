@@ -29,7 +29,7 @@ describe('callbacks at a signal', () => {
   it('refuse what is no signal each time, as programs in JavaScript may give it', () => {
     const aborter = new AbortController();
     const wait = (): unknown => onAbort(aborter as unknown as AbortSignal, () => undefined);
-    expect(wait).toThrow('signal must be an AbortSignal: that of an AbortController, not the controller');
+    expect(wait).toThrow('signal must be an AbortSignal: pass controller.signal, not the controller');
     expect(wait).toThrow('signal must be an AbortSignal');
   });
 });

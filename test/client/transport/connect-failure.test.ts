@@ -3,8 +3,8 @@ import { expect, it } from 'vitest';
 import { plainText } from '../../../client/transport/connect-failure.js';
 
 it.each([
-  ['error:05800074:x509 certificate routines::key values mismatch', "is not that of this client's certificate"],
-  ['error:0480006C:PEM routines::no start line', 'were the two exchanged?'],
+  ['error:05800074:x509 certificate routines::key values mismatch', 'does not match the client certificate'],
+  ['error:0480006C:PEM routines::no start line', 'the two are not swapped'],
   ['self-signed certificate in certificate chain', "the server's certificate was refused"],
 ])('a failure of TLS, "%s", is put down to whom it is due', (error, reason) => {
   const details = `No connection established. Last error: Error: ${error}. Resolution note: `;

@@ -251,7 +251,7 @@ describe('answers', () => {
   it('txn: an answer that does not fit what was asked is malformed', () => {
     const bytes = TxnResponse.encode(answered).finish();
     expect(() => readTxn(reader(bytes), success.slice(1), [])).toThrow('for each operation');
-    expect(() => readTxn(reader(bytes), success.toReversed(), [])).toThrow('as if it were another');
+    expect(() => readTxn(reader(bytes), success.toReversed(), [])).toThrow('does not match its operation');
   });
 
   const lease = leaseId('0000000000000007');

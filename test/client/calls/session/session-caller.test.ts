@@ -602,7 +602,7 @@ describe('members in trouble', () => {
     expect(setup.events).toContainEqual({
       kind: 'reconnecting',
       member: 'a:1',
-      reason: 'it owes answers and says nothing',
+      reason: 'the member stopped responding',
     });
   });
 
@@ -626,7 +626,7 @@ describe('members in trouble', () => {
     expect(setup.events).toContainEqual({
       kind: 'reconnecting',
       member: 'a:1',
-      reason: 'it owes answers and says nothing',
+      reason: 'the member stopped responding',
     });
   });
 
@@ -707,7 +707,7 @@ describe('members in trouble', () => {
     expect(setup.events).toContainEqual({
       kind: 'reconnecting',
       member: 'a:1',
-      reason: 'a frame that makes no sense: a failure without a reason',
+      reason: 'malformed frame: the Failure message is missing',
     });
     expect(setup.events.at(-1)).toMatchObject({ kind: 'connected' });
   });

@@ -231,9 +231,9 @@ describe('a watch stream', () => {
     setup.open();
     await receive(5);
     await setup.clock.advance(3_000);
-    expect(setup.reconnects).toEqual(['a:1 it does not answer']);
+    expect(setup.reconnects).toEqual(['a:1 the member stopped responding']);
     await receive(200);
-    expect(setup.reconnects).toEqual(['a:1 it does not answer', 'b:1 it does not answer']);
+    expect(setup.reconnects).toEqual(['a:1 the member stopped responding', 'b:1 the member stopped responding']);
   });
 
   it('ends with what no member can mend', async () => {
