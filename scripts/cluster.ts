@@ -1,6 +1,6 @@
 /**
- * Three members on loopback, for trying things out: `npm run cluster`. Arguments go to every member. Their data stays
- * under ./data-cluster, so the next run continues. Kill one to see the other two carry on; Ctrl-C stops all of them.
+ * `npm run cluster` starts three members on loopback, and passes its arguments to each. Their data stays in
+ * ./data-cluster for the next run. Kill one member to watch the other two continue; Ctrl-C stops all.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -39,7 +39,7 @@ function start({ name, clientUrl, peerUrl, dataDir }: Member, extraArgs: readonl
   };
   const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
   const child = spawn(process.execPath, [main, ...args, ...extraArgs], {
-    // In a group of its own: Ctrl-C reaches this script alone, which then tells each member exactly once.
+    // A separate process group keeps Ctrl-C from the members, so that each gets exactly one signal, from this script.
     detached: true,
     stdio: ['ignore', 'pipe', 'pipe'],
   });
@@ -52,7 +52,7 @@ function copyLines(from: Readable, to: Writable, name: string): void {
   createInterface({ input: from }).on('line', (line) => to.write(`${name} | ${line}\n`));
 }
 
-/** Resolves with whether the member ended because it was asked to. */
+/** Waits for the member to exit, and resolves with whether it exited cleanly. */
 async function ended(member: Member, child: ChildProcess): Promise<boolean> {
   await once(child, 'close');
   const { exitCode, signalCode } = child;

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Puts the API server of Kubernetes into the cache folder where the tests look for it, and installs nothing else. It is conda-forge's build.
+# Downloads conda-forge's build of the Kubernetes API server into the tests' cache folder. Installs nothing else.
 set -euo pipefail
 
 release=1.34.3

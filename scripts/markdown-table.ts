@@ -1,4 +1,4 @@
-/** As the formatter wants tables: columns as wide as their widest cell. */
+/** Returns a Markdown table with padded columns, as the formatter requires. */
 export function markdownTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const widths = head.map((title, column) => Math.max(title.length, ...rows.map((row) => row[column]?.length ?? 0)));
   const line = (cells: readonly string[]): string =>

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Puts the etcdctl of a newer Debian release into the cache folder where the tests look for it, and changes no installed
-# package. Takes it from the mirror that this machine's apt is set up with.
+# Downloads etcdctl from a newer Debian release into the tests' cache folder, without changing any installed
+# package. Uses the mirror that apt is configured with.
 set -euo pipefail
 
 release=trixie

@@ -1,34 +1,32 @@
 /**
- * Makes of the compiled workspaces what the packages hold beside them:
+ * Assembles the published packages from the compiled workspaces:
  *
- *   dist/              the code of `quorate`. npm does not install the workspaces of a dependency, so they stand side by
- *                      side in there and import each other by relative paths. What a command loads is joined.
- *   dist/cjs/          the same as CommonJS: Jest and older releases of Node.js cannot `require` an ES module.
- *   client/dist/cjs/   the client alone, for `@quorate/client`
+ *   dist/              The package `quorate`. npm does not install the workspaces of a dependency, so they are copied
+ *                      side by side and import each other by relative paths. The two commands are bundled.
+ *   dist/cjs/          The same code as CommonJS, because Jest and older Node.js releases cannot `require` ES modules.
+ *   client/dist/cjs/   The client as CommonJS, for `@quorate/client`.
  *
- * npm runs it as `prepare`, also for an installation from git. `npm ci --omit=dev` has no compiler and skips it.
+ * npm runs this as `prepare`, also when it installs from git. `npm ci --omit=dev` has no compiler and skips it.
  */
 import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { transform } from '@swc/core';
 import { build } from 'esbuild';
-import { compileCommands } from './bundle/warm-code-cache.js';
-import { joinCommand } from './bundle/bundle.js';
+import { bundleCommand } from './bundle.js';
 
 const root = join(import.meta.dirname, '..');
-/** Dependencies that cannot be required either. They become a part of the CommonJS form. */
+/** ESM-only dependencies. They are converted and copied into the CommonJS build. */
 const modulesOnly = ['leven', 'strip-json-comments'];
 
 await assemble('client/dist/cjs', ['proto', 'client'], { isCommonJs: true });
 await assemble('dist', ['proto', 'client', 'server', 'ctl'], { isCommonJs: false });
 await assemble('dist/cjs', ['proto', 'client', 'server'], { isCommonJs: true });
-await joinThread('dist/server/backup/worker.js');
-const joined = [
-  ...(await joinCommand('dist/server/quorate.cjs', 'dist/server/quorate.cjs')),
-  ...(await joinCommand('dist/ctl/main.js', 'dist/ctl/quoratectl.cjs')),
+await bundleWorker('dist/server/backup/worker.js');
+const bundled = [
+  ...(await bundleCommand('dist/server/quorate.cjs', 'dist/server/quorate.cjs')),
+  ...(await bundleCommand('dist/ctl/main.js', 'dist/ctl/quoratectl.cjs')),
 ];
-await writeFile(join(root, 'dist/licenses.txt'), await licensesOf([...new Set(joined)].toSorted()));
-await compileCommands('dist/server/quorate.cjs', 'dist/ctl/quoratectl.cjs');
+await writeFile(join(root, 'dist/licenses.txt'), await licensesOf([...new Set(bundled)].toSorted()));
 
 interface Form {
   readonly isCommonJs: boolean;
@@ -39,7 +37,7 @@ async function assemble(target: string, workspaces: readonly string[], { isCommo
   for (const workspace of workspaces) {
     const compiled = join(root, workspace, 'dist');
     for (const file of await readdir(compiled, { recursive: true })) {
-      // Maps lead to sources, which are not there. The command is no module to require.
+      // Source maps would point to missing sources, and the commands are not needed as CommonJS modules.
       if (!/\.c?(js|ts)$/.test(file) || file.startsWith('cjs') || (isCommonJs && /^(main|quorate)\./.test(file)))
         continue;
       await addFile(join(compiled, file), join(root, target, workspace, file), join(root, target), isCommonJs);
@@ -69,8 +67,8 @@ async function addFile(source: string, place: string, target: string, isCommonJs
   await writeFile(place, code);
 }
 
-/** It starts beside a busy member: to find and link its modules would take most of its time. */
-async function joinThread(file: string): Promise<void> {
+/** Bundles a worker script, which would otherwise spend most of its time resolving and linking modules. */
+async function bundleWorker(file: string): Promise<void> {
   const place = join(root, file);
   await build({
     entryPoints: [place],
@@ -83,7 +81,7 @@ async function joinThread(file: string): Promise<void> {
   });
 }
 
-/** What became a part of our files keeps its terms. `packages`: their folders. */
+/** Returns the license texts of the bundled packages, which are given by their folders. */
 async function licensesOf(packages: readonly string[]): Promise<string> {
   const parts = ['The commands of this package contain parts of other packages. These are their licenses.'];
   for (const folder of packages) {

@@ -1,23 +1,22 @@
 #!/usr/bin/env node
-/** Flags -> config -> run. The only place that exits the process, always with a number from exit-reason.ts. */
+/** Connects `run` and `restore` to the real process. Only this file exits it, with a code from host/exit-codes.ts. */
 import { isatty } from 'node:tty';
 import { optimizeEarly } from './host/v8-tiering.js';
 import { type ExitReason, exitCodes } from './host/exit-codes.js';
 import { systemClock } from './lib/clock.js';
-import { collectLess } from './host/startup-gc.js';
 import { createLogger, stderrOutput } from './host/pino-logger.js';
 import { run, type HostProcess } from './run.js';
-import { tellReady } from './host/systemd.js';
-import { answerBeforeMerging, answerFirst } from './host/thread-priority.js';
+import { notifyReady } from './host/systemd.js';
+import { deprioritizeCompaction, prioritizeMainThread } from './host/thread-priority.js';
 
-// Node.js warns there, and nobody may be able to take it.
+// A write error on a closed or full stderr, such as for a Node.js warning, must not crash the member.
 process.stderr.on('error', () => undefined);
 
 const host: HostProcess = {
   args: process.argv.slice(2),
   environment: process.env,
   clock: systemClock,
-  // Asked now: of one that has closed, nobody can tell any more.
+  // Checked at startup, because isatty returns false once the terminal has closed.
   hasTerminal: isatty(0),
   printOut: (text) => {
     process.stdout.write(text);
@@ -29,7 +28,7 @@ const host: HostProcess = {
   onSignal: (listener) => {
     process.on('SIGTERM', listener);
     process.on('SIGINT', listener);
-    // Else it ends the process at once, also behind `nohup`, which Node.js undoes.
+    // Without a listener SIGHUP kills the process, even under `nohup`, because Node.js resets the handler.
     process.on('SIGHUP', listener);
   },
   onUncaught: (listener) => {
@@ -41,18 +40,17 @@ const host: HostProcess = {
 const [command, ...rest] = host.args;
 void (command === 'restore' ? restore() : serve()).then((reason) => process.exit(exitCodes[reason]));
 
-// Both import late: --help and a wrong flag need no storage engine, whose binding may refuse this platform.
+// Both commands import lazily, so that --help and flag errors work where the storage binding cannot load.
 
 async function serve(): Promise<ExitReason> {
   return run(host, async (config, deps) => {
-    const collectAsUsual = collectLess();
     const { startServer } = await import('./server.js');
-    answerFirst();
-    const server = await startServer(config, deps).finally(collectAsUsual);
-    // Not sooner: much of a start runs for a moment only, and to optimise it would delay the rest.
+    prioritizeMainThread();
+    const server = await startServer(config, deps);
+    // Only after the start: optimizing startup code, which runs briefly, would slow the start down.
     optimizeEarly();
-    void answerBeforeMerging();
-    void tellReady(host.environment, deps.logger);
+    void deprioritizeCompaction();
+    void notifyReady(host.environment, deps.logger);
     return server;
   });
 }

@@ -1,6 +1,6 @@
 /**
- * `quorate restore FILE`: makes the data directory of the first member of a new cluster from a backup of Quorate or etcd. It takes the
- * options of a start, so that both can share their flags, variables and config file.
+ * `quorate restore FILE` creates the data directory of a new cluster's first member from a backup of Quorate or etcd.
+ * It accepts the server's options, so that both commands can share flags, variables and a config file.
  */
 import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
@@ -21,47 +21,47 @@ import { LeasedKeys } from './state/lease/leased-keys.js';
 import type { MemberRecord } from './state/model/result.js';
 import { BackupError } from './storage/storage-errors.js';
 
-/** Above what anybody has counted between a backup and its use. */
+/** Upper limit of `--bump-revision`: more revisions than any cluster creates between a backup and its restore. */
 const BUMP_MAX = 1_000_000_000_000_000;
 
 const USAGE = `Usage: quorate restore FILE [flags]
 
-Makes a data directory from a backup: a file of \`etcdctl snapshot save\`, taken from Quorate or from etcd 3.4 and newer. The member that starts
-there is the first one of a new cluster. Others join it with an empty data directory.
+Creates a data directory from a backup that \`etcdctl snapshot save\` took from Quorate or from etcd 3.4 or newer. The member that starts
+there is the first member of a new cluster. Other members join it with empty data directories.
 FILE may be compressed with gzip, and may be a pipe, or - for stdin.
 
-  --bump-revision N   go on N revisions after the last one of the backup. 0 keeps all history, and is safe only if nothing was written
-                      after the backup. Default: above every revision that the former cluster can have given out. Fencing tokens go on above
-                      all former ones, whatever N is
-  --skip-hash-check   take a file without a checksum: a copy of etcd's member/snap/db
+  --bump-revision N   continue N revisions after the backup's last revision. 0 keeps all history, and is safe only if nothing was written
+                      after the backup. Default: above every revision that the old cluster can have issued. Fencing tokens always
+                      continue above all old tokens
+  --skip-hash-check   accept a file without a checksum, such as a copy of etcd's member/snap/db
 
-All other flags, variables and the config file are those of a start: --data-dir, --name, --initial-cluster and so on. See quorate --help.
+All other flags, variables and the config file are the server's: --data-dir, --name, --initial-cluster and so on. See quorate --help.
 `;
 
-interface Wishes {
+interface RestoreArgs {
   readonly file: string;
   readonly isChecked: boolean;
   readonly bumpRevision: number | undefined;
-  /** For the start as well. */
+  /** The remaining arguments, which are parsed as server flags. */
   readonly others: readonly string[];
 }
 
 type RestoreHost = Pick<HostProcess, 'args' | 'environment' | 'clock' | 'printOut' | 'printError'>;
 
-/** `args`: after the word `restore`. */
+/** Runs the command. `host.args` holds the arguments after the word `restore`. */
 export async function restore(host: RestoreHost): Promise<ExitReason> {
   if (host.args.includes('--help') || host.args.includes('-h')) {
     host.printOut(USAGE);
     return 'stopped';
   }
   try {
-    const wishes = wishesOf(host.args);
-    if (wishes.file === '') throw new ConfigError(['name the backup first: quorate restore FILE']);
-    const loaded = loadConfig(wishes.others, host.environment);
-    if (loaded.action !== 'run') throw new ConfigError([`--${loaded.action} stands alone`]);
+    const parsed = parseRestoreArgs(host.args);
+    if (parsed.file === '') throw new ConfigError(['the first argument must be the backup file: quorate restore FILE']);
+    const loaded = loadConfig(parsed.others, host.environment);
+    if (loaded.action !== 'run') throw new ConfigError([`--${loaded.action} cannot be combined with restore`]);
     const { config } = loaded;
-    if (config.dataDir === ':memory:') throw new ConfigError(['data-dir: ":memory:" keeps nothing']);
-    host.printOut(await restoreTo(config, wishes, host));
+    if (config.dataDir === ':memory:') throw new ConfigError(['data-dir: cannot restore into ":memory:"']);
+    host.printOut(await restoreTo(config, parsed, host));
     return 'stopped';
   } catch (error: unknown) {
     const [reason, message] = failureOf(error, host.args[0] ?? '');
@@ -79,8 +79,8 @@ function failureOf(error: unknown, file: string): readonly [ExitReason, string] 
   return [failure instanceof FatalError ? failure.reason : 'unexpected', message];
 }
 
-/** Throws ConfigError. */
-function wishesOf(args: readonly string[]): Wishes {
+/** Parses the restore flags. Throws ConfigError. */
+function parseRestoreArgs(args: readonly string[]): RestoreArgs {
   const [first = ''] = args;
   const file = first.startsWith('-') && first !== '-' ? '' : first;
   const others: string[] = [];
@@ -95,7 +95,7 @@ function wishesOf(args: readonly string[]): Wishes {
       bump = value ?? rest[place + 1] ?? '';
       if (value === undefined) place += 1;
     } else {
-      // With etcd's `mark-compacted` the file is restored as it always is here.
+      // etcdutl's `--mark-compacted` is accepted: a restore with a revision bump always behaves that way.
       const isOn = switchOf(name, value);
       if (name === 'skip-hash-check') isChecked = !isOn;
     }
@@ -113,10 +113,10 @@ function numberOf(text: string): number {
   throw new ConfigError([`--bump-revision: ${JSON.stringify(text)}: must be a whole number from 0 to ${BUMP_MAX}`]);
 }
 
-/** Answers what to tell about it. */
+/** Restores the backup and returns the summary to print. */
 async function restoreTo(
   config: ServerConfig,
-  { file, isChecked, bumpRevision }: Wishes,
+  { file, isChecked, bumpRevision }: RestoreArgs,
   { clock }: RestoreHost,
 ): Promise<string> {
   const opened = await openBackupFile(await openBackupInput(file, config.dataDir), { isChecked });
@@ -146,12 +146,15 @@ async function restoreTo(
   }
 }
 
-/** 0 means none. */
+/** Returns a random cluster or member id. It is never 0, which means "none". */
 function newId(): bigint {
   return randomBytes(8).readBigUInt64BE() | 1n;
 }
 
-/** Those that are listed beside this one come back with empty disks. As former members they are told that there is a cluster to join. */
+/**
+ * Returns the new member list. The other initial members are recorded as removed, so that they join this cluster with
+ * their empty disks instead of bootstrapping.
+ */
 function membersOf({ name, initialCluster, initialAdvertisePeerUrls }: ServerConfig, { memberId }: MemberIdentity) {
   const others = initialCluster.filter((member) => member.name !== name);
   const peerUrls = initialAdvertisePeerUrls.map(({ url }) => url);
@@ -168,9 +171,9 @@ function summaryOf(
 ): string {
   const { revisions, leases, users, locks } = found;
   return [
-    `restored revision ${found.revision}: ${revisions} changes of keys, ${leases} leases, ${users} users, ${locks} locks`,
+    `restored revision ${found.revision}: ${revisions} key revisions, ${leases} leases, ${users} users, ${locks} locks`,
     ...warnings,
-    `${dataDir} holds member ${hexId(memberId)} "${name}" of the new cluster ${hexId(clusterId)}, which goes on after revision ${revision}`,
+    `${dataDir} holds member ${hexId(memberId)} "${name}" of the new cluster ${hexId(clusterId)}, which continues after revision ${revision}`,
     `start it with the same --name and --data-dir; other members join it with empty data directories`,
     '',
   ].join('\n');

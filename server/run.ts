@@ -1,6 +1,6 @@
 /**
- * The life of the process: configuration, start, signals, stop, and the one reason for which it ends. Touches the
- * process only through HostProcess, and never exits by itself.
+ * The lifecycle of the `quorate` process: configuration, start, signals, shutdown and the exit reason. It reaches the
+ * process only through HostProcess and never exits, so tests can run it.
  */
 import { ConfigError, loadConfig, type LoadedConfig, type ServerConfig } from './config/config.js';
 import { usage } from './config/usage.js';
@@ -13,28 +13,10 @@ import type { Clock } from './lib/clock.js';
 import { createDeferred } from './lib/deferred.js';
 import type { Logger } from './lib/logger.js';
 import type { LogLevel, ProcessLogger } from './host/pino-logger.js';
-import type { ClientDoor } from './rpc/call/in-process.js';
-import type { SessionSource } from './rpc/session/session-port.js';
+import type { RunningServer } from './host/running-server.js';
 import { ownVersion } from './host/version.js';
 
-/** A member that serves. */
-export interface RunningServer {
-  /** With the ports that were really taken. */
-  readonly clientUrls: readonly string[];
-  readonly peerUrls: readonly string[];
-  /** Where health probes are answered. */
-  readonly metricsUrls: readonly string[];
-  /** What a client of the session stream reaches over gRPC, for a program that embeds the member. */
-  readonly sessions: SessionSource;
-  /** Every service that clients reach over gRPC, without it: `connect` of @quorate/client takes the whole server. */
-  readonly door: ClientDoor;
-  /** Settles when the member has ended, asked to or not. Never rejects. */
-  readonly done: Promise<ExitReason>;
-  /** Lets requests in flight finish, then closes everything. Idempotent. */
-  stop(): Promise<void>;
-}
-
-/** Rejects with FatalError when the member cannot start for a reason that has a number of its own. */
+/** Starts a member. Rejects with FatalError if the cause has an exit code of its own. */
 export type StartServer = (
   config: ServerConfig,
   deps: { readonly logger: Logger; readonly signal: AbortSignal },
@@ -44,20 +26,20 @@ export interface HostProcess {
   readonly args: readonly string[];
   readonly environment: Environment;
   readonly clock: Clock;
-  /** Whether it was started in a terminal, and ends when that closes. */
+  /** Whether the process was started in a terminal. If so, SIGHUP stops it. */
   readonly hasTerminal: boolean;
   printOut(text: string): void;
   printError(text: string): void;
   createLogger(level: LogLevel): ProcessLogger;
   onSignal(listener: (signal: string) => void): void;
-  /** Exceptions and rejections that nobody caught. */
+  /** Registers a listener for uncaught exceptions and unhandled rejections. */
   onUncaught(listener: (error: unknown) => void): void;
 }
 
-/** A service manager that sent SIGTERM kills after 10 s at the soonest: leave well before. */
+/** Time limit of a shutdown. Service managers send SIGKILL 10 s after SIGTERM at the earliest. */
 export const stopTimeoutMs = 5000;
 
-/** Fsyncs, DNS and crypto share the threads of libuv; with the default of 4 they starve each other. */
+/** Recommended libuv pool size. Fsync, DNS and crypto share the pool, and starve each other with the default of 4. */
 const threadPoolSizeAdvised = 16;
 
 export async function run(host: HostProcess, start: StartServer): Promise<ExitReason> {
@@ -67,7 +49,7 @@ export async function run(host: HostProcess, start: StartServer): Promise<ExitRe
     host.printOut(loaded.action === 'help' ? usage() : `quorate ${ownVersion()}\n`);
     return 'stopped';
   }
-  // startServer checks this too. Here the commands get the user's own flags, and no JSON log escapes them.
+  // startServer checks this too, but here the suggested commands repeat the user's flags and are not JSON-escaped.
   const refusal = etcdDataRefusal(loaded.config.dataDir, host.args);
   if (refusal !== undefined) {
     host.printError(`quorate: ${refusal}\n`);
@@ -77,7 +59,7 @@ export async function run(host: HostProcess, start: StartServer): Promise<ExitRe
   for (const warning of loaded.warnings) logger.warn(warning);
   adviseThreads(host.environment, logger);
   const reason = await runMember(host, logger, loaded.config, start);
-  logger.info('leaving', { reason });
+  logger.info('exiting', { reason });
   await logger.close();
   return reason;
 }
@@ -121,19 +103,19 @@ function stopOnSignal({ host, logger, timeoutMs, started, leave, fail, giveUpSta
   let isStopping = false;
   host.onSignal((signal) => {
     if (signal === 'SIGHUP' && !host.hasTerminal) {
-      // Sent by whoever rotates logs, to all members at once.
-      logger.warn('going on: the log is not opened anew. Rotate its file by copying and truncating it', { signal });
+      // Log rotation tools send SIGHUP to all members at once, which must not stop the cluster.
+      logger.warn('ignoring SIGHUP: the log file is not reopened. Rotate it by copying and truncating it', { signal });
       return;
     }
-    logger.info(isStopping ? 'a second signal: leaving at once' : 'stopping', { signal });
+    logger.info(isStopping ? 'received a second signal: exiting immediately' : 'stopping', { signal });
     if (isStopping) return leave('stopForced');
     isStopping = true;
     giveUpStart();
     host.clock.setTimer(() => {
-      logger.error('stopping takes too long: leaving', { timeoutMs });
+      logger.error('the shutdown timed out: exiting', { timeoutMs });
       leave('stopForced');
     }, timeoutMs);
-    // A start that failed has already said so.
+    // A failed start has already been reported.
     started.then(
       (server) =>
         server

@@ -9,12 +9,12 @@ import { createGunzip } from 'node:zlib';
 import { HEAD_BYTES, refuseOtherFormat, unreadable } from '../storage/etcd-snapshot/backup-file.js';
 import { BackupError } from '../storage/storage-errors.js';
 
-/** Of the temporary copy. An uncompressed regular file has no limit. */
+/** Size limit of the temporary copy. An uncompressed regular file is read in place and has no limit. */
 const COPY_BYTES_MAX = 64 * 1024 ** 3;
 /** The first byte of gzip's signature, because the first chunk of a pipe can be a single byte. A bbolt file starts with 0. */
 const GZIP = 0x1f;
 
-/** `path` may be `-` for stdin. Rejects with BackupError. */
+/** Opens a backup file, pipe or `-` (stdin) for random access. Rejects with BackupError. */
 export async function openBackupInput(path: string, dataDir: string): Promise<FileHandle> {
   try {
     if (isStdin(path)) return await copyOf(process.stdin, dataDir);
@@ -40,7 +40,10 @@ function isStdin(path: string): boolean {
   return path === '-' || (path === '/dev/stdin' && !fstatSync(0).isFile());
 }
 
-/** The copy is on the volume of the data directory. It is unlinked at once, so that not even a killed process leaves it behind. */
+/**
+ * Copies the input to a temporary file on the data directory's volume. The file is unlinked at once, so that even a
+ * killed process leaves nothing behind.
+ */
 async function copyOf(source: AsyncIterable<Buffer>, dataDir: string): Promise<FileHandle> {
   let folder = resolve(dataDir);
   while (!existsSync(folder) && folder !== dirname(folder)) folder = dirname(folder);

@@ -1,6 +1,6 @@
 /**
- * Makes a backup in a thread of its own, which reads the files of the engine beside it: a backup of 1 GB takes seconds of processor time,
- * and requests do not wait for them.
+ * Produces a backup in a worker thread that reads the engine's files directly. A 1 GB backup takes seconds of CPU time,
+ * which would otherwise delay requests.
  */
 import { on } from 'node:events';
 import { Worker } from 'node:worker_threads';
@@ -11,17 +11,17 @@ import { EngineError } from '../storage/engine/engine.js';
 import type { BackupSource } from '../storage/etcd-snapshot/backup.js';
 import type { BackupReader } from '../storage/member-store.js';
 
-/** Pieces that the thread makes before they are asked for. */
+/** The number of chunks that the worker produces ahead of the reader. */
 const AHEAD = 4;
 
 /**
- * Undefined where no thread can read them: whoever asks reads through the engine then. Throws CORRUPT where a table does not read back, which
- * `damageFound` hears first.
+ * Starts the worker. Returns undefined if it cannot run; the caller then reads through the engine. If a table file is
+ * corrupt, calls `onCorruption` and throws CORRUPT.
  */
 export async function openThreadedBackup(
   source: BackupSource,
   logger: Logger,
-  damageFound: (damage: Error) => void = () => undefined,
+  onCorruption: (damage: Error) => void = () => undefined,
 ): Promise<BackupReader | undefined> {
   const file = new URL('./worker.js', import.meta.url);
   const worker = new Worker(file, { workerData: source, execArgv: [] });
@@ -44,12 +44,14 @@ export async function openThreadedBackup(
     await worker.terminate();
   };
   const head = await next<BackupHead>().catch((error: unknown) => {
-    // Where the whole program is one file, that of the thread may be missing.
-    logger.warn('no thread can make the backup: requests wait for it', { reason: String(error) });
+    // The worker script may be missing when an application bundles the server into one file.
+    logger.warn('cannot start the backup worker: the backup runs on the main thread and delays requests', {
+      reason: String(error),
+    });
   });
   if (head !== undefined && 'revision' in head) return { ...head, pieces: pieces(), close };
   await close();
   if (head === undefined) return undefined;
-  damageFound(new EngineError('CORRUPTION', head.damage));
+  onCorruption(new EngineError('CORRUPTION', head.damage));
   throw new QuorateError('CORRUPT', head.damage);
 }

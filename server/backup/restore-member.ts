@@ -1,6 +1,6 @@
 /**
- * Makes the data directory of a member from a backup: the first one of a new cluster. The identity file says `restoring` until all is
- * durable, so that no member ever starts from a part.
+ * Creates the data directory of a new cluster's first member from a backup. The identity file has the phase `restoring`
+ * until everything is durable, so that no member starts from a partial restore.
  */
 import { FEATURE_LEVEL } from '../lib/feature-level.js';
 import type { MemberRecord } from '../state/model/result.js';
@@ -21,23 +21,26 @@ import { DataDirectoryError } from '../storage/storage-errors.js';
 
 export interface RestoreMemberOptions extends Omit<RestoreOptions, 'startIndex'> {
   readonly backup: BoltReader;
-  /** Of the directory, not opened yet. Once it has been closed, all of it is durable. */
+  /** Creates an unopened engine for the data directory. Closing that engine makes all of its writes durable. */
   readonly newEngine: () => Engine;
   readonly identityFile: IdentityFile;
-  /** Of the new cluster and its first member. */
+  /** The ids of the new cluster and its first member. */
   readonly identity: MemberIdentity;
-  /** This one, and those whose names it must know because they come back with an empty disk. */
+  /** The restored member, and the former members that will rejoin with empty data directories. */
   readonly members: readonly MemberRecord[];
-  /** Deletes what an attempt has left in the engine. */
+  /** Deletes the engine's files, including those left by a failed attempt. */
   readonly clear: () => Promise<void>;
 }
 
-/** Rejects with BackupError, DataDirectoryError or EngineError. After a part of it was written, no member starts there before a restore has ended well. */
+/**
+ * Runs the restore. Rejects with BackupError, DataDirectoryError or EngineError; after a partial write, no member can
+ * start there until a restore succeeds.
+ */
 export async function restoreMember(options: RestoreMemberOptions): Promise<RestoredState> {
   const { newEngine, identityFile, identity, clear } = options;
   const stored = await readIdentity(identityFile);
   if (stored !== undefined && stored.phase !== 'restoring') {
-    const message = `the data directory is that of member ${hexId(stored.memberId)}: name an empty one`;
+    const message = `the data directory belongs to member ${hexId(stored.memberId)}: use an empty directory`;
     throw new DataDirectoryError('IN_USE', message);
   }
   await assertFree(newEngine());
@@ -56,14 +59,17 @@ export async function restoreMember(options: RestoreMemberOptions): Promise<Rest
     throw error;
   }
   if ((await readIdentity(identityFile))?.memberId !== identity.memberId) {
-    const message = 'another restore has begun in the data directory at the same time: restore it once more';
+    const message = 'another restore ran in the data directory at the same time: run the restore again';
     throw new DataDirectoryError('IN_USE', message);
   }
   await writeIdentity(identityFile, { ...begun, phase: 'ready' });
   return restored;
 }
 
-/** Rejects with LOCKED while another restore is at work there. What an earlier one has left may be damaged. */
+/**
+ * Rejects with LOCKED while another restore is running. Other errors are ignored, because a failed restore may have
+ * left corrupt files.
+ */
 async function assertFree(engine: Engine): Promise<void> {
   try {
     await engine.open();
@@ -86,13 +92,14 @@ async function restoreInto(engine: Engine, options: RestoreMemberOptions): Promi
   const head = members.map(memberWrite);
   const { compactedRevision } = restored;
   if (compactedRevision > 0) head.push({ kind: 'compacted', revision: compactedRevision });
-  // All of these stand before the keys. In one table with them they would have the engine merge all tables when the member starts.
+  // These records sort before the keys. Written into one table file with them, they would make the engine compact all
+  // tables at the first start.
   const ops = head.map((write) => stateOp(FIRST_GENERATION, write));
   await engine.write([...firstRecords(identity, applied), ...ops], { sync: true });
   return restored;
 }
 
-/** With smaller ones, the engine and this process wait for each other more often. */
+/** Size of a write batch. With smaller batches, the engine and this process wait for each other more often. */
 const BATCH_BYTES = 4 * 1024 * 1024;
 
 class Batches {

@@ -1,7 +1,7 @@
-/** What a member begins with on an empty disk: as one of those that found a cluster, or as one that joins it. */
+/** The identity and initial state of a member with an empty data directory, which bootstraps a cluster or joins one. */
 import type { ServerConfig } from '../config/config.js';
 import { type DiscoveryParts, withDiscovered } from './dns-discovery.js';
-import { agreeOnFounders } from './new-cluster.js';
+import { agreeOnBootstrap } from './new-cluster.js';
 import { joinCluster, type JoinParts } from './join.js';
 import type { Logger } from '../lib/logger.js';
 import type { EngineName } from '../storage/engine/engine.js';
@@ -15,19 +15,22 @@ import {
 } from '../storage/data-dir/identity.js';
 import type { OpenMemberStoreOptions } from '../storage/open-member-store.js';
 
-export type Beginning = Pick<OpenMemberStoreOptions, 'identity' | 'bootstrap'>;
+export type InitialState = Pick<OpenMemberStoreOptions, 'identity' | 'bootstrap'>;
 
-/** For a disk that holds a member already nothing of it counts. */
-export async function beginningOf(
+/**
+ * Bootstraps or joins a cluster, waiting for peers as needed. The result is unused if the directory already holds a
+ * member.
+ */
+export async function bootstrapOrJoin(
   config: ServerConfig,
   engine: EngineName,
   identityFile: IdentityFile,
   parts: DiscoveryParts & JoinParts,
-): Promise<Beginning> {
+): Promise<InitialState> {
   const stored = await readIdentity(identityFile);
   checkRestored(stored);
-  const isThere = stored?.phase === 'ready';
-  if (isThere || config.discoverySrv === '') return begin(config, engine, identityFile, parts);
+  const exists = stored?.phase === 'ready';
+  if (exists || config.discoverySrv === '') return begin(config, engine, identityFile, parts);
   return withDiscovered(config, parts, (found, signal) => begin(found, engine, identityFile, { ...parts, signal }));
 }
 
@@ -36,19 +39,19 @@ async function begin(
   engine: EngineName,
   identityFile: IdentityFile,
   parts: JoinParts,
-): Promise<Beginning> {
+): Promise<InitialState> {
   const { certificates, logger, signal } = parts;
   const stored = await readIdentity(identityFile);
-  if (stored !== undefined && hasFounded(stored, config)) return founding(config, stored.founders);
+  if (stored !== undefined && hasBootstrapped(stored, config)) return initialStateOf(config, stored.founders);
   for (;;) {
     let callers: readonly string[] = [];
     if (config.initialClusterState === 'new') {
-      const agreed = await agreeOnFounders({ config, engine, identityFile, certificates, logger, signal });
-      if (agreed.kind === 'found') return founding(config, agreed.founders);
-      sayLost(config, logger);
+      const agreed = await agreeOnBootstrap({ config, engine, identityFile, certificates, logger, signal });
+      if (agreed.kind === 'bootstrapped') return initialStateOf(config, agreed.founders);
+      logLostData(config, logger);
       ({ callers } = agreed);
     }
-    // Its log and its configuration come from the leader.
+    // A joining member starts with an empty configuration; the leader sends it the log and the real one.
     const joined = await joinCluster(config, parts, callers);
     if (joined === undefined) continue;
     const { identity, members } = joined;
@@ -57,22 +60,25 @@ async function begin(
   }
 }
 
-/** One that has joined has an id of its own. Without its first state it knows nothing yet, and asks again. */
-function hasFounded({ phase, founders, memberId }: StoredIdentity, config: ServerConfig): boolean {
+/**
+ * Returns whether an earlier start got far enough that peers need not be contacted. A join that crashed before it
+ * stored its first state must start over.
+ */
+function hasBootstrapped({ phase, founders, memberId }: StoredIdentity, config: ServerConfig): boolean {
   if (phase === 'creating') return founders.size > 0 || memberId === config.memberId;
   return phase === 'ready';
 }
 
-function sayLost({ joinsByItself }: ServerConfig, logger: Logger): void {
-  const known = 'the cluster knows this member, whose disk is empty';
-  if (joinsByItself) logger.warn(`${known}: its data was lost. It joins as a new one`);
+function logLostData({ joinsByItself }: ServerConfig, logger: Logger): void {
+  const known = 'the cluster knows this member, but its data directory is empty';
+  if (joinsByItself) logger.warn(`${known}: its data was lost. Joining as a new member`);
   else
     logger.warn(
-      `${known}. If it was just added, it joins now. Else its data was lost: remove it with \`etcdctl member remove\`, if it is still listed, and add it again`,
+      `${known}. If it was just added, it joins now. Otherwise its data was lost: remove it with \`etcdctl member remove\`, if it is still listed, and add it again`,
     );
 }
 
-function founding(config: ServerConfig, founders: Founders): Beginning {
+function initialStateOf(config: ServerConfig, founders: Founders): InitialState {
   const { initialCluster } = config;
   const conf = { voters: initialCluster.map(({ id }) => id), learners: [] };
   const members = initialCluster.map(({ id, name, peerUrls }) => ({ id, name, peerUrls, clientUrls: [] }));

@@ -1,4 +1,4 @@
-/** What members say of their cluster, and hear from others, before they are members. */
+/** Serves and fetches cluster descriptions (cluster id and members) on the peer port, before the Raft node runs. */
 import type { Hello } from '@quorate/proto/quorate/internal/peer.js';
 import { systemClock } from '../lib/clock.js';
 import type { EndpointUrl } from '../lib/endpoint-url.js';
@@ -8,28 +8,28 @@ import { decodeDescription, type Description, encodeDescription } from '../stora
 import type { Certificates } from '../tls/certificates.js';
 
 /**
- * Describes the cluster to whoever asks there, while `work` goes on. `called`: a member wants to speak to this one. Rejects with
- * ListenError when an address is taken.
+ * Serves `describe()` on the peer port while `work` runs. `onPeerHello` is called when a peer tries to open a Raft
+ * stream. Rejects with ListenError if an address is in use.
  */
-export async function whileDescribing<T>(
+export async function withDescriptionServer<T>(
   endpoints: readonly EndpointUrl[],
   { certificates, logger }: { readonly certificates: Certificates | undefined; readonly logger: Logger },
   describe: () => Description,
   work: () => Promise<T>,
-  called?: (hello: Hello) => void,
+  onPeerHello?: (hello: Hello) => void,
 ): Promise<T> {
   const parts = { certificates, logger, clock: systemClock };
-  const door = new DescriptionDoor(() => encodeDescription(describe()), parts, called);
-  await door.listen(endpoints);
+  const server = new DescriptionDoor(() => encodeDescription(describe()), parts, onPeerHello);
+  await server.listen(endpoints);
   try {
     return await work();
   } finally {
-    door.close();
+    server.close();
   }
 }
 
-/** Of the first address that answers; a text says why there is no answer. */
-export async function descriptionAt(
+/** Returns the description from the first URL that responds, or the last error message if none does. */
+export async function fetchDescriptionFrom(
   peerUrls: readonly string[],
   certificates: Certificates | undefined,
 ): Promise<Description | string> {

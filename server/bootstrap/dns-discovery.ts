@@ -1,6 +1,7 @@
 /**
- * Finds the members of `initial-cluster` in DNS, by etcd's rules: the SRV records of a domain name one peer URL each, and this member is the
- * one whose address it advertises. A record that is missing is waited for, because whoever founds a cluster without it founds another one.
+ * Builds `initial-cluster` from DNS, as etcd does: each SRV record names one peer URL, and the record that matches the
+ * advertised peer URL is this member. Startup waits for a missing record, because a different member list would
+ * bootstrap a different cluster.
  */
 import { lookup } from 'node:dns/promises';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -9,27 +10,27 @@ import type { InitialMember, ServerConfig } from '../config/config.js';
 import { FatalError } from '../host/exit-codes.js';
 import { compareBigints } from '../lib/bytes.js';
 import { addressOf, type EndpointUrl, endpointUrl, type Scheme, schemeOf } from '../lib/endpoint-url.js';
-import { type Patience, PatientWait } from './startup-wait.js';
+import { type WaitOptions, StartupWait } from './startup-wait.js';
 
-const LOOK_EVERY_MS = 2_000;
-/** There is no such name, or no such record of it. */
-const NOTHING_THERE: readonly unknown[] = ['ENOTFOUND', 'ENODATA'];
+const POLL_INTERVAL_MS = 2_000;
+/** DNS error codes for a name that does not exist or has no SRV record. */
+const NOT_FOUND_CODES: readonly unknown[] = ['ENOTFOUND', 'ENODATA'];
 
 type Discovering = Pick<
   ServerConfig,
   'discoverySrv' | 'discoverySrvName' | 'initialAdvertisePeerUrls' | 'initialClusterState'
 >;
 
-/** The SRV records of a name. */
+/** Resolves the SRV records of a name, like `resolveSrv` of `node:dns/promises`. */
 export type ResolveSrv = (name: string) => Promise<readonly { readonly name: string; readonly port: number }[]>;
 
-export interface DiscoveryParts extends Patience {
+export interface DiscoveryParts extends WaitOptions {
   readonly resolveSrv: ResolveSrv;
 }
 
 /**
- * Calls `begin` with the members that DNS names, and again when it names others while that still waits: members that have looked at
- * different moments would wait for each other for ever.
+ * Calls `begin` with the members found in DNS, and restarts it if the records change while it waits. Otherwise members
+ * that saw different records would wait for each other forever.
  */
 export async function withDiscovered<T>(
   config: ServerConfig,
@@ -49,8 +50,8 @@ export async function withDiscovered<T>(
     try {
       return await begin(withMembers(config, urls), stopping);
     } catch (error) {
-      const isAsked = signal?.aborted === true || !changed.signal.aborted;
-      if (isAsked || !(error instanceof FatalError && error.reason === 'stopped')) throw error;
+      const isStopRequested = signal?.aborted === true || !changed.signal.aborted;
+      if (isStopRequested || !(error instanceof FatalError && error.reason === 'stopped')) throw error;
     } finally {
       over.abort();
     }
@@ -58,21 +59,21 @@ export async function withDiscovered<T>(
 }
 
 interface Discovered {
-  /** Ascending. */
+  /** The peer URLs of all records, sorted. */
   readonly all: readonly EndpointUrl[];
-  /** Undefined: a member that joins need not be there. */
+  /** This member's record. A member that joins an existing cluster need not have one. */
   readonly own: EndpointUrl | undefined;
 }
 
-/** Why the members are not known yet. */
+/** The reasons why DNS has not yet returned a usable member list. */
 interface Missing {
   readonly reasons: readonly string[];
 }
 
 async function discover(config: Discovering, { resolveSrv, logger, signal }: DiscoveryParts): Promise<Discovered> {
-  const wait = new PatientWait(LOOK_EVERY_MS, signal);
+  const wait = new StartupWait(POLL_INTERVAL_MS, signal);
   for (;;) {
-    const found = await wait.orStopped(lookOnce(config, resolveSrv));
+    const found = await wait.orStopped(resolveMembers(config, resolveSrv));
     if ('all' in found) return found;
     const { reasons } = found;
     await wait.pause(() => logger.warn('waiting for the members in DNS', { domain: config.discoverySrv, reasons }));
@@ -87,13 +88,13 @@ async function untilChanged(
 ): Promise<void> {
   const textOf = ({ all }: Discovered): string => all.map(({ url }) => url).join();
   for (;;) {
-    await delay(LOOK_EVERY_MS, undefined, { signal, ref: false });
-    const found = await lookOnce(config, resolveSrv);
+    await delay(POLL_INTERVAL_MS, undefined, { signal, ref: false });
+    const found = await resolveMembers(config, resolveSrv);
     if ('all' in found && textOf(found) !== textOf(before)) return;
   }
 }
 
-async function lookOnce(config: Discovering, resolveSrv: ResolveSrv): Promise<Discovered | Missing> {
+async function resolveMembers(config: Discovering, resolveSrv: ResolveSrv): Promise<Discovered | Missing> {
   const service = (kind: string): string =>
     `_${[kind, config.discoverySrvName].filter((part) => part !== '').join('-')}._tcp.${config.discoverySrv}`;
   const [plain, secure] = [service('etcd-server'), service('etcd-server-ssl')];
@@ -103,7 +104,7 @@ async function lookOnce(config: Discovering, resolveSrv: ResolveSrv): Promise<Di
       const found = await resolveSrv(name);
       return found.map(({ name: host, port }) => endpointUrl(host.toLowerCase().replace(/\.$/, ''), port, scheme));
     } catch (error) {
-      const isNothing = error instanceof Error && 'code' in error && NOTHING_THERE.includes(error.code);
+      const isNothing = error instanceof Error && 'code' in error && NOT_FOUND_CODES.includes(error.code);
       if (!isNothing) reasons.push(`${name}: ${String(error)}`);
       return [];
     }
@@ -145,7 +146,7 @@ async function withOwn(
   return { reasons: [...reasons, `${name} does not name this member, at ${urls}`] };
 }
 
-/** Until a member tells its name, it is called by its address: everywhere the same. */
+/** Returns `config` with the discovered members. Each is named by its address until it publishes its own name. */
 function withMembers(config: ServerConfig, { all, own }: Discovered): ServerConfig {
   const member = ({ url, host, port }: EndpointUrl): InitialMember => ({
     id: memberIdOf([url], config.initialClusterToken),

@@ -1,6 +1,6 @@
 /**
- * Detects etcd's files in the data directory. A member that ignored them would bootstrap an empty cluster, without authentication, at
- * the address where clients expect their data. Nothing here changes the directory.
+ * Detects etcd's files in the data directory, without changing it. A member that ignored them would bootstrap an empty
+ * cluster, without authentication, at the address where clients expect their data.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -10,9 +10,9 @@ import type { Logger } from '../lib/logger.js';
 import { IDENTITY_FILE } from '../storage/data-dir/data-directory.js';
 import { codeOf } from '../storage/files.js';
 
-/** Relative to etcd's `--data-dir`, and to its `member` folder. */
+/** Paths of etcd's database file, relative to etcd's `--data-dir` or to its `member` folder. */
 const DATABASES = ['member/snap/db', 'snap/db'];
-/** Where WAL segments and Raft snapshots can be. The directory itself may be etcd's `--wal-dir`. */
+/** Folders that can hold etcd's WAL segments and Raft snapshots. The directory itself may be etcd's `--wal-dir`. */
 const RAFT_FOLDERS = ['member/wal', 'member/snap', 'wal', 'snap', '.'];
 const RAFT_FILE = /^[0-9a-f]{16}-[0-9a-f]{16}\.(wal|snap)$/;
 
@@ -22,8 +22,9 @@ interface EtcdData {
 }
 
 /**
- * Throws FatalError if the data directory holds etcd's data and no member. If it holds both, the member starts with a warning: the data
- * was restored in place, or an earlier release bootstrapped a cluster there, which may have acknowledged writes.
+ * Throws FatalError if the data directory holds etcd's data and no member. If it holds both, only a warning is logged:
+ * the data was restored in place, or an earlier release bootstrapped a cluster there, which may have acknowledged
+ * writes.
  */
 export function checkEtcdData({ dataDir, name }: Pick<ServerConfig, 'dataDir' | 'name'>, logger: Logger): void {
   const refusal = etcdDataRefusal(dataDir, ['--data-dir', resolve(dataDir), '--name', name]);
@@ -35,7 +36,10 @@ elsewhere. If keys or users of etcd are missing, run \`quorate restore\` with an
   logger.warn(message, { etcdData: found.path });
 }
 
-/** Returns why a member must not start in `dataDir`, with the commands that migrate the data. `startFlags` are repeated in those commands. */
+/**
+ * Returns an error message with the migration commands if `dataDir` holds only etcd's data. The commands repeat
+ * `startFlags`.
+ */
 export function etcdDataRefusal(dataDir: string, startFlags: readonly string[]): string | undefined {
   const found = existsSync(join(dataDir, IDENTITY_FILE)) ? undefined : findEtcdData(dataDir);
   if (found === undefined) return undefined;

@@ -1,6 +1,6 @@
 /**
- * Makes a member the only one of its cluster: the way on when the majority is gone for good. A person must ask for it, because what
- * only the others had is lost with them.
+ * Implements `--force-new-cluster`: makes this member the only member of its cluster, to recover from permanent quorum
+ * loss. It is never automatic, because writes that only the other members had are lost.
  */
 import { compareBigints } from '../lib/bytes.js';
 import type { Logger } from '../lib/logger.js';
@@ -13,56 +13,57 @@ import type { ChangeMemberCommand, Command } from '../state/model/command.js';
 import { type IdentityFile, type StoredIdentity, writeIdentity } from '../storage/data-dir/identity.js';
 import type { LoadedMember, MemberStore } from '../storage/member-store.js';
 
-type Options = Omit<SurvivorParts, 'isWanted'>;
+type Options = Omit<ForceNewClusterParts, 'isWanted'>;
 
-export interface SurvivorParts {
+export interface ForceNewClusterParts {
   readonly store: Pick<MemberStore, 'save'>;
   readonly identityFile: IdentityFile;
-  /** What stands in the file. */
+  /** The current content of the identity file. */
   readonly identity: StoredIdentity;
   readonly loaded: LoadedMember;
-  /** Ids of the members that the state knows. */
+  /** The ids of the members in the applied state. */
   readonly members: readonly bigint[];
   readonly isWanted: boolean;
-  /** The name of another member that runs. */
-  readonly company: () => Promise<string | undefined>;
+  /** Resolves with the name of a running peer, or undefined if none responds. */
+  readonly findLivePeer: () => Promise<string | undefined>;
   readonly logger: Logger;
 }
 
-const HOW = 'To go on with this member alone, stop all others, start it once without the option, and then with it';
+const HOW =
+  'To continue with this member alone, stop all other members, start it once without the flag, and then with it';
 
 /**
- * The option is for one start. Left in place it does nothing at the next one, whatever came of it: by then the cluster may have grown again,
- * or this member may be the first of them to start.
+ * Applies `--force-new-cluster` once and records that in the identity file. If the flag is left in place, later starts
+ * ignore it, because the cluster may have grown again and this member may merely be the first to start.
  */
-export async function survivorOf({ isWanted, ...parts }: SurvivorParts): Promise<LoadedMember> {
+export async function forceNewCluster({ isWanted, ...parts }: ForceNewClusterParts): Promise<LoadedMember> {
   const { identityFile, identity, logger, loaded } = parts;
   if (identity.isAlone === isWanted) {
-    if (isWanted) logger.warn('force-new-cluster is ignored: it was there at an earlier start. Take it away');
+    if (isWanted) logger.warn('force-new-cluster is ignored: it was already set at an earlier start. Remove the flag');
     return loaded;
   }
   const obstacle = isWanted ? await obstacleTo(parts) : undefined;
   if (obstacle !== undefined) logger.error(`force-new-cluster is ignored: ${obstacle}`);
-  const next = isWanted && obstacle === undefined ? await alone(parts) : loaded;
+  const next = isWanted && obstacle === undefined ? await removeOtherMembers(parts) : loaded;
   await writeIdentity(identityFile, { ...identity, isAlone: isWanted });
   return next;
 }
 
-async function obstacleTo({ loaded, company }: Options): Promise<string | undefined> {
-  if (isEmpty(loaded)) return 'this member has no data to go on with';
-  const other = await company();
-  return other === undefined ? undefined : `${other} runs, and may have what this member lacks. ${HOW}`;
+async function obstacleTo({ loaded, findLivePeer }: Options): Promise<string | undefined> {
+  if (isEmpty(loaded)) return 'this member has no data';
+  const other = await findLivePeer();
+  return other === undefined ? undefined : `${other} is running and may have writes that this member lacks. ${HOW}`;
 }
 
-/** It founds a cluster or joins one at this start. Alone it would be a second cluster, without data. */
+/** Returns whether the member has no data yet. Forcing it would create a second, empty cluster. */
 function isEmpty({ applied, entries, logStart, hardState }: LoadedMember): boolean {
   return hardState.term === 0 && entries.length === 0 && applied.index === logStart.index;
 }
 
-async function alone({ store, loaded, members, logger }: Options): Promise<LoadedMember> {
+async function removeOtherMembers({ store, loaded, members, logger }: Options): Promise<LoadedMember> {
   const { memberId, boot, entries, logStart } = loaded;
   const term = loaded.hardState.term + 1;
-  // The log may add members that the state on the disk has not heard of yet.
+  // Log entries that are not applied yet may add further members, which must be removed too.
   const logged = entries.flatMap((one) => (one.kind === 'conf' ? membersOf(one.conf) : []));
   const others = [...new Set([...members, ...logged])].filter((id) => id !== memberId).sort(compareBigints);
   const removals = others.map(
@@ -80,6 +81,6 @@ async function alone({ store, loaded, members, logger }: Options): Promise<Loade
   };
   const hardState = { ...loaded.hardState, term, vote: memberId };
   await store.save({ hardState, entries: [entry] }, { sync: true });
-  logger.warn('this member is the only one of its cluster from now on', { removed: others });
+  logger.warn('this member is now the only member of its cluster', { removed: others });
   return { ...loaded, hardState, entries: [...entries, entry] };
 }

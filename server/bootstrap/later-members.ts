@@ -1,20 +1,20 @@
 /**
- * The founding members may all have lost their data, while those that joined them later have not. Such a member answers only once it has
- * loaded its state, so one that is there is waited for.
+ * Checks members that joined after the bootstrap: they may still have data when all initial members have lost theirs.
+ * Such a member responds only after loading its state, so startup waits for each one whose host name exists.
  */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
-import { descriptionAt } from './cluster-info.js';
+import { fetchDescriptionFrom } from './cluster-info.js';
 import type { EndpointUrl } from '../lib/endpoint-url.js';
 import type { Description } from '../storage/codec/description.js';
 import type { Certificates } from '../tls/certificates.js';
 
-/** A pod may never start, and a name may lead to somebody else. */
+/** Longest wait for a host that resolves but does not respond: its pod may never start, or it may be unrelated. */
 const SILENT_MAX_MS = 60_000;
 
-export interface LaterAnswers {
-  readonly heard: readonly Description[];
-  /** Why those that are there do not answer yet. */
+export interface LaterResponses {
+  readonly descriptions: readonly Description[];
+  /** One error message for each host that exists but has not responded yet. */
   readonly reasons: readonly string[];
 }
 
@@ -28,23 +28,23 @@ export class LaterMembers {
     this.#certificates = certificates;
   }
 
-  async ask(): Promise<LaterAnswers> {
-    const heard: Description[] = [];
+  async poll(): Promise<LaterResponses> {
+    const descriptions: Description[] = [];
     const reasons: string[] = [];
-    const ask = async ({ url, host }: EndpointUrl): Promise<void> => {
-      const answer = await descriptionAt([url], this.#certificates);
-      if (typeof answer === 'object') heard.push(answer);
-      else if (await isThere(host)) reasons.push(`${url}: ${answer}`);
+    const poll = async ({ url, host }: EndpointUrl): Promise<void> => {
+      const answer = await fetchDescriptionFrom([url], this.#certificates);
+      if (typeof answer === 'object') descriptions.push(answer);
+      else if (await hostExists(host)) reasons.push(`${url}: ${answer}`);
     };
-    await Promise.all(this.#urls.map(ask));
-    if (reasons.length === 0) return { heard, reasons };
+    await Promise.all(this.#urls.map(poll));
+    if (reasons.length === 0) return { descriptions, reasons };
     this.#silentSince ??= performance.now();
-    return { heard, reasons: performance.now() - this.#silentSince < SILENT_MAX_MS ? reasons : [] };
+    return { descriptions, reasons: performance.now() - this.#silentSince < SILENT_MAX_MS ? reasons : [] };
   }
 }
 
-/** A pod has its name as long as it exists. An address says nothing. */
-async function isThere(host: string): Promise<boolean> {
+/** Returns whether a host name exists in DNS, as a pod's name does while the pod exists. False for an IP address. */
+async function hostExists(host: string): Promise<boolean> {
   if (isIP(host) !== 0) return false;
   return lookup(host).then(
     () => true,

@@ -1,32 +1,32 @@
 /**
- * A member that founded its cluster alone knows nobody whom it could ask whether its disk was lost. The members that joined it call it all
- * the time: on an empty disk it listens for them first.
+ * A cluster's only initial member has no configured peer that could reveal that its data was lost. Members that joined
+ * later keep dialing it, so with an empty data directory it listens for them before it bootstraps.
  */
 import type { ServerConfig } from '../config/config.js';
-import { whileDescribing } from './cluster-info.js';
+import { withDescriptionServer } from './cluster-info.js';
 import type { Certificates } from '../tls/certificates.js';
-import { type Patience, PatientWait } from './startup-wait.js';
+import { type WaitOptions, StartupWait } from './startup-wait.js';
 
-export interface CallersParts extends Patience {
+export interface ListenParts extends WaitOptions {
   readonly config: Pick<ServerConfig, 'clusterId' | 'memberId' | 'listenPeerUrls'>;
   readonly certificates: Certificates | undefined;
 }
 
-/** Members dial one that does not answer every 150 ms, and a busy one may be late. */
+/** How long to listen. Peers redial an unreachable member every 150 ms, and a busy peer may be late. */
 const LISTEN_MS = 800;
 
-/** The peer URLs of the members that take this one for a member of their cluster. Undefined: nobody has called. */
-export async function callersOf(parts: CallersParts): Promise<readonly string[] | undefined> {
+/** Returns the peer URLs of members that dialed this member as part of their cluster, or undefined if none did. */
+export async function listenForPeers(parts: ListenParts): Promise<readonly string[] | undefined> {
   const { clusterId, memberId, listenPeerUrls } = parts.config;
-  // Nobody can know a port that is chosen only now.
+  // No peer can know a port that the operating system has yet to assign.
   if (listenPeerUrls.every(({ port }) => port === 0)) return undefined;
   const callers: string[] = [];
   let isCalled = false;
-  await whileDescribing(
+  await withDescriptionServer(
     listenPeerUrls,
     parts,
     () => ({ clusterId, members: [], founders: new Map() }),
-    () => new PatientWait(LISTEN_MS, parts.signal).pause(),
+    () => new StartupWait(LISTEN_MS, parts.signal).pause(),
     (hello) => {
       if (hello.clusterId !== clusterId && hello.to !== memberId) return;
       isCalled = true;

@@ -1,12 +1,13 @@
 /**
- * Whether a member with an empty disk may found a cluster. Only what the others say counts, never their silence: one of them may have
- * data, and then this disk was lost, and its member must not vote under its old id with what it has forgotten.
+ * Decides whether a member with an empty data directory may bootstrap a cluster. Every initial member must respond,
+ * because a silent one may have data. In that case this member lost its disk, and must not vote under its old id after
+ * forgetting its log and its vote.
  */
 import { randomBytes } from 'node:crypto';
-import { callersOf } from './listen-for-peers.js';
+import { listenForPeers } from './listen-for-peers.js';
 import type { InitialMember, ServerConfig } from '../config/config.js';
-import { descriptionAt, whileDescribing } from './cluster-info.js';
-import { type LaterAnswers, LaterMembers } from './later-members.js';
+import { fetchDescriptionFrom, withDescriptionServer } from './cluster-info.js';
+import { type LaterResponses, LaterMembers } from './later-members.js';
 import { systemClock } from '../lib/clock.js';
 import type { MemberRecord } from '../state/model/result.js';
 import type { Description } from '../storage/codec/description.js';
@@ -14,33 +15,35 @@ import type { EngineName } from '../storage/engine/engine.js';
 import { areSameFounders, datedDisk, type Founders, isDated } from '../storage/data-dir/bootstrap-disks.js';
 import { type IdentityFile, type MemberIdentity, readIdentity, writeIdentity } from '../storage/data-dir/identity.js';
 import type { Certificates } from '../tls/certificates.js';
-import { type Patience, PatientWait, podAdvice } from './startup-wait.js';
+import { type WaitOptions, StartupWait, podAdvice } from './startup-wait.js';
 
 /**
- * `found`: a member that has founded the cluster knows this disk. `ready`: nobody has founded it, and all are about to. `lost`: the cluster
- * is there, and knows this member with another disk; or another one is there, restored from a backup for example, and knows this member.
+ * The outcome of one round of polling the initial members.
+ * - `bootstrapped`: a peer has already bootstrapped the cluster, together with this member's current disk.
+ * - `ready`: no member has bootstrapped it, and all are about to.
+ * - `lost`: a running cluster (possibly a restored one) knows this member, but not with this disk.
  */
 export type Verdict =
-  | { readonly kind: 'found' | 'ready'; readonly founders: Founders }
+  | { readonly kind: 'bootstrapped' | 'ready'; readonly founders: Founders }
   | { readonly kind: 'lost' }
   | { readonly kind: 'wait'; readonly reasons: readonly string[] };
 
 export interface Question extends MemberIdentity {
   readonly name: string;
-  /** Of this member. */
+  /** The peer URLs that this member advertises. */
   readonly peerUrls: readonly string[];
   readonly disk: string;
   readonly others: readonly InitialMember[];
 }
 
-/** What a founding member of that name has answered; a text says why there is no answer. */
+/** The response of each initial member by name, or an error message if it did not respond. */
 export type Answers = ReadonlyMap<string, Description | string>;
 
 const RETRY_MS = 100;
 const OTHER_CLUSTER = 'belongs to another cluster';
-const NOT_ASKED: LaterAnswers = { heard: [], reasons: [] };
+const NOT_POLLED: LaterResponses = { descriptions: [], reasons: [] };
 
-/** Pure: the answers of one moment come in. */
+/** Evaluates one round of responses. A pure function, so the simulator can run it. */
 export function verdictOf(question: Question, answers: Answers): Verdict {
   const { clusterId, memberId, disk, others } = question;
   const founders = new Map([[memberId, disk]]);
@@ -55,28 +58,31 @@ export function verdictOf(question: Question, answers: Answers): Verdict {
     const theirs = answer.founders.get(other.id);
     if (answer.members.length > 0) {
       if (answer.clusterId === clusterId && answer.founders.get(memberId) === disk) founded = answer.founders;
-      // One that does not know the disk counts more than one that does.
+      // One peer that does not know this disk overrides any peer that does.
       else if (knows(answer, question)) return { kind: 'lost' };
       else reasons.push(`${other.name}: ${OTHER_CLUSTER}`);
     } else if (answer.clusterId !== clusterId || theirs === undefined) {
-      reasons.push(`${other.name}: is about to found another cluster, with other members or another token`);
+      reasons.push(`${other.name}: is about to bootstrap another cluster, with other members or another token`);
     } else {
       founders.set(other.id, theirs);
     }
   }
-  if (founded !== undefined) return { kind: 'found', founders: founded };
+  if (founded !== undefined) return { kind: 'bootstrapped', founders: founded };
   return reasons.length > 0 ? { kind: 'wait', reasons } : { kind: 'ready', founders };
 }
 
-/** A cluster with other ids may be ours as well. It knows a member that was let in and has not started by its address alone. */
+/**
+ * Returns whether the described cluster lists this member by id, name or peer URL. A restored cluster has new ids, and
+ * an unstarted member has only a URL.
+ */
 function knows(answer: Description, { clusterId, memberId, name, peerUrls }: Question): boolean {
   const isThis = (member: MemberRecord): boolean =>
     member.name === name || member.id === memberId || member.peerUrls.some((url) => peerUrls.includes(url));
   return answer.clusterId === clusterId || answer.members.some(isThis);
 }
 
-/** What one start of a founding member concludes from round after round of answers. */
-export class FoundingRounds {
+/** Tracks the rounds of polling during one start of an initial member. */
+export class BootstrapRounds {
   readonly #question: Question;
   readonly #own: Founders;
   #founders: Founders;
@@ -87,32 +93,33 @@ export class FoundingRounds {
     this.#founders = this.#own;
   }
 
-  /** With whom this member would found the cluster, as the last round has told. The others must hear it. */
+  /** The member disks that this member would bootstrap with, as of the last round. It is served to the peers. */
   get founders(): Founders {
     return this.#founders;
   }
 
   /**
-   * Ready after the same answers twice. Between the two rounds all were there at once, with these disks, and nobody had founded the
-   * cluster: the answers of one round may be from before and after that.
+   * Evaluates a round, and returns `ready` only after two equal rounds. One round may mix responses from before and
+   * after a bootstrap; two equal rounds prove that all these disks were empty at one moment.
    */
-  hear(answers: Answers): Verdict {
+  evaluate(answers: Answers): Verdict {
     const verdict = verdictOf(this.#question, answers);
     const before = this.#founders;
     this.#founders = verdict.kind === 'ready' ? verdict.founders : this.#own;
     if (verdict.kind !== 'ready') return verdict;
     if (!areSameFounders(before, verdict.founders)) return { kind: 'wait', reasons: [] };
-    const apart = this.#apartFrom(verdict.founders, answers);
+    const apart = this.#disagreeingPeers(verdict.founders, answers);
     return apart.length === 0
       ? verdict
-      : { kind: 'wait', reasons: apart.map((name) => `${name}: has not heard of all`) };
+      : { kind: 'wait', reasons: apart.map((name) => `${name}: has not reached all initial members`) };
   }
 
   /**
-   * Who has not said the same of all. What the cluster begins with follows from dated disks, so their members must agree. Nobody who has
-   * agreed founds it with others: for that it would have to hear the same from this one.
+   * Returns the peers with timestamped disk ids that report a different set of disks. The first revision is derived
+   * from those timestamps, so these peers must agree. None can then bootstrap with another set, which would need this
+   * member's agreement.
    */
-  #apartFrom(founders: Founders, answers: Answers): readonly string[] {
+  #disagreeingPeers(founders: Founders, answers: Answers): readonly string[] {
     const apart = this.#question.others.filter(({ id, name }) => {
       const answer = answers.get(name);
       const isAgreed = typeof answer === 'object' && areSameFounders(answer.founders, founders);
@@ -122,77 +129,82 @@ export class FoundingRounds {
   }
 }
 
-export interface FoundingParts extends Patience {
+export interface BootstrapParts extends WaitOptions {
   readonly config: ServerConfig;
   readonly engine: EngineName;
   readonly identityFile: IdentityFile;
   readonly certificates: Certificates | undefined;
 }
 
-/** `lost`: the cluster is there without this disk. `callers`: peer URLs of members that have called, where no option names them. */
+/** `lost`: the cluster exists without this disk. `callers` then lists peers that dialed in but that no flag names. */
 export type Agreement =
-  | { readonly kind: 'found'; readonly founders: Founders }
+  | { readonly kind: 'bootstrapped'; readonly founders: Founders }
   | { readonly kind: 'lost'; readonly callers: readonly string[] };
 
 const LOST: Agreement = { kind: 'lost', callers: [] };
 
-/** Waits for as long as a founding member does not answer. */
-export async function agreeOnFounders(parts: FoundingParts): Promise<Agreement> {
+/** Polls the other initial members until all agree to bootstrap or one reports an existing cluster. Never times out. */
+export async function agreeOnBootstrap(parts: BootstrapParts): Promise<Agreement> {
   const { config, engine, identityFile, certificates, logger, signal } = parts;
   const { clusterId, memberId, name, initialCluster, initialAdvertisePeerUrls, joinsByItself } = config;
   const others = initialCluster.filter(({ id }) => id !== memberId);
   const stored = await readIdentity(identityFile);
-  // The decision of an earlier start, which ended before it could act on it.
+  // An earlier start reached agreement but stopped before it created the store.
   if (stored !== undefined && initialCluster.every(({ id }) => stored.founders.has(id)))
-    return { kind: 'found', founders: stored.founders };
+    return { kind: 'bootstrapped', founders: stored.founders };
   if (others.length === 0) {
-    const callers = await callersOf(parts);
+    const callers = await listenForPeers(parts);
     if (callers !== undefined) return { kind: 'lost', callers };
-    if (!joinsByItself) return { kind: 'found', founders: new Map() };
+    if (!joinsByItself) return { kind: 'bootstrapped', founders: new Map() };
   }
-  const disk = stored?.founders.get(memberId) ?? nameDisk(joinsByItself);
+  const disk = stored?.founders.get(memberId) ?? newDiskId(joinsByItself);
   const note = (founders: Founders): Promise<void> =>
     writeIdentity(identityFile, { clusterId, memberId, engine, phase: 'founding', founders, isAlone: false });
-  // Others may rely on it as soon as they have heard of it.
+  // Persist the disk id before serving it, because peers may bootstrap with it as soon as they see it.
   await note(new Map([[memberId, disk]]));
   const peerUrls = initialAdvertisePeerUrls.map(({ url }) => url);
   const question: Question = { clusterId, memberId, name, peerUrls, disk, others };
-  const rounds = new FoundingRounds(question);
+  const rounds = new BootstrapRounds(question);
   const later = new LaterMembers(config.laterPeerUrls, certificates);
   const describe = (): Description => ({ clusterId, members: [], founders: rounds.founders });
-  return whileDescribing(config.listenPeerUrls, parts, describe, async () => {
-    const wait = new PatientWait(RETRY_MS, signal);
+  return withDescriptionServer(config.listenPeerUrls, parts, describe, async () => {
+    const wait = new StartupWait(RETRY_MS, signal);
     for (;;) {
-      const verdict = rounds.hear(await answersOf(others, certificates));
+      const verdict = rounds.evaluate(await pollPeers(others, certificates));
       if (verdict.kind === 'lost') return LOST;
-      const { heard, reasons } = verdict.kind === 'ready' ? await later.ask() : NOT_ASKED;
-      if (heard.some((answer) => answer.members.length > 0 && knows(answer, question))) return LOST;
+      const { descriptions, reasons } = verdict.kind === 'ready' ? await later.poll() : NOT_POLLED;
+      if (descriptions.some((answer) => answer.members.length > 0 && knows(answer, question))) return LOST;
       if (verdict.kind !== 'wait' && reasons.length === 0) {
         await note(verdict.founders);
-        return { kind: 'found', founders: verdict.founders };
+        return { kind: 'bootstrapped', founders: verdict.founders };
       }
       const missing = verdict.kind === 'wait' ? verdict.reasons : reasons;
       const facts = { reasons: missing, ...joinAdvice(missing), ...podAdvice(joinsByItself, missing) };
-      const say = (): void => logger.info('waiting for the other founding members', facts);
-      await wait.pause(missing.length > 0 ? say : undefined);
+      const log = (): void => logger.info('waiting for the other initial members', facts);
+      await wait.pause(missing.length > 0 ? log : undefined);
     }
   });
 }
 
-/** Whoever wants it to join may have forgotten the option that says so, and to add it. */
+/** Returns a log hint for an operator who meant this member to join the other cluster but has not added it. */
 function joinAdvice(reasons: readonly string[]): { readonly advice?: string } {
   return reasons.some((reason) => reason.endsWith(OTHER_CLUSTER))
     ? { advice: 'if this member is to join that cluster, add it: `etcdctl member add`' }
     : {};
 }
 
-/** Members that come back by themselves after all disks were lost found a cluster anew without anybody knowing. */
-function nameDisk(comesBackByItself: boolean): string {
+/**
+ * Returns a random disk id. Members that rejoin automatically can bootstrap again unnoticed after losing all disks, so
+ * their id includes the time, which keeps revisions and fencing tokens rising.
+ */
+function newDiskId(comesBackByItself: boolean): string {
   const name = randomBytes(8).toString('hex');
   return comesBackByItself ? datedDisk(name, systemClock.wallTime()) : name;
 }
 
-async function answersOf(others: readonly InitialMember[], certificates: Certificates | undefined): Promise<Answers> {
-  const asked = others.map(async ({ name, peerUrls }) => [name, await descriptionAt(peerUrls, certificates)] as const);
+async function pollPeers(others: readonly InitialMember[], certificates: Certificates | undefined): Promise<Answers> {
+  const asked = others.map(
+    async ({ name, peerUrls }) => [name, await fetchDescriptionFrom(peerUrls, certificates)] as const,
+  );
   return new Map(await Promise.all(asked));
 }

@@ -1,6 +1,6 @@
 /**
- * A member whose data is damaged can still join its cluster as a new one, with all data from the leader. The others decide: they replace it
- * only while a majority runs without it. Before that, nothing on the disk is changed.
+ * Lets a member with corrupt data rejoin its cluster as a new member, which gets all data from the leader. The data
+ * directory is changed only after the cluster has committed the replacement, which needs a quorum without this member.
  */
 import type { ServerConfig } from '../config/config.js';
 import type { Logger } from '../lib/logger.js';
@@ -14,11 +14,14 @@ type ReplacementConfig = Pick<
   'name' | 'dataDir' | 'memberId' | 'initialCluster' | 'initialAdvertisePeerUrls' | 'joinsByItself' | 'laterPeerUrls'
 >;
 
-/** Of these a disk can be the cause. Others come from options that do not fit. */
+/** The errors that a failing disk can cause. The other codes result from wrong flags. */
 const LOSSES: readonly DataDirectoryErrorCode[] = ['ENGINE_EMPTIED', 'IDENTITY_MISSING', 'IDENTITY_UNREADABLE'];
 
-/** `error`: what the start has found. Resolves with whether the next start begins on an empty disk, as a member that was let in. */
-export async function isReplaced(
+/**
+ * If the startup `error` means corrupt or lost data, requests a replacement and moves the data aside. Resolves with
+ * true if the start should be repeated on the now empty directory.
+ */
+export async function replaceIfCorrupt(
   error: unknown,
   config: ReplacementConfig,
   { certificates, logger }: { readonly certificates: Certificates | undefined; readonly logger: Logger },
@@ -27,7 +30,7 @@ export async function isReplaced(
   if (!isLost || !config.joinsByItself || config.dataDir === ':memory:') return false;
   if (!(await canSetDataAside(config.dataDir))) {
     logger.warn(
-      'the data is damaged, and cannot be set aside, because the data directory is the root of a volume: empty it',
+      'the data is corrupt and cannot be moved aside, because the data directory is the root of a volume: empty it',
     );
     return false;
   }
@@ -39,12 +42,12 @@ export async function isReplaced(
     try {
       await askAdmission({ url, certificates }, { name, peerUrls });
       const formerData = await setDataAside(config.dataDir);
-      logger.error('the data is damaged: this member joins its cluster as a new one', { error, formerData });
+      logger.error('the data is corrupt: rejoining the cluster as a new member', { error, formerData });
       return true;
     } catch (failure: unknown) {
       reasons.push(`${url}: ${failure instanceof Error ? failure.message : String(failure)}`);
     }
   }
-  logger.warn('the data is damaged, and no other member can replace this one now', { reasons });
+  logger.warn('the data is corrupt, and the cluster cannot replace this member now', { reasons });
   return false;
 }

@@ -1,6 +1,6 @@
 /**
- * A member whose state was refuted gets the leader's, before it takes part again. Until then it neither serves nor leads nor votes.
- * Its log and its vote stay: the cluster counts on them.
+ * Replaces a diverged state with a snapshot from the leader at startup. Until then the member does not serve, lead or
+ * vote. It keeps its log and its vote, because Raft's safety depends on them.
  */
 import type { InitialMember } from '../config/config.js';
 import { FatalError } from '../host/exit-codes.js';
@@ -12,25 +12,25 @@ import type { MemberInfo } from '../state/model/result.js';
 import type { LoadedMember, MemberStore } from '../storage/member-store.js';
 import { SnapshotError } from '../storage/storage-errors.js';
 import type { Certificates } from '../tls/certificates.js';
-import { type Patience, PatientWait } from './startup-wait.js';
+import { type WaitOptions, StartupWait } from './startup-wait.js';
 
-export interface FreshStateParts extends Patience {
+export interface ResyncParts extends WaitOptions {
   readonly store: Pick<MemberStore, 'receiveSnapshot' | 'replaceState'>;
   readonly loaded: LoadedMember;
-  /** As its own state knows them. */
+  /** The members according to the diverged local state. */
   readonly members: readonly MemberInfo[];
   readonly initialCluster: readonly InitialMember[];
   readonly certificates: Certificates | undefined;
 }
 
 const RETRY_MS = 500;
-const ADVICE = `other members had another state than this one: waiting for the leader's. If no majority is left to elect one, \
-choose one whose data you trust, and start it with --force-new-cluster`;
+const ADVICE = `this member's state has diverged: waiting for a snapshot from the leader. If no quorum is left to elect a leader, \
+choose a member whose data you trust and start it with --force-new-cluster`;
 
-/** Never gives up: the others may be away. */
-export async function freshState(parts: FreshStateParts): Promise<LoadedMember> {
+/** Requests a snapshot from each peer until the leader sends one. Never times out, because the peers may be down. */
+export async function resyncState(parts: ResyncParts): Promise<LoadedMember> {
   const { loaded, members, initialCluster, logger, signal } = parts;
-  const wait = new PatientWait(RETRY_MS, signal);
+  const wait = new StartupWait(RETRY_MS, signal);
   for (;;) {
     const reasons: string[] = [];
     for (const member of members) {
@@ -54,7 +54,7 @@ export async function freshState(parts: FreshStateParts): Promise<LoadedMember> 
   }
 }
 
-async function stateFrom({ id }: MemberInfo, url: string, parts: FreshStateParts): Promise<LoadedMember> {
+async function stateFrom({ id }: MemberInfo, url: string, parts: ResyncParts): Promise<LoadedMember> {
   const { store, loaded, certificates } = parts;
   const writer = await store.receiveSnapshot();
   try {
@@ -68,7 +68,7 @@ async function stateFrom({ id }: MemberInfo, url: string, parts: FreshStateParts
   }
 }
 
-/** Throws what no other member and no later try can help with. */
+/** Returns the message of a retryable error. Rethrows errors that neither another peer nor a retry can fix. */
 function reasonOf(error: unknown): string {
   if (error instanceof SnapshotError) return error.message;
   const isOfPeer = error instanceof Error && 'details' in error;
@@ -76,7 +76,7 @@ function reasonOf(error: unknown): string {
   if (error.message.includes(REMOVED)) {
     throw new FatalError(
       'removed',
-      'this member was removed from its cluster: its data directory is of no use any more',
+      'this member was removed from its cluster: its data directory cannot be used again',
     );
   }
   return error.message;

@@ -1,57 +1,57 @@
-/** A pause between two looks at what may take for ever, like other members: a member that is asked to stop waits no longer. */
+/** Retry pauses for startup steps that can wait indefinitely, such as for peers. A stop request aborts them. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { FatalError } from '../host/exit-codes.js';
 import { orAborted } from '../lib/aborted.js';
 import type { Logger } from '../lib/logger.js';
 
-/** What every wait of a start needs. */
-export interface Patience {
-  /** Hears what is waited for. */
+export interface WaitOptions {
+  /** Receives periodic messages about what the start is waiting for. */
   readonly logger: Logger;
-  /** Ends the wait. */
+  /** Aborts the wait. */
   readonly signal: AbortSignal | undefined;
 }
 
-/** For pods that wait for others which are not there, and perhaps never will be. */
+/** Returns a log hint for a pod that waits for peers whose DNS names do not exist. */
 export function podAdvice(joinsByItself: boolean, reasons: readonly string[]): { readonly advice?: string } {
   const isNowhere = joinsByItself && reasons.some((reason) => reason.includes('Name resolution failed'));
   return isNowhere
     ? {
         advice:
-          'a StatefulSet starts the missing pods only with podManagementPolicy: Parallel, and with --founding-size replicas at least. If no such pod is to exist: --founding-start must be its ordinals.start',
+          'a StatefulSet starts the missing pods only with podManagementPolicy: Parallel and at least --bootstrap-size replicas. If these pods should not exist, set --bootstrap-start to its ordinals.start',
       }
     : {};
 }
 
-const SAY_EVERY_MS = 10_000;
+const LOG_INTERVAL_MS = 10_000;
 
-export class PatientWait {
+export class StartupWait {
   readonly #retryMs: number;
   readonly #signal: AbortSignal | undefined;
-  #saidAt = -Infinity;
+  #loggedAt = -Infinity;
 
-  /** `signal`: ends the wait. */
   constructor(retryMs: number, signal: AbortSignal | undefined) {
     this.#retryMs = retryMs;
     this.#signal = signal;
   }
 
-  /** `say` tells what is waited for: at first, and then now and then. Rejects with a FatalError for the reason `stopped`. */
-  async pause(say?: () => void): Promise<void> {
-    if (say !== undefined && performance.now() - this.#saidAt >= SAY_EVERY_MS) {
-      this.#saidAt = performance.now();
-      say();
+  /**
+   * Sleeps for the retry interval, calling `log` at most every 10 s. Rejects with FatalError `stopped` when aborted.
+   */
+  async pause(log?: () => void): Promise<void> {
+    if (log !== undefined && performance.now() - this.#loggedAt >= LOG_INTERVAL_MS) {
+      this.#loggedAt = performance.now();
+      log();
     }
     await this.orStopped(delay(this.#retryMs, undefined, { signal: this.#signal }));
   }
 
-  /** `work`, unless the wait is ended first: then it rejects in the same way. */
+  /** Awaits `work`, but rejects with FatalError `stopped` if the signal aborts first. */
   async orStopped<T>(work: Promise<T>): Promise<T> {
     try {
       return await orAborted(work, this.#signal);
     } catch (error) {
       if (this.#signal?.aborted !== true) throw error;
-      throw new FatalError('stopped', 'asked to stop while it waited', { cause: error });
+      throw new FatalError('stopped', 'stopped while waiting to start', { cause: error });
     }
   }
 }

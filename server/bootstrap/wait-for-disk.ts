@@ -1,6 +1,5 @@
 /**
- * A member whose disk is full waits for space: when it starts, and when it gets the state of the leader beside its own. If it ended, it
- * would only be started again, in vain.
+ * Waits for free disk space at startup and while receiving a snapshot. Exiting instead would only cause a restart loop.
  */
 import type { StatsFs } from 'node:fs';
 import { statfs } from 'node:fs/promises';
@@ -8,75 +7,80 @@ import type { Logger } from '../lib/logger.js';
 import { EngineError } from '../storage/engine/engine.js';
 import { isDiskFull } from '../storage/files.js';
 import { SnapshotError } from '../storage/storage-errors.js';
-import { type Patience, PatientWait } from './startup-wait.js';
+import { type WaitOptions, StartupWait } from './startup-wait.js';
 
 const RETRY_MS = 2_000;
-/** An open that found no space is tried again after so many looks at most: a quota may have ended that the disk does not tell. */
-const OPEN_LOOKS_MAX = 15;
-/** With less a member would soon end again. On a small disk a hundredth of it is enough. */
+/** Retry a failed open after this many polls even if free space has not grown: a quota is invisible to `statfs`. */
+const OPEN_POLLS_MAX = 15;
+/** Free space required to start, or 1 % of the disk if that is less. With less, the member would soon fail again. */
 const FREE_BYTES_MIN = 16 * 1024 * 1024;
 const FREE_SHARE_MIN = 0.01;
-/** Inodes: an engine makes and deletes several files at a time, and one that cannot make its next log may never close. */
+/**
+ * Free inodes required. An engine creates several files at a time, and may hang if it cannot create its next WAL file.
+ */
 const FREE_FILES_MIN = 32;
-/** An engine keeps so much in its log and in memory, and then writes all of it once more, into a table. */
+/** The most data that an engine holds in its WAL and memtable, and later writes a second time into a table file. */
 const REWRITTEN_BYTES_MAX = 64 * 1024 * 1024;
-/** Whoever sends a state gives up after 30 s in which none of it is taken. */
+/** Space checks (2 s apart) before a snapshot is rejected. The sender gives up after 30 s without progress. */
 const STATE_TRIES = 10;
-/** In vain a state is taken no more often than this. */
+/** How long a snapshot that did not fit keeps further attempts from starting with the same free space. */
 const TOO_LITTLE_MS = 600_000;
 
 interface Space {
   readonly free: number;
   readonly size: number;
-  /** How many more files the disk takes, where that is too few. Then it counts as full. */
+  /** The number of free inodes, set only when it is too low. `free` is then 0. */
   readonly freeFiles?: number;
 }
 
 export class DiskSpace {
   readonly #path: string;
-  readonly #wait: PatientWait;
+  readonly #wait: StartupWait;
   readonly #logger: Logger;
-  readonly #look: (path: string) => Promise<Space>;
-  /** What was free when the state that comes began. */
+  readonly #statfs: (path: string) => Promise<Space>;
+  /** Free bytes when the current snapshot transfer began. */
   #begunWith = 0;
   #tooLittle = { bytes: 0, at: -Infinity };
 
-  constructor(path: string, { logger, signal }: Patience, retryMs = RETRY_MS, look = spaceAt) {
+  constructor(path: string, { logger, signal }: WaitOptions, retryMs = RETRY_MS, readSpace = spaceAt) {
     this.#path = path;
-    this.#wait = new PatientWait(retryMs, signal);
+    this.#wait = new StartupWait(retryMs, signal);
     this.#logger = logger;
-    this.#look = look;
+    this.#statfs = readSpace;
   }
 
-  /** Tries until `open` no longer fails for want of space: an engine needs some to open, and may free some by it. */
+  /** Retries `open` while it fails for lack of space. An engine needs space to open, and may free some by opening. */
   async opening<T>(open: () => Promise<T>): Promise<T> {
     for (;;) {
       try {
         return await open();
       } catch (error) {
-        if (!isForWantOfSpace(error)) throw error;
+        if (!isOutOfSpace(error)) throw error;
         await this.#more(error instanceof Error ? error.message : String(error));
       }
     }
   }
 
-  /** Each open reads all files first, and leaves one more where it fails. In vain it would keep the disk busy, and take what is freed. */
+  /**
+   * Waits until free space grows. Each open reads all files and a failed one leaves a file behind, so blind retries
+   * would use up the freed space.
+   */
   async #more(reason: string): Promise<void> {
-    // Where not even the directory could be made, nothing is known.
+    // `statfs` fails if the data directory could not even be created.
     const free = (): Promise<number | undefined> =>
-      this.#look(this.#path).then(
+      this.#statfs(this.#path).then(
         (space) => space.free,
         () => undefined,
       );
     const before = await free();
-    for (let looks = 0; looks < OPEN_LOOKS_MAX; looks += 1) {
+    for (let polls = 0; polls < OPEN_POLLS_MAX; polls += 1) {
       await this.#pause({ reason });
       const now = await free();
       if (before === undefined || now === undefined || now > before) return;
     }
   }
 
-  /** Resolves when there is enough to go on. */
+  /** Resolves when the disk has the minimum free space for running. */
   async enough(): Promise<void> {
     for (;;) {
       const { free, least, freeFiles } = await this.#left();
@@ -86,8 +90,8 @@ export class DiskSpace {
   }
 
   /**
-   * Resolves when there is enough for more of a state that another member sends, `writtenBytes` of which are here. Rejects with
-   * SnapshotError after a while: then what has come is deleted, and it is sent anew.
+   * Resolves when there is space for more of an incoming snapshot, of which `writtenBytes` are stored. Rejects with
+   * SnapshotError after about 20 s; the partial snapshot is then deleted and sent again.
    */
   async enoughForState(writtenBytes: number): Promise<void> {
     const isFirst = writtenBytes === 0;
@@ -105,14 +109,17 @@ export class DiskSpace {
     }
   }
 
-  /** With so much free the last state did not fit. Others may have taken some of it, so this counts for a while only. */
+  /**
+   * The free space that was too little for the last snapshot. It expires, because other programs may have been using
+   * the disk.
+   */
   get #missed(): number {
     const { bytes, at } = this.#tooLittle;
     return performance.now() - at < TOO_LITTLE_MS ? bytes : 0;
   }
 
   async #left(): Promise<Space & { readonly least: number }> {
-    const space = await this.#look(this.#path);
+    const space = await this.#statfs(this.#path);
     return { ...space, least: Math.min(FREE_BYTES_MIN, Math.ceil(space.size * FREE_SHARE_MIN)) };
   }
 
@@ -127,12 +134,12 @@ export async function spaceAt(path: string): Promise<Space> {
   return spaceOf(await statfs(path));
 }
 
-/** Some disks take any number of files, and say 0. */
+/** Converts a `statfs` result. File systems without an inode limit report 0 for `files`. */
 export function spaceOf({ bavail, blocks, bsize, files, ffree }: StatsFs): Space {
   const size = blocks * bsize;
   return files > 0 && ffree < FREE_FILES_MIN ? { free: 0, size, freeFiles: ffree } : { free: bavail * bsize, size };
 }
 
-function isForWantOfSpace(error: unknown): boolean {
+function isOutOfSpace(error: unknown): boolean {
   return error instanceof EngineError ? error.code === 'NO_SPACE' : isDiskFull(error);
 }

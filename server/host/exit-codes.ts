@@ -1,43 +1,42 @@
 /**
- * Why the process ended. The numbers are a promise to service managers and scripts: they never change their meaning.
- * Whatever the composition root cannot survive reaches main.ts as a FatalError that names its reason.
+ * The exit codes of the `quorate` command. Service managers and scripts rely on them, so their meanings never change.
  */
 export const exitCodes = {
-  /** Asked to stop, and stopped. */
+  /** The member shut down cleanly on request. */
   stopped: 0,
-  /** An error that nobody foresaw. */
+  /** An unexpected error occurred. */
   unexpected: 1,
-  /** A flag, an environment variable or the config file is wrong; nothing was started. */
+  /** A flag, an environment variable or the config file is invalid; nothing was started. */
   badConfig: 2,
-  /** Another process holds the data directory. */
+  /** Another process holds the lock on the data directory. */
   dataDirLocked: 3,
-  /** The data directory is damaged, or belongs to another user, member, cluster or storage engine. */
+  /** The data directory is corrupt, or belongs to another user, member, cluster or storage engine. */
   badDataDir: 4,
-  /** A write or a sync failed: what memory says may not be on disk. */
+  /** A write or fsync failed, so the state in memory may not be on disk. */
   storageWriteFailed: 5,
   /** A listen URL could not be bound. */
   cannotListen: 6,
-  /** An invariant of ours is broken. A bug: please report it with the log. */
+  /** An internal invariant was violated. This is a bug: please report it with the log. */
   invariantBroken: 7,
-  /** The storage engine cannot run on this Node version or platform. */
+  /** The storage engine does not run on this Node.js version or platform. */
   storageUnavailable: 8,
-  /** Stopping took too long, or a second signal asked to leave at once. */
+  /** The shutdown timed out, or a second signal forced an immediate exit. */
   stopForced: 9,
-  /** The cluster has written what only a newer release knows: start the member with that one. */
+  /** The cluster has written data that needs a newer release: upgrade this member. */
   newerRelease: 10,
-  /** The member was removed from its cluster. Its data directory is of no use any more. */
+  /** The member was removed from its cluster. Its data directory cannot be used again. */
   removed: 11,
-  /** A backup cannot be restored: it is damaged, cut short, or none. */
+  /** The file to restore is corrupt, truncated or not a backup. */
   badBackup: 12,
-  /** Other members have another state, and this one may be wrong: it is not served any more. */
+  /** This member's state hash differs from its peers', so it stopped serving. */
   stateDiffers: 13,
-  /** The data does not fit into the memory that Node.js may take. */
+  /** The data does not fit into the Node.js heap limit. */
   memoryTooSmall: 14,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type ExitReason = keyof typeof exitCodes;
 
-/** Ends the process with `reason`. Thrown by whatever starts or runs a part that the member cannot do without. */
+/** An error that prevents a member from starting or running. `reason` selects the exit code. */
 export class FatalError extends Error {
   override readonly name = 'FatalError';
 

@@ -1,34 +1,36 @@
 /**
- * The Logger port on pino: JSON lines for machines, short lines for a person at a terminal, both to stderr. 64-bit ids
- * are written as hex strings, because JSON numbers would round them. What a caller sent is always quoted, so that no
- * key or user name can forge a line or move a terminal's cursor.
+ * Implements Logger with pino, on stderr: JSON lines, or short readable lines on a terminal. 64-bit ids are written as
+ * hex strings, because JSON numbers would round them. Field values are always quoted, so that a key or user name cannot
+ * forge a line or move the terminal's cursor.
  */
 import { pino, type DestinationStream } from 'pino';
 import type { LogFields, Logger } from '../lib/logger.js';
 
 export interface ProcessLogger extends Logger {
-  /** Resolves when everything logged so far is written, or cannot be written in time. To be awaited before an exit; nothing is logged after it. */
+  /** Flushes the log, waiting at most 500 ms. Await it before exiting; later messages are dropped. */
   close(): Promise<void>;
 }
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 
-/** Where lines go. `isTerminal` chooses their form. */
+/** The destination of log lines. `isTerminal` selects readable lines instead of JSON. */
 export interface LogOutput {
   readonly isTerminal: boolean;
   write(line: string): void;
   close(): Promise<void>;
 }
 
-/** When stderr takes no more, lines beyond this are dropped: logging must never eat the memory or block the member. */
+/**
+ * When stderr is blocked, lines beyond this buffer are dropped: logging must not exhaust memory or block the member.
+ */
 const bufferedBytesMax = 8 * 1024 * 1024;
 const flushTimeoutMs = 500;
 const stderrDescriptor = 2;
 
 export function stderrOutput(isTerminal: boolean): LogOutput {
-  // With a minLength of 0 the stream would take flush() for done while a write is still on its way.
+  // With a minLength of 0, flush() would complete while a write is still in flight.
   const stream = pino.destination({ dest: stderrDescriptor, sync: false, minLength: 1, maxLength: bufferedBytesMax });
-  // What cannot be written waits for the next line: a full disk of the log must not end the member.
+  // A failed write is retried with the next line. A full log disk must not stop the member.
   stream.on('error', () => undefined);
   return {
     isTerminal,
@@ -40,7 +42,7 @@ export function stderrOutput(isTerminal: boolean): LogOutput {
         setTimeout(resolve, flushTimeoutMs);
         stream.flush(() => resolve());
       });
-      // Else pino tries for ever at the exit, and the process stays.
+      // Otherwise pino retries forever at exit and the process hangs.
       stream.destroy();
     },
   };
@@ -68,7 +70,7 @@ export function createLogger(level: LogLevel, output: LogOutput): ProcessLogger 
   };
 }
 
-/** Of each line. Whoever reads JSON takes the last one of a name, so no field may have them. */
+/** Keys that pino writes on every line. A field of the same name would override them, so it gets a suffix. */
 const lineNames: readonly string[] = ['level', 'time', 'msg'];
 
 function plain(fields: LogFields = {}): Record<string, unknown> {
@@ -85,14 +87,14 @@ function plainValue(value: unknown): unknown {
   return { name: value.name, message: value.message, stack: value.stack, ...cause };
 }
 
-/** `12:34:56.789 INFO  message key="value"`, from pino's line. */
+/** Converts pino's JSON line to `12:34:56.789 INFO  message key="value"`. */
 function readableLine(line: string): string {
   const { time, level, msg, ...fields }: Record<string, unknown> = JSON.parse(line);
   const shown = Object.entries(fields).map(([key, value]) => ` ${key}=${printable(value)}`);
   return `${String(time).slice(11, 23)} ${String(level).toUpperCase().padEnd(5)} ${String(msg)}${shown.join('')}\n`;
 }
 
-/** A stack keeps its line breaks, indented; nothing else does, and no control character reaches the terminal. */
+/** Formats a field for a terminal, escaping control characters. Only stack traces keep their line breaks. */
 function printable(value: unknown): string {
   if (typeof value !== 'object' || value === null || !('stack' in value)) return escapeControls(JSON.stringify(value));
   const stack = String(value.stack).split('\n').map(escapeControls).join('\n    ');

@@ -1,49 +1,54 @@
 /**
- * Who goes first where there is more work than processors. On Linux each thread has a priority of its own, and those that it starts begin
- * with that one.
+ * Sets thread priorities (nice values), so that requests come first when CPU is scarce. On Linux each thread has its
+ * own nice value, and a new thread inherits its creator's.
  */
 import { readdirSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { getPriority, setPriority } from 'node:os';
 
-const USUAL = 0;
-/** Above all it runs sooner when a message wakes it, and a write waits for that several times. */
-const REQUESTS = -10;
-/** Of the threads that collect garbage, for which that one waits. They also compile, and that must not hold it up. */
-const HELPERS = -4;
-/** Half of the share of who starts it. With a tenth, a backup takes a third longer. */
-const LESS = 3;
-/** Of the threads in which RocksDB merges its files. */
-const MERGING = 'rocksdb:';
+const DEFAULT_NICE = 0;
+/** Nice value of the main thread. It mainly shortens wake-up latency, which each write pays several times. */
+const MAIN_NICE = -10;
+/**
+ * Nice value of V8's helper threads. The main thread waits for their garbage collection, but their compiling must not
+ * delay it.
+ */
+const HELPER_NICE = -4;
+/**
+ * Nice offset of background threads: about half the CPU share of the parent. At a tenth, backups take a third longer.
+ */
+const BACKGROUND_OFFSET = 3;
+/** Name prefix of RocksDB's compaction threads. */
+const COMPACTION_THREAD = 'rocksdb:';
 const OWN_THREADS = '/proc/self/task';
 
 /**
- * This thread answers requests and heartbeats, and those that are there by now help it. Whoever started the process with another priority than
- * the usual one keeps it.
+ * Raises the priority of the main thread and the existing helper threads, unless the process was started with its own
+ * nice value.
  */
-export function answerFirst(): void {
-  if (process.platform !== 'linux' || getPriority() !== USUAL) return;
-  for (const thread of ownThreads()) setWherePossible(HELPERS, thread);
-  setWherePossible(REQUESTS);
+export function prioritizeMainThread(): void {
+  if (process.platform !== 'linux' || getPriority() !== DEFAULT_NICE) return;
+  for (const thread of ownThreads()) setWherePossible(HELPER_NICE, thread);
+  setWherePossible(MAIN_NICE);
 }
 
-/** This thread works beside the one that answers requests, and not before other programs. */
-export function letOthersGoFirst(): void {
-  // Elsewhere it would count for the whole process.
-  if (process.platform === 'linux') setWherePossible(less());
+/** Lowers the calling worker thread's priority below the main thread's, and at least to the default. */
+export function deprioritizeThread(): void {
+  // On other platforms the call would affect the whole process.
+  if (process.platform === 'linux') setWherePossible(backgroundNice());
 }
 
-/** So do the threads that merge files. The engine has started them on behalf of this one, with its priority. */
-export async function answerBeforeMerging(): Promise<void> {
+/** Lowers the priority of RocksDB's compaction threads, which inherited that of the main thread. */
+export async function deprioritizeCompaction(): Promise<void> {
   if (process.platform !== 'linux') return;
-  const priority = less();
+  const priority = backgroundNice();
   for (const thread of ownThreads()) {
     const name = await readFile(`${OWN_THREADS}/${thread}/comm`, 'utf8').catch(() => '');
-    if (name.startsWith(MERGING)) setWherePossible(priority, thread);
+    if (name.startsWith(COMPACTION_THREAD)) setWherePossible(priority, thread);
   }
 }
 
-/** None where the system does not tell. */
+/** Returns the ids of this process's threads, or none if `/proc` is unavailable. */
 function ownThreads(): readonly number[] {
   try {
     return readdirSync(OWN_THREADS).map(Number);
@@ -52,15 +57,15 @@ function ownThreads(): readonly number[] {
   }
 }
 
-function less(): number {
-  return Math.max(USUAL, getPriority() + LESS);
+function backgroundNice(): number {
+  return Math.max(DEFAULT_NICE, getPriority() + BACKGROUND_OFFSET);
 }
 
-/** Few may raise it, and a sandbox may forbid it altogether. All works the same without it. */
+/** Sets a nice value on a best-effort basis: raising priority needs privileges, and a sandbox may forbid any change. */
 function setWherePossible(priority: number, thread = 0): void {
   try {
     setPriority(thread, priority);
   } catch {
-    // As it was.
+    // The thread keeps its priority.
   }
 }

@@ -1,12 +1,10 @@
-/** What this release is called, read from the package that it ships in. */
 import { readFileSync } from 'node:fs';
 
 const names: readonly unknown[] = ['@quorate/server', 'quorate'];
 
-/** Such as "0.1.0". */
+/** Returns this release's version, such as "0.2.0", from its package.json. */
 export function ownVersion(): string {
-  // package.json is beside the sources, one folder above server/dist, and two above dist/server of the package quorate, or three for
-  // its command, whose modules are joined.
+  // The distance to package.json differs between the sources, server/dist and the published package.
   for (const place of ['../package.json', '../../package.json', '../../../package.json', '../../../../package.json']) {
     const version = versionIn(new URL(place, import.meta.url));
     if (version !== undefined) return version;
@@ -20,6 +18,6 @@ function versionIn(url: URL): string | undefined {
     if (typeof content !== 'object' || content === null || !('version' in content)) return undefined;
     return 'name' in content && names.includes(content.name) ? String(content.version) : undefined;
   } catch {
-    return undefined; // Not there: the caller looks in the other place.
+    return undefined; // The caller tries the next location.
   }
 }

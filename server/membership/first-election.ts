@@ -1,7 +1,7 @@
 /**
- * A cluster that has just started has no leader to wait for, so its members need not wait for a whole election timeout. A member asks for
- * votes soon after a majority is connected, unless somebody says that it leads. A pre-vote comes first, so that a leader which is there loses
- * nothing by it.
+ * Speeds up the first election. A cluster that has just started has no leader, so a member campaigns soon after a
+ * quorum is connected instead of waiting for the election timeout. Pre-vote keeps this from disrupting an existing
+ * leader.
  */
 import type { Clock, Timer } from '../lib/clock.js';
 import type { Random } from '../lib/random.js';
@@ -17,15 +17,15 @@ export interface FirstElectionParts {
   readonly electionMs: number;
 }
 
-const LOOKS_A_HEARTBEAT = 4;
-/** Members draw how often they look before they ask, up to three heartbeats long: so few ask at the same time. */
-const LOOKS_RANGE = 12;
+const POLLS_PER_HEARTBEAT = 4;
+/** A member waits a random number of polls up to this (three heartbeats) before it campaigns, to avoid split votes. */
+const POLLS_RANGE = 12;
 
 export class FirstElection {
   readonly #parts: FirstElectionParts;
   #timer: Timer | undefined;
   #endMs = 0;
-  #looksLeft = 0;
+  #pollsLeft = 0;
 
   constructor(parts: FirstElectionParts) {
     this.#parts = parts;
@@ -33,7 +33,7 @@ export class FirstElection {
 
   start(): void {
     const { clock, electionMs } = this.#parts;
-    // From then on the election timeouts see to it.
+    // After that, the normal election timeout takes over.
     this.#endMs = clock.now() + electionMs;
     this.#wait();
   }
@@ -44,26 +44,26 @@ export class FirstElection {
 
   #wait(): void {
     const { random } = this.#parts;
-    this.#looksLeft = 1 + random.below(LOOKS_RANGE);
+    this.#pollsLeft = 1 + random.below(POLLS_RANGE);
     this.#arm();
   }
 
   #arm(): void {
     const { clock, heartbeatMs } = this.#parts;
-    this.#timer = clock.setTimer(() => this.#look(), heartbeatMs / LOOKS_A_HEARTBEAT);
+    this.#timer = clock.setTimer(() => this.#poll(), heartbeatMs / POLLS_PER_HEARTBEAT);
   }
 
-  #look(): void {
+  #poll(): void {
     const { node, clock } = this.#parts;
     if (node.leader !== 0n || clock.now() >= this.#endMs) return;
-    if (!this.#isMajorityThere()) return this.#wait();
-    this.#looksLeft -= 1;
-    if (this.#looksLeft > 0) return this.#arm();
+    if (!this.#isQuorumConnected()) return this.#wait();
+    this.#pollsLeft -= 1;
+    if (this.#pollsLeft > 0) return this.#arm();
     node.campaign();
     this.#wait();
   }
 
-  #isMajorityThere(): boolean {
+  #isQuorumConnected(): boolean {
     const { node, transport } = this.#parts;
     const { voters } = node.core.conf;
     const there = voters.filter((id) => id === node.id || transport.levelOf(id) !== undefined).length;

@@ -1,4 +1,7 @@
-/** Lets a process in that wants to be a member. Whoever reaches the peer port may ask: it could speak for any member as well. */
+/**
+ * Handles a join request from a new process. Any caller on the peer port may send one, since it could impersonate a
+ * member anyway.
+ */
 import { type Admin, OWN_ACCOUNT } from '../member/member.js';
 
 export interface Applicant {
@@ -6,7 +9,10 @@ export interface Applicant {
   readonly peerUrls: readonly string[];
 }
 
-/** `id`: one that nobody has had. Resolves once it is a member. Rejects with what the leader says against that. */
+/**
+ * Adds the requester under the unused `id`, replacing a former member with the same URL or name. Rejects if the leader
+ * refuses the change.
+ */
 export async function admit(
   member: Pick<Admin, 'members' | 'changeMember'>,
   { name, peerUrls }: Applicant,
@@ -16,7 +22,7 @@ export async function admit(
   const former =
     members.find((known) => known.peerUrls.some((url) => peerUrls.includes(url))) ??
     members.find((known) => known.name === name);
-  // It was added, and has not started before.
+  // The requester was already added and has never started, so it can use that id.
   if (former?.name === '') return;
   await member.changeMember(
     former === undefined ? { change: 'add', id, peerUrls } : { change: 'replace', id, peerUrls, replaces: former.id },

@@ -1,13 +1,13 @@
-/** Lets members vote that were added to vote, as soon as they have caught up: the leader of the moment sees to it. */
+/** On the leader, promotes learners that were added as future voters as soon as they have caught up. */
 import type { Clock, Timer } from '../lib/clock.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { type Admin, OWN_ACCOUNT } from '../member/member.js';
 
-const LOOK_MS = 200;
-/** Whoever is that close has the rest within a round trip. */
+const POLL_MS = 200;
+/** A learner that is at most this many entries behind catches up within one round trip. */
 const ENTRIES_BEHIND_MAX = 100;
 
-export class Promotions {
+export class LearnerPromotion {
   readonly #node: Pick<RaftNode, 'id' | 'leader' | 'machine' | 'status'>;
   readonly #member: Pick<Admin, 'changeMember'>;
   readonly #clock: Clock;
@@ -24,7 +24,7 @@ export class Promotions {
   }
 
   start(): void {
-    this.#timer = this.#clock.setTimer(() => void this.#look(), LOOK_MS);
+    this.#timer = this.#clock.setTimer(() => void this.#poll(), POLL_MS);
   }
 
   stop(): void {
@@ -32,9 +32,9 @@ export class Promotions {
     this.#timer = undefined;
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const id = this.#ready();
-    // What is refused or lost now is tried again.
+    // A failed promotion is retried at the next poll.
     if (id !== undefined)
       await this.#member.changeMember({ change: 'promote', id, peerUrls: [] }, OWN_ACCOUNT).catch(() => undefined);
     if (this.#timer !== undefined) this.start();

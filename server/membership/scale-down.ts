@@ -1,7 +1,7 @@
 /**
- * How a member goes for good, when its pod follows the size of a StatefulSet: it leaves the cluster before it stops, and its data makes room
- * on the disk, because a pod of the same number may start there as a new member. Other members do neither. What a former member has left is
- * deleted once the new one votes.
+ * Handles the scale-down of a StatefulSet: the member leaves the cluster before it stops, and moves its data aside,
+ * because a later pod with the same ordinal joins as a new member on the same volume. The old data is deleted once that
+ * new member is a voter.
  */
 import type { ServerConfig } from '../config/config.js';
 import { leaveIfSurplus, type LeavingParts } from './leave.js';
@@ -9,27 +9,30 @@ import { isVoter } from '../raft/membership.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { deleteFormerData, setDataAside } from '../storage/data-dir/former-data.js';
 
-export interface DepartureParts extends Omit<LeavingParts, 'name' | 'node'> {
+export interface ScaleDownParts extends Omit<LeavingParts, 'name' | 'node'> {
   readonly config: Pick<ServerConfig, 'name' | 'dataDir' | 'joinsByItself' | 'leavesOnScaleDown'>;
   readonly node: Pick<RaftNode, 'id' | 'core' | 'handOver' | 'onLeadershipChange'>;
 }
 
-export class Departure {
-  readonly #parts: DepartureParts;
+export class ScaleDown {
+  readonly #parts: ScaleDownParts;
 
-  constructor(parts: DepartureParts) {
+  constructor(parts: ScaleDownParts) {
     this.#parts = parts;
   }
 
-  /** To be called once the member has started. */
+  /**
+   * Checks access to the Kubernetes API and schedules the deletion of a former member's data. Call it after the member
+   * has started.
+   */
   begin(): void {
     const { config, node, readScale, logger } = this.#parts;
     if (!config.joinsByItself) return;
     if (config.leavesOnScaleDown) {
-      // Somebody should know before the day on which it counts.
+      // Report missing API permissions now, rather than at the first scale-down.
       readScale().catch((error: unknown) =>
         logger.warn(
-          'cannot read how many pods the StatefulSet is to have: this member will not leave when it gets smaller',
+          'cannot read the replica count of the StatefulSet: this member will not leave the cluster on scale-down',
           { error },
         ),
       );
@@ -43,20 +46,23 @@ export class Departure {
     });
   }
 
-  /** Resolves with whether the member has left its cluster. Never rejects. */
+  /** Leaves the cluster if this pod is surplus, and resolves with whether it left. Never rejects. */
   async leave(): Promise<boolean> {
     const { config } = this.#parts;
     return config.leavesOnScaleDown && (await leaveIfSurplus({ ...this.#parts, name: config.name }));
   }
 
-  /** After a member that was removed has stopped. Never rejects. */
-  async makeRoom(): Promise<void> {
+  /**
+   * Moves the data aside, so that the next start joins as a new member. Call it after a removed member has stopped.
+   * Never rejects.
+   */
+  async moveDataAside(): Promise<void> {
     const { config, logger } = this.#parts;
     if (!config.leavesOnScaleDown || config.dataDir === ':memory:') return;
     try {
       logger.info('the next start joins as a new member', { formerData: await setDataAside(config.dataDir) });
     } catch (error) {
-      logger.error('cannot set the data of this member aside: empty the directory before a new one starts there', {
+      logger.error('cannot move the data of this member aside: empty the directory before a new member starts there', {
         dataDir: config.dataDir,
         error,
       });

@@ -1,4 +1,4 @@
-/** The certificates of a member's ports, for as long as it runs. */
+/** Loads the TLS certificates of the client and peer ports. */
 import type { ServerConfig } from '../config/config.js';
 import { systemClock } from '../lib/clock.js';
 import { type EndpointUrl, isSecure, isWildcard } from '../lib/endpoint-url.js';
@@ -8,22 +8,22 @@ import { Certificates } from '../tls/certificates.js';
 import { ensureSelfSigned } from '../tls/self-signed.js';
 import { hasTls, type TlsSettings } from '../tls/tls-settings.js';
 
-/** Each is undefined where there is no TLS. */
+/** The certificates of each port; undefined for a port without TLS. */
 export interface PortCertificates {
-  /** For clients and health probes. */
+  /** Used on the client port and on the metrics port. */
   readonly client: Certificates | undefined;
   readonly peer: Certificates | undefined;
   close(): void;
 }
 
-/** Rejects with CertificateError, and leaves nothing behind then. */
+/** Loads the certificates and watches their files. Rejects with CertificateError, leaving no watcher running. */
 export async function openCertificates(config: ServerConfig, logger: Logger): Promise<PortCertificates> {
   const { clientTls, peerTls } = config;
   const forClients = [...config.listenClientUrls, ...config.listenMetricsUrls];
   const forPeers = [...config.listenPeerUrls, ...config.initialAdvertisePeerUrls];
   const isForClients = forClients.some(isSecure);
-  if (isForClients) await makeOwn(clientTls, [...forClients, ...config.advertiseClientUrls], config, logger);
-  await makeOwn(peerTls, forPeers, config, logger);
+  if (isForClients) await generateSelfSigned(clientTls, [...forClients, ...config.advertiseClientUrls], config, logger);
+  await generateSelfSigned(peerTls, forPeers, config, logger);
   const open = (settings: TlsSettings): Certificates => new Certificates({ settings, clock: systemClock, logger });
   const client = isForClients ? open(clientTls) : undefined;
   try {
@@ -35,18 +35,18 @@ export async function openCertificates(config: ServerConfig, logger: Logger): Pr
   }
 }
 
-/** Nothing, where certificates are given. */
-async function makeOwn(
+/** Generates a self-signed certificate if auto-TLS is on and there is no valid one. */
+async function generateSelfSigned(
   settings: TlsSettings,
   served: readonly EndpointUrl[],
   { dataDir, selfSignedYears: validYears }: ServerConfig,
   logger: Logger,
 ): Promise<void> {
   if (!settings.isSelfSigned) return;
-  // It must not be made on the way to the files: its owner has more to say about it.
+  // Open the data directory first, so that it is created with the right mode and its own checks.
   await openDataDirectory(dataDir);
   const named = served.filter((endpoint) => !isWildcard(endpoint)).map(({ host }) => host);
   const hosts = [...new Set(['localhost', ...named])];
   const isNew = await ensureSelfSigned(settings, { hosts, validYears, wallTime: systemClock.wallTime() });
-  if (isNew) logger.info('made a certificate', { certFile: settings.certFile, hosts });
+  if (isNew) logger.info('generated a self-signed certificate', { certFile: settings.certFile, hosts });
 }

@@ -1,6 +1,6 @@
-/** Tells the diagnosis of a member where each part of it is known. */
+/** Connects the diagnosis service to the parts of the member that it reports on. */
 import type { ServerConfig } from '../config/config.js';
-import { exposuresOf } from './security-warnings.js';
+import { securityWarnings } from './security-warnings.js';
 import { NodeDiagnosis, type NodeDiagnosisParts } from '../member/diagnosis/node-diagnosis.js';
 import type { KvMember } from '../member/kv-member.js';
 import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
@@ -12,7 +12,7 @@ type Known = 'node' | 'store' | 'transport' | 'measures' | 'clock' | 'logger' | 
 
 export interface DiagnosisSources extends Pick<NodeDiagnosisParts, Known> {
   readonly config: ServerConfig;
-  /** What stores the data. */
+  /** The name of the storage engine. */
   readonly engine: string;
   readonly member: KvMember;
   readonly space: SpaceAlarm;
@@ -32,11 +32,11 @@ export function diagnosisOf(sources: DiagnosisSources): NodeDiagnosis {
     watchersBehind: () => member.watchersBehind,
     busyFolders: () => member.busyFolders,
     problemOf: (peer) => links.problemOf(peer),
-    warnings: () => [...exposuresOf(config, node.machine.auth.isEnabled), ...space.warnings()],
+    warnings: () => [...securityWarnings(config, node.machine.auth.isEnabled), ...space.warnings()],
   });
 }
 
-/** 0: this member shows no certificate. */
+/** Returns the earliest expiry time of this member's certificates, or 0 if it has none. */
 function firstEndOf({ client, peer }: PortCertificates): number {
   const ends = [client, peer].flatMap((one) => one?.endsAt ?? []);
   return ends.length === 0 ? 0 : Math.min(...ends);

@@ -1,4 +1,4 @@
-/** Which exit code an error of the disk ends in, and what the operator can do about it. */
+/** Maps errors to exit reasons, and adds advice for the operator. */
 import { type ExitReason, FatalError } from '../host/exit-codes.js';
 import { HeapError } from '../lib/heap-room.js';
 import { NewerReleaseError } from '../lib/newer-release-error.js';
@@ -9,7 +9,10 @@ import { codeOf } from '../storage/files.js';
 import { CertificateError } from '../tls/credentials.js';
 import { DAMAGE_ADVICE, DataDirectoryError, isDamage } from '../storage/storage-errors.js';
 
-/** Of a start. Errors without a number of their own stay as they are. */
+/**
+ * Wraps a startup error in a FatalError with its exit reason. Errors without an exit code of their own are returned
+ * unchanged.
+ */
 export function startFailure(error: unknown): unknown {
   const fatal = (reason: ExitReason): FatalError =>
     new FatalError(reason, error instanceof Error ? error.message : String(error), { cause: error });
@@ -37,18 +40,22 @@ export function startFailure(error: unknown): unknown {
   }
 }
 
-/** A file of the data. Ports and certificates have errors of their own. */
+/**
+ * Returns whether the error is a permission error on a data file. Ports and certificates have their own error types.
+ */
 function isForbidden(error: unknown): error is Error {
   if (error instanceof EngineError) return isForbidden(error.cause) || /Permission denied/.test(error.message);
   const code = codeOf(error);
   return (code === 'EACCES' || code === 'EPERM') && error instanceof Error && 'path' in error;
 }
 
-/** Whoever has restored a backup or started a member as root has made files that no other user may read. */
+/**
+ * Returns advice for the usual cause: a restore or an earlier start ran as root and left files that only root can read.
+ */
 function ownerAdvice(): string {
   const user = process.getuid?.();
-  const who = user === undefined ? 'the user who runs this' : `user ${user}, who runs this`;
-  return `The data directory and all that is in it must belong to ${who}: see chown -R`;
+  const who = user === undefined ? 'the user that runs this process' : `user ${user}, which runs this process`;
+  return `The data directory and everything in it must belong to ${who}: see chown -R`;
 }
 
 const reasons: Readonly<Record<Fatal['cause'], ExitReason>> = {
@@ -59,7 +66,7 @@ const reasons: Readonly<Record<Fatal['cause'], ExitReason>> = {
   memory: 'memoryTooSmall',
 };
 
-/** Of a member that served. */
+/** Returns the exit reason for a fatal error of a running member. */
 export function reasonOf({ cause, error }: Fatal): ExitReason {
   return cause === 'storage' && isDamage(error) ? 'badDataDir' : reasons[cause];
 }

@@ -1,9 +1,11 @@
-/** Who else could use this member: told to whoever asks for its status, for as long as it is so. */
 import type { ServerConfig } from '../config/config.js';
 import { isLoopback, isSecure } from '../lib/endpoint-url.js';
 
-/** `hasUsers`: whether clients have to log in. */
-export function exposuresOf(
+/**
+ * Returns a warning for each non-loopback client URL without TLS or without authentication. Status responses include
+ * them.
+ */
+export function securityWarnings(
   { listenClientUrls, clientTls }: Pick<ServerConfig, 'listenClientUrls' | 'clientTls'>,
   hasUsers: boolean,
 ): readonly string[] {
@@ -15,7 +17,9 @@ export function exposuresOf(
         ...(isSecure(endpoint)
           ? []
           : [`${endpoint.url} has no TLS: others on the network can read passwords and data`]),
-        ...(hasUsers || asksForCertificates ? [] : [`${endpoint.url} lets everybody in: see etcdctl auth enable`]),
+        ...(hasUsers || asksForCertificates
+          ? []
+          : [`${endpoint.url} accepts unauthenticated clients: see etcdctl auth enable`]),
       ];
     });
 }

@@ -1,10 +1,12 @@
-/** What tokens look like in this cluster, as the configuration says. */
 import type { ServerConfig } from '../config/config.js';
 import { FatalError } from '../host/exit-codes.js';
 import { type TokenScheme, Tokens } from '../member/auth/tokens.js';
 import { nodeSecrets } from '../secrets/node-secrets.js';
 
-/** Rejects with the reason `badConfig` for keys that cannot be used. */
+/**
+ * Returns the configured auth token scheme (simple or JWT). Rejects with FatalError `badConfig` if a JWT key is
+ * unusable.
+ */
 export async function tokenSchemeOf({ authToken, authTokenTtlMs }: ServerConfig): Promise<TokenScheme> {
   if (authToken === 'simple') return new Tokens({ secrets: nodeSecrets, ttlMs: authTokenTtlMs });
   try {

@@ -4,7 +4,7 @@ import { rmSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { type Client, connect, isQuorateError } from '../../client/index.js';
 import { createConfig, startServer } from '../../server/index.js';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { Permission_Type } from '@quorate/proto/etcd/permission.js';
 import { Authority } from '../harness/certificates.js';

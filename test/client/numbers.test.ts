@@ -1,7 +1,7 @@
 /** Numbers that programs give to the client: what is none is refused with its value, and what is very large works. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 
 let server: RunningServer;

@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs';
 import { Etcd3, type IOptions } from 'etcd3';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { createConfig, startServer } from '../../server/index.js';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 import { Authority } from '../harness/certificates.js';
 
 const authority = new Authority();

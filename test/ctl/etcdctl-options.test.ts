@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { connect, put } from '@quorate/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { createConfig } from '../../server/config/config.js';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { freePort } from '../harness/ports.js';
 import { type Outcome, runCtl } from './fake-host.js';

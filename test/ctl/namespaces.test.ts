@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { MemberCalls } from '../../ctl/cluster/member-calls.js';
 import { scanNamespaces } from '../../ctl/cluster/schedules.js';
 import { createConfig } from '../../server/config/config.js';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { freePort } from '../harness/ports.js';
 import { type Outcome, runCtl } from './fake-host.js';

@@ -3,7 +3,7 @@ import { type Client, connect, type LeaseId } from '@quorate/client';
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { createConfig } from '../../server/config/config.js';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { etcdctl } from '../conformance/etcdctl.js';
 import { requirePeer } from '../harness/etcd.js';

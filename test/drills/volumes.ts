@@ -51,7 +51,7 @@ export const lostVolumes: Drill = {
 
 /** Nobody is told that a write has happened, and the log of the pod says for whom it waits. */
 async function staysSilent(set: StatefulSet, load: Load, number: number): Promise<void> {
-  const waits = /waiting (to be let in|for the other founding members).*|"reasons":.*waiting/;
+  const waits = /waiting (to join the cluster|for the other initial members).*|"reasons":.*waiting/;
   const lines = async (): Promise<number> =>
     (await readFile(set.logOf(number), 'utf8')).split('\n').filter((line) => waits.test(line)).length;
   const earlier = await lines();

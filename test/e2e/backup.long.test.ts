@@ -52,5 +52,5 @@ async function checkBackups(member: ClusterMember, engine: string): Promise<void
   }
   const log = member.logTail(Infinity);
   expect(log.match(/starts worker script .*backup-thread\.js/g)).toHaveLength(BACKUPS);
-  expect(log).not.toContain('no thread can make the backup');
+  expect(log).not.toContain('cannot start the backup worker');
 }

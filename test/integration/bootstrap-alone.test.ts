@@ -3,7 +3,7 @@ import { afterEach, expect, it } from 'vitest';
 import { connect } from '../../client/index.js';
 import { createConfig } from '../../server/config/config.js';
 import { silentLogger } from '../../server/lib/logger.js';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { freePort } from '../harness/ports.js';
 import { change, idOf, memberAdd, memberRemove, untilVoting } from './members-client.js';

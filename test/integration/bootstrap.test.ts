@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { connect } from '../../client/index.js';
-import { beginningOf } from '../../server/bootstrap/bootstrap.js';
+import { bootstrapOrJoin } from '../../server/bootstrap/bootstrap.js';
 import { createConfig } from '../../server/config/config.js';
 import { type Answers, verdictOf } from '../../server/bootstrap/new-cluster.js';
 import { silentLogger } from '../../server/lib/logger.js';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { podAdvice } from '../../server/bootstrap/startup-wait.js';
 import type { Description } from '../../server/storage/codec/description.js';
@@ -44,8 +44,8 @@ describe('what the others say', () => {
     ['all are about to found it', about(2n), about(3n), 'ready'],
     ['one is silent', about(2n), 'connection refused', 'wait'],
     ['all are silent', 'connection refused', 'timeout', 'wait'],
-    ['one has founded it with this disk', founded(all), about(3n), 'found'],
-    ['one has founded it with this disk, and the other one is silent', founded(all), 'timeout', 'found'],
+    ['one has founded it with this disk', founded(all), about(3n), 'bootstrapped'],
+    ['one has founded it with this disk, and the other one is silent', founded(all), 'timeout', 'bootstrapped'],
     ['one knows this member with another disk', founded([[1n, 'older']]), about(3n), 'lost'],
     ['one does, and the other one does not', founded(all), founded([[1n, 'older']]), 'lost'],
     ['one comes from a release that did not ask', founded([]), about(3n), 'lost'],
@@ -129,7 +129,7 @@ describe('three members', () => {
     running.delete('a');
     const late = start('b');
     await expect
-      .poll(() => lines.filter((line) => line.includes('waiting for the other founding members')).length)
+      .poll(() => lines.filter((line) => line.includes('waiting for the other initial members')).length)
       .toBe(2);
     stopping.abort();
     await expect(first).rejects.toMatchObject({ reason: 'stopped' });
@@ -208,7 +208,7 @@ describe('three members', () => {
     const again = await start('a', undefined, { 'force-new-cluster': true });
     const { members } = await ask(again, memberList, { linearizable: true });
     expect(members).toHaveLength(2);
-    expect(lines.filter((line) => line.includes('the only one of its cluster'))).toHaveLength(1);
+    expect(lines.filter((line) => line.includes('the only member of its cluster'))).toHaveLength(1);
   });
 
   it('found one cluster, whether or not they are told to go on alone: there is nothing yet to go on with', async () => {
@@ -228,7 +228,7 @@ it('a member that joined, and ended before its first state was whole, joins agai
   const file = new MemoryIdentityFile();
   const joined = { clusterId: CLUSTER, memberId: 7n, engine: 'memory', founders: new Map(), isAlone: false } as const;
   await writeIdentity(file, { ...joined, phase: 'creating' });
-  const beginning = beginningOf(config, 'memory', file, {
+  const beginning = bootstrapOrJoin(config, 'memory', file, {
     certificates: undefined,
     logger: silentLogger,
     signal: AbortSignal.abort(),

@@ -14,7 +14,7 @@ import { type Client, connect } from '../../client/index.js';
 import { createConfig } from '../../server/config/config.js';
 import { FatalError } from '../../server/host/exit-codes.js';
 import { silentLogger } from '../../server/lib/logger.js';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { seededRandom } from '../../server/lib/random.js';
 import { freePort } from '../harness/ports.js';

@@ -8,7 +8,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
 import { createConfig } from '../../server/config/config.js';
 import { silentLogger } from '../../server/lib/logger.js';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 
 let folder: string;

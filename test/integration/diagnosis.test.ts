@@ -8,7 +8,7 @@ import { DiagnosisDefinition, type LookResponse, MemberRole } from '@quorate/pro
 import { afterEach, expect, it, onTestFinished } from 'vitest';
 import { connect as connectSdk } from '../../client/index.js';
 import { createConfig } from '../../server/config/config.js';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { freePort } from '../harness/ports.js';
 import { encodeMessage } from '../../server/rpc/framing/codec.js';

@@ -7,7 +7,7 @@ import { connect } from '../../client/index.js';
 import { createConfig } from '../../server/config/config.js';
 import type { ExitReason } from '../../server/host/exit-codes.js';
 import { type Logger, silentLogger } from '../../server/lib/logger.js';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { StateMachine } from '../../server/state/state-machine.js';
 import { freePort } from '../harness/ports.js';

@@ -6,7 +6,7 @@ import type { Entry } from '../../server/raft/types.js';
 import { MemoryDisk } from '../../server/storage/engine/memory-disk.js';
 import { MemoryEngine } from '../../server/storage/engine/memory-engine.js';
 import { MemoryIdentityFile, readIdentity } from '../../server/storage/data-dir/identity.js';
-import { survivorOf } from '../../server/bootstrap/force-new-cluster.js';
+import { forceNewCluster } from '../../server/bootstrap/force-new-cluster.js';
 import { hard, MEMBER, openStore, SYNC } from '../server/storage/member-kit.js';
 
 it('a member that goes on alone removes also those that only its log has heard of', async () => {
@@ -18,14 +18,14 @@ it('a member that goes on alone removes also those that only its log has heard o
   await store.save({ hardState: hard(1, 1), entries }, SYNC);
   const identity = await readIdentity(identityFile);
   if (identity === undefined) throw new Error('no identity');
-  const alone = await survivorOf({
+  const alone = await forceNewCluster({
     store,
     identityFile,
     identity,
     loaded: { ...found, hardState: hard(1, 1), entries },
     members: [1n, MEMBER],
     isWanted: true,
-    company: async () => undefined,
+    findLivePeer: async () => undefined,
     logger: silentLogger,
   });
   const commands = alone.entries

@@ -3,7 +3,7 @@ import { Client, credentials } from '@grpc/grpc-js';
 import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
 import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
 import { expect } from 'vitest';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 import type { UnaryMethod } from '../../server/rpc/call/unary-calls.js';
 import { settleTimeoutMs, until } from '../harness/cluster.js';
 import { callOn } from '../server/rpc/call-on.js';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { createConfig, type ServerConfig } from '../../server/config/config.js';
 import { type Logger, silentLogger } from '../../server/lib/logger.js';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { connect } from '../../client/index.js';
 import { freePort } from '../harness/ports.js';
@@ -58,7 +58,7 @@ async function valueAt(server: RunningServer, write?: string): Promise<string> {
   }
 }
 
-const IGNORED = 'the data directory says which member this is: the flags that found a cluster are ignored';
+const IGNORED = 'using the identity in the data directory: the bootstrap flags are ignored';
 
 it('a single member keeps its data when its peer URLs, its token and its founding list change', async () => {
   const first = await freePort();

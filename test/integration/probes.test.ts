@@ -10,7 +10,7 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { createConfig } from '../../server/config/config.js';
 import { parseEndpointUrl } from '../../server/lib/endpoint-url.js';
 import { systemClock } from '../../server/lib/clock.js';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { freePort } from '../harness/ports.js';
 

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { connect } from '../../client/index.js';
 import { createConfig } from '../../server/config/config.js';
 import { silentLogger } from '../../server/lib/logger.js';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { freePort } from '../harness/ports.js';
 import { idOf, untilVoting } from './members-client.js';
@@ -89,7 +89,7 @@ it('joins again with the data of the others, and keeps what was damaged until it
       ),
     )
     .toBe(true);
-  expect(lines).toContain('the data is damaged: this member joins its cluster as a new one');
+  expect(lines).toContain('the data is corrupt: rejoining the cluster as a new member');
   const c = running.get('c');
   if (c === undefined) throw new Error('it does not run');
   await untilVoting(c, a);
@@ -112,7 +112,7 @@ it('stays as it is when the others are no majority, or damaged as well', async (
   await stop('a');
   await expect(start('c')).rejects.toMatchObject({ reason: 'badDataDir' });
   expect(existsSync(join(folder, 'c.removed'))).toBe(false);
-  expect(lines).toContain('the data is damaged, and no other member can replace this one now');
+  expect(lines).toContain('the data is corrupt, and the cluster cannot replace this member now');
 }, 60_000);
 
 it('joins again also as the first member of a restored cluster, which no flag names', async () => {

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type PutResult } from '../../client/index.js';
 import { createConfig } from '../../server/config/config.js';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { backUp, restored } from './restoring.js';
 
@@ -110,7 +110,7 @@ describe('a backup that cannot be restored', () => {
 
   it('is named, as are wrong options', async () => {
     expect((await restored(join(folder, 'none.db'), '--data-dir', target())).error).toContain('no such file');
-    expect((await restored('--data-dir', target())).error).toContain('name the backup first');
+    expect((await restored('--data-dir', target())).error).toContain('the first argument must be the backup file');
     const { reason, error } = await restored(backupFile(), '--bump-revision=-1', '--data-dir', target());
     expect([reason, error]).toEqual(['badConfig', expect.stringContaining('--bump-revision: "-1": must be')]);
     expect((await restored(backupFile(), '--data-dri', target())).error).toContain('data-dir');

@@ -12,7 +12,7 @@ import { afterAll, expect, it } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
 import { createConfig } from '../../server/config/config.js';
 import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { seededRandom } from '../../server/lib/random.js';
 import { freePort } from '../harness/ports.js';

@@ -3,7 +3,7 @@ import { Client, credentials, Metadata } from '@grpc/grpc-js';
 import { SnapshotResponse } from '@quorate/proto/etcd/maintenance.js';
 import { systemClock } from '../../server/lib/clock.js';
 import { restore } from '../../server/restore.js';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 
 export async function backUp(server: Pick<RunningServer, 'clientUrls'>): Promise<Buffer> {
   const client = new Client(new URL(server.clientUrls[0] ?? '').host, credentials.createInsecure());

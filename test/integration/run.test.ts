@@ -4,7 +4,8 @@ import { InvariantError } from '../../server/lib/assert.js';
 import type { Clock } from '../../server/lib/clock.js';
 import { createDeferred, type Deferred } from '../../server/lib/deferred.js';
 import { silentLogger } from '../../server/lib/logger.js';
-import { run, stopTimeoutMs, type HostProcess, type RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
+import { run, stopTimeoutMs, type HostProcess } from '../../server/run.js';
 
 class FakeProcess implements HostProcess {
   readonly environment = {};
@@ -52,6 +53,7 @@ class FakeServer implements RunningServer {
     unary: () => expect.unreachable('nobody asks'),
     stream: () => expect.unreachable('nobody asks'),
   };
+  readonly inProcess = this.door;
   readonly ended: Deferred<ExitReason> = createDeferred();
   readonly done = this.ended.promise;
   readonly stopped: Deferred<void> = createDeferred();

@@ -8,7 +8,7 @@ import { type Client, connect } from '../../client/index.js';
 import { createConfig } from '../../server/config/config.js';
 import { parseEndpointUrl } from '../../server/lib/endpoint-url.js';
 import { silentLogger } from '../../server/lib/logger.js';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { freePort } from '../harness/ports.js';
 import { untilVoting } from './members-client.js';
@@ -137,7 +137,7 @@ it('three do not found it anew while one that has joined since still has its dat
   await stop('a', 'b', 'c');
   const emptied = ['a', 'b', 'c'].map((name) => start(name));
   // The first one to hear of it is enough: the others wait for it.
-  await expect.poll(() => lines.some((line) => line.includes('whose disk is empty'))).toBe(true);
+  await expect.poll(() => lines.some((line) => line.includes('its data directory is empty'))).toBe(true);
   expect(await Promise.race([...emptied, Promise.resolve('nobody serves')])).toBe('nobody serves');
   await Promise.all([late.stop(), later.stop()]);
   running.delete('late');
@@ -152,7 +152,7 @@ it('three wait for one that has joined since and is there, but does not answer y
   urls = { ...urls, late: urls['late']?.replace('127.0.0.1', 'localhost') ?? '' };
   folder = mkdtempSync(join(tmpdir(), 'quorate-refounding-'));
   const founding = ['a', 'b', 'c'].map((name) => start(name));
-  const isWaitedFor = (): boolean => lines.some((line) => line.includes('waiting for the other founding members'));
+  const isWaitedFor = (): boolean => lines.some((line) => line.includes('waiting for the other initial members'));
   await expect.poll(isWaitedFor).toBe(true);
   // It says that it has no data.
   const late = await start('late');
@@ -165,7 +165,7 @@ it('three wait for one that has joined since and is there, but does not answer y
   for (const name of ['a', 'b', 'c']) running.delete(name);
   await expect.poll(isWaitedFor).toBe(true);
   void start('late');
-  await expect.poll(() => lines.some((line) => line.includes('whose disk is empty'))).toBe(true);
+  await expect.poll(() => lines.some((line) => line.includes('its data directory is empty'))).toBe(true);
   expect(await Promise.race([...emptied, Promise.resolve('nobody serves')])).toBe('nobody serves');
   stopping.abort();
   expect((await Promise.allSettled(emptied)).map(({ status }) => status)).toEqual(Array(3).fill('rejected'));

@@ -7,7 +7,7 @@ import { connect } from '../../client/index.js';
 import { createConfig } from '../../server/config/config.js';
 import type { OptionName } from '../../server/config/config-options.js';
 import type { Logger } from '../../server/lib/logger.js';
-import type { RunningServer } from '../../server/run.js';
+import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { Authority } from '../harness/certificates.js';
 import { freePort } from '../harness/ports.js';
@@ -116,7 +116,7 @@ it('found a cluster with certificates of their own making, and keep them', async
   const again = await connect((await start('a', own)).clientUrls, { tls: { ca }, ...PATIENT });
   expect((await again.kv.get('k'))?.text()).toBe('v');
   await again.close();
-  expect(said.filter((line) => line.includes('made a certificate'))).toHaveLength(2 * founders.length);
+  expect(said.filter((line) => line.includes('generated a self-signed certificate'))).toHaveLength(2 * founders.length);
 });
 
 it('change from plain text to TLS one by one, and a client that writes all the while sees none of it', async () => {

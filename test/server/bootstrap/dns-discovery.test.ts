@@ -8,7 +8,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { connect } from '../../../client/index.js';
 import { createConfig } from '../../../server/config/config.js';
 import { silentLogger } from '../../../server/lib/logger.js';
-import type { RunningServer } from '../../../server/run.js';
+import type { RunningServer } from '../../../server/host/running-server.js';
 import { startServer } from '../../../server/server.js';
 import { DnsServer } from '../../harness/dns-server.js';
 import { freePort } from '../../harness/ports.js';

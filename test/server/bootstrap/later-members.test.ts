@@ -9,12 +9,12 @@ afterEach(() => vi.restoreAllMocks());
 it('waits a minute for one whose name is known, and for no address alone', async () => {
   const port = await freePort();
   const named = new LaterMembers([endpointUrl('localhost', port, 'http')], undefined);
-  const { heard, reasons } = await named.ask();
-  expect(heard).toEqual([]);
+  const { descriptions, reasons } = await named.poll();
+  expect(descriptions).toEqual([]);
   expect(reasons).toEqual([expect.stringContaining(`http://localhost:${port}: `)]);
   const now = performance.now();
   vi.spyOn(performance, 'now').mockReturnValue(now + 60_000);
-  expect((await named.ask()).reasons).toEqual([]);
+  expect((await named.poll()).reasons).toEqual([]);
   const address = new LaterMembers([endpointUrl('127.0.0.1', port, 'http')], undefined);
-  expect((await address.ask()).reasons).toEqual([]);
+  expect((await address.poll()).reasons).toEqual([]);
 });

@@ -49,7 +49,7 @@ it('a logger needs its methods', async () => {
     'clock: has no method wallTime, setTimer, defer',
   ]);
   expect(await problemsOf(createConfig(), { clock: new TestClock() })).toEqual([
-    "clock: only a member in memory takes one, with the data directory ':memory:'",
+    "clock: only an in-memory member accepts a clock: set dataDir to ':memory:'",
   ]);
   expect(await problemsOf(memory, 'console')).toEqual([
     "the second argument of startServer must be an object, not 'console'",

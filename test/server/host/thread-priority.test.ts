@@ -21,9 +21,9 @@ async function after(call: string, started = 0): Promise<number> {
 it.runIf(process.platform === 'linux' && getPriority() === 0)(
   'whoever answers requests goes first where the system lets it, unless it was started with another priority',
   async () => {
-    expect(await after('answerFirst')).toBe(mayRaisePriority() ? -10 : 0);
-    expect(await after('answerFirst', 7)).toBe(7);
-    expect(await after('letOthersGoFirst')).toBe(3);
-    if (mayRaisePriority()) expect(await after('letOthersGoFirst', -10)).toBe(0);
+    expect(await after('prioritizeMainThread')).toBe(mayRaisePriority() ? -10 : 0);
+    expect(await after('prioritizeMainThread', 7)).toBe(7);
+    expect(await after('deprioritizeThread')).toBe(3);
+    if (mayRaisePriority()) expect(await after('deprioritizeThread', -10)).toBe(0);
   },
 );

@@ -8,7 +8,7 @@ describe.each(['server', 'client'])('a timer of the %s', (side) => {
   beforeEach(async () => {
     vi.useFakeTimers();
     vi.resetModules();
-    ({ systemClock: clock } = await import(`../../${side}/lib/clock.ts`));
+    ({ systemClock: clock } = await import(`../../../${side}/lib/clock.ts`));
   });
   afterEach(() => {
     vi.useRealTimers();

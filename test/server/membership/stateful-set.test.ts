@@ -77,7 +77,7 @@ it.each([
 });
 
 it('has none outside of a pod, nor from a server that another authority vouches for', async () => {
-  await expect(scaleReader('q-0', apiAccess({}))()).rejects.toThrow('runs in no pod');
+  await expect(scaleReader('q-0', apiAccess({}))()).rejects.toThrow('is not running in a pod');
   const { port } = access;
   const other = { host: 'localhost', port, folder: mkdtempSync(join(tmpdir(), 'quorate-account-')) };
   for (const file of ['token', 'namespace']) writeFileSync(join(other.folder, file), 'x');

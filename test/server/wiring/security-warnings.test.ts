@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
 import type { ServerConfig } from '../../../server/config/config.js';
-import { exposuresOf } from '../../../server/wiring/security-warnings.js';
+import { securityWarnings } from '../../../server/wiring/security-warnings.js';
 import { parseEndpointUrl } from '../../../server/lib/endpoint-url.js';
 
 function told(url: string, hasUsers: boolean, requiresCallerCert = false): readonly string[] {
   const clientTls = { requiresCallerCert } as ServerConfig['clientTls'];
-  return exposuresOf({ listenClientUrls: [parseEndpointUrl(url)], clientTls }, hasUsers);
+  return securityWarnings({ listenClientUrls: [parseEndpointUrl(url)], clientTls }, hasUsers);
 }
 
 it('a member says who else could use it, and nothing on loopback', () => {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { FoundingRounds, type Question, verdictOf } from '../../../server/bootstrap/new-cluster.js';
+import { BootstrapRounds, type Question, verdictOf } from '../../../server/bootstrap/new-cluster.js';
 import { areSameFounders, type Founders } from '../../../server/storage/data-dir/bootstrap-disks.js';
 import { type FoundingOptions, type Rounds, runFounding } from './run.js';
 
@@ -19,7 +19,7 @@ function disagreeing(question: Question): Rounds {
   let before: Founders = new Map();
   return {
     founders: own(question),
-    hear(answers) {
+    evaluate(answers) {
       const verdict = verdictOf(question, answers);
       const founders = verdict.kind === 'ready' ? verdict.founders : new Map();
       const isConfirmed = areSameFounders(before, founders);
@@ -48,7 +48,7 @@ describe('founding in any order, while members die and lose their disks', () => 
       'may have heard it vote',
       (question) => ({
         founders: own(question),
-        hear: (answers) => {
+        evaluate: (answers) => {
           const others = question.others.filter(({ name }) => typeof answers.get(name) !== 'string');
           return verdictOf({ ...question, others }, answers);
         },
@@ -58,15 +58,15 @@ describe('founding in any order, while members die and lose their disks', () => 
       'a member votes with what it has forgotten',
       'may have heard it vote',
       (question) => {
-        const rounds = new FoundingRounds(question);
+        const rounds = new BootstrapRounds(question);
         const founders = own(question);
         return {
           get founders() {
             return rounds.founders;
           },
-          hear: (answers) => {
-            const verdict = rounds.hear(answers);
-            return verdict.kind === 'lost' ? { kind: 'found', founders } : verdict;
+          evaluate: (answers) => {
+            const verdict = rounds.evaluate(answers);
+            return verdict.kind === 'lost' ? { kind: 'bootstrapped', founders } : verdict;
           },
         };
       },
@@ -75,7 +75,7 @@ describe('founding in any order, while members die and lose their disks', () => 
     [
       'one round of answers is enough',
       'may have heard it vote',
-      (question) => ({ founders: own(question), hear: (answers) => verdictOf(question, answers) }),
+      (question) => ({ founders: own(question), evaluate: (answers) => verdictOf(question, answers) }),
       25_000,
     ],
     ['members need not agree on the disks', 'begins at', disagreeing],

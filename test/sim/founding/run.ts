@@ -2,8 +2,8 @@
  * The start of a new cluster, one step of one member at a time, in an order that a seed decides: members start, ask each other, die and
  * lose their disks at any moment. What they conclude is the product's own code; disks and answers are played.
  */
-import { type Answers, FoundingRounds, type Question, type Verdict } from '../../../server/bootstrap/new-cluster.js';
-import { isNobodyLeft } from '../../../server/bootstrap/join.js';
+import { type Answers, BootstrapRounds, type Question, type Verdict } from '../../../server/bootstrap/new-cluster.js';
+import { noPeerHasData } from '../../../server/bootstrap/join.js';
 import type { Random } from '../../../server/lib/random.js';
 import type { NodeId } from '../../../server/raft/types.js';
 import type { Description } from '../../../server/storage/codec/description.js';
@@ -14,7 +14,7 @@ import { chance, pick, streamOf } from '../plan/draws.js';
 export interface Rounds {
   /** What it tells of them. */
   readonly founders: Founders;
-  hear(answers: Answers): Verdict;
+  evaluate(answers: Answers): Verdict;
 }
 
 export interface FoundingOptions {
@@ -142,10 +142,10 @@ class FoundingRun {
     life.answers = new Map();
     if (life.isLost) {
       const heard = [...answers.values()].filter((answer) => typeof answer === 'object');
-      if (isNobodyLeft(heard)) this.#start(player);
+      if (noPeerHasData(heard)) this.#start(player);
       return;
     }
-    const verdict = life.rounds.hear(answers);
+    const verdict = life.rounds.evaluate(answers);
     if (verdict.kind === 'wait') return;
     this.#say(`m${player.id} concludes: ${verdict.kind}`);
     if (verdict.kind === 'lost') life.isLost = true;
@@ -164,7 +164,7 @@ class FoundingRun {
       .filter((other) => other !== player)
       .map((other) => ({ id: other.id, name: `m${other.id}`, peerUrls: [], clientUrls: [] }));
     const question = { clusterId: CLUSTER_ID, memberId: id, name: `m${id}`, peerUrls: [], disk, others };
-    const rounds = this.#options.roundsOf?.(question) ?? new FoundingRounds(question);
+    const rounds = this.#options.roundsOf?.(question) ?? new BootstrapRounds(question);
     player.life = { rounds, answers: new Map(), waitsUntil: 0, isLost: false };
     this.#say(`m${id} starts with disk ${disk}`);
   }

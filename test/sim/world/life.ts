@@ -2,7 +2,7 @@
 import type { LeaseMember } from '../../../server/member/lease-member.js';
 import type { NodeAuthMember } from '../../../server/member/auth/auth-member.js';
 import type { KvMember } from '../../../server/member/kv-member.js';
-import type { Promotions } from '../../../server/membership/learner-promotion.js';
+import type { LearnerPromotion } from '../../../server/membership/learner-promotion.js';
 import type { SpaceAlarm } from '../../../server/member/maintenance/space-alarm.js';
 import type { RaftNode } from '../../../server/node/raft-node.js';
 import type { Features } from '../../../server/node/features.js';
@@ -51,7 +51,7 @@ export interface Running {
   readonly watched: Watched;
   readonly sums: WatchedSums;
   /** Where members are changed by the commands of the product. */
-  readonly promotions: Promotions | undefined;
+  readonly promotions: LearnerPromotion | undefined;
   /** Where there is a quota. */
   readonly space: SpaceAlarm | undefined;
 }

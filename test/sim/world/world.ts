@@ -14,7 +14,7 @@ import type { PeerMessage, PeerTransport } from '../../../server/node/ports.js';
 import { NodeLeaseMember } from '../../../server/member/lease-member.js';
 import { FirstElection } from '../../../server/membership/first-election.js';
 import { SpaceAlarm } from '../../../server/member/maintenance/space-alarm.js';
-import { Promotions } from '../../../server/membership/learner-promotion.js';
+import { LearnerPromotion } from '../../../server/membership/learner-promotion.js';
 import { RaftNode } from '../../../server/node/raft-node.js';
 import { NodeSessionMember } from '../../../server/member/session-member.js';
 import { Tokens } from '../../../server/member/auth/tokens.js';
@@ -462,7 +462,7 @@ export class World {
     const grantDoor = new GrantDoor(door, grants, servedGrants);
     const watched = this.checks.started(id, node);
     const hasRepairs = this.plan.faults.diskLoss !== undefined;
-    const promotions = hasRepairs ? new Promotions(node, kv.admin, process) : undefined;
+    const promotions = hasRepairs ? new LearnerPromotion(node, kv.admin, process) : undefined;
     promotions?.start();
     const space = this.#watchSpace(kv, node, store, process);
     if (hasRepairs) {

@@ -1,0 +1,74 @@
+/** Startup step 2: loads the log and the state, and handles `--force-new-cluster` and a diverged state. */
+import type { ServerConfig } from '../config/config.js';
+import { assert } from '../lib/assert.js';
+import { rebuildState } from '../node/apply/rebuild.js';
+import type { StateMachine } from '../state/state-machine.js';
+import type { Founders } from '../storage/data-dir/bootstrap-disks.js';
+import { readIdentity } from '../storage/data-dir/identity.js';
+import type { LoadedMember } from '../storage/member-store.js';
+import { forceNewCluster } from './force-new-cluster.js';
+import { findLivePeer } from './live-peers.js';
+import type { OpenedStore } from './open-store.js';
+import { resyncState } from './resync-state.js';
+import type { StartContext } from './start-context.js';
+
+export interface MemberState {
+  readonly loaded: LoadedMember;
+  readonly machine: StateMachine;
+  readonly founders: Founders;
+}
+
+/** The stored ids take precedence over those derived from the flags, which matter only at the first start. */
+export async function loadMember(
+  { store, identityFile }: OpenedStore,
+  config: ServerConfig,
+  { logger, signal, certificates, page }: StartContext,
+): Promise<MemberState> {
+  const found = await store.load();
+  const { clusterId, memberId, boot, hardState, applied } = found;
+  const machine = await rebuildState(store, page);
+  const point = { term: hardState.term, applied: applied.index, revision: machine.revision };
+  // After quorum loss, operators compare these to pick a member: its log may hold acknowledged, unapplied writes.
+  const { term: lastTerm, index: lastIndex } = found.entries.at(-1) ?? found.logStart;
+  logger.info('state loaded', { clusterId, memberId, boot, ...point, lastTerm, lastIndex });
+  if (clusterId !== config.clusterId || memberId !== config.memberId) {
+    logger.info('using the identity in the data directory: the bootstrap flags are ignored');
+  }
+  const identity = await readIdentity(identityFile);
+  assert(identity !== undefined, 'an open store has an identity');
+  const forced = await forceNewCluster({
+    store,
+    identityFile,
+    identity,
+    loaded: found,
+    members: machine.members().map(({ id }) => id),
+    isWanted: config.forceNewCluster,
+    findLivePeer: () =>
+      findLivePeer({
+        config,
+        identity,
+        members: machine.memberRecords(),
+        certificates: certificates.peer,
+        logger,
+        signal,
+      }),
+    logger,
+  });
+  const { founders } = identity;
+  if (found.refutedIndex === undefined) return { loaded: forced, machine, founders };
+  if (forced !== found) {
+    // With --force-new-cluster the operator accepts this state, so the divergence mark is cleared.
+    await store.refute(0);
+    return { loaded: forced, machine, founders };
+  }
+  const loaded = await resyncState({
+    store,
+    loaded: found,
+    members: machine.members(),
+    initialCluster: config.initialCluster,
+    certificates: certificates.peer,
+    logger,
+    signal,
+  });
+  return { loaded, machine: await rebuildState(store, page), founders };
+}

@@ -1,0 +1,67 @@
+/** Startup step 1: opens the data directory. If it is empty, the member first bootstraps or joins a cluster. */
+import { openThreadedBackup } from '../backup/open-backup.js';
+import type { ServerConfig } from '../config/config.js';
+import { type Clock, systemClock } from '../lib/clock.js';
+import { createDeferred } from '../lib/deferred.js';
+import type { Logger } from '../lib/logger.js';
+import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.js';
+import { openDataDirectory } from '../storage/data-dir/data-directory.js';
+import { type IdentityFile, MemoryIdentityFile, readIdentity } from '../storage/data-dir/identity.js';
+import { DiskCalls } from '../storage/disk-calls.js';
+import type { Engine } from '../storage/engine/engine.js';
+import { MemoryDisk } from '../storage/engine/memory-disk.js';
+import { MemoryEngine } from '../storage/engine/memory-engine.js';
+import type { StateHost } from '../storage/etcd-snapshot/backup.js';
+import type { MemberStore } from '../storage/member-store.js';
+import { openMemberStore } from '../storage/open-member-store.js';
+import { bootstrapOrJoin } from './bootstrap.js';
+import type { StartContext } from './start-context.js';
+
+export interface OpenedStore {
+  readonly store: MemberStore;
+  readonly engine: string;
+  readonly identityFile: IdentityFile;
+  /** Resolves with the error when a read detects corruption; otherwise it stays pending. */
+  readonly corruption: Promise<Error>;
+}
+
+interface OpenedDisk {
+  readonly engine: Engine;
+  readonly identityFile: IdentityFile;
+}
+
+export async function openStore(config: ServerConfig, context: StartContext): Promise<OpenedStore> {
+  const { clock, logger, measures, diskCalls, diskSpace } = context;
+  const isInMemory = config.dataDir === ':memory:';
+  const disk = isInMemory ? memoryDisk(clock) : await openDisk(config, logger, diskCalls);
+  const parts = { ...context, certificates: context.certificates.peer };
+  const { identity, bootstrap } = await bootstrapOrJoin(config, disk.engine.name, disk.identityFile, parts);
+  const corruption = createDeferred<Error>();
+  const host: StateHost = {
+    pause: () => new Promise((resolve) => systemClock.defer(resolve)),
+    damageFound: corruption.resolve,
+    snapshotOpened: () => measures.snapshotOpened(),
+    openBackup: (source) => openThreadedBackup(source, logger, corruption.resolve),
+    ...(!isInMemory && { roomForSnapshot: (writtenBytes) => diskSpace.enoughForState(writtenBytes) }),
+  };
+  const store = await openMemberStore({ ...disk, identity, name: config.name, bootstrap, ...host });
+  return { store, engine: disk.engine.name, identityFile: disk.identityFile, corruption: corruption.promise };
+}
+
+/** Each write yields to the event loop first. Otherwise a client that writes in a loop would starve timers and I/O. */
+function memoryDisk(clock: Clock): OpenedDisk {
+  return {
+    engine: new MemoryEngine(new MemoryDisk({ beforeWrite: () => new Promise((resolve) => clock.defer(resolve)) })),
+    identityFile: new MemoryIdentityFile(),
+  };
+}
+
+async function openDisk(config: ServerConfig, logger: Logger, calls: DiskCalls): Promise<OpenedDisk> {
+  const directory = await calls.watch(openDataDirectory(config.dataDir));
+  const made = await readIdentity(directory.identityFile);
+  const { engine, reason } = chooseEngine(config.storageEngine, made?.engine, thisHost());
+  logger.info('storage engine', { engine, reason });
+  const { identityFile: file } = directory;
+  const identityFile: IdentityFile = { read: () => file.read(), write: (text) => calls.watch(file.write(text)) };
+  return { engine: createEngine(engine, directory.engineLocation(engine), { calls }), identityFile };
+}

@@ -1,0 +1,133 @@
+/** Startup step 3: builds and starts the peer transport, the Raft node, the client server and the background tasks. */
+import { getHeapStatistics } from 'node:v8';
+import type { ServerConfig } from '../config/config.js';
+import type { RunningServer } from '../host/running-server.js';
+import { ownVersion } from '../host/version.js';
+import { systemRandom } from '../lib/system-random.js';
+import { OverheardTransport } from '../member/diagnosis/transport-tap.js';
+import { KvMember } from '../member/kv-member.js';
+import { AutoCompaction } from '../member/maintenance/auto-compaction.js';
+import { Tidying } from '../member/maintenance/auto-defrag.js';
+import { SpaceAlarm, type SpaceAlarmParts } from '../member/maintenance/space-alarm.js';
+import { FirstElection } from '../membership/first-election.js';
+import { LearnerPromotion } from '../membership/learner-promotion.js';
+import { Peers } from '../membership/peers.js';
+import { ScaleDown } from '../membership/scale-down.js';
+import { MetricsPage } from '../metrics/metrics-page.js';
+import { rebuildState } from '../node/apply/rebuild.js';
+import { LIMITS } from '../node/limits.js';
+import type { NodeParts } from '../node/node-parts.js';
+import { RaftNode } from '../node/raft-node.js';
+import type { ClientServer } from '../rpc/client-server.js';
+import { watchLimitsWithin } from '../watch/watch-limits.js';
+import { openClientDoor } from '../wiring/client-server.js';
+import { diagnosisOf } from '../wiring/diagnosis.js';
+import type { MemberState } from './load-member.js';
+import type { OpenedStore } from './open-store.js';
+import type { StartContext } from './start-context.js';
+import { spaceAt } from './wait-for-disk.js';
+
+export interface Services extends Pick<RunningServer, 'clientUrls' | 'peerUrls'> {
+  readonly node: RaftNode;
+  readonly clients: ClientServer;
+  /** Resolves when this member learns that it was removed from the cluster. */
+  readonly removed: Promise<void>;
+  /** The background tasks, which a shutdown stops first. */
+  readonly tasks: readonly { stop(): void }[];
+  readonly scaleDown: ScaleDown;
+}
+
+const watchLimits = watchLimitsWithin(getHeapStatistics().heap_size_limit);
+
+/** Limit of the in-memory log as a share of the heap limit. The log is off-heap, and a container must hold both. */
+const LOG_HEAP_SHARE = 1 / 8;
+
+export async function startServices(
+  opened: OpenedStore,
+  { loaded, machine, founders }: MemberState,
+  config: ServerConfig,
+  context: StartContext,
+): Promise<Services> {
+  const { certificates, logger, probes, tokens, readScale, measures, page, clock } = context;
+  const random = systemRandom();
+  const { store } = opened;
+  const { clusterId } = loaded;
+  const peers = new Peers({
+    identity: loaded,
+    founders,
+    machine,
+    store,
+    config,
+    certificates: certificates.peer,
+    clock,
+    logger,
+    measures: measures.peers,
+  });
+  const { transport } = peers;
+  await transport.listen();
+  const overheard = new OverheardTransport(transport);
+  const parts = { store, loaded, machine, transport: overheard, clock, random, logger, observer: page.observer };
+  const node = nodeOf(parts, config, page);
+  const member = new KvMember(node, store, clock, clusterId, { removed: peers.removed, watchLimits, heap: page.heap });
+  peers.follow(node, member.admin);
+  const { heartbeatMs, electionTimeoutMs: electionMs, quotaBackendBytes: quotaBytes } = config;
+  const space = spaceAlarmOf({ node, store, member: member.admin, clock, logger }, config, page);
+  const known = { config, node, member, space, links: transport, transport: overheard, measures, clock, clusterId };
+  const diagnosis = diagnosisOf({ ...opened, ...context, ...known, diskCallMs: () => context.diskCalls.longestMs });
+  const build = { version: ownVersion(), node: process.versions.node, store: opened.engine };
+  page.show({ node, member, space, store, transport, heartbeatMs, quotaBytes, build });
+  let clients: ClientServer;
+  try {
+    const parts = { node, clusterId, member, diagnosis, measures, tokens, certificates, probes };
+    clients = await openClientDoor({ ...parts, clock, random, logger, heap: page.heap }, config);
+  } catch (error) {
+    await transport.stop();
+    throw error;
+  }
+  await node.start();
+  measures.loopDelays.start();
+  const firstElection = new FirstElection({ node, transport, clock, random, heartbeatMs, electionMs });
+  firstElection.start();
+  const promotions = new LearnerPromotion(node, member.admin, clock);
+  promotions.start();
+  space.start();
+  diagnosis.start();
+  const { keptHistory } = config;
+  const compaction = new AutoCompaction({ node, member, clock, logger }, keptHistory);
+  if (keptHistory.ms + keptHistory.revisions > 0) compaction.start();
+  const scaleDown = new ScaleDown({ config, node, member: member.admin, readScale, clock, logger });
+  scaleDown.begin();
+  const clientUrls = clients.addresses.map(({ url }) => url);
+  const peerUrls = transport.listening.map(({ url }) => url);
+  const advertised = config.advertiseClientUrls.map(({ url }) => url);
+  void member.admin.publish(config.name, advertised.length > 0 ? advertised : clientUrls);
+  logger.info('serving', { clientUrls, peerUrls, metricsUrls: probes.urls });
+  const tidying = new Tidying({ node, store, member: member.admin, clock, random, logger });
+  tidying.start();
+  const tasks = [firstElection, promotions, space, diagnosis, compaction, tidying, measures.loopDelays];
+  return { node, clients, clientUrls, peerUrls, removed: peers.removed, tasks, scaleDown };
+}
+
+function nodeOf(parts: Omit<NodeParts, 'rebuild' | 'options'>, config: ServerConfig, { heap }: MetricsPage): RaftNode {
+  return new RaftNode({
+    ...parts,
+    rebuild: () => rebuildState(parts.store, { heap }),
+    options: {
+      heartbeatMs: config.heartbeatMs,
+      electionMs: config.electionTimeoutMs,
+      snapshotCount: config.snapshotCount,
+      snapshotCatchUpEntries: config.snapshotCatchupEntries,
+      logBytesMax: Math.min(LIMITS.logBytesMax, getHeapStatistics().heap_size_limit * LOG_HEAP_SHARE),
+      checkInvariants: config.checkInvariants,
+    },
+  });
+}
+
+function spaceAlarmOf(
+  parts: Omit<SpaceAlarmParts, 'quotaBytes'>,
+  { dataDir, quotaBackendBytes: quotaBytes }: ServerConfig,
+  page: MetricsPage,
+): SpaceAlarm {
+  const disk = dataDir === ':memory:' ? undefined : () => spaceAt(dataDir);
+  return new SpaceAlarm({ ...parts, quotaBytes, disk, heap: page.heap, measureHeap: () => page.measureHeap() });
+}

@@ -1,0 +1,101 @@
+/** The startup sequence of a member, from top to bottom. Each step has its own file in this folder. */
+import { resolveSrv } from 'node:dns/promises';
+import type { ServerConfig } from '../config/config.js';
+import type { RunningServer } from '../host/running-server.js';
+import { ownVersion } from '../host/version.js';
+import { HttpDoor } from '../http/probe-server.js';
+import { type Clock, systemClock } from '../lib/clock.js';
+import { type Logger, silentLogger } from '../lib/logger.js';
+import { apiAccess, type ReadScale, scaleReader } from '../membership/stateful-set.js';
+import { MetricsPage } from '../metrics/metrics-page.js';
+import { CloseLog } from '../rpc/listener/close-log.js';
+import { Measures } from '../stats/stats.js';
+import { DiskCalls } from '../storage/disk-calls.js';
+import { openCertificates } from '../wiring/certificates.js';
+import { startFailure } from '../wiring/exit-mapping.js';
+import { tokenSchemeOf } from '../wiring/token-scheme.js';
+import type { ResolveSrv } from './dns-discovery.js';
+import { checkEtcdData } from './etcd-data.js';
+import { loadMember } from './load-member.js';
+import { openStore } from './open-store.js';
+import { replaceIfCorrupt } from './replace-corrupt-member.js';
+import type { StartContext } from './start-context.js';
+import { startServices } from './start-services.js';
+import { supervise } from './supervise.js';
+import { DiskSpace } from './wait-for-disk.js';
+
+/** Optional replacements for what a member takes from its environment. */
+export interface ServerDependencies {
+  /** Receives the member's log. Default: nothing is logged. */
+  readonly logger?: Logger;
+  /** Aborts a start that is waiting for peers or disk space: `startServer` then rejects with the reason `stopped`. */
+  readonly signal?: AbortSignal;
+  /** Reads the StatefulSet's replica count, so that a member can leave on scale-down. Default: the Kubernetes API. */
+  readonly readScale?: ReadScale;
+  /** Resolves the SRV records for `discovery-srv`. Default: the system's DNS resolver. */
+  readonly resolveSrv?: ResolveSrv;
+  /** A virtual clock such as `TestClock`. Only an in-memory member accepts one. Default: the system clock. */
+  readonly clock?: Clock;
+}
+
+export async function startMember(config: ServerConfig, dependencies: ServerDependencies): Promise<RunningServer> {
+  const context = await createContext(config, dependencies);
+  const { certificates, probes, page, logger } = context;
+  try {
+    // Loading the data and waiting for peers can outlast a liveness probe's timeout, so the probe port opens first.
+    await probes.listen(config.listenMetricsUrls);
+    return await startOnDisk(config, context).catch(async (error: unknown) => {
+      if (!(await replaceIfCorrupt(error, config, { certificates: certificates.peer, logger }))) throw error;
+      return startOnDisk(config, context);
+    });
+  } catch (error) {
+    certificates.close();
+    page.stop();
+    await probes.close();
+    throw startFailure(error);
+  }
+}
+
+async function createContext(config: ServerConfig, dependencies: ServerDependencies): Promise<StartContext> {
+  const { logger = silentLogger, clock = systemClock, signal } = dependencies;
+  const { name, dataDir } = config;
+  checkEtcdData(config, logger);
+  const tokens = await tokenSchemeOf(config);
+  logger.info('starting', { version: ownVersion(), name, dataDir });
+  const measures = new Measures(systemClock);
+  const diskCalls = new DiskCalls(systemClock, (ms, isSynced) => measures.wrote(ms, isSynced));
+  const certificates = await openCertificates(config, logger).catch((error: unknown) => {
+    throw startFailure(error);
+  });
+  const probes = new HttpDoor(() => diskCalls.longestMs, certificates.client, new CloseLog(systemClock, logger));
+  const writtenBytes = (): number => diskCalls.writtenBytes;
+  const page = new MetricsPage({ measures, writtenBytes, certificates, clock: systemClock, logger });
+  probes.routes.add('/metrics', () => page.answer());
+  return {
+    logger,
+    signal,
+    clock,
+    certificates,
+    probes,
+    measures,
+    page,
+    tokens,
+    diskCalls,
+    diskSpace: new DiskSpace(dataDir, { logger, signal }),
+    readScale: dependencies.readScale ?? scaleReader(name, apiAccess(process.env)),
+    resolveSrv: dependencies.resolveSrv ?? resolveSrv,
+  };
+}
+
+async function startOnDisk(config: ServerConfig, context: StartContext): Promise<RunningServer> {
+  const opened = await context.diskSpace.opening(() => openStore(config, context));
+  try {
+    if (config.dataDir !== ':memory:') await context.diskSpace.enough();
+    const member = await loadMember(opened, config, context);
+    const services = await startServices(opened, member, config, context);
+    return supervise(services, opened, context);
+  } catch (error) {
+    await opened.store.close();
+    throw error;
+  }
+}

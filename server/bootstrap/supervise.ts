@@ -1,0 +1,82 @@
+/** Startup step 4: reports health, and shuts the member down on request, on removal or after a fatal error. */
+import type { ExitReason } from '../host/exit-codes.js';
+import type { RunningServer } from '../host/running-server.js';
+import { systemClock } from '../lib/clock.js';
+import { createDeferred } from '../lib/deferred.js';
+import { MemberHealth } from '../member/health.js';
+import type { Fatal } from '../node/fatal.js';
+import { FileCheck } from '../storage/scrubber.js';
+import { reasonOf } from '../wiring/exit-mapping.js';
+import type { OpenedStore } from './open-store.js';
+import type { StartContext } from './start-context.js';
+import type { Services } from './start-services.js';
+
+/** Time that requests in flight get to finish during a shutdown, which may take 5 s in all. */
+const CLIENT_GRACE_MS = 1_500;
+
+export function supervise(
+  { node, clients, clientUrls, peerUrls, removed, tasks, scaleDown }: Services,
+  { store, corruption }: OpenedStore,
+  { certificates, probes, page, diskCalls, clock, logger }: StartContext,
+): RunningServer {
+  const scrubber = new FileCheck({ store, clock, logger });
+  const done = createDeferred<ExitReason>();
+  const health = new MemberHealth(node, systemClock, () => diskCalls.longestMs);
+  probes.serve(page.measured(health));
+  if (probes.urls.length + clients.addresses.length > 0) health.start();
+  let stopping: Promise<void> | undefined;
+  const stop = async (graceMs: number): Promise<void> => {
+    for (const task of [...tasks, scrubber]) task.stop();
+    health.stop();
+    // Transfer leadership while requests drain, so that the new leader already serves the next ones.
+    await Promise.all([node.handOver(), clients.stop(graceMs)]);
+    try {
+      await node.stop();
+    } finally {
+      certificates.close();
+      page.stop();
+      await probes.close();
+    }
+  };
+  const end = async (reason: ExitReason): Promise<void> => {
+    // The grace period lets the client that requested the removal receive its response.
+    stopping ??= stop(reason === 'removed' ? CLIENT_GRACE_MS : 0);
+    await stopping;
+    if (reason === 'removed') await scaleDown.moveDataAside();
+    done.resolve(reason);
+  };
+  const leave = async (): Promise<void> => {
+    const hasLeft = await scaleDown.leave();
+    await stop(CLIENT_GRACE_MS);
+    if (hasLeft) await scaleDown.moveDataAside();
+  };
+  const fail = (fatal: Fatal): Promise<void> => {
+    const reason = reasonOf(fatal);
+    logger.error('stopping after a fatal error', { reason, error: fatal.error });
+    return end(reason);
+  };
+  const corrupted = Promise.race([scrubber.damage, corruption]).then((error): Fatal => ({ cause: 'storage', error }));
+  // Only the first fatal error is reported: one corruption can cause both.
+  void Promise.race([corrupted, node.fatal]).then(fail);
+  scrubber.start();
+  void removed.then(() => {
+    // A member that is already stopping has removed itself on scale-down.
+    if (stopping !== undefined) return undefined;
+    logger.error('this member was removed from its cluster: its data directory cannot be used again');
+    return end('removed');
+  });
+  return {
+    clientUrls,
+    peerUrls,
+    metricsUrls: probes.urls,
+    sessions: clients.sessions,
+    inProcess: clients.door,
+    door: clients.door,
+    done: done.promise,
+    async stop() {
+      stopping ??= leave();
+      await stopping;
+      done.resolve('stopped');
+    },
+  };
+}

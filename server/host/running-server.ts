@@ -1,0 +1,23 @@
+import type { ClientDoor } from '../rpc/call/in-process.js';
+import type { SessionSource } from '../rpc/session/session-port.js';
+import type { ExitReason } from './exit-codes.js';
+
+/** A started member, as `startServer` returns it. Pass it to `connect` for an in-process client. */
+export interface RunningServer {
+  /** The URLs on which the member serves clients, with the actual port where port 0 was configured. */
+  readonly clientUrls: readonly string[];
+  /** The URLs on which the member listens for its peers. */
+  readonly peerUrls: readonly string[];
+  /** The URLs on which the member serves health probes and metrics. */
+  readonly metricsUrls: readonly string[];
+  /** Opens session streams (exactly-once writes) in this process, without gRPC. */
+  readonly sessions: SessionSource;
+  /** Calls any client service of the member in this process, without a socket. `connect(server)` uses it. */
+  readonly inProcess: ClientDoor;
+  /** @deprecated Use `inProcess`. */
+  readonly door: ClientDoor;
+  /** Resolves with the exit reason when the member has stopped, on request or after a failure. Never rejects. */
+  readonly done: Promise<ExitReason>;
+  /** Lets requests in flight finish, then closes the ports and the store. Idempotent. */
+  stop(): Promise<void>;
+}
