@@ -1,9 +1,9 @@
-/** What clients ask for, and how it ends. */
+/** Metrics for client calls: counts, status codes, latency and traffic. */
 import type { CallMeasure, CallMeasures } from '../stats/call-stats.js';
 import type { Traffic } from '../stats/traffic.js';
 import type { MetricSet } from './metric-set.js';
 
-/** By the numbers of gRPC, spelt as etcd does. */
+/** gRPC status names, indexed by code and spelled as in etcd's metrics. */
 const CODES = [
   'OK',
   'Canceled',
@@ -27,10 +27,10 @@ const CODES = [
 type Code = (typeof CODES)[number];
 
 /**
- * Alerts ask how fast these grow, and learn that only from a second value: so there is a first one before anything has failed. All codes of
- * all methods would make the page twice as long.
+ * Codes exported even at 0, because a rate alert needs a sample from before the first failure. Exporting every code for
+ * every method would double the size of the page.
  */
-const ALWAYS_SHOWN: ReadonlySet<Code> = new Set([
+const ALWAYS_EXPORTED: ReadonlySet<Code> = new Set([
   'OK',
   'Unknown',
   'DeadlineExceeded',
@@ -66,39 +66,43 @@ const REASONS: Readonly<Record<string, string>> = {
 };
 
 export function addCallMetrics(metrics: MetricSet, calls: CallMeasures, traffic: Traffic): void {
-  const methods = (read: (measure: CallMeasure) => number) => () =>
-    [...calls.methods].map((measure) => [labelsOf(measure), read(measure)] as const);
+  const methods = (read: (stats: CallMeasure) => number) => () =>
+    [...calls.methods].map((stats) => [labelsOf(stats), read(stats)] as const);
   metrics.counters(
     'grpc_server_started_total',
-    'Calls that have begun.',
+    'gRPC calls started.',
     methods(({ begun }) => begun),
   );
-  metrics.counters('grpc_server_handled_total', 'Calls that have ended, by their status.', () =>
-    [...calls.methods].flatMap((measure) =>
-      codesOf(measure).map(([code, count]) => [{ ...labelsOf(measure), grpc_code: code }, count] as const),
+  metrics.counters('grpc_server_handled_total', 'gRPC calls completed, by status code.', () =>
+    [...calls.methods].flatMap((stats) =>
+      codesOf(stats).map(([code, count]) => [{ ...labelsOf(stats), grpc_code: code }, count] as const),
     ),
   );
   metrics.counters(
     'grpc_server_msg_received_total',
-    'Messages of clients.',
-    methods((measure) => (measure.type === 'unary' ? measure.begun : measure.received)),
+    'gRPC messages received from clients.',
+    methods((stats) => (stats.type === 'unary' ? stats.begun : stats.received)),
   );
   metrics.counters(
     'grpc_server_msg_sent_total',
-    'Messages to clients.',
-    methods((measure) => (measure.type === 'unary' ? (measure.ended[0] ?? 0) : measure.sent)),
+    'gRPC messages sent to clients.',
+    methods((stats) => (stats.type === 'unary' ? (stats.ended[0] ?? 0) : stats.sent)),
   );
   metrics.histograms(
     'grpc_server_handling_seconds',
-    'How long unary calls took, without those that wait for others by design.',
+    'Latency of unary calls, excluding calls that block by design, such as Lock.',
     () =>
       [...calls.methods]
-        .map((measure) => [labelsOf(measure), measure.durations] as const)
+        .map((stats) => [labelsOf(stats), stats.durations] as const)
         .filter(([, { count }]) => count > 0),
   );
-  metrics.counter('etcd_network_client_grpc_received_bytes_total', 'Bytes from clients.', () => traffic.received);
-  metrics.counter('etcd_network_client_grpc_sent_bytes_total', 'Bytes to clients.', () => traffic.sent);
-  metrics.counters('etcd_server_client_requests_total', 'Calls of clients, by how they are made.', () => {
+  metrics.counter(
+    'etcd_network_client_grpc_received_bytes_total',
+    'Bytes received from clients.',
+    () => traffic.received,
+  );
+  metrics.counter('etcd_network_client_grpc_sent_bytes_total', 'Bytes sent to clients.', () => traffic.sent);
+  metrics.counters('etcd_server_client_requests_total', 'Client calls, by type: unary or stream.', () => {
     const all = [...calls.methods];
     const count = (isUnary: boolean): number =>
       all.reduce((sum, { type, begun }) => sum + ((type === 'unary') === isUnary ? begun : 0), 0);
@@ -110,13 +114,13 @@ export function addCallMetrics(metrics: MetricSet, calls: CallMeasures, traffic:
   addSessionRequests(metrics, calls);
   metrics.counters(
     'etcd_network_server_stream_failures_total',
-    'Watches and renewals that this member had to end.',
+    'Watch and keepalive streams that ended with a server error.',
     () =>
       [...STREAMS].map(
         ([path, api]) => [{ Type: 'send', API: api }, calls.method(path, 'bidi_stream').failed] as const,
       ),
   );
-  metrics.counters('quorate_requests_refused_total', 'Requests that this member refused, by the reason.', () => {
+  metrics.counters('quorate_requests_refused_total', 'Requests that this member rejected, by reason.', () => {
     const reasons = new Map(Object.values(REASONS).map((reason) => [reason, 0]));
     for (const [code, count] of calls.refusals) {
       const reason = REASONS[code];
@@ -129,7 +133,7 @@ export function addCallMetrics(metrics: MetricSet, calls: CallMeasures, traffic:
 function addSessionRequests(metrics: MetricSet, calls: CallMeasures): void {
   metrics.counters(
     'quorate_session_requests_total',
-    'Requests of sessions: done, canceled by the client, refused for what they ask, or failed for the state of the cluster.',
+    'Session requests by outcome: done, canceled by the client, refused (client error) or failed (server error).',
     () =>
       [...calls.requests].flatMap(({ name, ended: [done = 0, canceled = 0], totals: { ended, failed } }) => {
         const outcomes = { done, canceled, refused: ended - done - canceled - failed, failed };
@@ -138,7 +142,7 @@ function addSessionRequests(metrics: MetricSet, calls: CallMeasures): void {
   );
   metrics.histograms(
     'quorate_session_request_seconds',
-    'How long requests of sessions took, without those that wait for a grant.',
+    'Latency of session requests, excluding those that wait for a grant.',
     () =>
       [...calls.requests]
         .map(({ name, durations }) => [{ op: name }, durations] as const)
@@ -148,7 +152,7 @@ function addSessionRequests(metrics: MetricSet, calls: CallMeasures): void {
 
 function codesOf({ ended }: CallMeasure): readonly (readonly [Code, number])[] {
   return CODES.map((code, place) => [code, ended[place] ?? 0] as const).filter(
-    ([code, count]) => count > 0 || ALWAYS_SHOWN.has(code),
+    ([code, count]) => count > 0 || ALWAYS_EXPORTED.has(code),
   );
 }
 

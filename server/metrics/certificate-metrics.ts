@@ -1,9 +1,12 @@
-/** When the certificates of the ports end. Told before the member has started, too: it may wait for others that refuse it. */
+/**
+ * Exports certificate expiry, even before the member has started: it may be waiting for peers that reject its
+ * certificate.
+ */
 import type { MetricSet } from './metric-set.js';
 
 const ports = ['client', 'peer'] as const;
 
-/** By the port. In milliseconds since 1970; undefined: it has none. */
+/** The certificate expiry of each port, in Unix milliseconds. Undefined if the port has no certificate. */
 export type ShownCertificates = Readonly<
   Record<(typeof ports)[number], { readonly endsAt: number | undefined } | undefined>
 >;
@@ -11,7 +14,7 @@ export type ShownCertificates = Readonly<
 export function addCertificateMetrics(metrics: MetricSet, certificates: ShownCertificates): void {
   metrics.gauges(
     'quorate_certificate_end_time_seconds',
-    'When the certificate of a port ends, or an authority above it, since 1970.',
+    'Earliest expiry in the certificate chain of a port, in Unix time.',
     () =>
       ports.flatMap((port) => {
         const endsAt = certificates[port]?.endsAt;

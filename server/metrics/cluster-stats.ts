@@ -1,6 +1,6 @@
 /**
- * Counts what is applied. All members apply the same, so what belongs to the cluster and not to a member is counted by its leader
- * alone: sums over the members are right then.
+ * Counts applied commands. Every member applies the same commands, so cluster-wide events are counted only on the
+ * leader. A sum over all members then counts each event once.
  */
 import type { Clock } from '../lib/clock.js';
 import { Distribution, growingBounds } from '../stats/histogram.js';
@@ -8,13 +8,13 @@ import type { NodeObserver } from '../node/observer.js';
 import type { Command, Stamp } from '../state/model/command.js';
 import type { Applied } from '../state/model/result.js';
 import { WINDOW_REPLIES } from '../state/session/session-limits.js';
-import type { GrantMeasures } from './grant-stats.js';
+import type { GrantStats } from './grant-stats.js';
 
-/** As etcd has it. */
+/** etcd's threshold for a slow apply. */
 const SLOW_MS = 100;
 const SHARES = [0.05, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.8, 0.9, 0.95];
 
-/** The commands that etcd knows, in its words. */
+/** etcd's operation names for the commands that it also has. */
 const ETCD_OPS: Partial<Readonly<Record<Command['kind'], string>>> = {
   put: 'Put',
   deleteRange: 'DeleteRange',
@@ -30,14 +30,14 @@ export interface AppliedOp {
   readonly durations: Distribution;
 }
 
-export class ClusterMeasures implements NodeObserver {
-  /** By every member for itself. */
+export class ClusterStats implements NodeObserver {
+  /** Counted on every member: this field and the three below. */
   readonly ops = new Map<string, AppliedOp>();
   slowApplies = 0;
   events = 0;
   readonly leases = { granted: 0, revoked: 0, expired: 0, renewed: 0 };
 
-  /** By the leader. */
+  /** Counted only on the leader: this field and the five below. */
   readonly leaseEnds = { expired: 0, revoked: 0 };
   readonly leaseMargins = new Distribution(SHARES);
   readonly fenceRefusals = { guard: 0, proclaim: 0, write: 0 };
@@ -46,11 +46,11 @@ export class ClusterMeasures implements NodeObserver {
   promotions = 0;
 
   readonly #clock: Pick<Clock, 'now'>;
-  readonly #grants: GrantMeasures;
+  readonly #grants: GrantStats;
   readonly #leads: () => boolean;
   #begunAt = 0;
 
-  constructor(clock: Pick<Clock, 'now'>, grants: GrantMeasures, leads: () => boolean) {
+  constructor(clock: Pick<Clock, 'now'>, grants: GrantStats, leads: () => boolean) {
     this.#clock = clock;
     this.#grants = grants;
     this.#leads = leads;
@@ -107,7 +107,7 @@ export class ClusterMeasures implements NodeObserver {
     this.leaseEnds.expired += expired;
   }
 
-  /** Somebody acted whose turn was over, and did no harm. */
+  /** Counts operations that fencing rejected, because their sender no longer held its grant. */
   #countRefusal(command: Command, { outcome }: Applied): void {
     if (command.kind === 'txn') {
       if (!outcome.ok) {

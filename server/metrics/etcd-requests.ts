@@ -1,4 +1,4 @@
-/** How long requests took, by the names that etcd has for them. Those of sessions that ask for the same count as well. */
+/** Exports request latency under etcd's request type names. Equivalent session requests count toward the same type. */
 import { type CallMeasure, type CallMeasures, ETCD_SECONDS } from '../stats/call-stats.js';
 import { Distribution } from '../stats/histogram.js';
 import type { MetricSet } from './metric-set.js';
@@ -23,11 +23,11 @@ const TYPES: ReadonlyMap<string, string> = new Map([
 const AUTH = '/etcdserverpb.Auth/';
 
 export function addEtcdRequests(metrics: MetricSet, calls: CallMeasures): void {
-  metrics.histograms('etcd_server_request_duration_seconds', 'How long requests took, by their type.', () =>
+  metrics.histograms('etcd_server_request_duration_seconds', 'Request latency, by request type.', () =>
     [...byType(calls)].flatMap(([type, measures]) =>
       [true, false]
         .map((isAnswered) => {
-          const durations = measures.map((measure) => measure.durationsOf(isAnswered));
+          const durations = measures.map((stats) => stats.durationsOf(isAnswered));
           return [{ type, success: String(isAnswered) }, Distribution.together(durations, ETCD_SECONDS)] as const;
         })
         .filter(([, { count }]) => count > 0),
@@ -37,14 +37,14 @@ export function addEtcdRequests(metrics: MetricSet, calls: CallMeasures): void {
 
 function byType(calls: CallMeasures): ReadonlyMap<string, readonly CallMeasure[]> {
   const types = new Map<string, readonly CallMeasure[]>();
-  for (const measure of [...calls.methods, ...calls.requests]) {
-    const type = typeOf(measure.name);
-    if (type !== undefined) types.set(type, [...(types.get(type) ?? []), measure]);
+  for (const stats of [...calls.methods, ...calls.requests]) {
+    const type = typeOf(stats.name);
+    if (type !== undefined) types.set(type, [...(types.get(type) ?? []), stats]);
   }
   return types;
 }
 
-/** Undefined: etcd does not time it. */
+/** Returns etcd's name for a request type, or undefined if etcd does not measure it. */
 function typeOf(name: string): string | undefined {
   if (!name.startsWith(AUTH)) return TYPES.get(name);
   const method = name.slice(AUTH.length);

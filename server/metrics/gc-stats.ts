@@ -1,4 +1,4 @@
-/** Garbage collections of this process: how long they took, and what they left in memory. */
+/** Measures garbage collection pauses and the heap usage after each full collection. */
 import { constants, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
@@ -11,18 +11,21 @@ const KINDS: ReadonlyMap<unknown, string> = new Map([
   [constants.NODE_PERFORMANCE_GC_INCREMENTAL, 'incremental'],
   [constants.NODE_PERFORMANCE_GC_WEAKCB, 'weakcb'],
 ]);
-/** Part of the heap's limit, and never there for what stays: new objects begin here. With --max-semi-space-size it can be more. */
+/**
+ * The young generation counts toward the heap limit, but holds no long-lived data. --max-semi-space-size can enlarge
+ * it.
+ */
 const YOUNG_BYTES_MIN = 48 * 1024 * 1024;
-/** Of its three parts the statistics count two. */
+/** The young generation has three equal parts, of which the `new_space` statistic covers two. */
 const YOUNG_PARTS = 3 / 2;
 
-export class Collections {
-  /** In seconds, by kind. */
+export class GcStats {
+  /** Pause durations in seconds, by kind of collection. */
   readonly durations: ReadonlyMap<string, Distribution> = new Map(
     [...KINDS.values()].map((kind) => [kind, new Distribution(growingBounds(0.001, 4, 7))]),
   );
   #heap: HeapRoom | undefined;
-  /** It grows while there is much to do. */
+  /** The largest size of the young generation so far. V8 grows it under load. */
   #youngBytes = YOUNG_BYTES_MIN;
   readonly #observer = new PerformanceObserver((list) => {
     for (const { detail, duration } of list.getEntries()) this.#add(detail, duration);
@@ -36,12 +39,12 @@ export class Collections {
     this.#observer.disconnect();
   }
 
-  /** Another object after each full collection. Undefined: there was none yet. */
+  /** Heap usage after the last full collection, as a new object each time. Undefined before the first one. */
   get heap(): HeapRoom | undefined {
     return this.#heap;
   }
 
-  /** Collects and measures now, which may stop the process for a moment. */
+  /** Forces a full collection and returns the heap usage. This blocks the process while it runs. */
   collect(): HeapRoom {
     setFlagsFromString('--expose-gc');
     const gc: unknown = runInNewContext('gc');

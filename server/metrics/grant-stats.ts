@@ -1,6 +1,6 @@
 /**
- * How long clients wait for grants and hold them, by the clock of this member: that of the cluster moves in steps of seconds. Every
- * member keeps the times, because each may lead next. Names are not kept.
+ * Measures how long clients wait for and hold grants. It uses the local clock, because cluster time advances in steps
+ * of seconds. Every member tracks the times, because any may become leader. Lock names are not recorded.
  */
 import type { Clock } from '../lib/clock.js';
 import { Distribution, growingBounds } from '../stats/histogram.js';
@@ -9,10 +9,12 @@ import type { GrantEntry } from '../state/model/grant-entry.js';
 import type { StateWrite } from '../state/model/result.js';
 import type { StateMachine } from '../state/state-machine.js';
 
-/** Whoever waits in an election may wait for ever, and nothing is wrong: so it is told apart from locks. */
+/**
+ * The `kind` label of grant metrics. Elections are separate from locks, because a candidate may normally wait forever.
+ */
 export type GrantKind = 'mutex' | 'rw_lock' | 'semaphore' | 'election';
 
-/** What the client of Quorate puts before a name, perhaps after a namespace. */
+/** Maps the prefix that the Quorate client puts before a name (after any namespace) to the grant kind. */
 const NAMED_KINDS: Readonly<Record<string, GrantKind>> = {
   mutex: 'mutex',
   cron: 'mutex',
@@ -21,16 +23,19 @@ const NAMED_KINDS: Readonly<Record<string, GrantKind>> = {
   election: 'election',
 };
 const NAMED_KIND = /(mutex|cron|rwLock|semaphore|election)\//;
-/** A namespace may end like a kind, as in `leader-election/mutex/a`, and one without a mark at its end runs into the kind. */
+/**
+ * Matches a kind that follows a separator. It is tried first, because a namespace may end like a kind, as in
+ * `leader-election/mutex/a`. NAMED_KIND is the fallback for a namespace without a trailing separator.
+ */
 const SEPARATE_KIND = new RegExp(`(?:^|[^\\w.-])${NAMED_KIND.source}`);
 
 type GrantEndCause = 'released' | 'expired' | 'forced' | 'gave_up';
 
-/** Of one kind. */
+/** The current holders and waiters of one grant kind. */
 export interface GrantLoad {
   held: number;
   waiting: number;
-  /** 0: nobody does. */
+  /** 0 if there is no holder; likewise below if there is no waiter. */
   oldestHoldMs: number;
   oldestWaitMs: number;
 }
@@ -42,12 +47,12 @@ interface Times {
 
 const SECONDS = growingBounds(0.001, 4, 12);
 
-export class GrantMeasures {
+export class GrantStats {
   readonly waits = distributions();
   readonly holds = distributions();
   readonly ended: Record<GrantEndCause, number> = { released: 0, expired: 0, forced: 0, gave_up: 0 };
   readonly #clock: Pick<Clock, 'now'>;
-  /** By place, the oldest first. */
+  /** Keyed by the request's queue position (`place`), oldest first. */
   readonly #waiting = new Map<number, Times>();
   readonly #held = new Map<number, Times>();
 
@@ -55,7 +60,7 @@ export class GrantMeasures {
     this.#clock = clock;
   }
 
-  /** What was there before this process, or came with the state of another member. */
+  /** Rebuilds the holders and waiters from the state machine, at startup and after installing a snapshot. */
   begin({ grants, sessions }: Pick<StateMachine, 'grants' | 'sessions'>): void {
     this.#waiting.clear();
     this.#held.clear();
@@ -73,15 +78,15 @@ export class GrantMeasures {
     }
   }
 
-  /** `isCounted`: by this member and no other. */
+  /** Tracks the grant changes of one command. Only the leader passes `isCounted`, so each event is counted once. */
   applied(command: Command, writes: readonly StateWrite[], now: number, isCounted: boolean): void {
     for (const write of writes) {
       if (write.kind === 'deleteGrant') this.#ended(write.place, command, now, isCounted);
       else if (write.kind === 'putGrant') {
         const { place, token, barsUntilMs } = write.entry;
-        // It is lost, and only keeps others out for a while.
+        // The grant is lost. Its entry remains only to enforce the lock-delay.
         if (barsUntilMs > 0) this.#ended(place, command, now, isCounted);
-        else if (token === 0) this.#came(write.entry, now);
+        else if (token === 0) this.#enqueued(write.entry, now);
         else if (!this.#held.has(place)) this.#granted(write.entry, now, isCounted);
       }
     }
@@ -104,8 +109,8 @@ export class GrantMeasures {
     return loads;
   }
 
-  #came(entry: GrantEntry, now: number): void {
-    // Also written when somebody is put before the others.
+  #enqueued(entry: GrantEntry, now: number): void {
+    // A waiter's entry is written again when it moves to the front of the queue; keep its original time.
     if (!this.#waiting.has(entry.place)) this.#waiting.set(entry.place, { kind: kindOf(entry), since: now });
   }
 

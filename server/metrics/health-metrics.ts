@@ -1,22 +1,22 @@
-/** How healthy the member says that it is, and how often it was asked. */
+/** Metrics for the results of the /health and /readyz probes. */
 import type { Check, Health } from '../member/health.js';
 import type { MetricSet } from './metric-set.js';
 
 type Result = 'success' | 'error';
 
-/** `health` for the ports that are asked, with every answer counted. */
+/** Wraps `health` so that the result of every probe is counted in `metrics`. */
 export function measuredHealth(metrics: MetricSet, health: Health): Health {
   const results = new Map<string, Record<Result, number>>();
-  // Also before anybody has asked: an alert on what is not there yet is silent.
+  // Export zeros before the first probe, because an alert on a missing series never fires.
   for (const { name } of health.checks()) results.set(name, { success: 0, error: 0 });
   let successes = 0;
   let failures = 0;
-  metrics.counter('etcd_server_health_success', 'How often /health was answered with yes.', () => successes);
-  metrics.counter('etcd_server_health_failures', 'How often /health was answered with no.', () => failures);
-  metrics.gauges('etcd_server_healthcheck', 'What /readyz would say now, by its checks.', () =>
+  metrics.counter('etcd_server_health_success', 'Successful /health checks.', () => successes);
+  metrics.counter('etcd_server_health_failures', 'Failed /health checks.', () => failures);
+  metrics.gauges('etcd_server_healthcheck', 'Result of each /readyz check: 1 if it passes.', () =>
     health.checks().map(({ name, problem }) => [labelsOf(name), Number(problem === undefined)] as const),
   );
-  metrics.counters('etcd_server_healthchecks_total', 'What /readyz has said, by its checks.', () =>
+  metrics.counters('etcd_server_healthchecks_total', '/readyz checks run, by name and result.', () =>
     [...results].flatMap(([name, counts]) =>
       Object.entries(counts).map(([status, count]) => [{ ...labelsOf(name), status }, count] as const),
     ),
@@ -30,8 +30,8 @@ export function measuredHealth(metrics: MetricSet, health: Health): Health {
       }
       return checks;
     },
-    async readProblem(...asked) {
-      const problem = await health.readProblem(...asked);
+    async readProblem(...args) {
+      const problem = await health.readProblem(...args);
       if (problem === undefined) successes += 1;
       else failures += 1;
       return problem;

@@ -1,12 +1,12 @@
 /**
- * Names, types and labels of what is shown. Values are read from where they are measured, and only when somebody asks, so any
- * number of scrapers sees the same. prom-client keeps the metrics apart and writes the text.
+ * A registry of metrics whose values are read from their source at scrape time. Scraping changes no state, so any
+ * number of scrapers see the same values. prom-client rejects duplicate names and formats the text.
  */
 import { type Metric, Registry } from 'prom-client';
 import type { Distribution } from '../stats/histogram.js';
 
 type Labels = Readonly<Record<string, string>>;
-/** One value for each set of labels. */
+/** One value for each combination of labels. */
 type Series = Iterable<readonly [labels: Labels, value: number]>;
 type Type = 'counter' | 'gauge' | 'histogram';
 
@@ -16,7 +16,7 @@ interface Sample {
   readonly value: number;
 }
 
-/** What cannot be known now is left out, and not shown as 0. */
+/** An undefined value is omitted from the page, not exported as 0. */
 type Value = number | undefined;
 
 const NO_LABELS: Labels = {};
@@ -25,7 +25,6 @@ const SLICE_MS = 2;
 export class MetricSet {
   readonly #registry = new Registry();
 
-  /** What goes up and down. */
   gauge(name: string, help: string, read: () => Value | Promise<Value>): void {
     this.#add(name, help, 'gauge', async () => samplesOf(await read()));
   }
@@ -34,7 +33,6 @@ export class MetricSet {
     this.#add(name, help, 'gauge', () => [...read()].map(([labels, value]) => ({ labels, value })));
   }
 
-  /** What only ever grows, and begins anew with the process. */
   counter(name: string, help: string, read: () => Value): void {
     this.#add(name, help, 'counter', () => samplesOf(read()));
   }
@@ -49,7 +47,7 @@ export class MetricSet {
 
   histograms(name: string, help: string, read: () => Iterable<readonly [labels: Labels, values: Distribution]>): void {
     this.#add(name, help, 'histogram', () =>
-      [...read()].flatMap(([labels, distribution]) => classesOf(name, labels, distribution)),
+      [...read()].flatMap(([labels, distribution]) => bucketsOf(name, labels, distribution)),
     );
   }
 
@@ -61,7 +59,7 @@ export class MetricSet {
     return this.#registry.getMetricsAsArray().map(({ name }) => name);
   }
 
-  /** Everything as text. In between the loop is free for others. */
+  /** Renders all metrics in the Prometheus text format, yielding to the event loop every SLICE_MS. */
   async text(): Promise<string> {
     const parts: string[] = [];
     let begunAt = performance.now();
@@ -75,7 +73,7 @@ export class MetricSet {
   }
 
   #add(name: string, help: string, type: Type, read: () => readonly Sample[] | Promise<readonly Sample[]>): void {
-    // Its own metrics count for themselves; all that the registry asks of one is this.
+    // prom-client's metric classes keep their own counts. Its registry needs only this subset of their interface.
     const metric = { name, help, type, get: async () => ({ name, help, type, values: await read() }) };
     this.#registry.registerMetric(metric as unknown as Metric);
   }
@@ -85,15 +83,15 @@ function samplesOf(value: Value): readonly Sample[] {
   return value === undefined ? [] : [{ labels: NO_LABELS, value }];
 }
 
-function classesOf(name: string, labels: Labels, { bounds, counts, count, sum }: Distribution): readonly Sample[] {
+function bucketsOf(name: string, labels: Labels, { bounds, counts, count, sum }: Distribution): readonly Sample[] {
   let upTo = 0;
-  const classes = [...bounds, Infinity].map((bound, place) => {
+  const buckets = [...bounds, Infinity].map((bound, place) => {
     upTo += counts[place] ?? 0;
     const le = bound === Infinity ? '+Inf' : String(bound);
     return { metricName: `${name}_bucket`, labels: { ...labels, le }, value: upTo };
   });
   return [
-    ...classes,
+    ...buckets,
     { metricName: `${name}_sum`, labels, value: sum },
     { metricName: `${name}_count`, labels, value: count },
   ];

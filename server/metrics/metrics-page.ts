@@ -1,4 +1,4 @@
-/** What /metrics answers, on every HTTP port: the process from its first moment on, and the member once there is one. */
+/** Serves /metrics on every HTTP port: process metrics from the start, and member metrics once the member exists. */
 import type { Clock } from '../lib/clock.js';
 import type { HeapRoom } from '../lib/heap-room.js';
 import type { Logger } from '../lib/logger.js';
@@ -11,10 +11,10 @@ import type { NodeObserver } from '../node/observer.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { MemberStore } from '../storage/member-store.js';
 import { addCallMetrics } from './call-metrics.js';
-import { Collections } from './gc-stats.js';
+import { GcStats } from './gc-stats.js';
 import { addCertificateMetrics, type ShownCertificates } from './certificate-metrics.js';
-import { ClusterMeasures } from './cluster-stats.js';
-import { GrantMeasures } from './grant-stats.js';
+import { ClusterStats } from './cluster-stats.js';
+import { GrantStats } from './grant-stats.js';
 import { addEtcdRequests } from './etcd-requests.js';
 import { measuredHealth } from './health-metrics.js';
 import { addHasLeader, addMemberMetrics } from './member-metrics.js';
@@ -37,15 +37,15 @@ export interface ShownMember {
 
 export interface MetricsPageParts {
   readonly measures: Measures;
-  /** Of the engine. */
+  /** Returns the total bytes written to the storage engine. */
   readonly writtenBytes: () => number;
   readonly certificates: ShownCertificates;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** As HTTP has it. */
-interface Answer {
+/** An HTTP response. */
+interface HttpResponse {
   readonly status: number;
   readonly type: string;
   readonly body: string;
@@ -53,39 +53,39 @@ interface Answer {
 
 export class MetricsPage {
   readonly #ofProcess = new MetricSet();
-  /** Begins anew with each try to start the member. */
+  /** Replaced on each attempt to start the member. */
   #ofMember = new MetricSet();
-  readonly #collections = new Collections();
+  readonly #gc = new GcStats();
   readonly #parts: MetricsPageParts;
-  readonly #grants: GrantMeasures;
-  readonly #cluster: ClusterMeasures;
+  readonly #grants: GrantStats;
+  readonly #cluster: ClusterStats;
   #node: RaftNode | undefined;
 
   constructor(parts: MetricsPageParts) {
     const { measures, certificates, clock } = parts;
     this.#parts = parts;
-    this.#grants = new GrantMeasures(clock);
-    this.#cluster = new ClusterMeasures(clock, this.#grants, () => this.#node?.core.role === 'leader');
-    addProcessMetrics(this.#ofProcess, measures.loopDelays, this.#collections);
-    this.#collections.start();
+    this.#grants = new GrantStats(clock);
+    this.#cluster = new ClusterStats(clock, this.#grants, () => this.#node?.core.role === 'leader');
+    addProcessMetrics(this.#ofProcess, measures.loopDelays, this.#gc);
+    this.#gc.start();
     addCertificateMetrics(this.#ofProcess, certificates);
-    // A member may wait for others or for its disk, however long. What is not there raises no alert.
+    // Startup can wait indefinitely for peers or the disk. Export has_leader=0 now: a missing series raises no alert.
     addHasLeader(this.#ofMember, () => false);
   }
 
-  /** To be given to the node of the member that is shown. */
+  /** The observer to pass to the member's node, so that applied commands are counted. */
   get observer(): NodeObserver {
     return this.#cluster;
   }
 
-  /** Where the member has its state. Undefined: not known yet. */
-  readonly heap = (): HeapRoom | undefined => this.#collections.heap;
+  /** Returns the V8 heap usage, or undefined if it has not been measured yet. */
+  readonly heap = (): HeapRoom | undefined => this.#gc.heap;
 
   measureHeap(): HeapRoom {
-    return this.#collections.collect();
+    return this.#gc.collect();
   }
 
-  /** Before the node starts. */
+  /** Registers the metrics of a member. Call it before the node starts. */
   show({ node, member, space, store, transport, heartbeatMs, quotaBytes, build }: ShownMember): void {
     const { measures, writtenBytes, clock } = this.#parts;
     const [metrics, cluster, grants] = [new MetricSet(), this.#cluster, this.#grants];
@@ -103,22 +103,22 @@ export class MetricsPage {
     addOwnMetrics(metrics, { node, cluster, grants, build });
   }
 
-  /** `health`, with every answer counted. */
+  /** Wraps `health` so that every probe result is counted. */
   measured(health: Health): Health {
     return measuredHealth(this.#ofMember, health);
   }
 
-  async answer(): Promise<Answer> {
+  async answer(): Promise<HttpResponse> {
     try {
       const body = (await this.#ofProcess.text()) + (await this.#ofMember.text());
       return { status: 200, type: this.#ofProcess.contentType, body };
     } catch (error) {
-      this.#parts.logger.error('the metrics cannot be shown', { error });
-      return { status: 500, type: 'text/plain; charset=utf-8', body: 'the metrics cannot be shown: see the log\n' };
+      this.#parts.logger.error('failed to collect metrics', { error });
+      return { status: 500, type: 'text/plain; charset=utf-8', body: 'failed to collect metrics: see the log\n' };
     }
   }
 
   stop(): void {
-    this.#collections.stop();
+    this.#gc.stop();
   }
 }

@@ -1,47 +1,41 @@
-/** How the process is: what it takes of the machine, and whether it is too busy. Known before the member has started. */
+/** Process metrics: CPU, memory, file descriptors and event loop delay. They exist before the member has started. */
 import { readdir, readFile } from 'node:fs/promises';
 import type { LoopDelays } from '../stats/loop-delays.js';
-import type { Collections } from './gc-stats.js';
+import type { GcStats } from './gc-stats.js';
 import type { MetricSet } from './metric-set.js';
 
-export function addProcessMetrics(metrics: MetricSet, loopDelays: LoopDelays, collections: Collections): void {
-  metrics.gauge('process_resident_memory_bytes', 'Memory that the process has.', () => process.memoryUsage.rss());
-  metrics.counter('process_cpu_seconds_total', 'Processor time of the process, user and system.', () => {
+export function addProcessMetrics(metrics: MetricSet, loopDelays: LoopDelays, collections: GcStats): void {
+  metrics.gauge('process_resident_memory_bytes', 'Resident memory size.', () => process.memoryUsage.rss());
+  metrics.counter('process_cpu_seconds_total', 'User and system CPU time.', () => {
     const { user, system } = process.cpuUsage();
     return (user + system) / 1e6;
   });
   const startedAt = Date.now() / 1000 - process.uptime();
-  metrics.gauge('process_start_time_seconds', 'When the process began, since 1970.', () => startedAt);
+  metrics.gauge('process_start_time_seconds', 'Start of the process, in Unix time.', () => startedAt);
   for (const name of ['process_open_fds', 'os_fd_used']) {
-    metrics.gauge(name, 'Open files and connections.', openFiles);
+    metrics.gauge(name, 'Open file descriptors.', openFiles);
   }
   for (const name of ['process_max_fds', 'os_fd_limit']) {
-    metrics.gauge(name, 'How many open files and connections the process may have.', openFilesMax);
+    metrics.gauge(name, 'Maximum number of open file descriptors.', openFilesMax);
   }
-  metrics.gauge('nodejs_heap_size_used_bytes', 'Memory of JavaScript that is in use.', () => {
-    return process.memoryUsage().heapUsed;
-  });
+  metrics.gauge('nodejs_heap_size_used_bytes', 'V8 heap in use.', () => process.memoryUsage().heapUsed);
   metrics.gauge(
     'quorate_heap_kept_bytes',
-    'What the last full garbage collection left in the memory of JavaScript.',
-    () => {
-      return collections.heap?.usedBytes;
-    },
+    'V8 heap in use after the last full garbage collection.',
+    () => collections.heap?.usedBytes,
   );
-  metrics.gauge('quorate_heap_limit_bytes', 'How much of it there may be: --max-old-space-size of Node.js.', () => {
-    return collections.heap?.limitBytes;
-  });
-  metrics.histogram(
-    'quorate_event_loop_delay_seconds',
-    'How long work waited because the process was busy.',
-    loopDelays.timings.life,
+  metrics.gauge(
+    'quorate_heap_limit_bytes',
+    'V8 old-generation heap limit (--max-old-space-size).',
+    () => collections.heap?.limitBytes,
   );
-  metrics.histograms('nodejs_gc_duration_seconds', 'How long garbage collections stopped the process.', () =>
+  metrics.histogram('quorate_event_loop_delay_seconds', 'Event loop delay.', loopDelays.timings.life);
+  metrics.histograms('nodejs_gc_duration_seconds', 'Garbage collection pauses, by kind.', () =>
     [...collections.durations].map(([kind, durations]) => [{ kind }, durations]),
   );
 }
 
-/** Undefined: this system does not tell. */
+/** Returns the number of open file descriptors, or undefined on a system without /proc. */
 async function openFiles(): Promise<number | undefined> {
   try {
     return (await readdir('/proc/self/fd')).length;

@@ -1,4 +1,4 @@
-/** The disk, and what is stored on it. */
+/** Metrics for the disk, keys, watchers and leases. */
 import type { CallMeasures } from '../stats/call-stats.js';
 import type { Measures } from '../stats/stats.js';
 import type { KvMember } from '../member/kv-member.js';
@@ -6,10 +6,9 @@ import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { MemberStore } from '../storage/member-store.js';
 import type { WatchLoad } from '../watch/watch-hub.js';
-import type { ClusterMeasures } from './cluster-stats.js';
-import { Known } from './known.js';
+import type { ClusterStats } from './cluster-stats.js';
+import { cachedBriefly, CachedValue } from './cached-value.js';
 import type { MetricSet } from './metric-set.js';
-import { momentary } from './momentary.js';
 
 export interface StoreMetricsParts {
   readonly node: Pick<RaftNode, 'machine'>;
@@ -18,8 +17,8 @@ export interface StoreMetricsParts {
   readonly space: Pick<SpaceAlarm, 'shares'>;
   readonly measures: Measures;
   readonly writtenBytes: () => number;
-  readonly cluster: ClusterMeasures;
-  /** 0: none. */
+  readonly cluster: ClusterStats;
+  /** 0 means no quota. */
   readonly quotaBytes: number;
 }
 
@@ -27,39 +26,36 @@ const DEFRAGMENT = '/etcdserverpb.Maintenance/Defragment';
 
 export function addStoreMetrics(metrics: MetricSet, parts: StoreMetricsParts): void {
   const { node, store, measures, writtenBytes, quotaBytes } = parts;
-  metrics.histogram(
-    'etcd_disk_wal_fsync_duration_seconds',
-    'How long the disk took to make a write durable.',
-    measures.syncs.life,
-  );
+  metrics.histogram('etcd_disk_wal_fsync_duration_seconds', 'Latency of disk writes with fsync.', measures.syncs.life);
   metrics.histogram(
     'etcd_disk_backend_commit_duration_seconds',
-    'How long any write took. The log and what is applied share them.',
+    'Latency of all disk writes. The log and the state share each write.',
     measures.writes.life,
   );
   metrics.histogram(
     'etcd_disk_backend_snapshot_duration_seconds',
-    'How long the whole state was read, for another member or a backup.',
+    'Time to read a snapshot for a peer or a backup.',
     measures.snapshots,
   );
-  metrics.gauge('etcd_disk_wal_write_bytes_total', 'Bytes that were written.', writtenBytes);
-  metrics.gauge('etcd_disk_defrag_inflight', 'The files are being made smaller.', () => {
+  metrics.gauge('etcd_disk_wal_write_bytes_total', 'Bytes written to the storage engine.', writtenBytes);
+  metrics.gauge('etcd_disk_defrag_inflight', '1 while a Defragment call is running.', () => {
     const { begun, ended } = measures.calls.method(DEFRAGMENT, 'unary');
     return Number(begun > ended.reduce((sum, count) => sum + count, 0));
   });
-  const files = new Known(() => store.allocatedBytes());
-  metrics.gauge('quorate_data_files_bytes', 'What the files of the data take on the disk.', () => files.value());
-  // The alerts of etcd compare them with the quota. Files hold the log as well, and are compressed: that would ring for nothing, or never.
+  const files = new CachedValue(() => store.allocatedBytes());
+  metrics.gauge('quorate_data_files_bytes', 'Disk space used by the data files.', () => files.value());
+  // These report the logical size, because etcd's alerts compare them with the quota. The file size includes the Raft
+  // log and is compressed, so alerts on it would fire falsely or never.
   for (const name of [
     'etcd_mvcc_db_total_size_in_bytes',
     'etcd_debugging_mvcc_db_total_size_in_bytes',
     'etcd_mvcc_db_total_size_in_use_in_bytes',
   ]) {
-    metrics.gauge(name, 'Keys, values and their kept history, which the quota is for.', () => node.machine.bytes);
+    metrics.gauge(name, 'Size of keys, values and history, which the quota limits.', () => node.machine.bytes);
   }
-  // With a value that stands for "none", the alerts of etcd would never be silent.
+  // Omitted without a quota: a value of 0 would make etcd's alerts fire permanently.
   if (quotaBytes > 0) {
-    metrics.gauge('etcd_server_quota_backend_bytes', 'Room for keys and their history.', () => quotaBytes);
+    metrics.gauge('etcd_server_quota_backend_bytes', 'Quota for keys, values and history.', () => quotaBytes);
   }
   addSpace(metrics, parts);
   addKeys(metrics, parts);
@@ -70,31 +66,35 @@ export function addStoreMetrics(metrics: MetricSet, parts: StoreMetricsParts): v
 function addSpace(metrics: MetricSet, { node, space }: StoreMetricsParts): void {
   metrics.gauges(
     'quorate_space_used_ratio',
-    'How near its quota, disk and memory are to their ends. At 1 the cluster refuses puts.',
+    'Used fraction of the quota, the disk and the heap. At 1 the cluster rejects puts.',
     () => Object.entries(space.shares).map(([kind, share]) => [{ kind }, share] as const),
   );
-  metrics.gauge('quorate_members_without_space', 'As long as there is one, the cluster refuses puts.', () => {
+  metrics.gauge('quorate_members_without_space', 'Members with a NOSPACE alarm, which blocks all puts.', () => {
     return node.machine.alarms.all().filter(({ type }) => type === 'noSpace').length;
   });
 }
 
 function addKeys(metrics: MetricSet, { node, member, cluster, measures }: StoreMetricsParts): void {
   const applied = (kind: string): number => cluster.ops.get(kind)?.durations.count ?? 0;
-  metrics.counter('etcd_mvcc_range_total', 'Reads that this member has answered.', () => rangesOf(measures.calls));
-  metrics.counter('etcd_mvcc_put_total', 'Puts outside of transactions.', () => applied('put'));
-  metrics.counter('etcd_mvcc_delete_total', 'Deletions outside of transactions.', () => applied('deleteRange'));
-  metrics.counter('etcd_mvcc_txn_total', 'Transactions.', () => applied('txn'));
-  metrics.gauge('etcd_mvcc_db_open_read_transactions', 'Reads that hold on to a revision until they are done.', () => {
-    return member.openReads;
-  });
-  metrics.gauge('etcd_debugging_mvcc_keys_total', 'Keys, and deleted ones whose history is kept.', () => {
-    return node.machine.keyCount;
-  });
-  metrics.gauge('etcd_debugging_mvcc_current_revision', 'The newest revision.', () => node.machine.revision);
-  metrics.gauge('etcd_debugging_mvcc_compact_revision', 'Up to where the history is compacted.', () => {
-    return node.machine.compactedRevision;
-  });
-  metrics.counter('etcd_debugging_mvcc_events_total', 'Keys that were written or deleted.', () => cluster.events);
+  metrics.counter('etcd_mvcc_range_total', 'Reads served by this member.', () => rangesOf(measures.calls));
+  metrics.counter('etcd_mvcc_put_total', 'Puts applied, excluding those in transactions.', () => applied('put'));
+  metrics.counter('etcd_mvcc_delete_total', 'Deletes applied, excluding those in transactions.', () =>
+    applied('deleteRange'),
+  );
+  metrics.counter('etcd_mvcc_txn_total', 'Transactions applied.', () => applied('txn'));
+  metrics.gauge('etcd_mvcc_db_open_read_transactions', 'Open reads that pin a revision.', () => member.openReads);
+  metrics.gauge(
+    'etcd_debugging_mvcc_keys_total',
+    'Keys, including uncompacted deleted keys.',
+    () => node.machine.keyCount,
+  );
+  metrics.gauge('etcd_debugging_mvcc_current_revision', 'Current revision.', () => node.machine.revision);
+  metrics.gauge(
+    'etcd_debugging_mvcc_compact_revision',
+    'Revision of the last compaction.',
+    () => node.machine.compactedRevision,
+  );
+  metrics.counter('etcd_debugging_mvcc_events_total', 'Put and delete events.', () => cluster.events);
 }
 
 function rangesOf(calls: CallMeasures): number {
@@ -102,27 +102,25 @@ function rangesOf(calls: CallMeasures): number {
 }
 
 function addWatches(metrics: MetricSet, { member }: StoreMetricsParts): void {
-  const load = momentary(() => member.watchLoad());
+  const load = cachedBriefly(() => member.watchLoad());
   const add = (names: readonly string[], help: string, read: (load: WatchLoad) => number): void => {
     for (const name of names) metrics.gauge(name, help, () => read(load()));
   };
-  add(['etcd_debugging_mvcc_watch_stream_total'], 'Streams of watchers.', ({ streams }) => streams);
-  add(['etcd_debugging_mvcc_watcher_total'], 'Watchers.', ({ watchers }) => watchers);
-  add(['etcd_debugging_mvcc_pending_events_total'], 'Messages that wait for slow readers.', ({ outputs }) => outputs);
+  add(['etcd_debugging_mvcc_watch_stream_total'], 'Open watch streams.', ({ streams }) => streams);
+  add(['etcd_debugging_mvcc_watcher_total'], 'Active watchers.', ({ watchers }) => watchers);
+  add(['etcd_debugging_mvcc_pending_events_total'], 'Responses queued for slow watchers.', ({ outputs }) => outputs);
   add(
     ['etcd_debugging_mvcc_slow_watcher_total', 'quorate_watchers_behind'],
-    'Watchers that have not been told everything yet.',
+    'Watchers that are behind the current revision.',
     ({ behind }) => behind,
   );
-  add(['quorate_watch_lag_revisions'], 'How many revisions the last of them lacks.', ({ lag }) => lag);
-  add(['quorate_watch_buffer_bytes'], 'What waits for slow readers of watches.', ({ bytes }) => bytes);
+  add(['quorate_watch_lag_revisions'], 'Revisions by which the slowest watcher is behind.', ({ lag }) => lag);
+  add(['quorate_watch_buffer_bytes'], 'Bytes queued for slow watchers.', ({ bytes }) => bytes);
 }
 
 function addLeases(metrics: MetricSet, { cluster: { leases } }: StoreMetricsParts): void {
-  metrics.counter('etcd_debugging_lease_granted_total', 'Leases that were granted.', () => leases.granted);
-  metrics.counter('etcd_debugging_lease_revoked_total', 'Leases that a client ended.', () => leases.revoked);
-  metrics.counter('etcd_debugging_lease_renewed_total', 'Renewals that this member counted as leader.', () => {
-    return leases.renewed;
-  });
-  metrics.counter('etcd_debugging_server_lease_expired_total', 'Leases whose time was over.', () => leases.expired);
+  metrics.counter('etcd_debugging_lease_granted_total', 'Leases granted.', () => leases.granted);
+  metrics.counter('etcd_debugging_lease_revoked_total', 'Leases revoked by clients.', () => leases.revoked);
+  metrics.counter('etcd_debugging_lease_renewed_total', 'Leases renewed by this leader.', () => leases.renewed);
+  metrics.counter('etcd_debugging_server_lease_expired_total', 'Leases expired.', () => leases.expired);
 }

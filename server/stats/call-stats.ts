@@ -1,24 +1,23 @@
 /**
- * What clients ask for, counted where their calls end, on whatever way they came: methods of gRPC services, and requests
- * of sessions, which share one long call. Each kind has an object of its own that is looked up once, so that to count a
- * call is a few additions.
+ * Counts client calls on every transport: gRPC methods, and the requests inside a session stream. Each method has its
+ * own stats object, which is looked up once, so that counting a call costs only a few additions.
  */
 import { Distribution, growingBounds } from './histogram.js';
 
-/** Where a call comes from. Asked only when somebody wants to know. */
+/** The sender of a call. Its properties are methods, so that they are computed only when needed. */
 export interface Origin {
   address(): string;
-  /** As in W3C Trace Context, or whatever else the caller says there. Undefined: it does not say. */
+  /** Returns the call's W3C `traceparent` header, unvalidated, or undefined if there is none. */
   traceparent?(): string | undefined;
 }
 
 export type CallType = 'unary' | 'client_stream' | 'server_stream' | 'bidi_stream';
 
-/** A call that took long. */
+/** A call that exceeded a listener's latency threshold. */
 export interface SlowCall {
-  /** As in gRPC, /package.Service/Method, or the kind of a session's request. */
+  /** The gRPC path (/package.Service/Method), or the kind of a session request. */
   readonly name: string;
-  /** The code of gRPC's status: 0 is OK. */
+  /** The gRPC status code; 0 is OK. */
   readonly status: number;
   readonly ms: number;
   readonly answerBytes: number;
@@ -27,43 +26,43 @@ export interface SlowCall {
 
 type SlowListener = (call: SlowCall) => void;
 
-/** Of one kind of call, since the process began. */
+/** Totals for one method since the process started. */
 export interface CallTotals {
   readonly name: string;
   readonly ended: number;
-  /** For the state of the cluster, and not for what they asked. */
+  /** Calls that ended with a server error, as opposed to a client error. */
   readonly failed: number;
-  /** Without streams, and without those that waited by design. */
+  /** Calls whose latency was recorded. Excludes streams and calls that block by design. */
   readonly timed: number;
-  /** What those took together. */
+  /** Total latency of the `timed` calls. */
   readonly ms: number;
 }
 
-/** Of gRPC: 0 to 16. */
+/** gRPC status codes range from 0 to 16. */
 const STATUS_CODES = 17;
-/** Unknown, DeadlineExceeded, ResourceExhausted, Internal, Unavailable, DataLoss: the cluster, and not the client, is at fault. */
+/** The server errors: Unknown, DeadlineExceeded, ResourceExhausted, Internal, Unavailable and DataLoss. */
 const FAILED = [2, 4, 8, 13, 14, 15];
-/** Their durations are shown in the classes that metrics of gRPC have, and in those of etcd. */
+/** Latency is exported with both gRPC's and etcd's buckets, so it is recorded with the union of the two. */
 const GRPC_SECONDS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 export const ETCD_SECONDS = growingBounds(0.001, 2, 14);
 const SECONDS = [...GRPC_SECONDS, ...ETCD_SECONDS].toSorted((a, b) => a - b);
 
 export class CallMeasure {
-  /** As in gRPC, /package.Service/Method, or the kind of a session's request. */
+  /** The gRPC path (/package.Service/Method), or the kind of a session request. */
   readonly name: string;
   readonly type: CallType;
-  /** How often calls ended with each code. */
+  /** Number of completed calls, indexed by gRPC status code. */
   readonly ended: readonly number[];
   readonly #ended: number[] = Array.from({ length: STATUS_CODES }, () => 0);
   readonly #answered = new Distribution(SECONDS);
   readonly #refused = new Distribution(SECONDS);
-  readonly #slow: SlowWatch;
+  readonly #slow: SlowCallNotifier;
   begun = 0;
-  /** Messages of streams; a unary call has one each way. */
+  /** Messages received on streams (below: sent). Not counted for unary calls, which have one each way. */
   received = 0;
   sent = 0;
 
-  constructor(name: string, type: CallType, slow: SlowWatch) {
+  constructor(name: string, type: CallType, slow: SlowCallNotifier) {
     this.name = name;
     this.type = type;
     this.ended = this.#ended;
@@ -71,32 +70,32 @@ export class CallMeasure {
   }
 
   /**
-   * `status`: the code of gRPC's status, 0 is OK. `isPatient`: it waited for somebody else to make way, as locks do: how long it
-   * took says nothing of this member.
+   * Records a completed unary call with its gRPC status code. `isBlocking` marks a call that waits for another client
+   * by design, such as Lock. Its latency says nothing about this member and is not recorded.
    */
-  end(status: number, ms: number, isPatient: boolean, answerBytes: number, origin: Origin): void {
+  end(status: number, ms: number, isBlocking: boolean, answerBytes: number, origin: Origin): void {
     this.#ended[status] = (this.#ended[status] ?? 0) + 1;
-    if (isPatient) return;
+    if (isBlocking) return;
     (status === 0 ? this.#answered : this.#refused).add(ms / 1000);
-    if (ms >= this.#slow.fromMs) this.#slow.tell({ name: this.name, status, ms, answerBytes, origin });
+    if (ms >= this.#slow.fromMs) this.#slow.notify({ name: this.name, status, ms, answerBytes, origin });
   }
 
-  /** Streams live as long as their clients like. */
+  /** Records a completed stream. Its duration is not recorded, because the client decides it. */
   endStream(status: number): void {
     this.#ended[status] = (this.#ended[status] ?? 0) + 1;
   }
 
-  /** Of calls that did not wait by design, in seconds. */
+  /** Latency in seconds of all non-blocking calls, in the gRPC buckets. */
   get durations(): Distribution {
     return Distribution.together([this.#answered, this.#refused], GRPC_SECONDS);
   }
 
-  /** The same of those that were answered with OK, or of the others, in more classes. */
+  /** Returns the latency in seconds of the successful or the unsuccessful calls, in the finer recording buckets. */
   durationsOf(isAnswered: boolean): Distribution {
     return isAnswered ? this.#answered : this.#refused;
   }
 
-  /** How many ended for the state of the cluster, and not for what they asked. */
+  /** Number of calls that ended with a server error. */
   get failed(): number {
     return FAILED.reduce((sum, status) => sum + (this.#ended[status] ?? 0), 0);
   }
@@ -112,7 +111,7 @@ export class CallMeasure {
   }
 }
 
-class SlowWatch {
+class SlowCallNotifier {
   readonly #listeners: { readonly fromMs: number; readonly listener: SlowListener }[] = [];
   fromMs = Infinity;
 
@@ -121,24 +120,24 @@ class SlowWatch {
     this.fromMs = Math.min(this.fromMs, fromMs);
   }
 
-  tell(call: SlowCall): void {
+  notify(call: SlowCall): void {
     for (const { fromMs, listener } of this.#listeners) if (call.ms >= fromMs) listener(call);
   }
 }
 
 export class CallMeasures {
-  readonly #slow = new SlowWatch();
+  readonly #slow = new SlowCallNotifier();
   readonly #methods = new Map<string, CallMeasure>();
   readonly #requests = new Map<string, CallMeasure>();
-  /** How often this member refused something, by the name of the error. */
+  /** Number of requests that this member rejected, by error code. */
   readonly refusals = new Map<string, number>();
 
-  /** `path`: /package.Service/Method. */
+  /** Returns the stats of a gRPC method. `path` is /package.Service/Method. */
   method(path: string, type: CallType): CallMeasure {
     return this.#measure(this.#methods, path, type);
   }
 
-  /** Of a session. */
+  /** Returns the stats of one kind of session request. */
   request(kind: string): CallMeasure {
     return this.#measure(this.#requests, kind, 'unary');
   }
@@ -150,7 +149,7 @@ export class CallMeasures {
     return this.#requests.values();
   }
 
-  /** Of each kind of which a call has ended. */
+  /** Returns the totals of every method with at least one completed call. */
   totals(): readonly CallTotals[] {
     return [...this.methods, ...this.requests].map(({ totals }) => totals).filter(({ ended }) => ended > 0);
   }
@@ -159,14 +158,14 @@ export class CallMeasures {
     this.refusals.set(code, (this.refusals.get(code) ?? 0) + 1);
   }
 
-  /** `listener` hears of each call that took at least so long, unless it waited by design. */
+  /** Calls `listener` for each non-blocking call that took at least `fromMs`. */
   onSlow(fromMs: number, listener: SlowListener): void {
     this.#slow.add(fromMs, listener);
   }
 
   #measure(known: Map<string, CallMeasure>, name: string, type: CallType): CallMeasure {
-    const measure = known.get(name) ?? new CallMeasure(name, type, this.#slow);
-    known.set(name, measure);
-    return measure;
+    const stats = known.get(name) ?? new CallMeasure(name, type, this.#slow);
+    known.set(name, stats);
+    return stats;
   }
 }

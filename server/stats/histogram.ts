@@ -1,10 +1,10 @@
-/** How many values were at most so large, for each of a few bounds, since the process began. It only ever grows, so any number of readers may look. */
+/** A histogram with fixed buckets, counting since the process started. Reading never resets it. */
 import { assert } from '../lib/assert.js';
 
 export class Distribution {
-  /** Ascending. A last class, without a bound, holds whatever is larger. */
+  /** The inclusive upper bounds of the buckets, ascending. One more bucket holds all larger values. */
   readonly bounds: readonly number[];
-  /** One for each bound and one for the last class: the values in that class alone. */
+  /** The count in each bucket, including the overflow bucket. Not cumulative. */
   readonly counts: readonly number[];
   readonly #counts: number[];
   #count = 0;
@@ -20,7 +20,9 @@ export class Distribution {
     this.counts = this.#counts;
   }
 
-  /** Several as one, as they are now, in classes that may be wider: each of `bounds` is one of theirs. */
+  /**
+   * Returns the sum of `parts` as a new histogram, possibly with wider buckets. Every part must have each of `bounds`.
+   */
   static together(parts: readonly Distribution[], bounds: readonly number[]): Distribution {
     const whole = new Distribution(bounds);
     for (const part of parts) {
@@ -28,7 +30,7 @@ export class Distribution {
       whole.#sum += part.#sum;
       let upTo = 0;
       for (const [place, bound] of [...bounds, Infinity].entries()) {
-        assert(bound === Infinity || part.bounds.includes(bound), 'a class that cannot be told', { bound });
+        assert(bound === Infinity || part.bounds.includes(bound), 'a merged histogram lacks a bucket bound', { bound });
         const atMost = part.#count - part.above(bound);
         whole.#counts[place] = (whole.#counts[place] ?? 0) + atMost - upTo;
         upTo = atMost;
@@ -53,14 +55,14 @@ export class Distribution {
     this.#sum += value;
   }
 
-  /** How many values were higher than one of the bounds. */
+  /** Returns the number of values greater than `bound`, which must be one of the bucket bounds. */
   above(bound: number): number {
     return this.#counts.reduce((sum, count, place) => sum + ((this.bounds[place] ?? Infinity) > bound ? count : 0), 0);
   }
 }
 
-/** `count` bounds, each `factor` times the one before. */
+/** Returns `count` bucket bounds, starting at `first`, each `factor` times the previous one. */
 export function growingBounds(first: number, factor: number, count: number): readonly number[] {
-  // Rounded, because they are printed: 0.0016 and not 0.0016000000000000003.
+  // Rounded, because bounds become labels: 0.0016, not 0.0016000000000000003.
   return Array.from({ length: count }, (_, place) => Number((first * factor ** place).toPrecision(12)));
 }

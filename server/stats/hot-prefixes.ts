@@ -1,13 +1,13 @@
 /**
- * Which folders requests of the last minute were about. A key is in the folder that its last `/` ends. However many folders
- * there are, only a few are counted: what is rare counts for the folder above it, so that nothing is left out of the sum.
+ * Counts the reads and writes of the last minute by key prefix, which ends at a key's last `/`. The number of tracked
+ * prefixes is bounded: a rare prefix is folded into its parent, so the total stays correct.
  */
 import { type ByteString, byteStringFrom, bytesFrom } from '../lib/bytes.js';
 import type { Clock } from '../lib/clock.js';
 import { RecentSlots } from './recent-slots.js';
 
 export interface FolderLoad {
-  /** With the slash at its end. '': above all others. */
+  /** The prefix, including its trailing slash. '' is the root. */
   readonly folder: ByteString;
   readonly reads: number;
   readonly writes: number;
@@ -15,11 +15,11 @@ export interface FolderLoad {
 
 const SLOT_MS = 10_000;
 const SLOTS = 6;
-/** In each slot. */
-const FOLDERS_MAX = 512;
-const FOLDER_LENGTH_MAX = 256;
+/** Maximum number of prefixes tracked in one time slot. */
+const PREFIXES_MAX = 512;
+const PREFIX_LENGTH_MAX = 256;
 const SHOWN_MAX = 20;
-/** To count one costs as much as the rest of what is measured of a call. Beyond so many in a slot, one in eight stands for eight. */
+/** Above this many requests in a slot, one in eight is sampled. Counting one costs as much as all other call stats. */
 const COUNTED_ALL = 25_000;
 const SAMPLED = 8;
 
@@ -31,7 +31,7 @@ interface Counts {
 export class BusyFolders {
   readonly #slots: RecentSlots<Slot>;
   #isSampling = false;
-  /** Of a series that looks random: requests often come in patterns. */
+  /** State of the pseudo-random generator. Sampling every eighth request would be biased by periodic workloads. */
   #drawn = 1;
 
   constructor(clock: Pick<Clock, 'now'>) {
@@ -42,7 +42,7 @@ export class BusyFolders {
     if (this.#isSampling && !this.#isChosen()) return;
     const count = this.#isSampling ? SAMPLED : 1;
     const slot = this.#slots.current;
-    slot.add(folderOf(key), isWrite ? 0 : count, isWrite ? count : 0);
+    slot.add(prefixOf(key), isWrite ? 0 : count, isWrite ? count : 0);
     this.#isSampling = slot.sum >= COUNTED_ALL;
   }
 
@@ -51,7 +51,7 @@ export class BusyFolders {
     return this.#drawn < 2 ** 32 / SAMPLED;
   }
 
-  /** The busiest first. */
+  /** Returns the prefixes with the most requests, in descending order. */
   busiest(): readonly FolderLoad[] {
     const sums = new Map<ByteString, Counts>();
     for (const { counts } of this.#slots.all) {
@@ -70,20 +70,20 @@ class Slot {
   add(folder: ByteString, reads: number, writes: number): void {
     add(this.counts, folder, reads, writes);
     this.sum += reads + writes;
-    if (this.counts.size > FOLDERS_MAX) this.#foldRare();
+    if (this.counts.size > PREFIXES_MAX) this.#foldRare();
   }
 
-  /** At most half of them are left: the others have less than twice their share. */
+  /** Folds each prefix with less than twice the average count into its parent. At most half of the prefixes remain. */
   #foldRare(): void {
-    const few = (2 * this.sum) / FOLDERS_MAX;
-    const byLength: ByteString[][] = Array.from({ length: FOLDER_LENGTH_MAX + 1 }, () => []);
+    const few = (2 * this.sum) / PREFIXES_MAX;
+    const byLength: ByteString[][] = Array.from({ length: PREFIX_LENGTH_MAX + 1 }, () => []);
     for (const folder of this.counts.keys()) byLength[folder.length]?.push(folder);
-    // A folder is longer than the one above it, which therefore has all that it gets when its turn comes.
-    for (let length = FOLDER_LENGTH_MAX; length > 0; length -= 1) {
+    // Longest first, so that a parent has received all its children's counts before it is examined.
+    for (let length = PREFIX_LENGTH_MAX; length > 0; length -= 1) {
       for (const folder of byLength[length] ?? []) {
         const { reads, writes } = this.counts.get(folder) ?? { reads: 0, writes: 0 };
         if (reads + writes >= few) continue;
-        const above = folderOf(folder.slice(0, -1));
+        const above = prefixOf(folder.slice(0, -1));
         if (!this.counts.has(above)) byLength[above.length]?.push(above);
         this.counts.delete(folder);
         add(this.counts, above, reads, writes);
@@ -92,14 +92,14 @@ class Slot {
   }
 }
 
-/** Of a very long one, the nearest above it that is short enough. */
-function folderOf(key: ByteString): ByteString {
-  return key.slice(0, key.lastIndexOf('/', FOLDER_LENGTH_MAX - 1) + 1);
+/** Returns the key up to its last `/`. For a very long key, returns the longest such prefix within the length limit. */
+function prefixOf(key: ByteString): ByteString {
+  return key.slice(0, key.lastIndexOf('/', PREFIX_LENGTH_MAX - 1) + 1);
 }
 
 function add(counts: Map<ByteString, Counts>, folder: ByteString, reads: number, writes: number): void {
   const known = counts.get(folder);
-  // A copy: V8 keeps the whole key for a part of it.
+  // Copy the prefix: a V8 substring would keep the whole key alive.
   if (known === undefined) counts.set(byteStringFrom(bytesFrom(folder)), { reads, writes });
   else {
     known.reads += reads;

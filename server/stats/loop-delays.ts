@@ -1,12 +1,9 @@
-/**
- * How long work waits because the process is busy with something else: how much later than asked for a timer fires. A few
- * looks a second are a fair sample of it.
- */
+/** Measures event loop delay as the lateness of a timer. A few samples per second are representative. */
 import type { Clock, Timer } from '../lib/clock.js';
 import { growingBounds } from './histogram.js';
 import { Timings } from './timings.js';
 
-const LOOK_MS = 50;
+const SAMPLE_MS = 50;
 
 export class LoopDelays {
   readonly timings: Timings;
@@ -24,22 +21,22 @@ export class LoopDelays {
     this.#listeners.push(listener);
   }
 
-  /** How late the next look is already: after a pause the process hears others first. */
+  /** How overdue the next sample is. After a stall, I/O callbacks can run before the timer has recorded the delay. */
   get lateMs(): number {
     return Math.max(0, this.#clock.now() - this.#dueAt);
   }
 
   start(): void {
-    this.#dueAt = this.#clock.now() + LOOK_MS;
+    this.#dueAt = this.#clock.now() + SAMPLE_MS;
     this.#timer = this.#clock.setTimer(() => {
       const ms = this.lateMs;
       this.timings.add(ms);
-      // Looks that fell into the delay waited for what was left of it. Without them, a process that stands still for a second in ten would
-      // seem to keep one in two hundred waiting.
-      for (let left = ms - LOOK_MS; left > 0; left -= LOOK_MS) this.timings.life.add(left / 1000);
+      // Add the samples that the stall suppressed (coordinated omission). Otherwise a process that stalls for one
+      // second in ten would show only one delayed sample in two hundred.
+      for (let left = ms - SAMPLE_MS; left > 0; left -= SAMPLE_MS) this.timings.life.add(left / 1000);
       for (const listener of this.#listeners) listener(ms);
       this.start();
-    }, LOOK_MS);
+    }, SAMPLE_MS);
   }
 
   stop(): void {

@@ -1,4 +1,4 @@
-/** What is measured of the links to the other members, one by one. */
+/** Statistics for the connection to each peer. */
 import type { Clock } from '../lib/clock.js';
 import { growingBounds } from './histogram.js';
 import { Timings } from './timings.js';
@@ -6,19 +6,19 @@ import { Timings } from './timings.js';
 const ROUND_TRIP_SECONDS = growingBounds(0.0001, 2, 16);
 
 export class PeerMeasure {
-  /** A word and its echo, which waits for no disk. */
+  /** Round-trip times of pings, which involve no disk I/O. */
   readonly roundTrips: Timings;
-  /** When this member last heard anything from it, by the clock of this process; undefined: never. */
+  /** The `clock.now()` of the last message from this peer, or undefined if there was none. */
   heardAt: number | undefined;
   sentBytes = 0;
   receivedBytes = 0;
-  /** How often what was sent did not arrive, or the peer was not there. */
+  /** Number of times that a send failed or the peer was unreachable. */
   sendFailures = 0;
-  /** How often there was a connection and then there was none. */
+  /** Number of times that an established connection was lost. */
   disconnects = 0;
-  /** How often it was refused for what it said. */
+  /** Number of times that a message from the peer was rejected as invalid. */
   receiveFailures = 0;
-  /** Whole states, for a member that is far behind. */
+  /** Counts of snapshot transfers to and from this peer. */
   readonly snapshots = { sent: 0, sendFailures: 0, received: 0, receiveFailures: 0 };
 
   constructor(clock: Pick<Clock, 'now'>) {
@@ -34,20 +34,20 @@ export class PeerMeasures {
     this.#clock = clock;
   }
 
-  /** From the first question on, whether anything was measured or not. */
+  /** Returns the stats of `peer`, creating them on first use. */
   of(peer: bigint): PeerMeasure {
     const known = this.#peers.get(peer);
     if (known !== undefined) return known;
-    const measure = new PeerMeasure(this.#clock);
-    this.#peers.set(peer, measure);
-    return measure;
+    const stats = new PeerMeasure(this.#clock);
+    this.#peers.set(peer, stats);
+    return stats;
   }
 
   all(): ReadonlyMap<bigint, PeerMeasure> {
     return this.#peers;
   }
 
-  /** Whoever is no member any more is not to be missed. */
+  /** Drops the stats of a removed member, so that it is not reported as disconnected. */
   forget(peer: bigint): void {
     this.#peers.delete(peer);
   }

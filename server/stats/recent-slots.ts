@@ -1,4 +1,4 @@
-/** What happened lately, in slots of equal length: as a new one begins, the oldest is forgotten. */
+/** A sliding window of equally long time slots. When a new slot starts, the oldest is dropped. */
 import type { Clock } from '../lib/clock.js';
 
 export interface RecentSlotsParts<Content> {
@@ -21,7 +21,7 @@ export class RecentSlots<Content> {
     this.#parts = parts;
   }
 
-  /** Of this moment. */
+  /** The content of the current time slot, created on first use. */
   get current(): Content {
     const number = this.#number;
     const last = this.#slots.at(-1);
@@ -31,7 +31,7 @@ export class RecentSlots<Content> {
     return content;
   }
 
-  /** Those in which something happened, the oldest first. */
+  /** The contents of the slots in the window that have been used, oldest first. */
   get all(): readonly Content[] {
     return this.#recent(this.#number).map(({ content }) => content);
   }

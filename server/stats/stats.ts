@@ -1,4 +1,4 @@
-/** Everything that is measured in one member, once, for whoever wants to show it. */
+/** All statistics of one member. They are recorded once, and both /metrics and the diagnosis service read them. */
 import type { Clock } from '../lib/clock.js';
 import { CallMeasures } from './call-stats.js';
 import { Distribution, growingBounds } from './histogram.js';
@@ -7,20 +7,20 @@ import { PeerMeasures } from './peer-stats.js';
 import { Timings } from './timings.js';
 import { Traffic } from './traffic.js';
 
-/** From 1 ms to 8 s, as in etcd. */
+/** Buckets from 1 ms to 8 s, as in etcd. */
 const DISK_SECONDS = growingBounds(0.001, 2, 14);
 
 export class Measures {
-  /** How long the disk took to make a write durable. */
+  /** Latency of disk writes with fsync. */
   readonly syncs: Timings;
-  /** How long any write took: log and state share them, and some need not be durable yet. */
+  /** Latency of all disk writes, with or without fsync. The log and the state share each write. */
   readonly writes: Timings;
-  /** How long the whole state was read, for another member or a backup, in seconds. */
+  /** Time in seconds to read a snapshot for a peer or a backup. */
   readonly snapshots = new Distribution(growingBounds(0.01, 2, 17));
   readonly loopDelays: LoopDelays;
   readonly peers: PeerMeasures;
   readonly calls = new CallMeasures();
-  /** Of the connections of clients. */
+  /** Bytes sent and received on client connections. */
   readonly traffic = new Traffic();
   readonly #clock: Clock;
 
@@ -32,13 +32,13 @@ export class Measures {
     this.peers = new PeerMeasures(clock);
   }
 
-  /** The disk has finished a write. */
+  /** Records a completed disk write. */
   wrote(ms: number, isSynced: boolean): void {
     this.writes.add(ms);
     if (isSynced) this.syncs.add(ms);
   }
 
-  /** Somebody begins to read the whole state. Answers what to call at the end; only the first time counts. */
+  /** Starts timing a snapshot read. Returns the function that ends it; only its first call counts. */
   snapshotOpened(): () => void {
     const openedAt = this.#clock.now();
     let isOpen = true;

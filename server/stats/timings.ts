@@ -1,11 +1,11 @@
 /**
- * Durations of one kind: in classes since the process began, for graphs, and the last minute in short, for people. Their
- * percentiles are at most a tenth too high.
+ * Records durations twice: in a histogram since process start, for metrics, and as percentiles of the last minute, for
+ * diagnosis. The percentiles are at most 10 % too high.
  */
 import type { Clock } from '../lib/clock.js';
 import { Distribution } from './histogram.js';
 
-/** What happened in the last minute. All 0 where nothing did. */
+/** A summary of the last minute's durations. All fields are 0 if there were none. */
 export interface LastMinute {
   readonly count: number;
   readonly p50Ms: number;
@@ -17,18 +17,18 @@ const SLOT_MS = 5_000;
 const SLOTS = 12;
 const SHORTEST_MS = 0.01;
 const GROWTH = 1.1;
-/** The last one begins at about ten minutes. */
-const CLASSES = 190;
+/** Number of exponential buckets. The last one starts at about ten minutes. */
+const BUCKETS = 190;
 
 export class Timings {
-  /** In seconds. */
+  /** All durations since the process started, in seconds. */
   readonly life: Distribution;
   readonly #clock: Pick<Clock, 'now'>;
   readonly #slots: readonly Slot[] = Array.from({ length: SLOTS }, () => new Slot());
   #longMs = Infinity;
   #onLong: (ms: number) => void = () => undefined;
 
-  /** `bounds`: of the classes, in seconds. */
+  /** `bounds` are the histogram's bucket bounds, in seconds. */
   constructor(clock: Pick<Clock, 'now'>, bounds: readonly number[]) {
     this.#clock = clock;
     this.life = new Distribution(bounds);
@@ -41,7 +41,7 @@ export class Timings {
     if (ms >= this.#longMs) this.#onLong(ms);
   }
 
-  /** `listener` hears of each that took at least so long, when it has ended. There is one listener at most. */
+  /** Calls `listener` for each recorded duration of at least `fromMs`. Replaces any previous listener. */
   onLong(fromMs: number, listener: (ms: number) => void): void {
     this.#longMs = fromMs;
     this.#onLong = listener;
@@ -54,8 +54,8 @@ export class Timings {
     const maxMs = slots.reduce((max, slot) => Math.max(max, slot.maxMs), 0);
     const atMost = (share: number): number => {
       let left = share * count;
-      for (let place = 0; place < CLASSES; place += 1) {
-        for (const { classes } of slots) left -= classes[place] ?? 0;
+      for (let place = 0; place < BUCKETS; place += 1) {
+        for (const { buckets } of slots) left -= buckets[place] ?? 0;
         if (left <= 0) return Math.min(SHORTEST_MS * GROWTH ** place, maxMs);
       }
       return maxMs;
@@ -68,24 +68,24 @@ export class Timings {
   }
 }
 
-/** Used again once a minute is over. */
+/** The durations of one 5-second slot. The object is reused a minute later. */
 class Slot {
   number = -Infinity;
   count = 0;
   maxMs = 0;
-  readonly classes = new Uint32Array(CLASSES);
+  readonly buckets = new Uint32Array(BUCKETS);
 
   add(ms: number, number: number): void {
     if (number !== this.number) {
       this.number = number;
       this.count = 0;
       this.maxMs = 0;
-      this.classes.fill(0);
+      this.buckets.fill(0);
     }
     this.count += 1;
     this.maxMs = Math.max(this.maxMs, ms);
     const place = ms <= SHORTEST_MS ? 0 : Math.ceil(Math.log(ms / SHORTEST_MS) / Math.log(GROWTH));
-    const last = Math.min(place, CLASSES - 1);
-    this.classes[last] = (this.classes[last] ?? 0) + 1;
+    const last = Math.min(place, BUCKETS - 1);
+    this.buckets[last] = (this.buckets[last] ?? 0) + 1;
   }
 }

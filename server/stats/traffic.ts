@@ -1,4 +1,4 @@
-/** Bytes that connections have carried, those that are over included. Looks at them only when asked. */
+/** Totals the bytes of open and closed connections. The counters of open sockets are read only on demand. */
 
 interface Connection {
   readonly bytesRead: number;

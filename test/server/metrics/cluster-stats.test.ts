@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { ClusterMeasures } from '../../../server/metrics/cluster-stats.js';
-import { GrantMeasures } from '../../../server/metrics/grant-stats.js';
+import { ClusterStats } from '../../../server/metrics/cluster-stats.js';
+import { GrantStats } from '../../../server/metrics/grant-stats.js';
 import type { Command, GrantAcquireCommand, Stamp } from '../../../server/state/model/command.js';
 import type { Applied } from '../../../server/state/model/result.js';
 import { StateMachine } from '../../../server/state/state-machine.js';
@@ -8,8 +8,8 @@ import { StateMachine } from '../../../server/state/state-machine.js';
 let now: number;
 let leads: boolean;
 let machine: StateMachine;
-let grants: GrantMeasures;
-let cluster: ClusterMeasures;
+let grants: GrantStats;
+let cluster: ClusterStats;
 let index: number;
 
 beforeEach(() => {
@@ -18,8 +18,8 @@ beforeEach(() => {
   index = 0;
   machine = StateMachine.create({ members: [] });
   const clock = { now: () => now };
-  grants = new GrantMeasures(clock);
-  cluster = new ClusterMeasures(clock, grants, () => leads);
+  grants = new GrantStats(clock);
+  cluster = new ClusterStats(clock, grants, () => leads);
 });
 
 function apply(command: Command, stamp?: Stamp): Applied {
@@ -110,7 +110,7 @@ describe('grants', () => {
     apply(acquire('one', { mode: 'shared', capacity: 3 }));
     apply(acquire('two'));
     apply(acquire('three', { names: ['team/election/a'] }));
-    const later = new GrantMeasures({ now: () => now });
+    const later = new GrantStats({ now: () => now });
     later.begin(machine);
     const { semaphore, mutex, election } = later.load();
     expect([semaphore.held, mutex.waiting, election.held]).toEqual([1, 1, 1]);

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { Collections } from '../../../server/metrics/gc-stats.js';
+import { GcStats } from '../../../server/metrics/gc-stats.js';
 
 it('measures what a full garbage collection leaves', async () => {
-  const collections = new Collections();
+  const collections = new GcStats();
   collections.start();
   collections.collect();
   await expect.poll(() => collections.heap).toBeDefined();

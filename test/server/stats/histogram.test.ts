@@ -10,5 +10,5 @@ it('tells several as one, in fewer classes', () => {
   expect([whole.count, whole.sum]).toEqual([8, 133.5]);
   one.add(1);
   expect(whole.count).toBe(8);
-  expect(() => Distribution.together([one], [3])).toThrow('a class that cannot be told');
+  expect(() => Distribution.together([one], [3])).toThrow('lacks a bucket bound');
 });
