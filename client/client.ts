@@ -15,7 +15,7 @@ import type { Mutex, MutexOptions } from './recipes/mutex.js';
 import type { RwLock } from './recipes/rw-lock.js';
 import type { Semaphore } from './recipes/semaphore.js';
 import { backoffMs } from './core/backoff.js';
-import { checkOptions, unreadOptions } from './core/option-names.js';
+import { checkOptions, unknownOptionsWarning } from './core/option-names.js';
 import type { Clock } from './lib/clock.js';
 import { type Logger, warnOnce } from './lib/logger.js';
 import type { Random } from './lib/random.js';
@@ -173,7 +173,7 @@ export class Client implements AsyncDisposable {
   watch(range: KeyRange, options: WatchOptions = {}): Watch {
     this.#parts.requests.checkWatched(range);
     checkOptions('client.watch', options, WATCH_OPTIONS, ['revision']);
-    const unread = unreadOptions('client.watch', options, WATCH_OPTIONS);
+    const unread = unknownOptionsWarning('client.watch', options, WATCH_OPTIONS);
     if (unread !== undefined) warnOnce(this.#parts.logger, unread);
     return new Watch(range, options, this.#watchPorts);
   }

@@ -17,16 +17,16 @@ import { canceled, orAborted } from './calls/or-aborted.js';
 import { SessionCaller } from './calls/session/session-caller.js';
 import { type Tokens, UnaryCaller } from './calls/unary-caller.js';
 import { WatchStream } from './calls/stream/watch-stream.js';
-import { within } from './calls/with-timeout.js';
+import { withTimeout } from './calls/with-timeout.js';
 import { backoffMs } from './core/backoff.js';
 import { parseEndpoints } from './core/endpoints.js';
 import { environmentSettings } from './core/environment.js';
 import type { Revision } from './core/ids.js';
-import { MemberRotation, type ToldMembers } from './core/member-rotation.js';
+import { MemberRotation, type DiscoveredMembers } from './core/member-rotation.js';
 import { StreamRotation } from './core/stream-rotation.js';
 import { MemberTime } from './core/member-time.js';
 import { checkMs } from './core/numbers.js';
-import { type NamesOf, unreadOptions } from './core/option-names.js';
+import { type NamesOf, unknownOptionsWarning } from './core/option-names.js';
 import { isQuorateError, QuorateError } from './core/quorate-error.js';
 import { randomId } from './grant/random-id.js';
 import { type Clock, systemClock } from './lib/clock.js';
@@ -210,8 +210,8 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
   const { addresses, isSecure } = parseEndpoints(endpoints);
   const tls = tlsOf(options.tls ?? isSecure);
   const warnings = [
-    unreadOptions('connect', options, CONNECT_OPTIONS),
-    unreadOptions('auth', options.auth, AUTH_OPTIONS),
+    unknownOptionsWarning('connect', options, CONNECT_OPTIONS),
+    unknownOptionsWarning('auth', options.auth, AUTH_OPTIONS),
     ...tlsWarnings(options.tls, isSecure),
   ];
   for (const warning of warnings) if (warning !== undefined) logger.warn(warning);
@@ -219,7 +219,7 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
   const connections = new Connections(transport);
   // Renewals wait for nothing else: they have connections of their own.
   const leaseConnections = new Connections(transport);
-  const told: ToldMembers = { addresses: [] };
+  const told: DiscoveredMembers = { addresses: [] };
   const rotation = new MemberRotation(addresses, random, told);
   const connectionTo = (address: string): Connection => connections.to(address);
   const requests = new Requests(namespaceFrom(options.namespace));
@@ -230,7 +230,7 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
     logger.warn(historyWarning(change), change);
     traceHistory(change);
     board.tell(change);
-    openStreams.beginAnew(change.revision);
+    openStreams.resetHistory(change.revision);
   };
   return {
     rotation,
@@ -267,7 +267,7 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
 
 function renewerOf(
   addresses: readonly string[],
-  told: ToldMembers,
+  told: DiscoveredMembers,
   tls: TlsOptions | undefined,
   {
     leaseRenewer = 'loop',
@@ -301,13 +301,13 @@ async function firstToken(
   const left = (): number => Math.max(1, Math.ceil(giveUpAt - clock.now()));
   for (let failures = 1; ; failures += 1) {
     try {
-      await within(clock, { timeout: left(), signal }, tokens.refresh());
+      await withTimeout(clock, { timeout: left(), signal }, tokens.refresh());
       return left();
     } catch (error) {
       if (!isQuorateError(error, 'UNAVAILABLE') && !isQuorateError(error, 'DEADLINE_EXCEEDED')) throw error;
       const pauseMs = backoffMs(failures, random);
       if (clock.now() + pauseMs >= giveUpAt) {
-        const detail = `no member answered within ${timeoutMs} ms: ${rotation.troubles}`;
+        const detail = `no member answered within ${timeoutMs} ms: ${rotation.failureSummary}`;
         throw new QuorateError('UNAVAILABLE', { outcome: 'notApplied', detail, cause: error });
       }
       await pause(clock, pauseMs, signal);
@@ -421,7 +421,7 @@ function checkLogger(logger: Logger | null): void {
 /** Members are asked before anybody listens to it: too late for an error. */
 function checkSignal(signal: AbortSignal | null | undefined): void {
   if (signal === undefined || typeof signal?.addEventListener === 'function') return;
-  throw invalid('signal must be an AbortSignal: that of an AbortController, not the controller');
+  throw invalid('signal must be an AbortSignal: pass controller.signal, not the controller');
 }
 
 function proxyOf(proxy: string | undefined): string | undefined {

@@ -96,7 +96,7 @@ export type {
 export type { Bytes } from './wire/bytes.js';
 export type { KeyRange } from './wire/key-range.js';
 export type { KeyValue } from './wire/key-value.js';
-export type { CompactResult, DeleteResult, PutResult, RangeResult } from './wire/kv-answers.js';
+export type { CompactResult, DeleteResult, PutResult, RangeResult } from './wire/kv-responses.js';
 export type { Sort, SortTarget } from './wire/kv-requests.js';
 export type { Consistency, RequestKind } from './wire/request.js';
 export type { RequestOperation } from './wire/request-subject.js';

@@ -4,7 +4,7 @@ import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { CallOptions } from '../calls/caller.js';
 import type { Bytes } from '../wire/bytes.js';
 import type { KeyValue } from '../wire/key-value.js';
-import type { DeleteResult, PutResult } from '../wire/kv-answers.js';
+import type { DeleteResult, PutResult } from '../wire/kv-responses.js';
 import type { DeleteCause, WatchEvent } from '../wire/watch-wire.js';
 import { endable } from './endable.js';
 import type { Kv, LeaseOptions, ListOptions, ReadOptions, ScanOptions, UpdateResult } from './kv.js';

@@ -1,19 +1,25 @@
 /** Keys and values. */
 import { backoffMs } from '../core/backoff.js';
 import type { Revision } from '../core/ids.js';
-import { checkWhole, deadlineAfter } from '../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES, type NamesOf, unreadOptions } from '../core/option-names.js';
+import { checkInteger, deadlineAfter } from '../core/numbers.js';
+import {
+  CALL_OPTIONS,
+  checkOptions,
+  MISLEADING_IN_WRITES,
+  type NamesOf,
+  unknownOptionsWarning,
+} from '../core/option-names.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
-import { Turns } from '../calls/keyed-queue.js';
-import { within } from '../calls/with-timeout.js';
+import { KeyedQueue } from '../calls/keyed-queue.js';
+import { withTimeout } from '../calls/with-timeout.js';
 import type { Clock } from '../lib/clock.js';
 import { type Logger, warnOnce } from '../lib/logger.js';
 import type { Random } from '../lib/random.js';
 import { type Bytes, bufferFrom } from '../wire/bytes.js';
 import { isSingleKey, type KeyRange, rangeAfter } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
-import type { CompactResult, DeleteResult, PutResult, RangeResult } from '../wire/kv-answers.js';
+import type { CompactResult, DeleteResult, PutResult, RangeResult } from '../wire/kv-responses.js';
 import type { Sort } from '../wire/kv-requests.js';
 import type { Consistency, Request } from '../wire/request.js';
 import { pause } from './pause.js';
@@ -93,7 +99,7 @@ export class Kv {
   readonly #random: Random;
   readonly #logger: Logger;
   readonly #timeoutMs: number;
-  readonly #updates: Turns;
+  readonly #updates: KeyedQueue;
 
   /** @internal */
   constructor(caller: Caller, requests: Requests, ports: KvPorts, timeoutMs: number) {
@@ -103,7 +109,7 @@ export class Kv {
     this.#random = ports.random;
     this.#logger = ports.logger;
     this.#timeoutMs = timeoutMs;
-    this.#updates = new Turns(ports.clock, UPDATES_WAITING_MAX);
+    this.#updates = new KeyedQueue(ports.clock, UPDATES_WAITING_MAX);
   }
 
   /** Null: the key does not exist. */
@@ -139,7 +145,7 @@ export class Kv {
     this.#lookAt('scan', options, SCAN_OPTIONS, ['limit', 'sort']);
     const { pageSize = PAGE_SIZE, keysOnly = false } = options;
     const consistency = consistencyOf(options);
-    checkWhole('pageSize', pageSize, 0);
+    checkInteger('pageSize', pageSize, 0);
     let limit = pageSize;
     const fetch = async (part: KeyRange, at: Consistency): Promise<RangeResult> => {
       for (;;) {
@@ -232,7 +238,7 @@ export class Kv {
     const { entries, revision } = await this.list(key, left());
     const current = entries[0] ?? null;
     const changed = changing.run(update, () => change(current));
-    const next = await within(this.#clock, left(), changed, '`change` takes too long');
+    const next = await withTimeout(this.#clock, left(), changed, '`change` takes too long');
     if (next === undefined) return { revision, isWritten: false };
     const expected: Expected = current === null ? 'absent' : { modRevision: current.modRevision };
     // A key that is new, or whose lease has ended since it was read, has none to keep.
@@ -266,7 +272,7 @@ export class Kv {
   ): void {
     if (options === NONE) return;
     checkOptions(`client.kv.${method}`, options, known, misleading);
-    const unread = unreadOptions(`client.kv.${method}`, options, known);
+    const unread = unknownOptionsWarning(`client.kv.${method}`, options, known);
     if (unread !== undefined) warnOnce(this.#logger, unread);
   }
 

@@ -1,6 +1,6 @@
 /** Makes requests out of what callers ask for: checks it, writes it, and knows how to read the answer. */
 import type { Revision } from '../core/ids.js';
-import { checkWhole } from '../core/numbers.js';
+import { checkInteger } from '../core/numbers.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import { ByteWriter } from '../wire/byte-writer.js';
 import type { Bytes } from '../wire/bytes.js';
@@ -17,7 +17,7 @@ import {
   readPut,
   readPutWithPrev,
   readRange,
-} from '../wire/kv-answers.js';
+} from '../wire/kv-responses.js';
 import {
   type PutFields,
   type RangeFields,
@@ -33,7 +33,7 @@ import {
   type Guard,
   readGuardedTxn,
   readTxn,
-  type TxnAnswer,
+  type DecodedTxn,
   type TxnOp,
   writeGuardedTxn,
   writeTxnRequest,
@@ -97,7 +97,7 @@ export class Requests {
     return { kind: 'compact', isWrite: true, consistency: undefined, body, decode: readCompaction };
   }
 
-  txn(conditions: readonly Condition[], success: readonly TxnOp[], failure: readonly TxnOp[]): Request<TxnAnswer> {
+  txn(conditions: readonly Condition[], success: readonly TxnOp[], failure: readonly TxnOp[]): Request<DecodedTxn> {
     checkTxn(conditions, success, failure);
     const body = this.#written((writer) => writeTxnRequest(writer, this.namespace, conditions, success, failure));
     const isWrite = [...success, ...failure].some(({ kind }) => kind !== 'getOne' && kind !== 'getRange');
@@ -116,7 +116,7 @@ export class Requests {
     conditions: readonly Condition[],
     success: readonly TxnOp[],
     failure: readonly TxnOp[],
-  ): Request<TxnAnswer | undefined> {
+  ): Request<DecodedTxn | undefined> {
     checkTxn(conditions, success, failure);
     const body = this.#written((writer) =>
       writeGuardedTxn(writer, guards, () => writeTxnRequest(writer, this.namespace, conditions, success, failure)),
@@ -167,7 +167,7 @@ function checkTxn(conditions: readonly Condition[], success: readonly TxnOp[], f
 function checkCondition({ key, target, operand }: Condition): void {
   checkKey(key);
   if (target === 'value') checkBytes('value', operand);
-  else if (target !== 'lease') checkWhole(target, operand, 0);
+  else if (target !== 'lease') checkInteger(target, operand, 0);
 }
 
 function checkOp(op: TxnOp): void {
@@ -230,7 +230,7 @@ function checkOneOf(name: string, value: string | undefined, known: readonly str
 }
 
 function checkCount(name: string, value: number | undefined): void {
-  if (value !== undefined) checkWhole(name, value, 0);
+  if (value !== undefined) checkInteger(name, value, 0);
 }
 
 function invalid(detail: string): QuorateError {

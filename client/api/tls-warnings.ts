@@ -1,5 +1,5 @@
 /** What works in the option `tls`, and is hardly meant: to refuse it would stop programs that run today. */
-import { type NamesOf, unreadOptions } from '../core/option-names.js';
+import { type NamesOf, unknownOptionsWarning } from '../core/option-names.js';
 import type { TlsOptions } from '../transport/tls-credentials.js';
 
 const NAMES: NamesOf<TlsOptions> = {
@@ -26,7 +26,7 @@ export function tlsWarnings(
   const { cert, certFile, key, keyFile }: TlsOptions = tls === true ? {} : tls;
   return [
     isSecure === false ? 'the endpoints say http, but tls is set: only members that speak TLS are reached' : undefined,
-    unreadOptions('tls', tls, NAMES),
+    unknownOptionsWarning('tls', tls, NAMES),
     ((certFile ?? cert) === undefined) === ((keyFile ?? key) === undefined)
       ? undefined
       : 'tls needs the certificate of this client and its key together: with one of them it shows none',

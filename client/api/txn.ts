@@ -6,9 +6,9 @@ import type { Caller, CallOptions } from '../calls/caller.js';
 import type { Bytes } from '../wire/bytes.js';
 import { isSingleKey, type KeyRange } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
-import type { DeleteResult, PutResult, RangeResult } from '../wire/kv-answers.js';
+import type { DeleteResult, PutResult, RangeResult } from '../wire/kv-responses.js';
 import type { Sort } from '../wire/kv-requests.js';
-import type { Condition as WireCondition, Guard, Relation, TxnAnswer, TxnOp } from '../wire/txn-wire.js';
+import type { Condition as WireCondition, Guard, Relation, DecodedTxn, TxnOp } from '../wire/txn-wire.js';
 import { type LeaseLike, leaseIdOf } from './lease-like.js';
 import type { Requests } from './requests.js';
 
@@ -233,7 +233,7 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
     return { ok: succeeded, revision, results } as TxnResult<Then, Else>;
   }
 
-  #plain(options: CallOptions): Promise<TxnAnswer> {
+  #plain(options: CallOptions): Promise<DecodedTxn> {
     const { conditions, success, failure } = this.#parts;
     return this.#caller.call(
       this.#requests.txn(conditions.map(wireOf), success.map(wireOf), failure.map(wireOf)),
@@ -241,7 +241,7 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
     );
   }
 
-  #guarded(options: CallOptions): Promise<TxnAnswer | undefined> {
+  #guarded(options: CallOptions): Promise<DecodedTxn | undefined> {
     const { required, conditions, success, failure } = this.#parts;
     const guards = required.flatMap((grant) => grant.guards);
     const lists = [conditions.map(wireOf), success.map(wireOf), failure.map(wireOf)] as const;

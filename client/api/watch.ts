@@ -1,13 +1,13 @@
 /** A watch as users see it: the state of a range first, if they like, and then everything that happens to it. */
 import type { Revision } from '../core/ids.js';
-import { checkWhole } from '../core/numbers.js';
+import { checkInteger } from '../core/numbers.js';
 import type { NamesOf } from '../core/option-names.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
-import type { StreamNews } from '../calls/stream/watch-feed.js';
+import type { WatchNotification } from '../calls/stream/watch-feed.js';
 import { onAbort } from '../lib/on-abort.js';
 import { isSingleKey, type KeyRange, rangeAfter } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
-import type { RangeResult } from '../wire/kv-answers.js';
+import type { RangeResult } from '../wire/kv-responses.js';
 import type { Consistency } from '../wire/request.js';
 import type { WatchEvent } from '../wire/watch-wire.js';
 import { endable } from './endable.js';
@@ -54,7 +54,7 @@ export type WatchBatch =
 
 /** One stream of events under a watch. */
 export interface NewsSource {
-  next(): Promise<StreamNews | undefined>;
+  next(): Promise<WatchNotification | undefined>;
   end(): void;
 }
 
@@ -266,7 +266,7 @@ function firstOf(from: unknown): number | undefined {
   if (from === undefined || from === null || from === '') return undefined;
   const isWritten = typeof from === 'string' || typeof from === 'bigint';
   const first = isWritten && Number.isSafeInteger(Number(from)) ? Number(from) : from;
-  checkWhole('from', first, 0);
+  checkInteger('from', first, 0);
   // History begins with 1. On the wire 0 means from now on.
   return Math.max(1, Number(first));
 }

@@ -71,7 +71,7 @@ export class Authenticator implements Tokens {
         throw new QuorateError('INVALID_ARGUMENT', { detail: 'auth.user and auth.password must be strings', member });
       }
       if (!result.retryable || attempt >= ATTEMPTS_MAX) {
-        const detail = result.shouldFailOver ? this.#rotation.troubles : result.detail;
+        const detail = result.shouldFailOver ? this.#rotation.failureSummary : result.detail;
         throw new QuorateError(result.code, { outcome: 'notApplied', detail, member });
       }
     }

@@ -1,5 +1,5 @@
 /** Options that every request accepts. */
-import type { AnswerReader } from '../wire/answer-reader.js';
+import type { ResponseReader } from '../wire/response-reader.js';
 import type { Request } from '../wire/request.js';
 
 export interface CallOptions {
@@ -15,7 +15,7 @@ export interface CallOptions {
 /** Reports the progress of all writes of a client. */
 export interface Writes {
   /** The number of writes that failed although they were or may have been applied, at an unknown revision. */
-  readonly doubts: number;
+  readonly unknownOutcomes: number;
   /** Returns a promise that resolves when all currently pending writes have ended, or undefined if there are none. */
   settled(): Promise<void> | undefined;
 }
@@ -29,7 +29,7 @@ export interface Caller {
   close(timeoutMs: number): Promise<void>;
 }
 
-export type Decode = (reader: AnswerReader) => unknown;
+export type Decode = (reader: ResponseReader) => unknown;
 
 /** An event about the client's connection or session. A `member` or `leader` is an address. */
 export type CallerEvent =

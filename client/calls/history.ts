@@ -28,7 +28,7 @@ export interface HistoryReader {
   /** The revision up to which the consumer has received all events. */
   readonly deliveredRevision: number;
   /** Restarts the consumer, because the cluster's history was replaced and its current revision is `revision`. */
-  beginAnew(revision: Revision): void;
+  resetHistory(revision: Revision): void;
 }
 
 export interface HistoryOptions {
@@ -108,7 +108,7 @@ export class History {
         }
         // A consumer that is ahead of the whole cluster has its position from an earlier history.
         for (const reader of this.#ahead.splice(0, count)) {
-          if (reader.deliveredRevision > revision) reader.beginAnew(revision);
+          if (reader.deliveredRevision > revision) reader.resetHistory(revision);
         }
         if (this.#ahead.length === 0) return this.#endVerification();
         // More consumers were added during the read, and may be newer than its result. Read again.

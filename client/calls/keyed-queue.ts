@@ -3,9 +3,9 @@ import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import { createDeferred } from '../lib/deferred.js';
 import type { CallOptions } from './caller.js';
-import { within } from './with-timeout.js';
+import { withTimeout } from './with-timeout.js';
 
-export class Turns {
+export class KeyedQueue {
   readonly #clock: Clock;
   readonly #waitingMax: number;
   /** For each name that has a running task, the callbacks that start its queued tasks. */
@@ -43,7 +43,7 @@ export class Turns {
     queue.add(begin);
     this.#waiting += 1;
     try {
-      await within(this.#clock, options, promise, 'timed out while queued behind earlier calls');
+      await withTimeout(this.#clock, options, promise, 'timed out while queued behind earlier calls');
     } catch (error) {
       // If this task was dequeued just as its wait ended, start the next task instead.
       if (!queue.delete(begin)) this.#next(name);

@@ -8,7 +8,7 @@ export class PendingWrites<Call extends { readonly isWrite: boolean; readonly ou
   #begun = 0;
   #unknownOutcomes = 0;
 
-  get doubts(): number {
+  get unknownOutcomes(): number {
     return this.#unknownOutcomes;
   }
 

@@ -13,7 +13,7 @@ import type { Clock, Timer } from '../lib/clock.js';
 import { createDeferred, type Deferred } from '../lib/deferred.js';
 import type { Random } from '../lib/random.js';
 import type { CallStatus, Connection, Metadata } from '../transport/transport.js';
-import { AnswerReader } from '../wire/answer-reader.js';
+import { ResponseReader } from '../wire/response-reader.js';
 import { MalformedMessage } from '../wire/byte-reader.js';
 import type { Request, RequestKind } from '../wire/request.js';
 import { admissionError } from './admission.js';
@@ -23,7 +23,7 @@ import { Deadlines } from './deadlines.js';
 import type { History } from './history.js';
 import { PendingCall } from './pending-call.js';
 import { PendingWrites } from './pending-writes.js';
-import { within } from './with-timeout.js';
+import { withTimeout } from './with-timeout.js';
 
 /** The gRPC method for each request kind, or undefined if the request needs a session. */
 const methods: Readonly<Record<RequestKind, string | undefined>> = {
@@ -137,7 +137,7 @@ export class UnaryCaller implements Caller {
     this.#isClosing = true;
     if (this.#calls.size > 0) {
       this.#idle ??= createDeferred();
-      await within(this.#clock, { timeout: timeoutMs }, this.#idle.promise).catch(() => undefined);
+      await withTimeout(this.#clock, { timeout: timeoutMs }, this.#idle.promise).catch(() => undefined);
     }
     for (const call of this.#calls) this.#giveUp(call, 'CLOSED', 'the client was closed before the call finished');
     this.#deadlines.stop();
@@ -168,13 +168,13 @@ export class UnaryCaller implements Caller {
       call.cancel = undefined;
       if (call.isOver) return;
       if (status.name === 'OK' && response !== undefined)
-        this.#answered(call, member, new AnswerReader(response, namespaceLength));
+        this.#answered(call, member, new ResponseReader(response, namespaceLength));
       else this.#failed(call, member, status);
     });
     call.cancel = cancel;
   }
 
-  #answered(call: UnaryCall, member: string, reader: AnswerReader): void {
+  #answered(call: UnaryCall, member: string, reader: ResponseReader): void {
     let response: unknown;
     try {
       response = call.decode(reader);
@@ -206,7 +206,7 @@ export class UnaryCaller implements Caller {
     const pauseMs = backoffMs(call.failures, this.#options.random);
     const isInTime = this.#clock.now() + pauseMs < call.deadlineAt;
     if (!fault.retryable || !isInTime || !this.#mayRetry(call)) {
-      const detail = fault.end === 'notSent' ? this.#options.rotation.troubles : fault.detail;
+      const detail = fault.end === 'notSent' ? this.#options.rotation.failureSummary : fault.detail;
       return this.#reject(call, fault.code, detail);
     }
     this.#options.onEvent({ kind: 'retry', member, code: fault.code });
@@ -234,7 +234,7 @@ export class UnaryCaller implements Caller {
     const { rotation } = this.#options;
     // The member did not respond before the deadline, so send the next call to another member.
     if (call.cancel !== undefined && call.member !== undefined) rotation.failed(call.member, 'no answer in time');
-    this.#giveUp(call, 'DEADLINE_EXCEEDED', rotation.troubles);
+    this.#giveUp(call, 'DEADLINE_EXCEEDED', rotation.failureSummary);
   }
 
   #giveUp(call: UnaryCall, code: ErrorCode, detail: string, cause?: unknown): void {

@@ -8,7 +8,7 @@ import { canceled } from './or-aborted.js';
  * Settles like `work`, but rejects with DEADLINE_EXCEEDED after `timeout`, or with CANCELED when `signal` is aborted.
  * The timer and the abort listener are always removed, even if `work` never settles.
  */
-export async function within<T>(
+export async function withTimeout<T>(
   clock: Clock,
   { timeout = Infinity, signal }: CallOptions,
   work: Promise<T>,

@@ -16,6 +16,6 @@ const UNAVAILABLE_CODES: ReadonlySet<ErrorCode> = new Set([
   'TOO_MANY_REQUESTS',
 ]);
 
-export function isAway(error: unknown): error is QuorateError {
+export function isUnavailable(error: unknown): error is QuorateError {
   return isQuorateError(error) && UNAVAILABLE_CODES.has(error.code);
 }

@@ -6,21 +6,21 @@ import { assert } from '../lib/assert.js';
 import type { Random } from '../lib/random.js';
 
 /** Member addresses that the cluster advertised. All rotations of a client share one instance. */
-export interface ToldMembers {
+export interface DiscoveredMembers {
   addresses: readonly string[];
   /** The advertised member that currently serves requests because no configured endpoint is reachable. */
-  refuge?: string | undefined;
+  fallbackMember?: string | undefined;
 }
 
 export class MemberRotation {
   readonly #configured: readonly string[];
-  readonly #discovered: ToldMembers;
+  readonly #discovered: DiscoveredMembers;
   #current: string;
   /** Maps each address to its latest failure. Cleared when any member responds. */
   readonly #reasons = new Map<string, string>();
 
   /** Starts at a random endpoint, to spread clients across the members. */
-  constructor(configured: readonly string[], random: Random, discovered: ToldMembers = { addresses: [] }) {
+  constructor(configured: readonly string[], random: Random, discovered: DiscoveredMembers = { addresses: [] }) {
     const first = configured[random.below(Math.max(1, configured.length))];
     assert(first !== undefined, 'there is at least one endpoint');
     this.#configured = configured;
@@ -41,7 +41,7 @@ export class MemberRotation {
   }
 
   /** Lists each address with its latest failure, for error messages. */
-  get troubles(): string {
+  get failureSummary(): string {
     const reasonOf = (address: string): string =>
       this.#reasons.get(address) ?? (address === this.current ? 'no answer' : 'not tried');
     return this.addresses.map((address) => `${address}: ${reasonOf(address)}`).join('; ');
@@ -49,7 +49,7 @@ export class MemberRotation {
 
   answered(address: string): void {
     this.#reasons.clear();
-    this.#discovered.refuge = this.#configured.includes(address) ? undefined : address;
+    this.#discovered.fallbackMember = this.#configured.includes(address) ? undefined : address;
   }
 
   /** Records a failure and moves to the next member. Concurrent failures at one member move only one step. */

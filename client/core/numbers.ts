@@ -10,7 +10,7 @@ export function checkMs(name: string, ms: unknown): void {
   if (!(typeof ms === 'number' && ms > 0)) throw invalid(`${name} must be above 0, in milliseconds`, ms);
 }
 
-export function checkWhole(name: string, value: unknown, min: number, max = Number.MAX_SAFE_INTEGER): void {
+export function checkInteger(name: string, value: unknown, min: number, max = Number.MAX_SAFE_INTEGER): void {
   if (Number.isSafeInteger(value) && Number(value) >= min && Number(value) <= max) return;
   const range = max === Number.MAX_SAFE_INTEGER ? `from ${min}` : `from ${min} to ${max}`;
   throw invalid(`${name} must be a whole number ${range}`, value);

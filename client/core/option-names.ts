@@ -5,7 +5,11 @@ import { QuorateError } from './quorate-error.js';
 export type NamesOf<Options> = { readonly [Name in keyof Options]-?: true };
 
 /** Returns a warning that lists the options in `given` that are not `known`, if any. `of` names the method. */
-export function unreadOptions(of: string, given: unknown, known: Readonly<Record<string, true>>): string | undefined {
+export function unknownOptionsWarning(
+  of: string,
+  given: unknown,
+  known: Readonly<Record<string, true>>,
+): string | undefined {
   if (typeof given !== 'object' || given === null) return undefined;
   const unknown = Object.entries(given).filter(([name, value]) => value !== undefined && !Object.hasOwn(known, name));
   if (unknown.length === 0) return undefined;

@@ -4,16 +4,20 @@
  */
 import { assert } from '../lib/assert.js';
 import type { Random } from '../lib/random.js';
-import type { ToldMembers } from './member-rotation.js';
+import type { DiscoveredMembers } from './member-rotation.js';
 
 export class StreamRotation {
   readonly #configured: readonly string[];
-  readonly #discovered: Pick<ToldMembers, 'refuge'>;
+  readonly #discovered: Pick<DiscoveredMembers, 'fallbackMember'>;
   #index: number;
   #current: string;
 
   /** Starts at a random endpoint, to spread clients across the members. */
-  constructor(configured: readonly string[], random: Random, discovered: Pick<ToldMembers, 'refuge'> = {}) {
+  constructor(
+    configured: readonly string[],
+    random: Random,
+    discovered: Pick<DiscoveredMembers, 'fallbackMember'> = {},
+  ) {
     this.#configured = configured;
     this.#discovered = discovered;
     this.#index = random.below(Math.max(1, configured.length));
@@ -27,9 +31,9 @@ export class StreamRotation {
   /** Moves to another member after a stream to `address` has failed. */
   failed(address: string): void {
     if (address !== this.#current) return;
-    const { refuge } = this.#discovered;
-    if (refuge !== undefined && refuge !== address) {
-      this.#current = refuge;
+    const { fallbackMember } = this.#discovered;
+    if (fallbackMember !== undefined && fallbackMember !== address) {
+      this.#current = fallbackMember;
       return;
     }
     this.#index = (this.#index + 1) % this.#configured.length;

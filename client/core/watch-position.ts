@@ -44,7 +44,7 @@ export class WatchPosition {
   }
 
   /** Restarts the watch after `revision`, because the cluster was restored or rebuilt. */
-  beginAnew(revision: number): void {
+  resetHistory(revision: number): void {
     this.#next = revision + 1;
     this.#isKnown = true;
   }

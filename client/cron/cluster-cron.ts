@@ -5,9 +5,9 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { pause } from '../api/pause.js';
 import { get } from '../api/txn.js';
-import { linked } from '../calls/linked-signal.js';
+import { withLinkedSignal } from '../calls/linked-signal.js';
 import { orAborted } from '../calls/or-aborted.js';
-import { within } from '../calls/with-timeout.js';
+import { withTimeout } from '../calls/with-timeout.js';
 import { QuorateError } from '../core/quorate-error.js';
 import { untilAnswered } from '../grant/retry.js';
 import { createDeferred } from '../lib/deferred.js';
@@ -119,7 +119,7 @@ export class ClusterCron implements AsyncDisposable {
     this.#onClosed();
     const asked = question.getStore();
     if (asked?.of === this && this.#jobs.isRunning(asked.slot)) return;
-    await within(this.#ports.clock, { timeout }, Promise.allSettled(this.#runs)).catch(() => undefined);
+    await withTimeout(this.#ports.clock, { timeout }, Promise.allSettled(this.#runs)).catch(() => undefined);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -141,7 +141,8 @@ export class ClusterCron implements AsyncDisposable {
       this.#waiting.abort();
       this.#waiting = waiting;
       return (
-        (await linked([closing, waiting.signal], (signal) => this.#isOurTurn(slot, signal))) && (await this.#take(slot))
+        (await withLinkedSignal([closing, waiting.signal], (signal) => this.#isOurTurn(slot, signal))) &&
+        (await this.#take(slot))
       );
     } catch (error) {
       if (closing.aborted || waiting.signal.aborted) return false;

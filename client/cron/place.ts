@@ -1,6 +1,6 @@
 /** Waits for the run before this one to end, for as long as the schedule wants that. */
 import { get } from '../api/txn.js';
-import { linked } from '../calls/linked-signal.js';
+import { withLinkedSignal } from '../calls/linked-signal.js';
 import { isQuorateError } from '../core/quorate-error.js';
 import type { Grant } from '../grant/grant.js';
 import type { LeaseUse } from '../grant/lease-pool.js';
@@ -89,7 +89,7 @@ async function whileNewest(
     () => undefined,
   );
   try {
-    return await linked([signal, over.signal], work);
+    return await withLinkedSignal([signal, over.signal], work);
   } catch (error) {
     if (over.signal.aborted && !signal.aborted && isQuorateError(error, 'CANCELED')) return null;
     throw error;

@@ -2,7 +2,7 @@
 import { cmp, type Condition } from '../api/txn.js';
 import { pause } from '../api/pause.js';
 import { Surroundings } from '../api/call-context.js';
-import { within } from '../calls/with-timeout.js';
+import { withTimeout } from '../calls/with-timeout.js';
 import { backoffMs } from '../core/backoff.js';
 import { isQuorateError } from '../core/quorate-error.js';
 import { randomId } from '../grant/random-id.js';
@@ -104,7 +104,7 @@ export class Schedule implements AsyncDisposable {
     this.#registration.resolve();
     if (running.present.includes(this)) return;
     const ended = Promise.allSettled([this.#work, ...this.#runs]);
-    await within(this.#parts.ports.clock, { timeout }, ended).catch(() => undefined);
+    await withTimeout(this.#parts.ports.clock, { timeout }, ended).catch(() => undefined);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -1,11 +1,11 @@
 /** The schedules of a cluster, and those that this client runs. */
 import { cmp, del, get, put } from '../api/txn.js';
 import type { CallOptions } from '../calls/caller.js';
-import { within } from '../calls/with-timeout.js';
+import { withTimeout } from '../calls/with-timeout.js';
 import { deadlineAfter } from '../core/numbers.js';
-import { unreadOptions } from '../core/option-names.js';
+import { unknownOptionsWarning } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
-import type { RangeResult } from '../wire/kv-answers.js';
+import type { RangeResult } from '../wire/kv-responses.js';
 import { boardOf, newestRuns } from './board.js';
 import { ClusterCron } from './cluster-cron.js';
 import type { CronPorts } from './cron-ports.js';
@@ -109,7 +109,7 @@ export class Schedules {
       if (!spec || !last || decided === undefined || !scheduleExists(spec, last)) {
         if (own !== undefined) {
           // It may just have been made: `cron` does not wait for the cluster.
-          await within(clock, left(), own, 'the cluster has not heard of the schedule yet');
+          await withTimeout(clock, left(), own, 'the cluster has not heard of the schedule yet');
           own = undefined;
           continue;
         }
@@ -147,7 +147,7 @@ export class Schedules {
     const spec = specFrom({ ...given, rule: portableRule(given.rule, parse) });
     this.#warn(name, timezoneWarning(spec.timezone));
     if (options.dayFields === undefined) this.#warn(name, dayFieldsWarning(spec.rule));
-    const unread = unreadOptions('client.cron', options, CRON_OPTIONS);
+    const unread = unknownOptionsWarning('client.cron', options, CRON_OPTIONS);
     if (unread !== undefined) this.#ports.logger.warn(unread);
     return this.#admit(name, (onClosed) => new Schedule({ ports: this.#ports, name, spec, parse, job, onClosed }));
   }

@@ -1,5 +1,5 @@
 /** What a schedule is asked to be: checked, with every default in place. */
-import { checkWhole } from '../core/numbers.js';
+import { checkInteger } from '../core/numbers.js';
 import type { NamesOf } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
 import { checkTimezone } from './slots.js';
@@ -71,11 +71,11 @@ export function specFrom(options: Readonly<Record<string, unknown>> | CronOption
   checkTimezone(timezone);
   if (dayFields !== 'both' && dayFields !== 'crontab')
     throw invalid("dayFields must be 'both' or 'crontab'", dayFields);
-  if (startWithin !== Infinity) checkWhole('startWithin', startWithin, START_WITHIN_MS_MIN);
-  checkWhole('retries', retries, 0, RETRIES_MAX);
-  checkWhole('spread', spread, 0, DAY_MS);
-  checkWhole('keep', keep, 1, KEEP_MAX);
-  checkWhole('version', version, 0);
+  if (startWithin !== Infinity) checkInteger('startWithin', startWithin, START_WITHIN_MS_MIN);
+  checkInteger('retries', retries, 0, RETRIES_MAX);
+  checkInteger('spread', spread, 0, DAY_MS);
+  checkInteger('keep', keep, 1, KEEP_MAX);
+  checkInteger('version', version, 0);
   return {
     rule,
     timezone,
@@ -95,7 +95,7 @@ function missedFrom(missed: unknown, keep: number): Spec['missed'] {
   if (typeof missed !== 'object' || missed === null || !('all' in missed)) {
     throw invalid("missed must be 'once', 'skip' or { all: number }", missed);
   }
-  checkWhole('missed.all', missed.all, 1, Math.min(MISSED_MAX, keep));
+  checkInteger('missed.all', missed.all, 1, Math.min(MISSED_MAX, keep));
   return { all: missed.all as number };
 }
 

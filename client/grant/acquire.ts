@@ -4,15 +4,15 @@
  */
 import type { Lease } from '../api/lease.js';
 import type { Caller } from '../calls/caller.js';
-import { checkMs, checkWhole, INT32_MAX, INT32_MIN, UINT32_MAX } from '../core/numbers.js';
-import { checkOptions, type NamesOf, unreadOptions } from '../core/option-names.js';
+import { checkMs, checkInteger, INT32_MAX, INT32_MIN, UINT32_MAX } from '../core/numbers.js';
+import { checkOptions, type NamesOf, unknownOptionsWarning } from '../core/option-names.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import { tracedAttempt } from '../core/trace-context.js';
 import type { Clock } from '../lib/clock.js';
 import { type Logger, warnOnce } from '../lib/logger.js';
 import type { Random } from '../lib/random.js';
 import { type Bytes, bufferFrom } from '../wire/bytes.js';
-import { grantAcquire, grantAwait, type Place, type Wish } from '../wire/grant-wire.js';
+import { grantAcquire, grantAwait, type AcquireResponse, type AcquireFields } from '../wire/grant-wire.js';
 import { giveBack } from './release.js';
 import { Grant, type GrantParts } from './grant.js';
 import { type GrantKind, type GrantTelling, inSpanOf, traceGrant } from './grant-trace.js';
@@ -55,7 +55,7 @@ export interface AcquireOptions {
   readonly metadata?: Bytes;
 }
 
-export interface Wanted extends Pick<Wish, 'names' | 'mode' | 'weight' | 'capacity' | 'value'> {
+export interface Wanted extends Pick<AcquireFields, 'names' | 'mode' | 'weight' | 'capacity' | 'value'> {
   readonly target: GrantKind;
   /** Of an exclusive grant: what may become of it instead of its going back to the cluster. */
   readonly keep?: (grant: GrantParts, options: AcquireOptions) => boolean;
@@ -100,15 +100,15 @@ function attempted(
 ): Promise<Grant | null> {
   const { ttl = TTL_MS, lease, timeout = Infinity, signal } = options;
   checkOptions(`the ${wanted.target}`, options, ACQUIRE_OPTIONS);
-  const unread = unreadOptions(`the ${wanted.target}`, options, ACQUIRE_OPTIONS);
+  const unread = unknownOptionsWarning(`the ${wanted.target}`, options, ACQUIRE_OPTIONS);
   if (unread !== undefined) warnOnce(ports.logger, unread);
   checkMs('timeout', timeout);
   checkMs('ttl', ttl);
   // Members know the limits. What the wire cannot hold would reach them as another number.
-  checkWhole('weight', wanted.weight, 1, UINT32_MAX);
-  checkWhole('permits', wanted.capacity, 0, UINT32_MAX);
-  checkWhole('lockDelay', options.lockDelay ?? 0, 0, UINT32_MAX);
-  checkWhole('priority', options.priority ?? 0, INT32_MIN, INT32_MAX);
+  checkInteger('weight', wanted.weight, 1, UINT32_MAX);
+  checkInteger('permits', wanted.capacity, 0, UINT32_MAX);
+  checkInteger('lockDelay', options.lockDelay ?? 0, 0, UINT32_MAX);
+  checkInteger('priority', options.priority ?? 0, INT32_MIN, INT32_MAX);
   const telling = traceGrant({ target: wanted.target, mode: wanted.mode, names: wanted.names.length });
   const attempt = (use: LeaseUse, deadlineAt: number): Promise<Grant | null> => {
     const id = attemptId(ports.random, telling?.traceparent);
@@ -150,7 +150,7 @@ async function attemptOnce(ports: GrantPorts, attempt: Attempt, use: LeaseUse): 
   const { id, wanted, options } = attempt;
   const { lease } = use;
   const { writes } = ports.caller;
-  const { doubts } = writes;
+  const { unknownOutcomes } = writes;
   try {
     const granted = await underLease(lease, options.signal, (signal) => queued(ports, attempt, lease, signal));
     if (granted === undefined) {
@@ -172,7 +172,7 @@ async function attemptOnce(ports: GrantPorts, attempt: Attempt, use: LeaseUse): 
       slots,
       change,
       telling: attempt.telling,
-      keep: mayBeKept ? (grant) => writes.doubts === doubts && keep(grant, options) : undefined,
+      keep: mayBeKept ? (grant) => writes.unknownOutcomes === unknownOutcomes && keep(grant, options) : undefined,
     });
   } catch (error) {
     if (!isQuorateError(error, 'LEASE_NOT_FOUND')) {
@@ -185,7 +185,7 @@ async function attemptOnce(ports: GrantPorts, attempt: Attempt, use: LeaseUse): 
   }
 }
 
-interface Granted extends Omit<Place, 'place' | 'holder'> {
+interface Granted extends Omit<AcquireResponse, 'place' | 'holder'> {
   readonly hasWaited: boolean;
 }
 
@@ -207,7 +207,7 @@ async function queued(
   return { ...(await turn(ports, attempt, name, place.change, signal)), hasWaited: true };
 }
 
-function wishOf({ id, wanted, mayWait, options }: Attempt, lease: Lease): Wish {
+function wishOf({ id, wanted, mayWait, options }: Attempt, lease: Lease): AcquireFields {
   const { names, mode, weight, capacity, value } = wanted;
   const { priority = 0, lockDelay: lockDelayMs = 0, metadata: said = '' } = options;
   lease.assertAlive();
@@ -234,7 +234,7 @@ async function turn(
   name: Buffer,
   change: number,
   signal: AbortSignal,
-): Promise<Omit<Place, 'place' | 'holder'>> {
+): Promise<Omit<AcquireResponse, 'place' | 'holder'>> {
   const { caller, clock } = ports;
   const question = inSpanOf(telling, grantAwait(id, name, change, 'granted'));
   for (;;) {

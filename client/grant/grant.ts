@@ -1,7 +1,7 @@
 /** What a holder has in hand: a token that others can check, and the truth about whether it still holds. */
 import type { Lease } from '../api/lease.js';
 import type { CallOptions } from '../calls/caller.js';
-import { isAway } from '../core/is-unavailable.js';
+import { isUnavailable } from '../core/is-unavailable.js';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import { grantAwait, grantProclaim } from '../wire/grant-wire.js';
@@ -165,7 +165,7 @@ export class Grant implements AsyncDisposable {
   /** @internal For one whose work is done: in an outage the client goes on giving it back by itself. */
   async leave(timeout: number): Promise<void> {
     await this.release({ timeout }).catch((error: unknown) => {
-      if (!isAway(error)) throw error;
+      if (!isUnavailable(error)) throw error;
     });
   }
 

@@ -3,7 +3,7 @@
  * well. A lease that nobody uses for its ttl is revoked.
  */
 import type { Lease, Leases } from '../api/lease.js';
-import { within } from '../calls/with-timeout.js';
+import { withTimeout } from '../calls/with-timeout.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Timer } from '../lib/clock.js';
 import { type AskPorts, untilAnswered } from './retry.js';
@@ -59,7 +59,7 @@ export class LeasePool {
     shared.idle?.cancel();
     this.#waiting += 1;
     try {
-      const lease = await within(this.#ports.clock, { timeout, signal }, shared.granted);
+      const lease = await withTimeout(this.#ports.clock, { timeout, signal }, shared.granted);
       lease.assertAlive();
       return this.#use(ttl, shared, lease);
     } catch (error) {

@@ -5,7 +5,7 @@
 import { pause } from '../api/pause.js';
 import type { CallOptions } from '../calls/caller.js';
 import { BACKOFF_CAP_MS, backoffMs } from '../core/backoff.js';
-import { isAway } from '../core/is-unavailable.js';
+import { isUnavailable } from '../core/is-unavailable.js';
 import { deadlineAfter } from '../core/numbers.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
@@ -40,7 +40,7 @@ export async function untilAnswered<Answer>(
     try {
       return await ask({ signal, timeout: Math.min(deadlineAt - askedAt, ATTEMPT_MS) }, isInDoubt);
     } catch (error) {
-      const isPassing = isAway(error) || (isDuty && isQuorateError(error, 'TOO_MANY_WAITING'));
+      const isPassing = isUnavailable(error) || (isDuty && isQuorateError(error, 'TOO_MANY_WAITING'));
       if (!isPassing) throw error;
       isInDoubt ||= error.outcome !== 'notApplied';
       // What has waited that long for an answer need not wait before it asks again.

@@ -1,6 +1,6 @@
 /** The terms of a client: when it closes, their work ends first, and then somebody else leads. */
 import { Surroundings } from '../api/call-context.js';
-import { within } from '../calls/with-timeout.js';
+import { withTimeout } from '../calls/with-timeout.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 
@@ -43,6 +43,6 @@ export class Terms {
     for (const term of this.#working.keys()) term.stop();
     const around = inside.present;
     const others = [...this.#working].filter(([term]) => !around.includes(term)).map(([, working]) => working);
-    await within(clock, { timeout: timeoutMs }, Promise.allSettled(others)).catch(() => undefined);
+    await withTimeout(clock, { timeout: timeoutMs }, Promise.allSettled(others)).catch(() => undefined);
   }
 }

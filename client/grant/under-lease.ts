@@ -2,7 +2,7 @@
 import type { Lease } from '../api/lease.js';
 import { pause } from '../api/pause.js';
 import type { CallOptions } from '../calls/caller.js';
-import { linked } from '../calls/linked-signal.js';
+import { withLinkedSignal } from '../calls/linked-signal.js';
 import { backoffMs } from '../core/backoff.js';
 import { deadlineAfter } from '../core/numbers.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
@@ -16,7 +16,7 @@ export async function underLease<Result>(
   work: (signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
   try {
-    return await linked([signal, ending], work);
+    return await withLinkedSignal([signal, ending], work);
   } catch (error) {
     if (ending.aborted && signal?.aborted !== true) throw ending.reason;
     throw error;

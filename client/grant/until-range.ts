@@ -1,6 +1,6 @@
 /** Waits until the keys of a range are as wanted, however the watch over them fares. */
 import type { Watch, WatchOptions } from '../api/watch.js';
-import { linked } from '../calls/linked-signal.js';
+import { withLinkedSignal } from '../calls/linked-signal.js';
 import { canceled } from '../calls/or-aborted.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
@@ -25,7 +25,7 @@ export async function untilRange<Result>(
   const late = new AbortController();
   const timer = timeout === Infinity ? undefined : clock.setTimer(() => late.abort(), timeout);
   try {
-    const result = await linked([signal, late.signal], (either) =>
+    const result = await withLinkedSignal([signal, late.signal], (either) =>
       found(watch(range, { initial: true, signal: either }), look),
     );
     if (result !== undefined) return result;

@@ -6,7 +6,7 @@ import type { Kv } from '../api/kv.js';
 import { cmp, del, get, put, type Txn } from '../api/txn.js';
 import type { CallOptions } from '../calls/caller.js';
 import type { Revision } from '../core/ids.js';
-import { checkWhole, deadlineAfter } from '../core/numbers.js';
+import { checkInteger, deadlineAfter } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { KeyRange } from '../wire/key-range.js';
@@ -89,7 +89,7 @@ export class Barrier {
   async enter(options: EnterOptions): Promise<Presence> {
     checkOptions('barrier.enter', options, { count: true, ttl: true, ...CALL_OPTIONS });
     const { count, ttl = TTL_MS, timeout = Infinity, signal } = options;
-    checkWhole('count', count, 1);
+    checkInteger('count', count, 1);
     const own = `${this.#members}${randomId(this.#ports.random, 2)}`;
     return underSharedLease(this.#ports, { ttl, timeout, signal }, async (use, deadlineAt) => {
       const visit = { own, use, deadlineAt };

@@ -6,7 +6,7 @@
  * one begins takes effect later, as if a release and an acquire stood between them in the log: where a write was left in
  * doubt, they do.
  */
-import { within } from '../calls/with-timeout.js';
+import { withTimeout } from '../calls/with-timeout.js';
 import { isQuorateError } from '../core/quorate-error.js';
 import type { Timer } from '../lib/clock.js';
 import { grantAwait } from '../wire/grant-wire.js';
@@ -35,7 +35,7 @@ interface Tenure {
   idle: GrantParts | undefined;
   /** Of its last release: until all has ended that was being written then, and what had been left in doubt. */
   settled: Promise<void> | undefined;
-  doubts: number;
+  unknownOutcomes: number;
 }
 
 export class KeptLock {
@@ -63,7 +63,7 @@ export class KeptLock {
     // Meanwhile somebody else was found to wait for it, or who asked does not want it any more.
     if (tenure.idle === undefined || isAborted()) return undefined;
     const { use } = tenure.idle;
-    const isGood = isSettled && this.#ports.caller.writes.doubts === tenure.doubts && !use.isRetired;
+    const isGood = isSettled && this.#ports.caller.writes.unknownOutcomes === tenure.unknownOutcomes && !use.isRetired;
     if (!isGood || !isSameWish(tenure.wish, options) || standingOf(use.lease) !== 'held') {
       this.#end(tenure);
       return undefined;
@@ -86,7 +86,7 @@ export class KeptLock {
     tenure.idle = { ...grant, token: grant.token + 1 };
     const { writes } = this.#ports.caller;
     tenure.settled = writes.settled();
-    tenure.doubts = writes.doubts;
+    tenure.unknownOutcomes = writes.unknownOutcomes;
     this.#idleTimer = this.#ports.clock.setTimer(() => this.#end(tenure), this.#idleMs);
     return true;
   }
@@ -100,7 +100,15 @@ export class KeptLock {
     this.#turnAt = clock.now();
     const ended = new AbortController();
     const lastToken = token + TOKENS_KEPT - 1;
-    const tenure = { attempt, wish: options, lastToken, ended, idle: undefined, settled: undefined, doubts: 0 };
+    const tenure = {
+      attempt,
+      wish: options,
+      lastToken,
+      ended,
+      idle: undefined,
+      settled: undefined,
+      unknownOutcomes: 0,
+    };
     this.#tenure = tenure;
     const { signal } = use.lease;
     const onLost = (): void => this.#end(tenure);
@@ -133,7 +141,7 @@ export class KeptLock {
   /** Where it takes longer, a release and an acquire in the log are as good: they stand behind whatever was written. */
   #isSettled({ settled }: Tenure, timeout: number): boolean | Promise<boolean> {
     if (settled === undefined) return true;
-    return within(this.#ports.clock, { timeout: Math.min(timeout, SETTLE_MS) }, settled).then(
+    return withTimeout(this.#ports.clock, { timeout: Math.min(timeout, SETTLE_MS) }, settled).then(
       () => true,
       () => false,
     );

@@ -1,7 +1,7 @@
 /** One at a time, for one name or several together. */
 import { Surroundings } from '../api/call-context.js';
 import { checkMs } from '../core/numbers.js';
-import { checkOptions, type NamesOf, unreadOptions } from '../core/option-names.js';
+import { checkOptions, type NamesOf, unknownOptionsWarning } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
 import { warnOnce } from '../lib/logger.js';
 import { acquireGrant, type AcquireOptions, type GrantPorts, tryGrant, type Wanted } from '../grant/acquire.js';
@@ -50,7 +50,7 @@ export class Mutex {
   constructor(ports: GrantPorts, names: readonly Buffer[], options: MutexOptions = {}, target: GrantKind = 'mutex') {
     const { keepFor = 0, queue = false } = options;
     checkOptions('client.mutex', options, MUTEX_OPTIONS);
-    const unread = unreadOptions('client.mutex', options, MUTEX_OPTIONS);
+    const unread = unknownOptionsWarning('client.mutex', options, MUTEX_OPTIONS);
     if (unread !== undefined) warnOnce(ports.logger, unread);
     if (keepFor !== 0) checkMs('keepFor', keepFor);
     this.#ports = ports;

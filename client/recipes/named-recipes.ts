@@ -1,6 +1,6 @@
 /** Locks, semaphores and elections of a client, by name. */
 import { type ObserveOptions, ObserveStream } from '../calls/stream/observe-stream.js';
-import { within } from '../calls/with-timeout.js';
+import { withTimeout } from '../calls/with-timeout.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Namespace } from '../wire/key-range.js';
 import type { GrantPorts } from '../grant/acquire.js';
@@ -48,7 +48,7 @@ export class Grants {
       // While some end, others may get the lock that they waited for.
       for (let left = others(); left.length > 0; left = others()) await Promise.allSettled(left);
     };
-    await within(clock, { timeout: timeoutMs }, allEnded()).catch(() => undefined);
+    await withTimeout(clock, { timeout: timeoutMs }, allEnded()).catch(() => undefined);
   }
 
   /** Several names: all or none. */

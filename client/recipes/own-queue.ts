@@ -1,5 +1,5 @@
 /** Lets the calls of one object wait for each other, in the order in which they were made. */
-import { Turns } from '../calls/keyed-queue.js';
+import { KeyedQueue } from '../calls/keyed-queue.js';
 import type { Clock } from '../lib/clock.js';
 import { createDeferred } from '../lib/deferred.js';
 import { checkMs } from '../core/numbers.js';
@@ -12,12 +12,12 @@ const LINE = '';
 
 export class OwnQueue {
   readonly #clock: Clock;
-  readonly #turns: Turns;
+  readonly #turns: KeyedQueue;
   #calls = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.#turns = new Turns(clock, WAITING_MAX);
+    this.#turns = new KeyedQueue(clock, WAITING_MAX);
   }
 
   /** Something is held or waited for through the object. */

@@ -1,5 +1,5 @@
 /** So many permits, and as many holders as they are enough for. */
-import { checkWhole, UINT32_MAX } from '../core/numbers.js';
+import { checkInteger, UINT32_MAX } from '../core/numbers.js';
 import { acquireGrant, type AcquireOptions, type GrantPorts, tryGrant, type Wanted } from '../grant/acquire.js';
 import type { Grant } from '../grant/grant.js';
 
@@ -15,7 +15,7 @@ export class Semaphore {
 
   /** @internal */
   constructor(ports: GrantPorts, name: Buffer, permits: number) {
-    checkWhole('permits', permits, 1, UINT32_MAX);
+    checkInteger('permits', permits, 1, UINT32_MAX);
     this.#ports = ports;
     this.#name = name;
     this.#permits = permits;

@@ -1,5 +1,5 @@
 /** Adapts the generated protobuf code to the hand-written reader and writer. */
-import type { AnswerReader } from './answer-reader.js';
+import type { ResponseReader } from './response-reader.js';
 import { MalformedMessage } from './byte-reader.js';
 
 /** Returns a Buffer view of the bytes, without copying them. */
@@ -8,7 +8,7 @@ export function bufferOf(bytes: Uint8Array): Buffer {
 }
 
 /** Consumes and returns the remaining bytes of the reader's current message. */
-export function restOf(reader: AnswerReader): Uint8Array {
+export function restOf(reader: ResponseReader): Uint8Array {
   const rest = reader.buffer.subarray(reader.at, reader.end);
   reader.at = reader.end;
   return rest;

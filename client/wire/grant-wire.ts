@@ -11,11 +11,11 @@ import {
 } from '@quorate/proto/quorate/v1/coordination.js';
 import { type LeaseId, leaseIdNumber, type Revision } from '../core/ids.js';
 import { bufferOf, decoded, restOf } from './generated-message.js';
-import { readPut } from './kv-answers.js';
+import { readPut } from './kv-responses.js';
 import type { Request } from './request.js';
 
 /** The fields of a GrantAcquireRequest. `names` already include the client's namespace prefix. */
-export interface Wish {
+export interface AcquireFields {
   readonly attempt: string;
   readonly names: readonly Buffer[];
   readonly lease: LeaseId;
@@ -31,7 +31,7 @@ export interface Wish {
   readonly mayWait: boolean;
 }
 
-export interface Place {
+export interface AcquireResponse {
   /** The request's entry number in the lock queue, or 0 if the lock was busy and `mayWait` was false. */
   readonly place: number;
   /** The fencing token, or 0 if the request was not granted yet. */
@@ -42,7 +42,7 @@ export interface Place {
   readonly holder: string;
 }
 
-export function grantAcquire(fields: Wish): Request<Place> {
+export function grantAcquire(fields: AcquireFields): Request<AcquireResponse> {
   // The fields are listed one by one, because object spread would dominate the CPU cost of acquiring a lock.
   const message: GrantAcquireRequest = {
     attempt: fields.attempt,
@@ -72,7 +72,7 @@ export function grantAcquire(fields: Wish): Request<Place> {
   };
 }
 
-export interface AwaitResponse extends Omit<Place, 'place'> {
+export interface AwaitResponse extends Omit<AcquireResponse, 'place'> {
   /** True if this client holds the grant and another acquire request is waiting for it. */
   readonly isWanted: boolean;
 }

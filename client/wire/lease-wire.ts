@@ -13,7 +13,7 @@ import { type LeaseId, leaseIdFrom, leaseIdNumber, type Revision } from '../core
 import { copyOf } from './bytes.js';
 import { bufferOf, decoded, restOf } from './generated-message.js';
 import type { Namespace } from './key-range.js';
-import { readPut } from './kv-answers.js';
+import { readPut } from './kv-responses.js';
 import type { Request } from './request.js';
 
 const EMPTY = Buffer.alloc(0);

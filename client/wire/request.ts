@@ -1,6 +1,6 @@
 import type { Revision } from '../core/ids.js';
 import type { Outcome } from '../core/outcome.js';
-import type { AnswerReader } from './answer-reader.js';
+import type { ResponseReader } from './response-reader.js';
 
 /**
  * The consistency level of a read.
@@ -55,7 +55,7 @@ export interface Request<Result> {
   /** The encoded protobuf message. It must not be modified. */
   readonly body: Buffer;
   /** Decodes the response, which spans the rest of the reader. Throws MalformedMessage. */
-  readonly decode: (reader: AnswerReader) => Result;
+  readonly decode: (reader: ResponseReader) => Result;
   /** Marks a long poll for a rare event that blocks no caller, so that other requests are sent first. */
   readonly isLowPriority?: boolean;
   /** The W3C `traceparent` of the request's span, which is sent to the member. */

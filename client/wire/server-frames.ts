@@ -5,7 +5,7 @@
 import { Failure, Outcome as WireOutcome, ServerFrame as GeneratedFrame } from '@quorate/proto/quorate/v1/session.js';
 import type { Outcome } from '../core/outcome.js';
 import type { Refusal } from '../core/session-ledger.js';
-import { AnswerReader } from './answer-reader.js';
+import { ResponseReader } from './response-reader.js';
 import { MalformedMessage } from './byte-reader.js';
 import { decoded } from './generated-message.js';
 
@@ -95,9 +95,9 @@ export const VOID_FIELD = 12;
 export function eachReply(
   bytes: Uint8Array,
   namespaceLength: number,
-  handle: (number: number, field: number, reader: AnswerReader) => void,
+  handle: (number: number, field: number, reader: ResponseReader) => void,
 ): number {
-  const reader = new AnswerReader(bytes, namespaceLength);
+  const reader = new ResponseReader(bytes, namespaceLength);
   let wallTime = 0;
   reader.tag();
   reader.enter();
@@ -113,8 +113,8 @@ export function eachReply(
 }
 
 function eachReplyOf(
-  reader: AnswerReader,
-  handle: (number: number, field: number, reader: AnswerReader) => void,
+  reader: ResponseReader,
+  handle: (number: number, field: number, reader: ResponseReader) => void,
 ): void {
   reader.enter();
   const { end } = reader;
@@ -143,7 +143,7 @@ function eachReplyOf(
   reader.at = end;
 }
 
-export function readFailure(reader: AnswerReader): Refusal {
+export function readFailure(reader: ResponseReader): Refusal {
   return failureOf(decoded(Failure, reader.buffer.subarray(reader.at, reader.end)));
 }
 

@@ -1,6 +1,6 @@
 /** Encodes transactions and decodes their responses. Results are matched to operations by position. */
 import { type LeaseId, leaseIdNumber, type Revision } from '../core/ids.js';
-import type { AnswerReader } from './answer-reader.js';
+import type { ResponseReader } from './response-reader.js';
 import { MalformedMessage } from './byte-reader.js';
 import type { ByteWriter } from './byte-writer.js';
 import type { Bytes } from './bytes.js';
@@ -13,7 +13,7 @@ import {
   readPut,
   readPutWithPrev,
   readRange,
-} from './kv-answers.js';
+} from './kv-responses.js';
 import {
   type PutFields,
   type RangeFields,
@@ -152,7 +152,7 @@ function writeOp(writer: ByteWriter, field: number, namespace: Namespace, op: Tx
 
 const FENCE_FIELD = 1000;
 
-export interface TxnAnswer {
+export interface DecodedTxn {
   readonly succeeded: boolean;
   readonly revision: Revision;
   /** One result for each operation of the branch that ran. */
@@ -160,7 +160,7 @@ export interface TxnAnswer {
 }
 
 /** Scans a TxnResponse and returns `succeeded` and the byte range of each operation's response. */
-function readTxnParts(reader: AnswerReader) {
+function readTxnParts(reader: ResponseReader) {
   let succeeded = false;
   const places: { readonly at: number; readonly end: number }[] = [];
   while (!reader.isAtEnd) {
@@ -181,7 +181,7 @@ function readTxnParts(reader: AnswerReader) {
 }
 
 /** Decodes a TxnResponse in two passes, because each result's type depends on the branch that `succeeded` selects. */
-export function readTxn(reader: AnswerReader, success: readonly TxnOp[], failure: readonly TxnOp[]): TxnAnswer {
+export function readTxn(reader: ResponseReader, success: readonly TxnOp[], failure: readonly TxnOp[]): DecodedTxn {
   const { succeeded, places } = readTxnParts(reader);
   const { revision } = reader;
   const ops = succeeded ? success : failure;
@@ -200,10 +200,10 @@ export function readTxn(reader: AnswerReader, success: readonly TxnOp[], failure
 
 /** Decodes the response to `writeGuardedTxn`. Returns undefined if a guarding grant was no longer held. */
 export function readGuardedTxn(
-  reader: AnswerReader,
+  reader: ResponseReader,
   success: readonly TxnOp[],
   failure: readonly TxnOp[],
-): TxnAnswer | undefined {
+): DecodedTxn | undefined {
   const { succeeded: isCurrent, places } = readTxnParts(reader);
   const [place] = places;
   if (!isCurrent || place === undefined) return undefined;
@@ -220,7 +220,7 @@ export function readGuardedTxn(
 }
 
 /** Decodes one operation's response. Its revision is the transaction's, unless it has a header of its own. */
-function readOpResponse(reader: AnswerReader, op: TxnOp, revision: Revision): unknown {
+function readOpResponse(reader: ResponseReader, op: TxnOp, revision: Revision): unknown {
   const tag = reader.tag();
   const outer = reader.enter();
   reader.revision = revision;
@@ -229,7 +229,7 @@ function readOpResponse(reader: AnswerReader, op: TxnOp, revision: Revision): un
   return result;
 }
 
-function readAs(reader: AnswerReader, tag: number, op: TxnOp): unknown {
+function readAs(reader: ResponseReader, tag: number, op: TxnOp): unknown {
   if (tag === 10 && op.kind === 'getOne') return readOne(reader);
   if (tag === 10 && op.kind === 'getRange') return readRange(reader);
   if (tag === 18 && op.kind === 'put') {

@@ -2,7 +2,7 @@
 import { WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
 import type { Revision } from '../core/ids.js';
 import { printedBytes } from '../lib/printing.js';
-import { AnswerReader } from './answer-reader.js';
+import { ResponseReader } from './response-reader.js';
 import { decoded } from './generated-message.js';
 import { KeyValue } from './key-value.js';
 import { boundsOf, type KeyRange, type Namespace } from './key-range.js';
@@ -69,8 +69,8 @@ export interface DecodedWatchResponse {
   readonly events: readonly WatchEvent[];
 }
 
-export function readWatchAnswer(bytes: Uint8Array, namespaceLength: number): DecodedWatchResponse {
-  const reader = new AnswerReader(bytes, namespaceLength);
+export function readWatchResponse(bytes: Uint8Array, namespaceLength: number): DecodedWatchResponse {
+  const reader = new ResponseReader(bytes, namespaceLength);
   const events: WatchEvent[] = [];
   let watchId = 0n;
   let created = false;
@@ -122,7 +122,7 @@ const NO_KEY = new KeyValue(new Uint8Array(0), new Uint8Array(0), 0 as Revision,
 const DELETE_CAUSE = 8_000;
 const causes: readonly (DeleteCause | undefined)[] = [undefined, 'delete', 'txn', 'leaseExpired', 'leaseRevoked'];
 
-function readEvent(reader: AnswerReader): WatchEvent {
+function readEvent(reader: ResponseReader): WatchEvent {
   const outer = reader.enter();
   let isDelete = false;
   let kv = NO_KEY;

@@ -5,7 +5,7 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { Authenticator, noTokens } from '../calls/authenticator.js';
 import { type KeptLease, LeaseKeeper } from '../calls/stream/lease-keeper.js';
-import { MemberRotation, type ToldMembers } from '../core/member-rotation.js';
+import { MemberRotation, type DiscoveredMembers } from '../core/member-rotation.js';
 import { StreamRotation } from '../core/stream-rotation.js';
 import { systemRandom } from '../lib/random.js';
 import { Connections } from '../transport/connections.js';
@@ -19,7 +19,7 @@ const { memory, addresses, tls, auth, proxy } = workerData as RenewerData;
 const table = new LeaseTable(memory);
 const connections = new Connections(new GrpcTransport(tls, proxy));
 const connectionTo = (address: string): Connection => connections.to(address);
-const told: ToldMembers = { addresses: [] };
+const told: DiscoveredMembers = { addresses: [] };
 const loginRotation = new MemberRotation(addresses, systemRandom, told);
 const keeper = new LeaseKeeper({
   rotation: new StreamRotation(addresses, systemRandom, told),
@@ -53,7 +53,10 @@ parentPort?.on('message', (message: ToRenewer) => {
   if (message.kind === 'keep') return keep(message);
   if (message.kind === 'refuge') {
     const { address } = message;
-    Object.assign(told, { refuge: address, addresses: address === undefined ? [] : [address] } satisfies ToldMembers);
+    Object.assign(told, {
+      fallbackMember: address,
+      addresses: address === undefined ? [] : [address],
+    } satisfies DiscoveredMembers);
     return;
   }
   const { kind, slot } = message;

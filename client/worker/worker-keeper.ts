@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { Worker, type WorkerOptions } from 'node:worker_threads';
 import type { LeaseId } from '../core/ids.js';
 import { LeaseDeadline, type LeaseState, type Moment } from '../core/lease-deadline.js';
-import type { ToldMembers } from '../core/member-rotation.js';
+import type { DiscoveredMembers } from '../core/member-rotation.js';
 import { QuorateError } from '../core/quorate-error.js';
-import { within } from '../calls/with-timeout.js';
+import { withTimeout } from '../calls/with-timeout.js';
 import {
   type GrantedLease,
   type HeldLease,
@@ -100,7 +100,7 @@ export class WorkerLease implements HeldLease {
 
 export class WorkerKeeper implements Keeper<WorkerLease> {
   readonly #data: Omit<RenewerData, 'memory'>;
-  readonly #told: Pick<ToldMembers, 'refuge'>;
+  readonly #told: Pick<DiscoveredMembers, 'fallbackMember'>;
   /** As the renewer knows it. */
   #refuge: string | undefined;
   readonly #clock: Clock;
@@ -116,7 +116,12 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
   #ticking: Timer | undefined;
 
   /** `clock`: by which grants were timed. */
-  constructor(data: Omit<RenewerData, 'memory'>, told: Pick<ToldMembers, 'refuge'>, clock: Clock, logger: Logger) {
+  constructor(
+    data: Omit<RenewerData, 'memory'>,
+    told: Pick<DiscoveredMembers, 'fallbackMember'>,
+    clock: Clock,
+    logger: Logger,
+  ) {
     this.#data = data;
     this.#told = told;
     this.#clock = clock;
@@ -128,7 +133,7 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
   /** Rejects with INVALID_ARGUMENT when the thread does not start: no lease may depend on it then. */
   async started(): Promise<void> {
     try {
-      await within(sharedClock, { timeout: START_MS }, this.#starting.promise);
+      await withTimeout(sharedClock, { timeout: START_MS }, this.#starting.promise);
     } catch (error) {
       throw notStarted(error);
     }
@@ -230,9 +235,9 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
 
   #tick(): void {
     this.#table.tick(sharedClock.now());
-    const { refuge } = this.#told;
-    if (refuge !== this.#refuge) this.#tell({ kind: 'refuge', address: refuge });
-    this.#refuge = refuge;
+    const { fallbackMember } = this.#told;
+    if (fallbackMember !== this.#refuge) this.#tell({ kind: 'refuge', address: fallbackMember });
+    this.#refuge = fallbackMember;
     this.#ticking?.cancel();
     this.#ticking = sharedClock.setTimer(() => {
       if (this.#leases.size > 0) this.#tick();

@@ -3,7 +3,7 @@ import type { Clock } from '../lib/clock.js';
 import type { TokenScheme } from '../member/auth/tokens.js';
 import type { ReadScale } from '../membership/stateful-set.js';
 import type { MetricsPage } from '../metrics/metrics-page.js';
-import type { Measures } from '../stats/stats.js';
+import type { Stats } from '../stats/stats.js';
 import type { DiskCalls } from '../storage/disk-calls.js';
 import type { PortCertificates } from '../wiring/certificates.js';
 import type { ResolveSrv } from './dns-discovery.js';
@@ -15,7 +15,7 @@ export interface StartContext extends WaitOptions {
   readonly clock: Clock;
   readonly certificates: PortCertificates;
   readonly probes: HttpDoor;
-  readonly measures: Measures;
+  readonly measures: Stats;
   readonly page: MetricsPage;
   readonly tokens: TokenScheme;
   readonly diskCalls: DiskCalls;

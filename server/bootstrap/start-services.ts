@@ -75,7 +75,7 @@ export async function startServices(
   const known = { config, node, member, space, links: transport, transport: overheard, measures, clock, clusterId };
   const diagnosis = diagnosisOf({ ...opened, ...context, ...known, diskCallMs: () => context.diskCalls.longestMs });
   const build = { version: ownVersion(), node: process.versions.node, store: opened.engine };
-  page.show({ node, member, space, store, transport, heartbeatMs, quotaBytes, build });
+  page.attach({ node, member, space, store, transport, heartbeatMs, quotaBytes, build });
   let clients: ClientServer;
   try {
     const parts = { node, clusterId, member, diagnosis, measures, tokens, certificates, probes };

@@ -9,7 +9,7 @@ import { type Logger, silentLogger } from '../lib/logger.js';
 import { apiAccess, type ReadScale, scaleReader } from '../membership/stateful-set.js';
 import { MetricsPage } from '../metrics/metrics-page.js';
 import { CloseLog } from '../rpc/listener/close-log.js';
-import { Measures } from '../stats/stats.js';
+import { Stats } from '../stats/stats.js';
 import { DiskCalls } from '../storage/disk-calls.js';
 import { openCertificates } from '../wiring/certificates.js';
 import { startFailure } from '../wiring/exit-mapping.js';
@@ -62,7 +62,7 @@ async function createContext(config: ServerConfig, dependencies: ServerDependenc
   checkEtcdData(config, logger);
   const tokens = await tokenSchemeOf(config);
   logger.info('starting', { version: ownVersion(), name, dataDir });
-  const measures = new Measures(systemClock);
+  const measures = new Stats(systemClock);
   const diskCalls = new DiskCalls(systemClock, (ms, isSynced) => measures.wrote(ms, isSynced));
   const certificates = await openCertificates(config, logger).catch((error: unknown) => {
     throw startFailure(error);

@@ -19,7 +19,7 @@ import type { KeptHistory } from '../member/maintenance/auto-compaction.js';
 import { isLoopback, isSecure, isWildcard, type EndpointUrl } from '../lib/endpoint-url.js';
 import { suggestion } from './nearest-name.js';
 import { compareBigints } from '../lib/bytes.js';
-import { laterPeerUrls, numberIn, withPeerService } from './peer-service.js';
+import { laterPeerUrls, parsePodName, withPeerService } from './peer-service.js';
 import { holdsMember } from '../storage/data-dir/data-directory.js';
 import type { TlsSettings } from '../tls/tls-settings.js';
 import {
@@ -250,7 +250,7 @@ function constraintProblems(values: OptionValues): Problem[] {
     const rule = `must be at least ${heartbeatsPerElectionMin} heartbeats of ${heartbeat} ms: ${electionMin} ms`;
     problems.push(['election-timeout', `${election} ms ${rule}`]);
   }
-  if (values['peer-service'] !== '' && numberIn(values.name) === undefined) {
+  if (values['peer-service'] !== '' && parsePodName(values.name) === undefined) {
     problems.push([
       'peer-service',
       `needs a name that ends in a number, such as quorate-0, not "${values.name}" (name)`,

@@ -11,7 +11,7 @@ type Numbered = Pick<
 >;
 
 /** Splits a pod name such as "quorate-2" into its prefix and ordinal. Returns undefined if it has no ordinal. */
-export function numberIn(name: string): { readonly base: string; readonly number: number } | undefined {
+export function parsePodName(name: string): { readonly base: string; readonly number: number } | undefined {
   const match = /^(.+-)(\d{1,4})$/.exec(name);
   return match === null ? undefined : { base: match[1] ?? '', number: Number(match[2]) };
 }
@@ -25,7 +25,7 @@ function initialOrdinals(values: OptionValues): readonly number[] {
 
 /** Returns the peer URLs of the pods that could follow the initial members. Empty unless this is an initial member. */
 export function laterPeerUrls(values: OptionValues): readonly EndpointUrl[] {
-  const own = numberIn(values.name);
+  const own = parsePodName(values.name);
   const initial = initialOrdinals(values);
   if (values['peer-service'] === '' || own === undefined || !initial.includes(own.number)) return [];
   const first = values['bootstrap-start'] + initial.length;
@@ -37,7 +37,7 @@ export function laterPeerUrls(values: OptionValues): readonly EndpointUrl[] {
 /** Returns `values` with the bootstrap options and advertised URLs that `--peer-service` implies. */
 export function withPeerService(values: OptionValues): OptionValues {
   const service = values['peer-service'];
-  const own = numberIn(values.name);
+  const own = parsePodName(values.name);
   if (service === '' || own === undefined) return values;
   const at = (name: string, listened: readonly EndpointUrl[]): EndpointUrl => urlOf(name, values, listened);
   const peerOf = (name: string) => ({ name, endpoint: at(name, values['listen-peer-urls']) });

@@ -9,7 +9,7 @@ import { TLSSocket } from 'node:tls';
 import { InvariantError } from '../lib/assert.js';
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
-import { RareLog } from '../lib/rare-log.js';
+import { LogThrottle } from '../lib/log-throttle.js';
 import { CloseLog } from '../rpc/listener/close-log.js';
 import type { Caller } from './caller.js';
 import type { ForeignPages } from './origin-check.js';
@@ -47,7 +47,7 @@ const LOG_INTERVAL_MS = 60_000;
 
 export class ClientHttp {
   readonly #parts: ClientHttpParts;
-  readonly #log: RareLog;
+  readonly #log: LogThrottle;
   readonly #closeLog: CloseLog;
   /** Answered here alone. */
   readonly #ownRoutes = new Routes();
@@ -63,7 +63,7 @@ export class ClientHttp {
     this.#parts = parts;
     this.#plainApi = new PlainApi(parts);
     this.#ownRoutes.add('/', () => text(200, overview(parts.routes.paths)));
-    this.#log = new RareLog(parts.clock, LOG_INTERVAL_MS);
+    this.#log = new LogThrottle(parts.clock, LOG_INTERVAL_MS);
     this.#closeLog = new CloseLog(parts.clock, parts.logger);
     this.#server = createServer({
       ...LIMITS,

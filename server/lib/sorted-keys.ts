@@ -96,7 +96,7 @@ export class SortedKeys<V> {
   }
 
   /** Estimates the number of keys in [from, to) from the number of chunks. Returns 0 for a range within one chunk. */
-  countAbout(from: ByteString, to: ByteString | undefined): number {
+  estimateCount(from: ByteString, to: ByteString | undefined): number {
     const chunks = this.#chunks.length;
     if (chunks === 0) return 0;
     const last = to === undefined ? chunks - 1 : this.#chunkFor(to);

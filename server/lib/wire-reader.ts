@@ -22,7 +22,7 @@ export class WireReader {
   }
 
   /** True once a read has hit malformed, truncated or unexpected bytes. */
-  get isLost(): boolean {
+  get hasFailed(): boolean {
     return this.#hasFailed;
   }
 

@@ -2,7 +2,7 @@
  * The member as the doors see it: turns requests into proposals and reads, results into answers.
  */
 import type { Clock } from '../lib/clock.js';
-import type { MeasuredHeap } from '../lib/heap-room.js';
+import type { MeasuredHeap } from '../lib/heap-usage.js';
 import { isLearner } from '../raft/membership.js';
 import type { Caller } from '../state/model/caller.js';
 import type {
@@ -34,7 +34,7 @@ import type {
 } from './member.js';
 import { RangeReader } from './range-reader.js';
 import type { RaftNode } from '../node/raft-node.js';
-import { BusyFolders, type FolderLoad } from '../stats/hot-prefixes.js';
+import { HotPrefixes, type PrefixLoad } from '../stats/hot-prefixes.js';
 import { firstKeyOf } from './first-key.js';
 import { cursorOf, errorOf, Requests } from './requests.js';
 import { WatchFeeder } from './watch/watch-feeder.js';
@@ -53,7 +53,7 @@ export class KvMember implements Member, WatchSource {
   readonly #node: RaftNode;
   /** Of sessions too: what reads may fetch counts for all of them together. */
   readonly ranges: RangeReader;
-  readonly #folders: BusyFolders;
+  readonly #folders: HotPrefixes;
   readonly #answers: Answers;
   readonly #watches: WatchFeeder;
   readonly #requests: Requests;
@@ -68,7 +68,7 @@ export class KvMember implements Member, WatchSource {
   ) {
     this.#node = node;
     this.ranges = new RangeReader(node, store, clock, heap);
-    this.#folders = new BusyFolders(clock);
+    this.#folders = new HotPrefixes(clock);
     this.#watches = new WatchFeeder(node, store, clock, { limits: watchLimits, heap });
     this.#requests = new Requests(node, clock, clusterId);
     this.admin = new AdminMember(node, store, clock, this.#requests, removed);
@@ -131,7 +131,7 @@ export class KvMember implements Member, WatchSource {
   }
 
   /** What requests of the last minute were about, the busiest folder first. */
-  get busyFolders(): readonly FolderLoad[] {
+  get busyFolders(): readonly PrefixLoad[] {
     return this.#folders.busiest();
   }
 

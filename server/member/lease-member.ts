@@ -1,7 +1,7 @@
 /** What the doors may ask of a member about leases. The same promises as in member.ts. Times are whole seconds here. */
 import type { Clock } from '../lib/clock.js';
 import { type ByteString, compareBigints } from '../lib/bytes.js';
-import { isFull, type MeasuredHeap } from '../lib/heap-room.js';
+import { isFull, type MeasuredHeap } from '../lib/heap-usage.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { Random } from '../lib/random.js';
 import type { LogIndex } from '../raft/types.js';

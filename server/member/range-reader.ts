@@ -3,7 +3,7 @@
  * with the loop free in between, and values of older revisions fetched from the store.
  */
 import type { Clock } from '../lib/clock.js';
-import type { MeasuredHeap } from '../lib/heap-room.js';
+import type { MeasuredHeap } from '../lib/heap-usage.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import { RANGE_SLICE_KEYS, type RangeCursor } from '../state/mvcc/range-cursor.js';
 import type { RangeResult } from '../state/model/result.js';

@@ -2,7 +2,7 @@
  * Removes this member from the cluster when its StatefulSet scales down; otherwise it would still count toward the
  * quorum. A pod that is restarted, updated or scaled to zero stays a member.
  */
-import { numberIn } from '../config/peer-service.js';
+import { parsePodName } from '../config/peer-service.js';
 import type { Clock } from '../lib/clock.js';
 import { memberName } from '../lib/member-name.js';
 import type { Logger } from '../lib/logger.js';
@@ -34,7 +34,7 @@ const READ_ATTEMPTS_MAX = 5;
  * its members.
  */
 export function isSurplus(name: string, { firstNumber, replicas, isDeleted }: Scale): boolean {
-  const number = numberIn(name)?.number;
+  const number = parsePodName(name)?.number;
   if (number === undefined || replicas === 0 || isDeleted) return false;
   return number < firstNumber || number >= firstNumber + replicas;
 }

@@ -3,7 +3,7 @@ import type { InitialMember, ServerConfig } from '../config/config.js';
 import type { Clock } from '../lib/clock.js';
 import { createDeferred } from '../lib/deferred.js';
 import type { Logger } from '../lib/logger.js';
-import type { PeerMeasures } from '../stats/peer-stats.js';
+import type { PeerStatsTable } from '../stats/peer-stats.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import { admit, type Applicant } from './join-request.js';
 import { type Admin, OWN_ACCOUNT } from '../member/member.js';
@@ -27,7 +27,7 @@ export interface PeersParts {
   readonly certificates: Certificates | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly measures: PeerMeasures;
+  readonly measures: PeerStatsTable;
 }
 
 export class Peers {

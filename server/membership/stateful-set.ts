@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { get, type RequestOptions } from 'node:https';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { numberIn } from '../config/peer-service.js';
+import { parsePodName } from '../config/peer-service.js';
 
 /** The pods that a StatefulSet should have: `replicas` ordinals, starting at `firstNumber`. */
 export interface Scale {
@@ -44,7 +44,7 @@ export function apiAccess(environment: Readonly<Record<string, string | undefine
 
 /** Returns a ReadScale for the StatefulSet of the pod named `member` (the set's name followed by an ordinal). */
 export function scaleReader(member: string, access: ApiAccess): ReadScale {
-  const set = numberIn(member)?.base.slice(0, -1) ?? member;
+  const set = parsePodName(member)?.base.slice(0, -1) ?? member;
   return async () => {
     const { host, port, folder } = access;
     if (host === '') throw new Error('this process is not running in a pod: KUBERNETES_SERVICE_HOST is not set');

@@ -1,5 +1,5 @@
 /** Metrics for client calls: counts, status codes, latency and traffic. */
-import type { CallMeasure, CallMeasures } from '../stats/call-stats.js';
+import type { MethodStats, CallStats } from '../stats/call-stats.js';
 import type { Traffic } from '../stats/traffic.js';
 import type { MetricSet } from './metric-set.js';
 
@@ -65,13 +65,13 @@ const REASONS: Readonly<Record<string, string>> = {
   STOPPED: 'stopping',
 };
 
-export function addCallMetrics(metrics: MetricSet, calls: CallMeasures, traffic: Traffic): void {
-  const methods = (read: (stats: CallMeasure) => number) => () =>
+export function addCallMetrics(metrics: MetricSet, calls: CallStats, traffic: Traffic): void {
+  const methods = (read: (stats: MethodStats) => number) => () =>
     [...calls.methods].map((stats) => [labelsOf(stats), read(stats)] as const);
   metrics.counters(
     'grpc_server_started_total',
     'gRPC calls started.',
-    methods(({ begun }) => begun),
+    methods(({ started: begun }) => begun),
   );
   metrics.counters('grpc_server_handled_total', 'gRPC calls completed, by status code.', () =>
     [...calls.methods].flatMap((stats) =>
@@ -81,7 +81,7 @@ export function addCallMetrics(metrics: MetricSet, calls: CallMeasures, traffic:
   metrics.counters(
     'grpc_server_msg_received_total',
     'gRPC messages received from clients.',
-    methods((stats) => (stats.type === 'unary' ? stats.begun : stats.received)),
+    methods((stats) => (stats.type === 'unary' ? stats.started : stats.received)),
   );
   metrics.counters(
     'grpc_server_msg_sent_total',
@@ -105,7 +105,7 @@ export function addCallMetrics(metrics: MetricSet, calls: CallMeasures, traffic:
   metrics.counters('etcd_server_client_requests_total', 'Client calls, by type: unary or stream.', () => {
     const all = [...calls.methods];
     const count = (isUnary: boolean): number =>
-      all.reduce((sum, { type, begun }) => sum + ((type === 'unary') === isUnary ? begun : 0), 0);
+      all.reduce((sum, { type, started: begun }) => sum + ((type === 'unary') === isUnary ? begun : 0), 0);
     return [
       [{ type: 'unary', client_api_version: 'unknown' }, count(true)],
       [{ type: 'stream', client_api_version: 'unknown' }, count(false)],
@@ -130,7 +130,7 @@ export function addCallMetrics(metrics: MetricSet, calls: CallMeasures, traffic:
   });
 }
 
-function addSessionRequests(metrics: MetricSet, calls: CallMeasures): void {
+function addSessionRequests(metrics: MetricSet, calls: CallStats): void {
   metrics.counters(
     'quorate_session_requests_total',
     'Session requests by outcome: done, canceled by the client, refused (client error) or failed (server error).',
@@ -150,13 +150,13 @@ function addSessionRequests(metrics: MetricSet, calls: CallMeasures): void {
   );
 }
 
-function codesOf({ ended }: CallMeasure): readonly (readonly [Code, number])[] {
+function codesOf({ ended }: MethodStats): readonly (readonly [Code, number])[] {
   return CODES.map((code, place) => [code, ended[place] ?? 0] as const).filter(
     ([code, count]) => count > 0 || ALWAYS_EXPORTED.has(code),
   );
 }
 
-function labelsOf({ name, type }: CallMeasure) {
+function labelsOf({ name, type }: MethodStats) {
   const [, service = '', method = ''] = name.split('/');
   return { grpc_type: type, grpc_service: service, grpc_method: method };
 }

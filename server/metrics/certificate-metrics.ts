@@ -7,11 +7,11 @@ import type { MetricSet } from './metric-set.js';
 const ports = ['client', 'peer'] as const;
 
 /** The certificate expiry of each port, in Unix milliseconds. Undefined if the port has no certificate. */
-export type ShownCertificates = Readonly<
+export type CertificateExpiries = Readonly<
   Record<(typeof ports)[number], { readonly endsAt: number | undefined } | undefined>
 >;
 
-export function addCertificateMetrics(metrics: MetricSet, certificates: ShownCertificates): void {
+export function addCertificateMetrics(metrics: MetricSet, certificates: CertificateExpiries): void {
   metrics.gauges(
     'quorate_certificate_end_time_seconds',
     'Earliest expiry in the certificate chain of a port, in Unix time.',

@@ -3,7 +3,7 @@
  * leader. A sum over all members then counts each event once.
  */
 import type { Clock } from '../lib/clock.js';
-import { Distribution, growingBounds } from '../stats/histogram.js';
+import { Histogram, exponentialBounds } from '../stats/histogram.js';
 import type { NodeObserver } from '../node/observer.js';
 import type { Command, Stamp } from '../state/model/command.js';
 import type { Applied } from '../state/model/result.js';
@@ -27,7 +27,7 @@ const ETCD_OPS: Partial<Readonly<Record<Command['kind'], string>>> = {
 export interface AppliedOp {
   readonly op: string;
   readonly success: boolean;
-  readonly durations: Distribution;
+  readonly durations: Histogram;
 }
 
 export class ClusterStats implements NodeObserver {
@@ -39,9 +39,9 @@ export class ClusterStats implements NodeObserver {
 
   /** Counted only on the leader: this field and the five below. */
   readonly leaseEnds = { expired: 0, revoked: 0 };
-  readonly leaseMargins = new Distribution(SHARES);
+  readonly leaseMargins = new Histogram(SHARES);
   readonly fenceRefusals = { guard: 0, proclaim: 0, write: 0 };
-  readonly sessionWindows = new Distribution(SHARES);
+  readonly sessionWindows = new Histogram(SHARES);
   repeats = 0;
   promotions = 0;
 
@@ -83,7 +83,7 @@ export class ClusterStats implements NodeObserver {
     const key = success ? kind : `${kind} refused`;
     let known = this.ops.get(key);
     if (known === undefined) {
-      known = { op: ETCD_OPS[kind] ?? kind, success, durations: new Distribution(growingBounds(0.0001, 2, 20)) };
+      known = { op: ETCD_OPS[kind] ?? kind, success, durations: new Histogram(exponentialBounds(0.0001, 2, 20)) };
       this.ops.set(key, known);
     }
     known.durations.add(ms / 1000);

@@ -1,6 +1,6 @@
 /** Exports request latency under etcd's request type names. Equivalent session requests count toward the same type. */
-import { type CallMeasure, type CallMeasures, ETCD_SECONDS } from '../stats/call-stats.js';
-import { Distribution } from '../stats/histogram.js';
+import { type MethodStats, type CallStats, ETCD_SECONDS } from '../stats/call-stats.js';
+import { Histogram } from '../stats/histogram.js';
 import type { MetricSet } from './metric-set.js';
 
 const TYPES: ReadonlyMap<string, string> = new Map([
@@ -22,21 +22,21 @@ const TYPES: ReadonlyMap<string, string> = new Map([
 ]);
 const AUTH = '/etcdserverpb.Auth/';
 
-export function addEtcdRequests(metrics: MetricSet, calls: CallMeasures): void {
+export function addEtcdRequests(metrics: MetricSet, calls: CallStats): void {
   metrics.histograms('etcd_server_request_duration_seconds', 'Request latency, by request type.', () =>
     [...byType(calls)].flatMap(([type, measures]) =>
       [true, false]
         .map((isAnswered) => {
           const durations = measures.map((stats) => stats.durationsOf(isAnswered));
-          return [{ type, success: String(isAnswered) }, Distribution.together(durations, ETCD_SECONDS)] as const;
+          return [{ type, success: String(isAnswered) }, Histogram.merge(durations, ETCD_SECONDS)] as const;
         })
         .filter(([, { count }]) => count > 0),
     ),
   );
 }
 
-function byType(calls: CallMeasures): ReadonlyMap<string, readonly CallMeasure[]> {
-  const types = new Map<string, readonly CallMeasure[]>();
+function byType(calls: CallStats): ReadonlyMap<string, readonly MethodStats[]> {
+  const types = new Map<string, readonly MethodStats[]>();
   for (const stats of [...calls.methods, ...calls.requests]) {
     const type = typeOf(stats.name);
     if (type !== undefined) types.set(type, [...(types.get(type) ?? []), stats]);

@@ -2,8 +2,8 @@
 import { constants, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import type { HeapRoom } from '../lib/heap-room.js';
-import { Distribution, growingBounds } from '../stats/histogram.js';
+import type { HeapUsage } from '../lib/heap-usage.js';
+import { Histogram, exponentialBounds } from '../stats/histogram.js';
 
 const KINDS: ReadonlyMap<unknown, string> = new Map([
   [constants.NODE_PERFORMANCE_GC_MINOR, 'minor'],
@@ -21,10 +21,10 @@ const YOUNG_PARTS = 3 / 2;
 
 export class GcStats {
   /** Pause durations in seconds, by kind of collection. */
-  readonly durations: ReadonlyMap<string, Distribution> = new Map(
-    [...KINDS.values()].map((kind) => [kind, new Distribution(growingBounds(0.001, 4, 7))]),
+  readonly durations: ReadonlyMap<string, Histogram> = new Map(
+    [...KINDS.values()].map((kind) => [kind, new Histogram(exponentialBounds(0.001, 4, 7))]),
   );
-  #heap: HeapRoom | undefined;
+  #heap: HeapUsage | undefined;
   /** The largest size of the young generation so far. V8 grows it under load. */
   #youngBytes = YOUNG_BYTES_MIN;
   readonly #observer = new PerformanceObserver((list) => {
@@ -40,12 +40,12 @@ export class GcStats {
   }
 
   /** Heap usage after the last full collection, as a new object each time. Undefined before the first one. */
-  get heap(): HeapRoom | undefined {
+  get heap(): HeapUsage | undefined {
     return this.#heap;
   }
 
   /** Forces a full collection and returns the heap usage. This blocks the process while it runs. */
-  collect(): HeapRoom {
+  collect(): HeapUsage {
     setFlagsFromString('--expose-gc');
     const gc: unknown = runInNewContext('gc');
     if (typeof gc === 'function') gc();
@@ -58,7 +58,7 @@ export class GcStats {
     if (kind === constants.NODE_PERFORMANCE_GC_MAJOR) this.#measure();
   }
 
-  #measure(): HeapRoom {
+  #measure(): HeapUsage {
     const { used_heap_size: usedBytes, heap_size_limit: limit } = getHeapStatistics();
     const young = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space');
     this.#youngBytes = Math.max(this.#youngBytes, (young?.space_size ?? 0) * YOUNG_PARTS);

@@ -3,7 +3,7 @@
  * of seconds. Every member tracks the times, because any may become leader. Lock names are not recorded.
  */
 import type { Clock } from '../lib/clock.js';
-import { Distribution, growingBounds } from '../stats/histogram.js';
+import { Histogram, exponentialBounds } from '../stats/histogram.js';
 import type { Command } from '../state/model/command.js';
 import type { GrantEntry } from '../state/model/grant-entry.js';
 import type { StateWrite } from '../state/model/result.js';
@@ -45,7 +45,7 @@ interface Times {
   readonly since: number;
 }
 
-const SECONDS = growingBounds(0.001, 4, 12);
+const SECONDS = exponentialBounds(0.001, 4, 12);
 
 export class GrantStats {
   readonly waits = distributions();
@@ -130,8 +130,8 @@ export class GrantStats {
   }
 }
 
-function distributions(): Readonly<Record<GrantKind, Distribution>> {
-  const empty = (): Distribution => new Distribution(SECONDS);
+function distributions(): Readonly<Record<GrantKind, Histogram>> {
+  const empty = (): Histogram => new Histogram(SECONDS);
   return { mutex: empty(), rw_lock: empty(), semaphore: empty(), election: empty() };
 }
 

@@ -1,5 +1,5 @@
 /** Leadership, proposal and apply metrics, under etcd's names. */
-import type { CallMeasures } from '../stats/call-stats.js';
+import type { CallStats } from '../stats/call-stats.js';
 import type { LoopDelays } from '../stats/loop-delays.js';
 import { etcdApiVersion } from '../member/etcd-version.js';
 import type { RaftNode } from '../node/raft-node.js';
@@ -9,7 +9,7 @@ import type { MetricSet } from './metric-set.js';
 
 export interface MemberMetricsParts {
   readonly node: Pick<RaftNode, 'core' | 'id' | 'isServing' | 'leader' | 'onLeadershipChange' | 'queues'>;
-  readonly calls: CallMeasures;
+  readonly calls: CallStats;
   readonly cluster: ClusterStats;
   readonly loopDelays: LoopDelays;
   readonly heartbeatMs: number;

@@ -3,7 +3,7 @@
  * number of scrapers see the same values. prom-client rejects duplicate names and formats the text.
  */
 import { type Metric, Registry } from 'prom-client';
-import type { Distribution } from '../stats/histogram.js';
+import type { Histogram } from '../stats/histogram.js';
 
 type Labels = Readonly<Record<string, string>>;
 /** One value for each combination of labels. */
@@ -41,11 +41,11 @@ export class MetricSet {
     this.#add(name, help, 'counter', () => [...read()].map(([labels, value]) => ({ labels, value })));
   }
 
-  histogram(name: string, help: string, distribution: Distribution): void {
+  histogram(name: string, help: string, distribution: Histogram): void {
     this.histograms(name, help, () => [[NO_LABELS, distribution]]);
   }
 
-  histograms(name: string, help: string, read: () => Iterable<readonly [labels: Labels, values: Distribution]>): void {
+  histograms(name: string, help: string, read: () => Iterable<readonly [labels: Labels, values: Histogram]>): void {
     this.#add(name, help, 'histogram', () =>
       [...read()].flatMap(([labels, distribution]) => bucketsOf(name, labels, distribution)),
     );
@@ -83,7 +83,7 @@ function samplesOf(value: Value): readonly Sample[] {
   return value === undefined ? [] : [{ labels: NO_LABELS, value }];
 }
 
-function bucketsOf(name: string, labels: Labels, { bounds, counts, count, sum }: Distribution): readonly Sample[] {
+function bucketsOf(name: string, labels: Labels, { bounds, counts, count, sum }: Histogram): readonly Sample[] {
   let upTo = 0;
   const buckets = [...bounds, Infinity].map((bound, place) => {
     upTo += counts[place] ?? 0;

@@ -1,8 +1,8 @@
 /** Serves /metrics on every HTTP port: process metrics from the start, and member metrics once the member exists. */
 import type { Clock } from '../lib/clock.js';
-import type { HeapRoom } from '../lib/heap-room.js';
+import type { HeapUsage } from '../lib/heap-usage.js';
 import type { Logger } from '../lib/logger.js';
-import type { Measures } from '../stats/stats.js';
+import type { Stats } from '../stats/stats.js';
 import type { Health } from '../member/health.js';
 import type { KvMember } from '../member/kv-member.js';
 import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
@@ -12,7 +12,7 @@ import type { RaftNode } from '../node/raft-node.js';
 import type { MemberStore } from '../storage/member-store.js';
 import { addCallMetrics } from './call-metrics.js';
 import { GcStats } from './gc-stats.js';
-import { addCertificateMetrics, type ShownCertificates } from './certificate-metrics.js';
+import { addCertificateMetrics, type CertificateExpiries } from './certificate-metrics.js';
 import { ClusterStats } from './cluster-stats.js';
 import { GrantStats } from './grant-stats.js';
 import { addEtcdRequests } from './etcd-requests.js';
@@ -24,7 +24,7 @@ import { addPeerMetrics } from './peer-metrics.js';
 import { addProcessMetrics } from './process-metrics.js';
 import { addStoreMetrics } from './store-metrics.js';
 
-export interface ShownMember {
+export interface MetricsSources {
   readonly node: RaftNode;
   readonly member: KvMember;
   readonly space: SpaceAlarm;
@@ -36,10 +36,10 @@ export interface ShownMember {
 }
 
 export interface MetricsPageParts {
-  readonly measures: Measures;
+  readonly measures: Stats;
   /** Returns the total bytes written to the storage engine. */
   readonly writtenBytes: () => number;
-  readonly certificates: ShownCertificates;
+  readonly certificates: CertificateExpiries;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -79,14 +79,14 @@ export class MetricsPage {
   }
 
   /** Returns the V8 heap usage, or undefined if it has not been measured yet. */
-  readonly heap = (): HeapRoom | undefined => this.#gc.heap;
+  readonly heap = (): HeapUsage | undefined => this.#gc.heap;
 
-  measureHeap(): HeapRoom {
+  measureHeap(): HeapUsage {
     return this.#gc.collect();
   }
 
   /** Registers the metrics of a member. Call it before the node starts. */
-  show({ node, member, space, store, transport, heartbeatMs, quotaBytes, build }: ShownMember): void {
+  attach({ node, member, space, store, transport, heartbeatMs, quotaBytes, build }: MetricsSources): void {
     const { measures, writtenBytes, clock } = this.#parts;
     const [metrics, cluster, grants] = [new MetricSet(), this.#cluster, this.#grants];
     this.#ofMember = metrics;

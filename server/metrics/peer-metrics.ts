@@ -1,6 +1,6 @@
 /** Metrics for the connections to peers. A removed member's series disappear. */
 import type { Clock } from '../lib/clock.js';
-import type { PeerMeasure, PeerMeasures } from '../stats/peer-stats.js';
+import type { PeerStats, PeerStatsTable } from '../stats/peer-stats.js';
 import type { PeerTransport } from '../node/ports.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { MetricSet } from './metric-set.js';
@@ -8,14 +8,14 @@ import type { MetricSet } from './metric-set.js';
 export interface PeerMetricsParts {
   readonly node: Pick<RaftNode, 'id' | 'core' | 'status'>;
   readonly transport: Pick<PeerTransport, 'levelOf'>;
-  readonly peers: PeerMeasures;
+  readonly peers: PeerStatsTable;
   readonly clock: Pick<Clock, 'now'>;
 }
 
 export function addPeerMetrics(metrics: MetricSet, parts: PeerMetricsParts): void {
   const { node, transport, peers } = parts;
   const each = eachOf(peers);
-  const pairs = (read: (id: bigint, stats: PeerMeasure) => number) => () =>
+  const pairs = (read: (id: bigint, stats: PeerStats) => number) => () =>
     [...peers.all()].map(([id, stats]) => {
       return [{ Local: node.id.toString(16), Remote: id.toString(16) }, read(id, stats)] as const;
     });
@@ -44,7 +44,7 @@ export function addPeerMetrics(metrics: MetricSet, parts: PeerMetricsParts): voi
   metrics.histograms(
     'etcd_network_peer_round_trip_time_seconds',
     'Round-trip time to a peer, excluding disk I/O.',
-    () => [...peers.all()].map(([id, { roundTrips }]) => [{ To: id.toString(16) }, roundTrips.life] as const),
+    () => [...peers.all()].map(([id, { roundTrips }]) => [{ To: id.toString(16) }, roundTrips.lifetime] as const),
   );
   metrics.gauges('etcd_network_active_peers', '1 if this member is connected to the peer.', pairs(isConnected));
   metrics.gauges(
@@ -62,12 +62,12 @@ export function addPeerMetrics(metrics: MetricSet, parts: PeerMetricsParts): voi
 }
 
 /** Returns a helper that builds a series with one value per peer. */
-function eachOf(peers: PeerMeasures) {
-  return (label: 'To' | 'From', read: (stats: PeerMeasure) => number) => () =>
+function eachOf(peers: PeerStatsTable) {
+  return (label: 'To' | 'From', read: (stats: PeerStats) => number) => () =>
     [...peers.all()].map(([id, stats]) => [{ [label]: id.toString(16) }, read(stats)] as const);
 }
 
-function addSnapshots(metrics: MetricSet, peers: PeerMeasures): void {
+function addSnapshots(metrics: MetricSet, peers: PeerStatsTable): void {
   const each = eachOf(peers);
   metrics.counters(
     'etcd_network_snapshot_send_success',

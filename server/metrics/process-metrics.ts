@@ -29,7 +29,7 @@ export function addProcessMetrics(metrics: MetricSet, loopDelays: LoopDelays, co
     'V8 old-generation heap limit (--max-old-space-size).',
     () => collections.heap?.limitBytes,
   );
-  metrics.histogram('quorate_event_loop_delay_seconds', 'Event loop delay.', loopDelays.timings.life);
+  metrics.histogram('quorate_event_loop_delay_seconds', 'Event loop delay.', loopDelays.timings.lifetime);
   metrics.histograms('nodejs_gc_duration_seconds', 'Garbage collection pauses, by kind.', () =>
     [...collections.durations].map(([kind, durations]) => [{ kind }, durations]),
   );

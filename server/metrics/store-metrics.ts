@@ -1,6 +1,6 @@
 /** Metrics for the disk, keys, watchers and leases. */
-import type { CallMeasures } from '../stats/call-stats.js';
-import type { Measures } from '../stats/stats.js';
+import type { CallStats } from '../stats/call-stats.js';
+import type { Stats } from '../stats/stats.js';
 import type { KvMember } from '../member/kv-member.js';
 import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
 import type { RaftNode } from '../node/raft-node.js';
@@ -15,7 +15,7 @@ export interface StoreMetricsParts {
   readonly store: Pick<MemberStore, 'allocatedBytes'>;
   readonly member: Pick<KvMember, 'openReads' | 'watchLoad'>;
   readonly space: Pick<SpaceAlarm, 'shares'>;
-  readonly measures: Measures;
+  readonly measures: Stats;
   readonly writtenBytes: () => number;
   readonly cluster: ClusterStats;
   /** 0 means no quota. */
@@ -26,11 +26,15 @@ const DEFRAGMENT = '/etcdserverpb.Maintenance/Defragment';
 
 export function addStoreMetrics(metrics: MetricSet, parts: StoreMetricsParts): void {
   const { node, store, measures, writtenBytes, quotaBytes } = parts;
-  metrics.histogram('etcd_disk_wal_fsync_duration_seconds', 'Latency of disk writes with fsync.', measures.syncs.life);
+  metrics.histogram(
+    'etcd_disk_wal_fsync_duration_seconds',
+    'Latency of disk writes with fsync.',
+    measures.syncs.lifetime,
+  );
   metrics.histogram(
     'etcd_disk_backend_commit_duration_seconds',
     'Latency of all disk writes. The log and the state share each write.',
-    measures.writes.life,
+    measures.writes.lifetime,
   );
   metrics.histogram(
     'etcd_disk_backend_snapshot_duration_seconds',
@@ -39,7 +43,7 @@ export function addStoreMetrics(metrics: MetricSet, parts: StoreMetricsParts): v
   );
   metrics.gauge('etcd_disk_wal_write_bytes_total', 'Bytes written to the storage engine.', writtenBytes);
   metrics.gauge('etcd_disk_defrag_inflight', '1 while a Defragment call is running.', () => {
-    const { begun, ended } = measures.calls.method(DEFRAGMENT, 'unary');
+    const { started: begun, ended } = measures.calls.method(DEFRAGMENT, 'unary');
     return Number(begun > ended.reduce((sum, count) => sum + count, 0));
   });
   const files = new CachedValue(() => store.allocatedBytes());
@@ -97,7 +101,7 @@ function addKeys(metrics: MetricSet, { node, member, cluster, measures }: StoreM
   metrics.counter('etcd_debugging_mvcc_events_total', 'Put and delete events.', () => cluster.events);
 }
 
-function rangesOf(calls: CallMeasures): number {
+function rangesOf(calls: CallStats): number {
   return (calls.method('/etcdserverpb.KV/Range', 'unary').ended[0] ?? 0) + (calls.request('read').ended[0] ?? 0);
 }
 

@@ -9,7 +9,7 @@ import type { LogIndex } from '../raft/types.js';
 import { LIMITS } from './limits.js';
 
 export interface CommitNewsParts {
-  readonly raft: Pick<Raft, 'commitIndex' | 'hasCommitNews'>;
+  readonly raft: Pick<Raft, 'commitIndex' | 'hasCommitUpdates'>;
   readonly clock: Pick<Clock, 'setTimer'>;
   /** Asks for a turn. */
   readonly schedule: () => void;
@@ -38,10 +38,10 @@ export class CommitNews {
       this.#commitIndex = raft.commitIndex;
       this.stop();
     }
-    if (this.#timer !== undefined || !raft.hasCommitNews) return;
+    if (this.#timer !== undefined || !raft.hasCommitUpdates) return;
     this.#timer = clock.setTimer(() => {
       this.#timer = undefined;
-      this.#isDue = raft.hasCommitNews;
+      this.#isDue = raft.hasCommitUpdates;
       if (this.#isDue) schedule();
     }, LIMITS.commitNewsMs);
   }

@@ -1,6 +1,6 @@
 /** Why a node stopped by itself. */
 import { InvariantError } from '../lib/assert.js';
-import { HeapError } from '../lib/heap-room.js';
+import { HeapError } from '../lib/heap-usage.js';
 import { NewerReleaseError } from '../lib/newer-release-error.js';
 import { LostEntriesError } from '../raft/log.js';
 import { StorageCorruptionError } from '../storage/storage-errors.js';

@@ -337,13 +337,13 @@ export class RaftNode implements PeerReceiver {
     this.#leases.turn(startedAt);
     this.#reads.ask(startedAt);
     for (;;) {
-      const ready = this.#raft.ready({ canApply: this.#canApply, newsMayWait: this.#commitNews.mayWait });
+      const ready = this.#raft.ready({ canApply: this.#canApply, deferCommitUpdates: this.#commitNews.mayWait });
       if (ready === undefined) break;
       this.#execute(ready);
       hasAppended ||= this.#raft.role === 'leader' && ready.entries.length > 0 && ready.messages.length > 0;
       // Those that came during the round: nothing else would wake them before a tick.
       if (ready.reads.length > 0) this.#reads.ask(startedAt);
-      if (!this.#raft.hasNews) break;
+      if (!this.#raft.hasReady) break;
       if (clock.now() - startedAt >= (options.turnBudgetMs ?? LIMITS.turnBudgetMs)) {
         this.#turns.ask();
         break;
@@ -446,7 +446,7 @@ export class RaftNode implements PeerReceiver {
 
   /** Whether a turn would get anywhere: most ticks change nothing. */
   #hasWork(now: number): boolean {
-    const { hasNews, leader } = this.#raft;
+    const { hasReady: hasNews, leader } = this.#raft;
     const isAwaited = this.#proposals.hasWaiting || this.#reads.canAsk;
     const isCompacting = this.#canApply && this.#applier.hasCompactionWork;
     if (hasNews || this.#watchman.hasNews || (isAwaited && leader !== 0n) || isCompacting) return true;

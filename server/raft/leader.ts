@@ -115,14 +115,14 @@ export function broadcastHeartbeat(core: Core): void {
  * once per Ready. With `deferCommitUpdates`, an append that only carries the commit index goes only to peers that await
  * it. The other peers learn the index from the next append.
  */
-export function replicate(core: Core, newsMayWait = false): void {
+export function replicate(core: Core, deferCommitUpdates = false): void {
   const { commitIndex } = core.log;
   forEachPeer(core, (to, progress) => {
     while (!progress.isPaused && progress.next <= core.log.lastIndex) {
       if (!sendAppend(core, to, progress)) return;
     }
     const isAwaited = progress.sentCommit < progress.awaitedCommit;
-    if ((isAwaited || !newsMayWait) && progress.needsCommitUpdate(commitIndex)) sendAppend(core, to, progress);
+    if ((isAwaited || !deferCommitUpdates) && progress.needsCommitUpdate(commitIndex)) sendAppend(core, to, progress);
   });
 }
 

@@ -71,7 +71,7 @@ export interface RaftStatus {
 
 export interface ReadyOptions {
   readonly canApply: boolean;
-  readonly newsMayWait?: boolean;
+  readonly deferCommitUpdates?: boolean;
 }
 
 type CoreFacts = 'role' | 'term' | 'leader' | 'transferee' | 'conf' | 'commitIndex' | 'appliedIndex' | 'termAt';
@@ -260,7 +260,7 @@ export class Raft {
   }
 
   /** If false, `ready()` has nothing to return until the next input. Most ticks leave it false. */
-  get hasNews(): boolean {
+  get hasReady(): boolean {
     const { log, messages, afterSave, reads, droppedReads, snapshot } = this.#core;
     const waiting = messages.length + afterSave.length + reads.length + droppedReads.length;
     if (waiting > 0 || snapshot !== undefined) return true;
@@ -268,7 +268,7 @@ export class Raft {
   }
 
   /** Whether some peer can be sent a commit index that it needs and that no message in flight carries. */
-  get hasCommitNews(): boolean {
+  get hasCommitUpdates(): boolean {
     const { id, log, progress } = this.#core;
     for (const [peer, one] of progress) if (peer !== id && one.needsCommitUpdate(log.commitIndex)) return true;
     return false;
@@ -285,7 +285,7 @@ export class Raft {
    */
   ready(options: ReadyOptions = { canApply: true }): Ready | undefined {
     const core = this.#core;
-    if (core.role === 'leader') replicate(core, options.newsMayWait);
+    if (core.role === 'leader') replicate(core, options.deferCommitUpdates);
     const saveId = this.#lastSaveId + 1;
     const hardState = this.#changedHardState();
     const snapshot = core.snapshot;

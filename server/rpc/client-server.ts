@@ -9,7 +9,7 @@ import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { HealthDefinition } from '@quorate/proto/grpc/health.js';
 import { systemClock } from '../lib/clock.js';
 import type { EndpointUrl } from '../lib/endpoint-url.js';
-import { CallMeasures } from '../stats/call-stats.js';
+import { CallStats } from '../stats/call-stats.js';
 import type { Traffic } from '../stats/traffic.js';
 import type { LeaseMember } from '../member/lease-member.js';
 import type { Certificates } from '../tls/certificates.js';
@@ -70,7 +70,7 @@ const lingerMs = 250;
 
 /** Rejects with ListenError when an address cannot be taken; then nothing is left behind. */
 export async function startClientServer(options: ClientServerOptions): Promise<ClientServer> {
-  const { member, clock, logger, certificates, measures = new CallMeasures() } = options;
+  const { member, clock, logger, certificates, measures = new CallStats() } = options;
   const receiveBytesMax = options.maxRequestBytes + receiveOverheadBytes;
   const door = new LocalDoor(clock);
   const plainHttp = options.plainHttp?.(door, options.leases);
@@ -105,7 +105,7 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
 
   serveSessionsDirectly(connections, services.sessions, options.auth, measures);
   const onConnection = (socket: Socket): void => {
-    options.traffic?.follow(socket);
+    options.traffic?.track(socket);
     connections.take(socket);
   };
   const listeners = new Listeners({ clock, logger, certificates, onConnection, onHttp1: plainHttp?.takeConnection });

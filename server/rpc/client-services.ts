@@ -12,7 +12,7 @@ import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
 import { SessionDefinition } from '@quorate/proto/quorate/v1/session.js';
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
-import { CallMeasures } from '../stats/call-stats.js';
+import { CallStats } from '../stats/call-stats.js';
 import type { Random } from '../lib/random.js';
 import type { AuthMember } from '../member/auth/auth-member.js';
 import type { Diagnosis } from '../member/diagnosis/diagnosis.js';
@@ -63,7 +63,7 @@ export interface ClientServicesOptions {
   /** How long a watcher that wants to know is told nothing before it is told its progress. */
   readonly watchProgressIntervalMs: number;
   /** Where calls are counted; default: for nobody. */
-  readonly measures?: CallMeasures;
+  readonly measures?: CallStats;
 }
 
 export interface ClientServices {
@@ -95,7 +95,7 @@ export function serveClients(
   gate: RequestGate,
   options: ClientServicesOptions,
 ): ClientServices {
-  const { member, leases, watches, clock, logger, measures = new CallMeasures() } = options;
+  const { member, leases, watches, clock, logger, measures = new CallStats() } = options;
   const server = measuredCarrier(carrier, measures);
   const longCalls = new LongCalls();
   const leaderLoss = new LeaderLoss(member, clock, options.electionMs);

@@ -2,7 +2,7 @@
  * Counts client calls on every transport: gRPC methods, and the requests inside a session stream. Each method has its
  * own stats object, which is looked up once, so that counting a call costs only a few additions.
  */
-import { Distribution, growingBounds } from './histogram.js';
+import { Histogram, exponentialBounds } from './histogram.js';
 
 /** The sender of a call. Its properties are methods, so that they are computed only when needed. */
 export interface Origin {
@@ -20,7 +20,7 @@ export interface SlowCall {
   /** The gRPC status code; 0 is OK. */
   readonly status: number;
   readonly ms: number;
-  readonly answerBytes: number;
+  readonly responseBytes: number;
   readonly origin: Origin;
 }
 
@@ -44,20 +44,20 @@ const STATUS_CODES = 17;
 const FAILED = [2, 4, 8, 13, 14, 15];
 /** Latency is exported with both gRPC's and etcd's buckets, so it is recorded with the union of the two. */
 const GRPC_SECONDS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
-export const ETCD_SECONDS = growingBounds(0.001, 2, 14);
+export const ETCD_SECONDS = exponentialBounds(0.001, 2, 14);
 const SECONDS = [...GRPC_SECONDS, ...ETCD_SECONDS].toSorted((a, b) => a - b);
 
-export class CallMeasure {
+export class MethodStats {
   /** The gRPC path (/package.Service/Method), or the kind of a session request. */
   readonly name: string;
   readonly type: CallType;
   /** Number of completed calls, indexed by gRPC status code. */
   readonly ended: readonly number[];
   readonly #ended: number[] = Array.from({ length: STATUS_CODES }, () => 0);
-  readonly #answered = new Distribution(SECONDS);
-  readonly #refused = new Distribution(SECONDS);
+  readonly #answered = new Histogram(SECONDS);
+  readonly #refused = new Histogram(SECONDS);
   readonly #slow: SlowCallNotifier;
-  begun = 0;
+  started = 0;
   /** Messages received on streams (below: sent). Not counted for unary calls, which have one each way. */
   received = 0;
   sent = 0;
@@ -77,7 +77,7 @@ export class CallMeasure {
     this.#ended[status] = (this.#ended[status] ?? 0) + 1;
     if (isBlocking) return;
     (status === 0 ? this.#answered : this.#refused).add(ms / 1000);
-    if (ms >= this.#slow.fromMs) this.#slow.notify({ name: this.name, status, ms, answerBytes, origin });
+    if (ms >= this.#slow.fromMs) this.#slow.notify({ name: this.name, status, ms, responseBytes: answerBytes, origin });
   }
 
   /** Records a completed stream. Its duration is not recorded, because the client decides it. */
@@ -86,12 +86,12 @@ export class CallMeasure {
   }
 
   /** Latency in seconds of all non-blocking calls, in the gRPC buckets. */
-  get durations(): Distribution {
-    return Distribution.together([this.#answered, this.#refused], GRPC_SECONDS);
+  get durations(): Histogram {
+    return Histogram.merge([this.#answered, this.#refused], GRPC_SECONDS);
   }
 
   /** Returns the latency in seconds of the successful or the unsuccessful calls, in the finer recording buckets. */
-  durationsOf(isAnswered: boolean): Distribution {
+  durationsOf(isAnswered: boolean): Histogram {
     return isAnswered ? this.#answered : this.#refused;
   }
 
@@ -125,27 +125,27 @@ class SlowCallNotifier {
   }
 }
 
-export class CallMeasures {
+export class CallStats {
   readonly #slow = new SlowCallNotifier();
-  readonly #methods = new Map<string, CallMeasure>();
-  readonly #requests = new Map<string, CallMeasure>();
+  readonly #methods = new Map<string, MethodStats>();
+  readonly #requests = new Map<string, MethodStats>();
   /** Number of requests that this member rejected, by error code. */
   readonly refusals = new Map<string, number>();
 
   /** Returns the stats of a gRPC method. `path` is /package.Service/Method. */
-  method(path: string, type: CallType): CallMeasure {
+  method(path: string, type: CallType): MethodStats {
     return this.#measure(this.#methods, path, type);
   }
 
   /** Returns the stats of one kind of session request. */
-  request(kind: string): CallMeasure {
+  request(kind: string): MethodStats {
     return this.#measure(this.#requests, kind, 'unary');
   }
 
-  get methods(): Iterable<CallMeasure> {
+  get methods(): Iterable<MethodStats> {
     return this.#methods.values();
   }
-  get requests(): Iterable<CallMeasure> {
+  get requests(): Iterable<MethodStats> {
     return this.#requests.values();
   }
 
@@ -163,8 +163,8 @@ export class CallMeasures {
     this.#slow.add(fromMs, listener);
   }
 
-  #measure(known: Map<string, CallMeasure>, name: string, type: CallType): CallMeasure {
-    const stats = known.get(name) ?? new CallMeasure(name, type, this.#slow);
+  #measure(known: Map<string, MethodStats>, name: string, type: CallType): MethodStats {
+    const stats = known.get(name) ?? new MethodStats(name, type, this.#slow);
     known.set(name, stats);
     return stats;
   }

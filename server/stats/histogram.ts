@@ -1,7 +1,7 @@
 /** A histogram with fixed buckets, counting since the process started. Reading never resets it. */
 import { assert } from '../lib/assert.js';
 
-export class Distribution {
+export class Histogram {
   /** The inclusive upper bounds of the buckets, ascending. One more bucket holds all larger values. */
   readonly bounds: readonly number[];
   /** The count in each bucket, including the overflow bucket. Not cumulative. */
@@ -23,8 +23,8 @@ export class Distribution {
   /**
    * Returns the sum of `parts` as a new histogram, possibly with wider buckets. Every part must have each of `bounds`.
    */
-  static together(parts: readonly Distribution[], bounds: readonly number[]): Distribution {
-    const whole = new Distribution(bounds);
+  static merge(parts: readonly Histogram[], bounds: readonly number[]): Histogram {
+    const whole = new Histogram(bounds);
     for (const part of parts) {
       whole.#count += part.#count;
       whole.#sum += part.#sum;
@@ -62,7 +62,7 @@ export class Distribution {
 }
 
 /** Returns `count` bucket bounds, starting at `first`, each `factor` times the previous one. */
-export function growingBounds(first: number, factor: number, count: number): readonly number[] {
+export function exponentialBounds(first: number, factor: number, count: number): readonly number[] {
   // Rounded, because bounds become labels: 0.0016, not 0.0016000000000000003.
   return Array.from({ length: count }, (_, place) => Number((first * factor ** place).toPrecision(12)));
 }

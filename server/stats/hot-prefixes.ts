@@ -6,7 +6,7 @@ import { type ByteString, byteStringFrom, bytesFrom } from '../lib/bytes.js';
 import type { Clock } from '../lib/clock.js';
 import { RecentSlots } from './recent-slots.js';
 
-export interface FolderLoad {
+export interface PrefixLoad {
   /** The prefix, including its trailing slash. '' is the root. */
   readonly folder: ByteString;
   readonly reads: number;
@@ -28,7 +28,7 @@ interface Counts {
   writes: number;
 }
 
-export class BusyFolders {
+export class HotPrefixes {
   readonly #slots: RecentSlots<Slot>;
   #isSampling = false;
   /** State of the pseudo-random generator. Sampling every eighth request would be biased by periodic workloads. */
@@ -52,7 +52,7 @@ export class BusyFolders {
   }
 
   /** Returns the prefixes with the most requests, in descending order. */
-  busiest(): readonly FolderLoad[] {
+  busiest(): readonly PrefixLoad[] {
     const sums = new Map<ByteString, Counts>();
     for (const { counts } of this.#slots.all) {
       for (const [folder, { reads, writes }] of counts) add(sums, folder, reads, writes);

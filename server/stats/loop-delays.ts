@@ -1,6 +1,6 @@
 /** Measures event loop delay as the lateness of a timer. A few samples per second are representative. */
 import type { Clock, Timer } from '../lib/clock.js';
-import { growingBounds } from './histogram.js';
+import { exponentialBounds } from './histogram.js';
 import { Timings } from './timings.js';
 
 const SAMPLE_MS = 50;
@@ -14,7 +14,7 @@ export class LoopDelays {
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.timings = new Timings(clock, growingBounds(0.001, 2, 14));
+    this.timings = new Timings(clock, exponentialBounds(0.001, 2, 14));
   }
 
   onDelay(listener: (ms: number) => void): void {
@@ -33,7 +33,7 @@ export class LoopDelays {
       this.timings.add(ms);
       // Add the samples that the stall suppressed (coordinated omission). Otherwise a process that stalls for one
       // second in ten would show only one delayed sample in two hundred.
-      for (let left = ms - SAMPLE_MS; left > 0; left -= SAMPLE_MS) this.timings.life.add(left / 1000);
+      for (let left = ms - SAMPLE_MS; left > 0; left -= SAMPLE_MS) this.timings.lifetime.add(left / 1000);
       for (const listener of this.#listeners) listener(ms);
       this.start();
     }, SAMPLE_MS);

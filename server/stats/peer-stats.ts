@@ -1,11 +1,11 @@
 /** Statistics for the connection to each peer. */
 import type { Clock } from '../lib/clock.js';
-import { growingBounds } from './histogram.js';
+import { exponentialBounds } from './histogram.js';
 import { Timings } from './timings.js';
 
-const ROUND_TRIP_SECONDS = growingBounds(0.0001, 2, 16);
+const ROUND_TRIP_SECONDS = exponentialBounds(0.0001, 2, 16);
 
-export class PeerMeasure {
+export class PeerStats {
   /** Round-trip times of pings, which involve no disk I/O. */
   readonly roundTrips: Timings;
   /** The `clock.now()` of the last message from this peer, or undefined if there was none. */
@@ -26,24 +26,24 @@ export class PeerMeasure {
   }
 }
 
-export class PeerMeasures {
+export class PeerStatsTable {
   readonly #clock: Pick<Clock, 'now'>;
-  readonly #peers = new Map<bigint, PeerMeasure>();
+  readonly #peers = new Map<bigint, PeerStats>();
 
   constructor(clock: Pick<Clock, 'now'>) {
     this.#clock = clock;
   }
 
   /** Returns the stats of `peer`, creating them on first use. */
-  of(peer: bigint): PeerMeasure {
+  of(peer: bigint): PeerStats {
     const known = this.#peers.get(peer);
     if (known !== undefined) return known;
-    const stats = new PeerMeasure(this.#clock);
+    const stats = new PeerStats(this.#clock);
     this.#peers.set(peer, stats);
     return stats;
   }
 
-  all(): ReadonlyMap<bigint, PeerMeasure> {
+  all(): ReadonlyMap<bigint, PeerStats> {
     return this.#peers;
   }
 

@@ -1,25 +1,25 @@
 /** All statistics of one member. They are recorded once, and both /metrics and the diagnosis service read them. */
 import type { Clock } from '../lib/clock.js';
-import { CallMeasures } from './call-stats.js';
-import { Distribution, growingBounds } from './histogram.js';
+import { CallStats } from './call-stats.js';
+import { Histogram, exponentialBounds } from './histogram.js';
 import { LoopDelays } from './loop-delays.js';
-import { PeerMeasures } from './peer-stats.js';
+import { PeerStatsTable } from './peer-stats.js';
 import { Timings } from './timings.js';
 import { Traffic } from './traffic.js';
 
 /** Buckets from 1 ms to 8 s, as in etcd. */
-const DISK_SECONDS = growingBounds(0.001, 2, 14);
+const DISK_SECONDS = exponentialBounds(0.001, 2, 14);
 
-export class Measures {
+export class Stats {
   /** Latency of disk writes with fsync. */
   readonly syncs: Timings;
   /** Latency of all disk writes, with or without fsync. The log and the state share each write. */
   readonly writes: Timings;
   /** Time in seconds to read a snapshot for a peer or a backup. */
-  readonly snapshots = new Distribution(growingBounds(0.01, 2, 17));
+  readonly snapshots = new Histogram(exponentialBounds(0.01, 2, 17));
   readonly loopDelays: LoopDelays;
-  readonly peers: PeerMeasures;
-  readonly calls = new CallMeasures();
+  readonly peers: PeerStatsTable;
+  readonly calls = new CallStats();
   /** Bytes sent and received on client connections. */
   readonly traffic = new Traffic();
   readonly #clock: Clock;
@@ -29,7 +29,7 @@ export class Measures {
     this.syncs = new Timings(clock, DISK_SECONDS);
     this.writes = new Timings(clock, DISK_SECONDS);
     this.loopDelays = new LoopDelays(clock);
-    this.peers = new PeerMeasures(clock);
+    this.peers = new PeerStatsTable(clock);
   }
 
   /** Records a completed disk write. */

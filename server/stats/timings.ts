@@ -3,7 +3,7 @@
  * diagnosis. The percentiles are at most 10 % too high.
  */
 import type { Clock } from '../lib/clock.js';
-import { Distribution } from './histogram.js';
+import { Histogram } from './histogram.js';
 
 /** A summary of the last minute's durations. All fields are 0 if there were none. */
 export interface LastMinute {
@@ -22,7 +22,7 @@ const BUCKETS = 190;
 
 export class Timings {
   /** All durations since the process started, in seconds. */
-  readonly life: Distribution;
+  readonly lifetime: Histogram;
   readonly #clock: Pick<Clock, 'now'>;
   readonly #slots: readonly Slot[] = Array.from({ length: SLOTS }, () => new Slot());
   #longMs = Infinity;
@@ -31,11 +31,11 @@ export class Timings {
   /** `bounds` are the histogram's bucket bounds, in seconds. */
   constructor(clock: Pick<Clock, 'now'>, bounds: readonly number[]) {
     this.#clock = clock;
-    this.life = new Distribution(bounds);
+    this.lifetime = new Histogram(bounds);
   }
 
   add(ms: number): void {
-    this.life.add(ms / 1000);
+    this.lifetime.add(ms / 1000);
     const number = this.#slotNumber;
     this.#slots[number % SLOTS]?.add(ms, number);
     if (ms >= this.#longMs) this.#onLong(ms);

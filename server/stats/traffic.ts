@@ -11,7 +11,7 @@ export class Traffic {
   #received = 0;
   #sent = 0;
 
-  follow(connection: Connection): void {
+  track(connection: Connection): void {
     this.#open.add(connection);
     connection.once('close', () => {
       this.#open.delete(connection);

@@ -6,7 +6,7 @@
  * Invariant: for every watcher, what it wanted below its position is in its stream once, and nothing from there on.
  */
 import { assert } from '../lib/assert.js';
-import { isFull, type MeasuredHeap } from '../lib/heap-room.js';
+import { isFull, type MeasuredHeap } from '../lib/heap-usage.js';
 import type { Event } from '../state/model/result.js';
 import { EventRun } from './event-run.js';
 import { RecentEvents } from './recent-events.js';

@@ -2,7 +2,7 @@
 import { randomInt } from 'node:crypto';
 import type { ServerConfig } from '../config/config.js';
 import type { HttpDoor } from '../http/probe-server.js';
-import type { Measures } from '../stats/stats.js';
+import type { Stats } from '../stats/stats.js';
 import { NodeAuthMember } from '../member/auth/auth-member.js';
 import type { NodeDiagnosis } from '../member/diagnosis/node-diagnosis.js';
 import { NodeGrantMember } from '../member/grant-member.js';
@@ -23,7 +23,7 @@ export interface ClientDoorParts extends Pick<NodeParts, 'clock' | 'random' | 'l
   readonly clusterId: bigint;
   readonly member: KvMember;
   readonly diagnosis: NodeDiagnosis;
-  readonly measures: Measures;
+  readonly measures: Stats;
   readonly tokens: TokenScheme;
   readonly certificates: PortCertificates;
   readonly probes: HttpDoor;

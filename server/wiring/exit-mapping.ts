@@ -1,6 +1,6 @@
 /** Maps errors to exit reasons, and adds advice for the operator. */
 import { type ExitReason, FatalError } from '../host/exit-codes.js';
-import { HeapError } from '../lib/heap-room.js';
+import { HeapError } from '../lib/heap-usage.js';
 import { NewerReleaseError } from '../lib/newer-release-error.js';
 import type { Fatal } from '../node/fatal.js';
 import { ListenError } from '../rpc/listener/listeners.js';

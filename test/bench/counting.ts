@@ -1,7 +1,7 @@
 /** What it costs a call to be counted, in processor time: every call pays it, whether anybody reads the metrics or not. */
 import { systemClock } from '../../server/lib/clock.js';
-import { BusyFolders } from '../../server/stats/hot-prefixes.js';
-import { CallMeasures } from '../../server/stats/call-stats.js';
+import { HotPrefixes } from '../../server/stats/hot-prefixes.js';
+import { CallStats } from '../../server/stats/call-stats.js';
 import { spreadOf } from '../e2e/figures.js';
 
 const US_MAX = 0.3;
@@ -9,8 +9,8 @@ const CALLS = 500_000;
 const ROUNDS = 21;
 
 export function countingReport(): string {
-  const measures = new CallMeasures();
-  const folders = new BusyFolders(systemClock);
+  const measures = new CallStats();
+  const folders = new HotPrefixes(systemClock);
   // A call hardly ever finds the same method in the caches of the processor as the one before.
   const methods = Array.from({ length: 64 }, (_, place) => measures.method(`/bench/${place}`, 'unary'));
   const keys = Array.from({ length: 64 }, (_, place) => `/registry/pods/namespace-${place}/name`);
@@ -22,7 +22,7 @@ export function countingReport(): string {
       const measure = methods[(call * 7) % methods.length];
       const begunAt = systemClock.now();
       if (measure === undefined) continue;
-      measure.begun += 1;
+      measure.started += 1;
       folders.add(keys[(call * 7) % keys.length] ?? '', true);
       measure.end(0, systemClock.now() - begunAt, false, 100, origin);
     }

@@ -1,7 +1,7 @@
 /** Signals that are none, which programs in JavaScript may pass. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { orAborted } from '../../client/calls/or-aborted.js';
-import { within } from '../../client/calls/with-timeout.js';
+import { withTimeout } from '../../client/calls/with-timeout.js';
 import { connect, type ConnectOptions } from '../../client/index.js';
 import { systemClock } from '../../client/lib/clock.js';
 import { type RunningServer, startServer } from '../../server/index.js';
@@ -19,7 +19,7 @@ it.each([new AbortController(), 'text', null])(
     const options = { signal } as unknown as ConnectOptions;
     await expect(connect(server, options)).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
-      detail: 'signal must be an AbortSignal: that of an AbortController, not the controller',
+      detail: 'signal must be an AbortSignal: pass controller.signal, not the controller',
     });
   },
 );
@@ -27,7 +27,7 @@ it.each([new AbortController(), 'text', null])(
 // A failure that nobody hears ends the process: vitest reports it.
 it.each([
   ['orAborted', (work: Promise<never>, signal: AbortSignal) => orAborted(work, signal)],
-  ['within', (work: Promise<never>, signal: AbortSignal) => within(systemClock, { signal }, work)],
+  ['within', (work: Promise<never>, signal: AbortSignal) => withTimeout(systemClock, { signal }, work)],
 ])('%s leaves no failure of the work unheard', async (_name, wait) => {
   const work = Promise.reject<never>(new Error('later'));
   await expect(wait(work, {} as AbortSignal)).rejects.toThrow('signal must be an AbortSignal');

@@ -6,7 +6,7 @@ import { type Refusal, SessionLedger } from '../../core/session-ledger.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Random } from '../../lib/random.js';
 import type { Connection, Metadata } from '../../transport/transport.js';
-import type { AnswerReader } from '../../wire/answer-reader.js';
+import type { ResponseReader } from '../../wire/response-reader.js';
 import { cancelRequest, requestsFrame } from '../../wire/client-frames.js';
 import { eachReply, FAILURE_FIELD, readFailure } from '../../wire/server-frames.js';
 import type { CallerStats } from '../caller.js';
@@ -21,7 +21,7 @@ const FRAME_BYTES_MAX = 512 * 1024;
 const SILENT_CHECKS_MAX = 1;
 
 export interface ReadStreamHooks {
-  onResponse(call: PendingCall, reader: AnswerReader): void;
+  onResponse(call: PendingCall, reader: ResponseReader): void;
   onRefusal(call: PendingCall, refusal: Refusal): void;
   /** Called for a read that failed with a retryable error, so that it can be sent to another member. */
   onReturned(call: PendingCall): void;

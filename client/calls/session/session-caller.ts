@@ -14,7 +14,7 @@ import type { Logger } from '../../lib/logger.js';
 import type { Random } from '../../lib/random.js';
 import type { Connection } from '../../transport/transport.js';
 import { MalformedMessage } from '../../wire/byte-reader.js';
-import type { AnswerReader } from '../../wire/answer-reader.js';
+import type { ResponseReader } from '../../wire/response-reader.js';
 import { cancelRequest, type FramedRequest, requestsFrame } from '../../wire/client-frames.js';
 import type { Request } from '../../wire/request.js';
 import {
@@ -43,7 +43,7 @@ import { Reconnection } from './reconnection.js';
 import { SessionKeepalive } from './keepalive.js';
 import type { Tokens } from '../unary-caller.js';
 import { HandshakeTimeout } from './handshake-timeout.js';
-import { within } from '../with-timeout.js';
+import { withTimeout } from '../with-timeout.js';
 
 /** The target size of a frame, well below the 2 MiB that members accept by default. One large request may exceed it. */
 const FRAME_BYTES_MAX = 512 * 1024;
@@ -104,7 +104,8 @@ export class SessionCaller implements Caller {
     this.#stats = options.stats;
     this.#ledger = new SessionLedger(options.random);
     this.#deadlines = new Deadlines(options.clock, (call) => {
-      const detail = this.#current === undefined ? `no member could be reached: ${options.rotation.troubles}` : '';
+      const detail =
+        this.#current === undefined ? `no member could be reached: ${options.rotation.failureSummary}` : '';
       this.#giveUp(call, 'DEADLINE_EXCEEDED', detail);
     });
     this.#readBalancer = this.#createReadBalancer();
@@ -153,7 +154,7 @@ export class SessionCaller implements Caller {
   async start(leftMs: number, timeoutMs = leftMs): Promise<Protocol> {
     const opening = createDeferred<Protocol>();
     const timer = this.#clock.setTimer(() => {
-      const detail = `no member answered within ${timeoutMs} ms: ${this.#options.rotation.troubles}`;
+      const detail = `no member answered within ${timeoutMs} ms: ${this.#options.rotation.failureSummary}`;
       opening.reject(new QuorateError('UNAVAILABLE', { outcome: 'notApplied', detail }));
     }, leftMs);
     this.#detected = opening;
@@ -207,7 +208,7 @@ export class SessionCaller implements Caller {
     ]);
     if (this.#waiting > 0 && !this.#isClosed) {
       this.#idle ??= createDeferred();
-      await within(this.#clock, { timeout: timeoutMs }, this.#idle.promise).catch(() => undefined);
+      await withTimeout(this.#clock, { timeout: timeoutMs }, this.#idle.promise).catch(() => undefined);
     }
     const exchange = this.#current?.exchange;
     this.#current = undefined;
@@ -422,7 +423,7 @@ export class SessionCaller implements Caller {
     if (this.#ledger.waitingCount > 0) this.#flushSoon();
   }
 
-  #onResponse(number: number, field: number, reader: AnswerReader): void {
+  #onResponse(number: number, field: number, reader: ResponseReader): void {
     const call = this.#ledger.answered(number);
     if (call === undefined) return;
     if (call.isVoid) {
@@ -436,7 +437,7 @@ export class SessionCaller implements Caller {
     this.#resolve(call, reader);
   }
 
-  #resolve(call: PendingCall, reader: AnswerReader): void {
+  #resolve(call: PendingCall, reader: ResponseReader): void {
     let response: unknown;
     try {
       response = call.decode(reader);

@@ -2,7 +2,7 @@
  * A long-lived gRPC stream that fails over to the next member when it breaks, until it is ended or fails permanently.
  * Its owner sends the initial requests and decodes the messages through MemberStreamHooks.
  */
-import { isAway } from '../../core/is-unavailable.js';
+import { isUnavailable } from '../../core/is-unavailable.js';
 import { backoffMs } from '../../core/backoff.js';
 import type { Revision } from '../../core/ids.js';
 import { QuorateError } from '../../core/quorate-error.js';
@@ -122,7 +122,7 @@ export class MemberStream {
     this.#options.tokens.refresh().then(
       () => (isFirst ? this.open() : this.lost('the member rejected a new auth token')),
       (error: QuorateError) => {
-        if (isAway(error)) this.lost(error.message);
+        if (isUnavailable(error)) this.lost(error.message);
         else if (!this.#isOver) this.#fail(error);
       },
     );
@@ -135,7 +135,7 @@ export class MemberStream {
     this.#leave();
   }
 
-  beginAnew(revision: Revision): void {
+  resetHistory(revision: Revision): void {
     this.#hooks.onHistory(revision);
     this.open();
   }

@@ -4,7 +4,7 @@ import type { Revision } from '../../core/ids.js';
 export interface OpenStream {
   close(): void;
   /** Restarts the stream, because the cluster's history was replaced and its current revision is `revision`. */
-  beginAnew(revision: Revision): void;
+  resetHistory(revision: Revision): void;
 }
 
 export class OpenStreams {
@@ -21,8 +21,8 @@ export class OpenStreams {
     this.#streams.delete(stream);
   }
 
-  beginAnew(revision: Revision): void {
-    for (const stream of this.#streams) stream.beginAnew(revision);
+  resetHistory(revision: Revision): void {
+    for (const stream of this.#streams) stream.resetHistory(revision);
   }
 
   close(): void {

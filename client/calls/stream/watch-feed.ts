@@ -4,7 +4,7 @@ import type { QuorateError } from '../../core/quorate-error.js';
 import { WatchPosition } from '../../core/watch-position.js';
 import type { WatchEvent, WatchSpec } from '../../wire/watch-wire.js';
 
-export type StreamNews =
+export type WatchNotification =
   /** The watch is established at `revision`. Delivered once, before any events. */
   | { readonly kind: 'began'; readonly revision: Revision }
   | { readonly kind: 'events'; readonly events: readonly WatchEvent[]; readonly revision: Revision }
@@ -32,7 +32,7 @@ export class WatchFeed {
   readonly #spec: WatchSpec;
   readonly #hooks: WatchFeedHooks;
   readonly #position: WatchPosition;
-  #notifications: StreamNews[] = [];
+  #notifications: WatchNotification[] = [];
   #wake: (() => void) | undefined;
   #error: QuorateError | undefined;
   #isFull = false;
@@ -72,7 +72,7 @@ export class WatchFeed {
   // Methods that the reader of the watch calls.
 
   /** Waits for the next notification. Resolves with undefined after `end`, and rejects on a permanent error. */
-  async next(): Promise<StreamNews | undefined> {
+  async next(): Promise<WatchNotification | undefined> {
     for (;;) {
       const notification = this.#notifications.shift();
       if (notification !== undefined) {
@@ -124,13 +124,13 @@ export class WatchFeed {
   }
 
   /** Resumes after `revision` because the cluster's history was replaced, and reports the gap like a compaction. */
-  beginAnew(revision: Revision): void {
+  resetHistory(revision: Revision): void {
     const isThere = this.#isOnNewHistory;
     const last = Math.max(revision, this.#deliveredInNewHistory);
     this.#isOnNewHistory = false;
     this.#deliveredInNewHistory = 0;
     if (isThere || this.#position.deliveredRevision === 0) return;
-    this.#position.beginAnew(last);
+    this.#position.resetHistory(last);
     this.#push({ kind: 'compacted', revision: (last + 1) as Revision });
   }
 
@@ -138,7 +138,7 @@ export class WatchFeed {
   rewind(newest: Revision): void {
     const last = Math.max(newest, this.deliveredRevision);
     this.#unverifiedFrom = undefined;
-    this.#position.beginAnew(last);
+    this.#position.resetHistory(last);
     this.#push({ kind: 'compacted', revision: (last + 1) as Revision });
   }
 
@@ -147,7 +147,7 @@ export class WatchFeed {
     this.#wake?.();
   }
 
-  #push(notification: StreamNews): void {
+  #push(notification: WatchNotification): void {
     if (this.#isOver) return;
     this.#notifications.push(notification);
     if (this.#notifications.length >= WAITING_MAX && !this.#isFull) {

@@ -11,7 +11,7 @@ import { Queue } from '../../lib/queue.js';
 import { MalformedMessage } from '../../wire/byte-reader.js';
 import type { Namespace } from '../../wire/key-range.js';
 import {
-  readWatchAnswer,
+  readWatchResponse,
   type DecodedWatchResponse,
   watchCancelMessage,
   watchCreateMessage,
@@ -86,7 +86,7 @@ export class WatchStream {
       },
       onMessage: (bytes) => this.#onMessage(bytes),
       onHistory: (revision) => {
-        for (const feed of this.#feeds.keys()) feed.beginAnew(revision);
+        for (const feed of this.#feeds.keys()) feed.resetHistory(revision);
       },
       onLeft: () => this.#onLeft(),
       onOver: (error) => {
@@ -173,7 +173,7 @@ export class WatchStream {
   #resetHistory(feed: WatchFeed, revision: Revision): void {
     if (!this.#feeds.has(feed)) return;
     this.#release(feed);
-    feed.beginAnew(revision);
+    feed.resetHistory(revision);
     this.#requestWatch(feed);
   }
 
@@ -189,7 +189,7 @@ export class WatchStream {
       feed.rewind(newest);
       this.#requestWatch(feed);
     };
-    this.#options.history.verify({ deliveredRevision: from - 1, beginAnew: rewind });
+    this.#options.history.verify({ deliveredRevision: from - 1, resetHistory: rewind });
   }
 
   // Incoming responses.
@@ -197,7 +197,7 @@ export class WatchStream {
   #onMessage(bytes: Uint8Array): void {
     let response: DecodedWatchResponse;
     try {
-      response = readWatchAnswer(bytes, this.#options.namespace?.length ?? 0);
+      response = readWatchResponse(bytes, this.#options.namespace?.length ?? 0);
     } catch (error) {
       if (!(error instanceof MalformedMessage)) throw error;
       return this.#stream?.lost(error.message);
@@ -233,7 +233,7 @@ export class WatchStream {
       else
         history.verify({
           deliveredRevision: feed.deliveredRevision,
-          beginAnew: (revision) => this.#resetHistory(feed, revision),
+          resetHistory: (revision) => this.#resetHistory(feed, revision),
         });
     } else {
       this.#cancel(response.watchId);

@@ -6,7 +6,7 @@ import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { LruMap } from '../../lib/lru-map.js';
 import { QuorateError } from '../../lib/quorate-error.js';
-import { RareLog } from '../../lib/rare-log.js';
+import { LogThrottle } from '../../lib/log-throttle.js';
 import type { UserRecord } from '../../state/model/auth-records.js';
 import { hostOf, LoginLimits } from './login-limits.js';
 import type { Secrets } from './secrets.js';
@@ -32,7 +32,7 @@ const LOG_INTERVAL_MS = 60_000;
 export class Logins {
   readonly #parts: LoginsParts;
   readonly #limits: LoginLimits;
-  readonly #log: RareLog;
+  readonly #log: LogThrottle;
   /** Of this life of this member: what it signs is of no use to anybody else. */
   readonly #key: string;
   /** Signatures of user, hash and password, and until when they count. */
@@ -49,7 +49,7 @@ export class Logins {
   constructor(parts: LoginsParts) {
     this.#parts = parts;
     this.#limits = new LoginLimits(parts.clock);
-    this.#log = new RareLog(parts.clock, LOG_INTERVAL_MS);
+    this.#log = new LogThrottle(parts.clock, LOG_INTERVAL_MS);
     this.#key = parts.secrets.newKey();
   }
 

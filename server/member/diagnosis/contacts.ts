@@ -3,13 +3,13 @@
  * only where there is no connection, or where a word is owed: an answer, or a leader's heartbeat.
  */
 import type { Clock } from '../../lib/clock.js';
-import type { PeerMeasures } from '../../stats/peer-stats.js';
+import type { PeerStatsTable } from '../../stats/peer-stats.js';
 import type { PeerTransport } from '../../node/ports.js';
 import type { NodeId } from '../../raft/types.js';
 
 export interface ContactsParts {
   readonly transport: Pick<PeerTransport, 'levelOf'>;
-  readonly measures: Pick<PeerMeasures, 'all'>;
+  readonly measures: Pick<PeerStatsTable, 'all'>;
   /** Why there is no connection to a member. */
   readonly problemOf: (peer: NodeId) => string | undefined;
   readonly clock: Pick<Clock, 'now'>;

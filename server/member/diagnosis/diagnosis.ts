@@ -1,6 +1,6 @@
 /** What a member tells of itself and of the others as it sees them. It asks nobody for it, so it answers without a leader, too. */
 import type { CallTotals } from '../../stats/call-stats.js';
-import type { FolderLoad } from '../../stats/hot-prefixes.js';
+import type { PrefixLoad } from '../../stats/hot-prefixes.js';
 import type { LastMinute } from '../../stats/timings.js';
 import type { Role } from '../../raft/types.js';
 import type { Caller } from '../../state/model/caller.js';
@@ -71,7 +71,7 @@ export interface Look extends MemberFacts {
   /** By kind, since the process began. */
   readonly requests: readonly CallTotals[];
   /** What those of the last minute were about. Told to those alone who may know everything. */
-  readonly folders: readonly FolderLoad[];
+  readonly folders: readonly PrefixLoad[];
 }
 
 export interface Renewal {

@@ -1,7 +1,7 @@
 /** Notes what happens to the cluster: what was applied, who comes and goes, what this member is warned of. It decides nothing. */
 import { bytesFrom } from '../../lib/bytes.js';
 import type { Clock, Timer } from '../../lib/clock.js';
-import { RareLog } from '../../lib/rare-log.js';
+import { LogThrottle } from '../../lib/log-throttle.js';
 import type { Leadership } from '../../node/status-notifier.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { isLearner } from '../../raft/membership.js';
@@ -59,7 +59,7 @@ const AUTH_CHANGES: Readonly<Record<AuthChange['kind'], string>> = {
 export class ClusterWatch {
   readonly #parts: ClusterWatchParts;
   readonly #expiry: MassExpiry;
-  readonly #failures: RareLog;
+  readonly #failures: LogThrottle;
   readonly #startedAt: number;
   readonly #lost = new Set<NodeId>();
   #members: readonly MemberInfo[];
@@ -72,7 +72,7 @@ export class ClusterWatch {
     const { node, clock, events } = parts;
     this.#parts = parts;
     this.#expiry = new MassExpiry(clock);
-    this.#failures = new RareLog(clock, FAILURE_MS);
+    this.#failures = new LogThrottle(clock, FAILURE_MS);
     this.#startedAt = clock.now();
     this.#members = node.machine.members();
     this.#conf = node.core.conf;

@@ -2,7 +2,7 @@
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
-import type { Measures } from '../../stats/stats.js';
+import type { Stats } from '../../stats/stats.js';
 import type { LastMinute } from '../../stats/timings.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { isLearner } from '../../raft/membership.js';
@@ -28,7 +28,7 @@ export interface NodeDiagnosisParts {
   readonly store: Pick<MemberStore, 'allocatedBytes'>;
   /** The node's own. */
   readonly transport: OverheardTransport;
-  readonly measures: Measures;
+  readonly measures: Stats;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly clusterId: bigint;

@@ -1,6 +1,6 @@
 /** The slowest requests of the last hour, each with what most of its time went to. */
 import { type Clock, wallTimeOf } from '../../lib/clock.js';
-import type { CallMeasures, SlowCall } from '../../stats/call-stats.js';
+import type { CallStats, SlowCall } from '../../stats/call-stats.js';
 import { RecentSlots } from '../../stats/recent-slots.js';
 import type { SlowCause, SlowCauses } from './slow-causes.js';
 import type { SlowLog } from './slow-log.js';
@@ -20,7 +20,7 @@ interface KeptRequest extends Omit<SlowRequest, 'wallTimeMs'> {
 }
 
 export interface SlowRequestsParts {
-  readonly calls: Pick<CallMeasures, 'onSlow'>;
+  readonly calls: Pick<CallStats, 'onSlow'>;
   readonly causes: SlowCauses;
   readonly log: SlowLog;
   readonly clock: Clock;
@@ -93,7 +93,7 @@ export class SlowRequests {
     requests.splice(SLOW_REQUESTS_MAX);
   }
 
-  #reasonOf({ name, ms, answerBytes }: SlowCall): string {
+  #reasonOf({ name, ms, responseBytes: answerBytes }: SlowCall): string {
     const { causes, diskCallMs, lateMs, hasOthers } = this.#parts;
     const shares = causes.shares(ms, diskCallMs(), lateMs());
     const [main] = (['leader', 'disk', 'process'] as const).toSorted((a, b) => shares[b] - shares[a]);

@@ -2,7 +2,7 @@
  * The memory that this member has for more data: all current keys and values are there. Told as a share of what there is to use, and 1 is the
  * end. Only a full garbage collection says what is taken, so whatever was written or deleted since then is counted beside it.
  */
-import type { HeapRoom, MeasuredHeap } from '../../lib/heap-room.js';
+import type { HeapUsage, MeasuredHeap } from '../../lib/heap-usage.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { REQUEST_WRITES_MAX } from '../../state/model/write-limits.js';
 
@@ -33,8 +33,8 @@ export interface HeapSpaceParts {
 export class HeapSpace {
   readonly #parts: HeapSpaceParts;
   /** As last measured, and what the keys and values took then. */
-  #heap: (HeapRoom & { readonly stateBytes: number }) | undefined;
-  #measured: HeapRoom | undefined;
+  #heap: (HeapUsage & { readonly stateBytes: number }) | undefined;
+  #measured: HeapUsage | undefined;
   /** Since it came to its end, and has not had enough. */
   #fullLooks = 0;
   /** At the last look. */

@@ -5,7 +5,7 @@
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { memberName } from '../../lib/member-name.js';
-import { RareLog } from '../../lib/rare-log.js';
+import { LogThrottle } from '../../lib/log-throttle.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { type AlarmChange, type Admin, OWN_ACCOUNT } from '../member.js';
 import { type DiskRoom, Space, type SpaceParts } from './space.js';
@@ -33,7 +33,7 @@ export interface SpaceAlarmParts extends SpaceParts {
 export class SpaceAlarm {
   readonly #parts: SpaceAlarmParts;
   readonly #space: Space;
-  readonly #failures: RareLog;
+  readonly #failures: LogThrottle;
   #timer: Timer | undefined;
   #isLooking = false;
   /** One of them came to its end, and the look that this asks for was or is being taken. */
@@ -47,7 +47,7 @@ export class SpaceAlarm {
   constructor(parts: SpaceAlarmParts) {
     this.#parts = parts;
     this.#space = new Space(parts);
-    this.#failures = new RareLog(parts.clock, FAILURE_LOG_MS);
+    this.#failures = new LogThrottle(parts.clock, FAILURE_LOG_MS);
     parts.node.onEvents(() => this.#grown());
   }
 

@@ -1,5 +1,5 @@
 /** Brings the state in memory back from the disk, in slices: reading each one leaves the loop free for the others. */
-import { assertFits, type MeasuredHeap } from '../../lib/heap-room.js';
+import { assertFits, type MeasuredHeap } from '../../lib/heap-usage.js';
 import { StateRebuild } from '../../state/state-rebuild.js';
 import type { StateMachine } from '../../state/state-machine.js';
 import type { MemberStore } from '../../storage/member-store.js';

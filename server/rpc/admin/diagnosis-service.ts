@@ -12,7 +12,7 @@ import {
 import { bytesFrom } from '../../lib/bytes.js';
 import { clampedInteger } from '../../lib/integers.js';
 import type { CallTotals } from '../../stats/call-stats.js';
-import type { FolderLoad } from '../../stats/hot-prefixes.js';
+import type { PrefixLoad } from '../../stats/hot-prefixes.js';
 import type { LastMinute } from '../../stats/timings.js';
 import { EVENTS_MAX } from '../../member/diagnosis/cluster-events.js';
 import type { Diagnosis, Look, PeerView, SlowRequest } from '../../member/diagnosis/diagnosis.js';
@@ -125,7 +125,7 @@ function totalsToWire({ ended, failed, timed, ...totals }: CallTotals): RequestT
   return { ...totals, ended: BigInt(ended), failed: BigInt(failed), timed: BigInt(timed) };
 }
 
-function folderToWire({ folder, reads, writes }: FolderLoad): WireFolderLoad {
+function folderToWire({ folder, reads, writes }: PrefixLoad): WireFolderLoad {
   return { folder: bytesFrom(folder), reads: BigInt(reads), writes: BigInt(writes) };
 }
 

@@ -1,6 +1,6 @@
 /** Counts the calls that are streams: how many there are, and how they ended. Unary calls are counted where they are answered. */
 import { type Metadata, type ServerDuplexStream, type ServerWritableStream, status } from '@grpc/grpc-js';
-import type { CallMeasure, CallMeasures, CallType } from '../../stats/call-stats.js';
+import type { MethodStats, CallStats, CallType } from '../../stats/call-stats.js';
 import type { Carrier } from './registry.js';
 import { codeTrailer } from './errors.js';
 import { MessageBundle } from '../framing/message-bundle.js';
@@ -15,7 +15,7 @@ const STREAM_TYPES: Readonly<Record<string, CallType>> = {
 };
 
 /** `carrier`, with every stream counted that is registered through it. */
-export function measuredCarrier(carrier: Carrier, measures: CallMeasures): Carrier {
+export function measuredCarrier(carrier: Carrier, measures: CallStats): Carrier {
   const register = (...[path, handler, serialize, deserialize, type]: Parameters<Register>): boolean => {
     const streamType = STREAM_TYPES[type];
     if (streamType === undefined) return carrier.register(path, handler, serialize, deserialize, type);
@@ -38,8 +38,8 @@ export function measuredCarrier(carrier: Carrier, measures: CallMeasures): Carri
   return { register: register as Register };
 }
 
-function measureCall(call: StreamCall, measure: CallMeasure, measures: CallMeasures): void {
-  measure.begun += 1;
+function measureCall(call: StreamCall, measure: MethodStats, measures: CallStats): void {
+  measure.started += 1;
   let code: number | undefined;
   call.on('error', (error: { readonly code?: unknown; readonly metadata?: Metadata }) => {
     if (code !== undefined) return;

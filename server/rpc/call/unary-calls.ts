@@ -7,7 +7,7 @@ import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { traceFields } from '../../lib/trace-context.js';
-import type { CallMeasure, CallMeasures } from '../../stats/call-stats.js';
+import type { MethodStats, CallStats } from '../../stats/call-stats.js';
 import type { AuthMember, Credentials } from '../../member/auth/auth-member.js';
 import type { Member, RequestOptions } from '../../member/member.js';
 import type { Action } from '../../state/auth/authorize.js';
@@ -69,7 +69,7 @@ interface ServedMethod<Request, Response> extends Required<MethodTraits<Request>
   readonly rule: AccessRule;
   readonly method: UnaryMethod<Request, Response>;
   readonly handler: UnaryHandler<Request, Response>;
-  readonly measure: CallMeasure;
+  readonly measure: MethodStats;
 }
 
 export interface CallsPorts {
@@ -83,7 +83,7 @@ export interface CallsPorts {
   readonly ruleOf: (path: string) => AccessRule;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly measures: CallMeasures;
+  readonly measures: CallStats;
 }
 
 export class UnaryCalls {
@@ -116,7 +116,7 @@ export class UnaryCalls {
     const { gate, member, clock, auth, logger } = this.#ports;
     const { method, handler, shape, measure, path } = served;
     const begunAt = clock.now();
-    measure.begun += 1;
+    measure.started += 1;
     let context: Context | undefined;
     const refuse = (status: WireStatus): void => {
       this.#ports.measures.refused(String(status.metadata.get(codeTrailer)[0] ?? ''));

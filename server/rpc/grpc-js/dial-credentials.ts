@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import { isIP } from 'node:net';
 import { connect, type ConnectionOptions } from 'node:tls';
 import { CallCredentials, ChannelCredentials, type experimental } from '@grpc/grpc-js';
-import { callProblem } from '../../tls/call-problems.js';
+import { dialProblem } from '../../tls/dial-problems.js';
 
 type Connector = experimental.SecureConnector;
 
@@ -38,6 +38,6 @@ export class DialCredentials extends ChannelCredentials {
 function secured(socket: Socket, options: ConnectionOptions): ReturnType<Connector['connect']> {
   return new Promise((resolve, reject) => {
     const secure = connect({ ...options, socket }, () => resolve({ socket: secure, secure: true }));
-    secure.on('error', (error) => reject(new Error(callProblem(error) ?? error.message, { cause: error })));
+    secure.on('error', (error) => reject(new Error(dialProblem(error) ?? error.message, { cause: error })));
   });
 }

@@ -6,7 +6,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
-import type { CallMeasure } from '../../stats/call-stats.js';
+import type { MethodStats } from '../../stats/call-stats.js';
 import type { Credentials } from '../../member/auth/auth-member.js';
 import { Http2Connection } from '../http2/server-connection.js';
 import type { RequestHeaders } from '../http2/hpack-decoder.js';
@@ -60,7 +60,7 @@ const KEEPALIVE_MS = { interval: 30_000, timeout: 20_000 } as const;
 export class GrpcConnections {
   readonly #parts: ConnectionsParts;
   readonly #unary = new Map<string, ServeUnary>();
-  readonly #streams = new Map<string, { readonly open: OpenStream; readonly measure: CallMeasure }>();
+  readonly #streams = new Map<string, { readonly open: OpenStream; readonly measure: MethodStats }>();
   readonly #open = new Set<Http2Connection>();
   readonly #log: CloseLog;
   #isDraining = false;
@@ -76,7 +76,7 @@ export class GrpcConnections {
   }
 
   /** The same for a method that streams both ways. */
-  serveStream(path: string, open: OpenStream, measure: CallMeasure): void {
+  serveStream(path: string, open: OpenStream, measure: MethodStats): void {
     this.#streams.set(path, { open, measure });
   }
 

@@ -1,6 +1,6 @@
 /** A call that streams both ways on a stream of HTTP/2: messages in and out, and back-pressure both ways. */
 import { status } from '@grpc/grpc-js';
-import type { CallMeasure } from '../../stats/call-stats.js';
+import type { MethodStats } from '../../stats/call-stats.js';
 import type { Credentials } from '../../member/auth/auth-member.js';
 import type { DataReader, Http2Stream } from '../http2/stream.js';
 import { ArrivingBytes, type RequestRoom } from '../call/partial-message.js';
@@ -13,7 +13,7 @@ export interface MessageStreamOptions {
   readonly credentials: Credentials;
   readonly receiveBytesMax: number;
   readonly room: RequestRoom;
-  readonly measure: CallMeasure;
+  readonly measure: MethodStats;
   readonly open: (stream: MessageStream) => StreamReader;
 }
 
@@ -22,7 +22,7 @@ export class Http2MessageStream implements MessageStream, DataReader {
   readonly #stream: Http2Stream;
   readonly #splitter: MessageSplitter;
   readonly #arriving: ArrivingBytes;
-  readonly #measure: CallMeasure;
+  readonly #measure: MethodStats;
   readonly #reader: StreamReader;
   /** Undefined until this end has ended it. */
   #code: number | undefined;
@@ -33,7 +33,7 @@ export class Http2MessageStream implements MessageStream, DataReader {
     this.#splitter = new MessageSplitter(receiveBytesMax);
     this.#arriving = new ArrivingBytes(room);
     this.#measure = measure;
-    measure.begun += 1;
+    measure.started += 1;
     stream.respond(answerHeaders);
     this.#reader = open(this);
   }

@@ -6,7 +6,7 @@ import type { Socket } from 'node:net';
 import { createServer, type Server as TlsServer, TLSSocket } from 'node:tls';
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
-import { RareLog } from '../../lib/rare-log.js';
+import { LogThrottle } from '../../lib/log-throttle.js';
 import type { Certificates } from '../../tls/certificates.js';
 import { handshakeProblem } from '../../tls/handshake-problems.js';
 import { useCertificates } from '../../tls/secure-server.js';
@@ -51,14 +51,14 @@ interface Arrival {
 
 export class Reception {
   readonly #parts: ReceptionParts;
-  readonly #log: RareLog;
+  readonly #log: LogThrottle;
   readonly #tls: TlsServer | undefined;
   /** By `keyOf`, the oldest first: a socket of TLS does not tell on which one it stands. */
   readonly #arriving = new Map<string, Arrival>();
 
   constructor(parts: ReceptionParts) {
     this.#parts = parts;
-    this.#log = new RareLog(parts.clock, LOG_INTERVAL_MS);
+    this.#log = new LogThrottle(parts.clock, LOG_INTERVAL_MS);
     this.#tls = parts.certificates === undefined ? undefined : this.#createTls(parts.certificates);
   }
 

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
-import { RareLog } from '../../lib/rare-log.js';
+import { LogThrottle } from '../../lib/log-throttle.js';
 
 /** Minimum time between two warnings about the same host and error code. */
 const LOG_INTERVAL_MS = 60_000;
@@ -11,11 +11,11 @@ export type RemoteAddress = Pick<Socket, 'remoteAddress' | 'remotePort'>;
 /** Rate-limited warnings about connections that the member closes for a limit or a protocol error. */
 export class CloseLog {
   readonly #logger: Logger | undefined;
-  readonly #rate: RareLog;
+  readonly #rate: LogThrottle;
 
   constructor(clock: Pick<Clock, 'now'>, logger: Logger | undefined) {
     this.#logger = logger;
-    this.#rate = new RareLog(clock, LOG_INTERVAL_MS);
+    this.#rate = new LogThrottle(clock, LOG_INTERVAL_MS);
   }
 
   warn({ remoteAddress, remotePort }: RemoteAddress, code: number | string, reason: string): void {

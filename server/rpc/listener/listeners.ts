@@ -8,7 +8,7 @@ import type { Clock } from '../../lib/clock.js';
 import { createDeferred } from '../../lib/deferred.js';
 import { type EndpointUrl, endpointUrl, isSecure, schemeOf } from '../../lib/endpoint-url.js';
 import type { Logger } from '../../lib/logger.js';
-import { RareLog } from '../../lib/rare-log.js';
+import { LogThrottle } from '../../lib/log-throttle.js';
 import type { Certificates } from '../../tls/certificates.js';
 import { CallerCounts, connectionsOfOneMax } from './connection-counts.js';
 import { connectionsMax } from './connection-limits.js';
@@ -41,7 +41,7 @@ export interface ListenersPorts {
 export class Listeners {
   readonly #ports: ListenersPorts;
   readonly #reception: Reception;
-  readonly #drops: RareLog;
+  readonly #drops: LogThrottle;
   readonly #servers: Server[] = [];
   readonly #sockets = new Set<Socket>();
   readonly #counts = new CallerCounts();
@@ -51,7 +51,7 @@ export class Listeners {
     const { clock, logger, certificates, onConnection, onHttp1 } = ports;
     this.#ports = ports;
     this.#reception = new Reception({ clock, logger, certificates, onReady: onConnection, onHttp1 });
-    this.#drops = new RareLog(clock, dropLogIntervalMs);
+    this.#drops = new LogThrottle(clock, dropLogIntervalMs);
   }
 
   /** Returns the URLs with the ports that were taken. Rejects with ListenError, and then listens nowhere. */

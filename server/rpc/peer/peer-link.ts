@@ -6,9 +6,9 @@
 import { type PeerFrame, PeerDefinition } from '@quorate/proto/quorate/internal/peer.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
-import { RareLog } from '../../lib/rare-log.js';
+import { LogThrottle } from '../../lib/log-throttle.js';
 import { soon } from '../../lib/soon.js';
-import type { PeerMeasure } from '../../stats/peer-stats.js';
+import type { PeerStats } from '../../stats/peer-stats.js';
 import type { PeerMessage } from '../../node/ports.js';
 import type { Certificates } from '../../tls/certificates.js';
 import { DialledStream } from '../grpc/client-stream.js';
@@ -58,7 +58,7 @@ export interface PeerLinkParts {
   readonly logger: Logger;
   /** What was sent last is probably lost. `reason`: what the peer said, if it did. */
   readonly broken: (reason: string) => void;
-  readonly measure: PeerMeasure;
+  readonly measure: PeerStats;
 }
 
 interface QueuedMessage {
@@ -82,11 +82,11 @@ export class PeerLink {
   #attempt = 0;
   #retry: Timer | undefined;
   #handshake: Timer | undefined;
-  readonly #refusals: RareLog;
+  readonly #refusals: LogThrottle;
 
   constructor(parts: PeerLinkParts) {
     this.#parts = parts;
-    this.#refusals = new RareLog(parts.clock, LINK_LIMITS.refusalLogMs);
+    this.#refusals = new LogThrottle(parts.clock, LINK_LIMITS.refusalLogMs);
   }
 
   /** The one in use, or tried last: the peer may be listed elsewhere by now. */

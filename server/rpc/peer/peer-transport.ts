@@ -10,8 +10,8 @@ import { type EndpointUrl, parseEndpointUrl } from '../../lib/endpoint-url.js';
 import type { Clock } from '../../lib/clock.js';
 import { safeInteger } from '../../lib/integers.js';
 import type { Logger } from '../../lib/logger.js';
-import { CallMeasures } from '../../stats/call-stats.js';
-import { PeerMeasures } from '../../stats/peer-stats.js';
+import { CallStats } from '../../stats/call-stats.js';
+import { PeerStatsTable } from '../../stats/peer-stats.js';
 import type { OutgoingSnapshot, PeerMessage, PeerReceiver, PeerTransport } from '../../node/ports.js';
 import type { Certificates } from '../../tls/certificates.js';
 import { GrpcConnections } from '../grpc/connections.js';
@@ -71,7 +71,7 @@ export interface PeerTransportParts {
   readonly clock: Clock;
   readonly logger: Logger;
   /** Default: for nobody. */
-  readonly measures?: PeerMeasures;
+  readonly measures?: PeerStatsTable;
 }
 
 export class GrpcPeerTransport implements PeerTransport {
@@ -84,7 +84,7 @@ export class GrpcPeerTransport implements PeerTransport {
   readonly #told = new Map<bigint, readonly string[]>();
   /** Of the members that speak to this one. */
   readonly #heard = new Map<MessageStream, bigint>();
-  readonly #measures: PeerMeasures;
+  readonly #measures: PeerStatsTable;
   #peers: PeerUrls;
   #removed: ReadonlySet<bigint> = new Set();
   #listeners: Listeners | undefined;
@@ -94,7 +94,7 @@ export class GrpcPeerTransport implements PeerTransport {
   constructor(parts: PeerTransportParts) {
     this.#parts = parts;
     this.#peers = parts.peers;
-    this.#measures = parts.measures ?? new PeerMeasures(parts.clock);
+    this.#measures = parts.measures ?? new PeerStatsTable(parts.clock);
     this.#connections = new GrpcConnections({
       clock: parts.clock,
       logger: parts.logger,
@@ -104,7 +104,7 @@ export class GrpcPeerTransport implements PeerTransport {
       // No pace: what a leader says to its followers must not wait for the clients of this member.
       relay: (connection, caller) => relayTo(this.#server, this.#injector, connection, caller),
     });
-    const uncounted = new CallMeasures().method(EXCHANGE_PATH, 'bidi_stream');
+    const uncounted = new CallStats().method(EXCHANGE_PATH, 'bidi_stream');
     this.#connections.serveStream(EXCHANGE_PATH, (stream) => this.#exchange(stream), uncounted);
     this.#connections.serveStream(SNAPSHOT_PATH, (stream) => this.#install(stream), uncounted);
     if (parts.describe !== undefined) serveDescription(this.#server, parts.describe);

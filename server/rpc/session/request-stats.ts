@@ -1,5 +1,5 @@
 /** Where the requests of sessions are counted, by their kind. */
-import type { CallMeasure, CallMeasures } from '../../stats/call-stats.js';
+import type { MethodStats, CallStats } from '../../stats/call-stats.js';
 import type { SizedRequest } from './session-frames.js';
 
 type RequestCase = NonNullable<SizedRequest['request']['request']>['$case'];
@@ -25,12 +25,12 @@ const KINDS: Readonly<Record<Exclude<RequestCase, 'cancel'>, string>> = {
 };
 
 export class RequestMeasures {
-  readonly #measures: CallMeasures;
-  readonly #byCase: Readonly<Record<string, CallMeasure>>;
-  readonly #unknown: CallMeasure;
-  readonly #waits: CallMeasure;
+  readonly #measures: CallStats;
+  readonly #byCase: Readonly<Record<string, MethodStats>>;
+  readonly #unknown: MethodStats;
+  readonly #waits: MethodStats;
 
-  constructor(measures: CallMeasures) {
+  constructor(measures: CallStats) {
     this.#measures = measures;
     this.#byCase = Object.fromEntries(Object.entries(KINDS).map(([name, kind]) => [name, measures.request(kind)]));
     this.#unknown = measures.request('unknown');
@@ -38,12 +38,12 @@ export class RequestMeasures {
   }
 
   /** Undefined: of a kind that this release does not know. */
-  of(name: RequestCase | undefined): CallMeasure {
+  of(name: RequestCase | undefined): MethodStats {
     return (name === undefined ? undefined : this.#byCase[name]) ?? this.#unknown;
   }
 
   /** It waits until somebody else makes way. */
-  isPatient(measure: CallMeasure): boolean {
+  isPatient(measure: MethodStats): boolean {
     return measure === this.#waits;
   }
 

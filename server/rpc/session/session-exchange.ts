@@ -17,7 +17,7 @@ import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { traceFields } from '../../lib/trace-context.js';
-import type { CallMeasure, Origin } from '../../stats/call-stats.js';
+import type { MethodStats, Origin } from '../../stats/call-stats.js';
 import type { Member, RequestOptions } from '../../member/member.js';
 import type { Leadership, SessionMember } from '../../member/session-member.js';
 import type { SessionInfo } from '../../state/model/result.js';
@@ -69,7 +69,7 @@ interface InFlight {
   readonly isWrite: boolean;
   /** Empty: the client does not trace it. */
   readonly traceparent: string;
-  readonly measure: CallMeasure;
+  readonly measure: MethodStats;
   readonly begunAt: number;
   abandon: () => void;
   /** Its reply waits to be written. */

@@ -2,7 +2,7 @@
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { SessionDefinition } from '@quorate/proto/quorate/v1/session.js';
 import { QuorateError } from '../../lib/quorate-error.js';
-import type { CallMeasures } from '../../stats/call-stats.js';
+import type { CallStats } from '../../stats/call-stats.js';
 import type { AuthMember, Credentials } from '../../member/auth/auth-member.js';
 import type { Caller } from '../../state/model/caller.js';
 import type { GrpcConnections } from '../grpc/connections.js';
@@ -52,7 +52,7 @@ export function serveSessionsDirectly(
   calls: Pick<GrpcConnections, 'serveStream'>,
   source: SessionSource,
   auth: SessionAuth,
-  measures: CallMeasures,
+  measures: CallStats,
 ): void {
   const open = (stream: MessageStream): StreamReader => {
     const refuse = (error: QuorateError): void => {

@@ -1,5 +1,5 @@
 /** The sessions of a member for whoever carries frames: one Exchange for each client, with shared bounds. */
-import type { CallMeasures, Origin } from '../../stats/call-stats.js';
+import type { CallStats, Origin } from '../../stats/call-stats.js';
 import type { GrantMember } from '../../member/grant-member.js';
 import type { LeaseMember } from '../../member/lease-member.js';
 import type { Member } from '../../member/member.js';
@@ -16,7 +16,7 @@ export interface SessionSourceParts extends Omit<ExchangeParts, 'requests' | 'me
   readonly leases: LeaseMember;
   readonly grants: GrantMember;
   readonly limits: KvLimits;
-  readonly measures: CallMeasures;
+  readonly measures: CallStats;
 }
 
 const LOCAL: Origin = { address: () => HERE };

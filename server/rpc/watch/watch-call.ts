@@ -7,7 +7,7 @@ import { WatchRequest } from '@quorate/proto/etcd/watch.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Random } from '../../lib/random.js';
-import type { CallMeasures } from '../../stats/call-stats.js';
+import type { CallStats } from '../../stats/call-stats.js';
 import type { StreamReader, WatchOutput, WatchSource, WatchStream } from '../../member/member.js';
 import type { Caller } from '../../state/model/caller.js';
 import { decodeMessage } from '../framing/codec.js';
@@ -24,7 +24,7 @@ export interface WatchCallParts {
   readonly caller: Caller;
   readonly clock: Clock;
   readonly random: Random;
-  readonly measures: Pick<CallMeasures, 'refused'>;
+  readonly measures: Pick<CallStats, 'refused'>;
   readonly progressIntervalMs: number;
   readonly encoder: WatchEncoder;
   /** The call is over, whoever ended it. */

@@ -2,7 +2,7 @@
 import { WatchDefinition } from '@quorate/proto/etcd/watch.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Random } from '../../lib/random.js';
-import type { CallMeasures } from '../../stats/call-stats.js';
+import type { CallStats } from '../../stats/call-stats.js';
 import type { WatchSource } from '../../member/member.js';
 import type { Carrier } from '../call/registry.js';
 import { passBytes } from '../framing/codec.js';
@@ -16,7 +16,7 @@ export interface WatchServiceOptions {
   readonly source: WatchSource;
   readonly clock: Clock;
   readonly random: Random;
-  readonly measures: Pick<CallMeasures, 'refused'>;
+  readonly measures: Pick<CallStats, 'refused'>;
   /** After this long without an event a watcher that asked for it is told its progress; up to a tenth is added. */
   readonly progressIntervalMs: number;
   readonly ends: StreamEnds;

@@ -43,7 +43,8 @@ export function decidePath(store: Store, txn: TxnCommand): TakenPath {
 /** About how many keys all compares look at: every member does that in one go. */
 export function comparedKeys(store: Store, { compares, success, failure }: TxnCommand): number {
   let keys = 0;
-  for (const compare of compares) if (!isSingleKey(compare)) keys += store.keys.countAbout(compare.key, endOf(compare));
+  for (const compare of compares)
+    if (!isSingleKey(compare)) keys += store.keys.estimateCount(compare.key, endOf(compare));
   for (const branch of [success, failure])
     for (const op of branch) if (op.kind === 'txn') keys += comparedKeys(store, op);
   return keys;

@@ -8,7 +8,7 @@ import { type Client, connect, del, get, type Sort, type StandardSchema } from '
 import { systemClock } from '../../../client/lib/clock.js';
 import { silentLogger } from '../../../client/lib/logger.js';
 import { systemRandom } from '../../../client/lib/random.js';
-import { AnswerReader } from '../../../client/wire/answer-reader.js';
+import { ResponseReader } from '../../../client/wire/response-reader.js';
 import type { Request } from '../../../client/wire/request.js';
 import { type RunningServer, startServer } from '../../../server/index.js';
 
@@ -93,9 +93,9 @@ it('a scan fetches fewer keys at a time where the values are too large for more'
     if (limit > 2n) throw new QuorateError('RESPONSE_TOO_LARGE');
     const kvs = [{ key: Buffer.from(`k${limits.length}`) }];
     const page = RangeResponse.fromPartial({ header: { revision: 7n }, kvs, more: limits.length < 6 });
-    return decode(new AnswerReader(RangeResponse.encode(page).finish()));
+    return decode(new ResponseReader(RangeResponse.encode(page).finish()));
   };
-  const writes = { doubts: 0, settled: () => undefined };
+  const writes = { unknownOutcomes: 0, settled: () => undefined };
   const ports = { clock: systemClock, random: systemRandom, logger: silentLogger };
   const kv = new Kv({ call, writes, close: () => Promise.resolve() }, new Requests(undefined), ports, 5_000);
   const keys: string[] = [];

@@ -6,11 +6,11 @@ import type { StandardSchema } from '../../../client/api/standard-schema.js';
 import { cmp, del, get, type Op, put, Txn } from '../../../client/api/txn.js';
 import { Requests } from '../../../client/api/requests.js';
 import type { KeyValue } from '../../../client/wire/key-value.js';
-import type { DeleteResult, PutResult, RangeResult } from '../../../client/wire/kv-answers.js';
+import type { DeleteResult, PutResult, RangeResult } from '../../../client/wire/kv-responses.js';
 
 const nobody = {
   call: () => Promise.reject(new Error('nobody')),
-  writes: { doubts: 0, settled: () => undefined },
+  writes: { unknownOutcomes: 0, settled: () => undefined },
   close: () => Promise.resolve(),
 };
 const txn = (): Txn => new Txn(nobody, new Requests(undefined));

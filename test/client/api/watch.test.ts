@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { Watch, type WatchBatch, type WatchOptions } from '../../../client/api/watch.js';
-import type { StreamNews } from '../../../client/calls/stream/watch-feed.js';
+import type { WatchNotification } from '../../../client/calls/stream/watch-feed.js';
 import { type Revision, revision } from '../../../client/core/ids.js';
 import { QuorateError } from '../../../client/core/quorate-error.js';
 import type { KeyRange } from '../../../client/wire/key-range.js';
 import { KeyValue } from '../../../client/wire/key-value.js';
-import type { RangeResult } from '../../../client/wire/kv-answers.js';
+import type { RangeResult } from '../../../client/wire/kv-responses.js';
 
 const kv = (key: string, at = 1): KeyValue =>
   new KeyValue(Buffer.from(key), new Uint8Array(0), revision(at), revision(at), 1, undefined);
@@ -15,13 +15,13 @@ const page = (keys: readonly string[], at: number, more = false): RangeResult =>
   count: keys.length,
   revision: revision(at),
 });
-const events = (at: number, ...keys: readonly string[]): StreamNews => ({
+const events = (at: number, ...keys: readonly string[]): WatchNotification => ({
   kind: 'events',
   events: keys.map((key) => ({ kind: 'put', kv: kv(key, at) })),
   revision: revision(at),
 });
-const began = (at: number): StreamNews => ({ kind: 'began', revision: revision(at) });
-const compacted = (at: number): StreamNews => ({ kind: 'compacted', revision: revision(at) });
+const began = (at: number): WatchNotification => ({ kind: 'began', revision: revision(at) });
+const compacted = (at: number): WatchNotification => ({ kind: 'compacted', revision: revision(at) });
 
 function told(batch: WatchBatch): string {
   if (batch.kind === 'initial') return `initial ${batch.entries.map(({ key }) => key).join(' ')} @${batch.revision}`;
@@ -39,7 +39,7 @@ class Setup {
 
   /** The news of one source after the other, and the pages of the range in turn. */
   constructor(
-    readonly sources: readonly (readonly StreamNews[])[],
+    readonly sources: readonly (readonly WatchNotification[])[],
     readonly pages: readonly (RangeResult | QuorateError)[] = [],
   ) {}
 

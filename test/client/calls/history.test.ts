@@ -16,7 +16,7 @@ it('a watch that came further while the cluster was asked is not set back by the
   const doubtAt = (deliveredRevision: number): void =>
     history.verify({
       deliveredRevision,
-      beginAnew: (from) => events.push(`${deliveredRevision} begins anew from ${from}`),
+      resetHistory: (from) => events.push(`${deliveredRevision} begins anew from ${from}`),
     });
   doubtAt(100);
   history.saw(105);

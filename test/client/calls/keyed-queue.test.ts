@@ -1,22 +1,22 @@
 import { getEventListeners } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import { Turns } from '../../../client/calls/keyed-queue.js';
+import { KeyedQueue } from '../../../client/calls/keyed-queue.js';
 import { VirtualClock } from '../../server/node/virtual-clock.js';
 
 const patient = { timeout: Infinity };
 
 class Setup {
   readonly clock = new VirtualClock();
-  readonly turns: Turns;
+  readonly turns: KeyedQueue;
   readonly told: string[] = [];
   readonly #ends = new Map<string, () => void>();
 
   constructor(waitingMax = 10) {
-    this.turns = new Turns(this.clock, waitingMax);
+    this.turns = new KeyedQueue(this.clock, waitingMax);
   }
 
   /** Work that lasts until `end`. */
-  run(text: string, options: Parameters<Turns['run']>[2] = patient, name = 'name'): Promise<void> {
+  run(text: string, options: Parameters<KeyedQueue['run']>[2] = patient, name = 'name'): Promise<void> {
     const work = async (): Promise<void> => {
       this.told.push(text);
       await new Promise<void>((done) => this.#ends.set(text, done));

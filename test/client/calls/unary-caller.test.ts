@@ -8,7 +8,7 @@ import { isQuorateError, type QuorateError } from '../../../client/core/quorate-
 import type { CallStatus, Connection, Stream, UnaryDone, UnaryOptions } from '../../../client/transport/transport.js';
 import { ByteWriter } from '../../../client/wire/byte-writer.js';
 import type { KeyValue } from '../../../client/wire/key-value.js';
-import { type PutResult, readOne, readPut } from '../../../client/wire/kv-answers.js';
+import { type PutResult, readOne, readPut } from '../../../client/wire/kv-responses.js';
 import { writePutRequest, writeRangeRequest } from '../../../client/wire/kv-requests.js';
 import { VirtualClock } from '../../server/node/virtual-clock.js';
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { ToldMembers } from '../../../client/core/member-rotation.js';
+import type { DiscoveredMembers } from '../../../client/core/member-rotation.js';
 import { StreamRotation } from '../../../client/core/stream-rotation.js';
 
 const first = { below: () => 0 };
@@ -14,9 +14,9 @@ it('a stream goes from one named member to the next, once for each that fails', 
 });
 
 it('it goes where calls are answered, and back to the named ones in between', () => {
-  const told: ToldMembers = { addresses: ['x', 'y'] };
+  const told: DiscoveredMembers = { addresses: ['x', 'y'] };
   const rotation = new StreamRotation(['a', 'b'], first, told);
-  told.refuge = 'x';
+  told.fallbackMember = 'x';
   const turns = Array.from({ length: 5 }, () => {
     const { current } = rotation;
     rotation.failed(current);

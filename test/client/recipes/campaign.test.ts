@@ -9,7 +9,7 @@ import { Terms } from '../../../client/grant/terms.js';
 import { LeasePool } from '../../../client/grant/lease-pool.js';
 import { isQuorateError, QuorateError } from '../../../client/index.js';
 import { silentLogger } from '../../../client/lib/logger.js';
-import type { Place } from '../../../client/wire/grant-wire.js';
+import type { AcquireResponse } from '../../../client/wire/grant-wire.js';
 import type { Request } from '../../../client/wire/request.js';
 import { seededRandom } from '../../../server/lib/random.js';
 import { VirtualClock } from '../../server/node/virtual-clock.js';
@@ -30,7 +30,7 @@ class Rig {
   constructor() {
     const caller: Caller = {
       call: (request) => this.#answer(request),
-      writes: { doubts: 0, settled: () => undefined },
+      writes: { unknownOutcomes: 0, settled: () => undefined },
       close: async () => undefined,
     };
     const pool = new LeasePool({ grant: async () => lease() }, this, 5_000);
@@ -57,7 +57,7 @@ class Rig {
     }
     if (kind === 'grantAcquire') this.campaigns.push(this.clock.now());
     const token = this.campaigns.length > this.losses ? 9 : 0;
-    const place: Place = { place: 1, token, slots: [], change: 1, holder: '' };
+    const place: AcquireResponse = { place: 1, token, slots: [], change: 1, holder: '' };
     return new Promise((resolve, reject) => {
       this.clock.setTimer(() => {
         if (kind === 'grantAwait') reject(new QuorateError('GRANT_NOT_FOUND'));

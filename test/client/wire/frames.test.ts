@@ -13,7 +13,7 @@ import {
   sessionFreshness,
   stalenessFreshness,
 } from '../../../client/wire/client-frames.js';
-import { readOne, readPut } from '../../../client/wire/kv-answers.js';
+import { readOne, readPut } from '../../../client/wire/kv-responses.js';
 import { eachReply, FAILURE_FIELD, readFailure, serverFrame } from '../../../client/wire/server-frames.js';
 
 const put = PutRequest.fromPartial({ key: Buffer.from('k'), value: Buffer.from('v'.repeat(200)) });

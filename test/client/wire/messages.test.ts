@@ -18,11 +18,11 @@ import { Event_DeleteCause, Event_EventType } from '@quorate/proto/etcd/mvcc.js'
 import { WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
 import { describe, expect, it } from 'vitest';
 import { leaseId, type Revision, revision } from '../../../client/core/ids.js';
-import { AnswerReader } from '../../../client/wire/answer-reader.js';
+import { ResponseReader } from '../../../client/wire/response-reader.js';
 import { MalformedMessage } from '../../../client/wire/byte-reader.js';
 import { ByteWriter } from '../../../client/wire/byte-writer.js';
 import { namespaceFrom } from '../../../client/wire/key-range.js';
-import { readDelete, readOne, readPut, readPutWithPrev, readRange } from '../../../client/wire/kv-answers.js';
+import { readDelete, readOne, readPut, readPutWithPrev, readRange } from '../../../client/wire/kv-responses.js';
 import {
   writeCompactionRequest,
   writeDeleteRequest,
@@ -32,7 +32,7 @@ import {
 import { grantAcquire, grantAwait, grantRelease } from '../../../client/wire/grant-wire.js';
 import { leaseGrant, leaseTimeToLive } from '../../../client/wire/lease-wire.js';
 import { readTxn, type TxnOp, writeTxnRequest } from '../../../client/wire/txn-wire.js';
-import { readWatchAnswer, watchCreateMessage } from '../../../client/wire/watch-wire.js';
+import { readWatchResponse, watchCreateMessage } from '../../../client/wire/watch-wire.js';
 
 const namespace = namespaceFrom('ns/');
 const header = { revision: 77n, clusterId: 2n ** 64n - 1n, memberId: 2n ** 63n, raftTerm: 9n };
@@ -181,7 +181,7 @@ describe('requests', () => {
 
 describe('answers', () => {
   const plain = { key: 'k', createRevision: 5, modRevision: 6, version: 2, lease: undefined };
-  const reader = (bytes: Uint8Array): AnswerReader => new AnswerReader(bytes, 3);
+  const reader = (bytes: Uint8Array): ResponseReader => new ResponseReader(bytes, 3);
 
   it('range', () => {
     const message = RangeResponse.fromPartial({
@@ -301,7 +301,7 @@ describe('watches', () => {
         { type: Event_EventType.DELETE, kv: { key: kv.key, modRevision: 9n } },
       ],
     });
-    const answer = readWatchAnswer(WatchResponse.encode(message).finish(), 3);
+    const answer = readWatchResponse(WatchResponse.encode(message).finish(), 3);
     const at: Revision = revision(9);
     expect(answer).toMatchObject({ revision: 77, created: false, canceled: false, compactRevision: 0 });
     expect(answer.events).toMatchObject([
@@ -315,7 +315,7 @@ describe('watches', () => {
 
   it('end with a reason', () => {
     const message = WatchResponse.fromPartial({ header, canceled: true, compactRevision: 50n, cancelReason: 'why' });
-    expect(readWatchAnswer(WatchResponse.encode(message).finish(), 0)).toMatchObject({
+    expect(readWatchResponse(WatchResponse.encode(message).finish(), 0)).toMatchObject({
       canceled: true,
       compactRevision: 50,
       cancelReason: 'why',

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
-import { CallMeasures } from '../../../server/stats/call-stats.js';
+import { CallStats } from '../../../server/stats/call-stats.js';
 import { type Answered, type ClientPort, openPort } from './client-port.js';
 
 let port: ClientPort;
@@ -82,7 +82,7 @@ describe('a call', () => {
   });
 
   it('names its trace in the header that browsers and libraries send', async () => {
-    const measures = new CallMeasures();
+    const measures = new CallStats();
     const traces: unknown[] = [];
     measures.onSlow(0, ({ name, origin }) => traces.push([name, origin.traceparent?.()]));
     const traced = await openPort({ measures });

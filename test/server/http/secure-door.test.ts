@@ -58,5 +58,5 @@ it('are answered to those who show one, where one is', async () => {
   const url = await open({ 'trusted-ca-file': authority.certFile });
   const { cert, key } = authority.issue('alice');
   expect((await ask(url, { cert, key }))[0]).toBe(200);
-  expect(await ask(url)).toEqual([403, 'the client certificate is missing: this port wants one from every caller\n']);
+  expect(await ask(url)).toEqual([403, 'the client certificate is missing: this port requires mutual TLS\n']);
 });

@@ -109,10 +109,10 @@ describe('sorted keys', () => {
 
 it('says about how many keys a range has, without a look at them', () => {
   const keys = new SortedKeys<number>();
-  expect(keys.countAbout('', undefined)).toBe(0);
+  expect(keys.estimateCount('', undefined)).toBe(0);
   for (let number = 0; number < 100_000; number += 1) keys.set(String(number).padStart(6, '0'), number);
-  expect(keys.countAbout('050000', undefined) / 50_000).toBeCloseTo(1, 1);
-  expect(keys.countAbout('010000', '030000') / 20_000).toBeCloseTo(1, 1);
-  expect(keys.countAbout('010000', '010010')).toBe(0);
-  expect(keys.countAbout('030000', '010000')).toBe(0);
+  expect(keys.estimateCount('050000', undefined) / 50_000).toBeCloseTo(1, 1);
+  expect(keys.estimateCount('010000', '030000') / 20_000).toBeCloseTo(1, 1);
+  expect(keys.estimateCount('010000', '010010')).toBe(0);
+  expect(keys.estimateCount('030000', '010000')).toBe(0);
 });

@@ -12,7 +12,7 @@ function setup() {
   const asked: number[] = [];
   const add = (name: string, ms: number, span?: string): void => {
     const origin = { address: () => `h:${ms}`, traceparent: () => span };
-    log.add({ name, status: 0, ms, answerBytes: 0, origin }, (call) => {
+    log.add({ name, status: 0, ms, responseBytes: 0, origin }, (call) => {
       asked.push(call.ms);
       return `because of ${call.ms}`;
     });

@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
-import { CallMeasures } from '../../../server/stats/call-stats.js';
+import { CallStats } from '../../../server/stats/call-stats.js';
 import { Traffic } from '../../../server/stats/traffic.js';
 import { addCallMetrics } from '../../../server/metrics/call-metrics.js';
 import { MetricSet } from '../../../server/metrics/metric-set.js';
 import { parsePage } from '../../monitoring/scrape.js';
 
 it('tells requests of sessions that clients gave up from those that were refused', async () => {
-  const calls = new CallMeasures();
+  const calls = new CallStats();
   const metrics = new MetricSet();
   addCallMetrics(metrics, calls, new Traffic());
   const origin = { address: () => '' };

@@ -7,11 +7,11 @@ import { VirtualClock } from './virtual-clock.js';
 
 function build() {
   const clock = new VirtualClock();
-  const raft = { commitIndex: 0, hasCommitNews: false };
+  const raft = { commitIndex: 0, hasCommitUpdates: false };
   let turns = 0;
   const news = new CommitNews({ raft, clock, schedule: () => void (turns += 1) });
   const commit = (index: number): void => {
-    Object.assign(raft, { commitIndex: index, hasCommitNews: true });
+    Object.assign(raft, { commitIndex: index, hasCommitUpdates: true });
     news.look();
   };
   return { clock, raft, news, commit, turns: () => turns };
@@ -31,7 +31,7 @@ describe('news of what is committed', () => {
   it('costs nothing when an append took it along', async () => {
     const { clock, raft, news, commit, turns } = build();
     commit(5);
-    raft.hasCommitNews = false;
+    raft.hasCommitUpdates = false;
     await clock.advance(LIMITS.commitNewsMs);
     expect([news.mayWait, turns(), clock.pendingTimers]).toEqual([true, 0, 0]);
   });

@@ -5,7 +5,7 @@
 import { createDeferred, type Deferred } from '../../../server/lib/deferred.js';
 import { silentLogger } from '../../../server/lib/logger.js';
 import { seededRandom } from '../../../server/lib/random.js';
-import { Measures } from '../../../server/stats/stats.js';
+import { Stats } from '../../../server/stats/stats.js';
 import type { NodeDiagnosis } from '../../../server/member/diagnosis/node-diagnosis.js';
 import { OverheardTransport } from '../../../server/member/diagnosis/transport-tap.js';
 import { KvMember } from '../../../server/member/kv-member.js';
@@ -47,7 +47,7 @@ export interface RunningMember {
   readonly auth: NodeAuthMember;
   /** Starts to look around when a test says so. */
   readonly diagnosis: NodeDiagnosis;
-  readonly measures: Measures;
+  readonly measures: Stats;
   readonly store: MemberStore;
   /** What its disk held when it started. */
   readonly loaded: LoadedMember;
@@ -87,7 +87,7 @@ interface Receiver {
   readonly process: ClockProcess;
   /** The feature level that it knows. */
   readonly level: number;
-  readonly measures: Measures;
+  readonly measures: Stats;
 }
 
 const CLUSTER_ID = 77n;
@@ -148,7 +148,7 @@ export class NodeCluster {
       knownLevel: features.known,
     });
     const loaded = await store.load();
-    const measures = new Measures(process);
+    const measures = new Stats(process);
     const transport = new OverheardTransport(this.#transport(id, process, features.known, measures));
     const node = new RaftNode({
       store,
@@ -322,7 +322,7 @@ export class NodeCluster {
     }, maxMs);
   }
 
-  #transport(from: bigint, process: ClockProcess, level: number, measures: Measures): PeerTransport {
+  #transport(from: bigint, process: ClockProcess, level: number, measures: Stats): PeerTransport {
     return {
       start: async (receiver) => {
         this.#receivers.set(from, { receiver, process, level, measures });

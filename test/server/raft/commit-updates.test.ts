@@ -4,7 +4,7 @@ import { Scene } from './scene.js';
 /** A leader that has committed entry 2 and need not say so yet; both followers have it. */
 function untold(): Scene {
   const scene = new Scene('cluster voters=(1 2 3)\nelect 1\nquiet stabilize');
-  scene.cluster.newsMayWait = true;
+  scene.cluster.deferCommitUpdates = true;
   scene.run('quiet propose 1 a\nquiet stabilize');
   return scene;
 }
@@ -13,16 +13,16 @@ const commits = (scene: Scene): readonly number[] => scene.cluster.running.map((
 
 test('news of the commit index may wait for the next append, which brings it', () => {
   const scene = untold();
-  expect([commits(scene), scene.cluster.raft(1n).hasCommitNews]).toEqual([[2, 1, 1], true]);
+  expect([commits(scene), scene.cluster.raft(1n).hasCommitUpdates]).toEqual([[2, 1, 1], true]);
   scene.run('quiet propose 1 b\nquiet stabilize');
   expect(commits(scene)).toEqual([3, 2, 2]);
 });
 
 test('news that is not held back any more goes alone, and then there is none', () => {
   const scene = untold();
-  scene.cluster.newsMayWait = false;
+  scene.cluster.deferCommitUpdates = false;
   scene.run('quiet stabilize');
-  expect([commits(scene), scene.cluster.raft(1n).hasCommitNews]).toEqual([[2, 2, 2], false]);
+  expect([commits(scene), scene.cluster.raft(1n).hasCommitUpdates]).toEqual([[2, 2, 2], false]);
 });
 
 test('a heartbeat brings the news to whoever still lacks it', () => {

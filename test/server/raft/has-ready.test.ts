@@ -12,7 +12,7 @@ test('a member that says it has no news has nothing ready, whatever a tick did',
     for (const id of cluster.running) {
       cluster.tick(id);
       const raft = cluster.raft(id);
-      if (raft.hasNews) {
+      if (raft.hasReady) {
         spoken += 1;
         settle(cluster, 1000);
       } else {

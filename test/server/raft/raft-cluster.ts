@@ -59,7 +59,7 @@ export class RaftCluster {
   /** Under way, oldest first. */
   network: Message[] = [];
   /** Leaders leave news of the commit index to the next append, as the driver has them do. */
-  newsMayWait = false;
+  deferCommitUpdates = false;
   /** Member pairs "from->to" whose messages vanish on delivery. */
   readonly cuts = new Set<string>();
   readonly #members = new Map<NodeId, Member>();
@@ -196,7 +196,7 @@ export class RaftCluster {
     const member = this.#member(id);
     while (member.raft !== undefined) {
       const canApply = member.applying.length === 0;
-      const ready = this.#act(id, (raft) => raft.ready({ canApply, newsMayWait: this.newsMayWait }));
+      const ready = this.#act(id, (raft) => raft.ready({ canApply, deferCommitUpdates: this.deferCommitUpdates }));
       if (ready !== undefined) this.#handle(member, ready);
       else if (member.isSaveHeld || !this.completeSave(id)) return;
     }

@@ -3,7 +3,7 @@ import { LockDefinition, LockRequest } from '@quorate/proto/etcd/lock.js';
 import { GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
-import { type CallMeasure, CallMeasures } from '../../../server/stats/call-stats.js';
+import { type MethodStats, CallStats } from '../../../server/stats/call-stats.js';
 import type { GrantMember } from '../../../server/member/grant-member.js';
 import type { WatchSource } from '../../../server/member/member.js';
 import { type Caller, NOBODY } from '../../../server/state/model/caller.js';
@@ -15,7 +15,7 @@ import { openAuth } from './open-auth.js';
 import { GrpcClient, putting, request } from './session-client.js';
 import { WatchClient } from './watch-client.js';
 
-const measures = new CallMeasures();
+const measures = new CallStats();
 let door: Door;
 
 beforeAll(async () => {
@@ -23,7 +23,7 @@ beforeAll(async () => {
 });
 afterAll(() => door.close());
 
-function counted({ begun, ended, durations }: CallMeasure): Record<string, number> {
+function counted({ started: begun, ended, durations }: MethodStats): Record<string, number> {
   const codes = ended.flatMap((count, code) => (count > 0 ? [[`code ${code}`, count] as const] : []));
   return { begun, ...Object.fromEntries(codes), timed: durations.count };
 }
@@ -33,8 +33,8 @@ async function until(holds: () => boolean): Promise<void> {
 }
 
 /** Resolves once the calls that were begun have ended on the member's side too. */
-function over(measure: CallMeasure): Promise<void> {
-  return until(() => measure.ended.reduce((sum, count) => sum + count, 0) === measure.begun);
+function over(measure: MethodStats): Promise<void> {
+  return until(() => measure.ended.reduce((sum, count) => sum + count, 0) === measure.started);
 }
 
 it('counts unary calls by how they ended, whatever carried them', async () => {
@@ -61,12 +61,12 @@ it('leaves out how long a lock waited', async () => {
   const request = LockRequest.fromPartial({ name: Buffer.from('a') });
   await refusalOf(door.call(LockDefinition, LockDefinition.methods.lock, request));
   const lock = measures.method('/v3lockpb.Lock/Lock', 'unary');
-  expect(lock.begun).toBe(1);
+  expect(lock.started).toBe(1);
   expect(lock.durations.count).toBe(0);
 });
 
 it('takes a client that waited for a lock until its deadline for one that has cancelled', async () => {
-  const counts = new CallMeasures();
+  const counts = new CallStats();
   const grants: GrantMember = {
     ...NO_GRANTS,
     acquire: async () => ({ header, place: 1, token: 0, slots: [], change: 1 }),
@@ -100,7 +100,7 @@ it('takes a client that hangs up for one that has cancelled its stream', async (
 });
 
 it('counts what streams are refused, and watches of a stream that goes on', async () => {
-  const refused = new CallMeasures();
+  const refused = new CallStats();
   const wake = (): void => queueMicrotask(() => hub.takeReadable()?.reader.readable());
   const hub = new WatchHub({ revision: 1, wake });
   const watches: WatchSource = {

@@ -1,5 +1,5 @@
 /** As a member answers about users while there are none that count: everybody may do everything. */
-import { CallMeasures } from '../../../server/stats/call-stats.js';
+import { CallStats } from '../../../server/stats/call-stats.js';
 import type { AuthMember, Credentials } from '../../../server/member/auth/auth-member.js';
 import { MEMBER, NOBODY } from '../../../server/state/model/caller.js';
 import { accessRuleOf } from '../../../server/rpc/access-rules.js';
@@ -24,9 +24,9 @@ export const openAuth: AuthMember = {
 
 /** The same for calls that members make on their own account. */
 export const memberAuth: AuthMember = { ...openAuth, callerOf: () => MEMBER };
-export const memberDoor = { auth: memberAuth, ruleOf: accessRuleOf, measures: new CallMeasures() };
+export const memberDoor = { auth: memberAuth, ruleOf: accessRuleOf, measures: new CallStats() };
 
-export const openDoor = { auth: openAuth, ruleOf: accessRuleOf, measures: new CallMeasures() };
+export const openDoor = { auth: openAuth, ruleOf: accessRuleOf, measures: new CallStats() };
 
 export const noCredentials: Credentials = {
   token: undefined,

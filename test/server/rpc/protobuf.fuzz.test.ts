@@ -9,12 +9,12 @@ import { StoredKeyValue } from '@quorate/proto/quorate/internal/storage.js';
 import { ClientFrame, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
 import { describe, expect, test } from 'vitest';
 import { leaseIdFrom } from '../../../client/core/ids.js';
-import { AnswerReader } from '../../../client/wire/answer-reader.js';
+import { ResponseReader } from '../../../client/wire/response-reader.js';
 import { MalformedMessage as MalformedResponse } from '../../../client/wire/byte-reader.js';
-import { readDelete, readPutWithPrev, readRange } from '../../../client/wire/kv-answers.js';
+import { readDelete, readPutWithPrev, readRange } from '../../../client/wire/kv-responses.js';
 import { eachReply, FAILURE_FIELD, readFailure, serverFrame } from '../../../client/wire/server-frames.js';
 import { readTxn } from '../../../client/wire/txn-wire.js';
-import { readWatchAnswer } from '../../../client/wire/watch-wire.js';
+import { readWatchResponse } from '../../../client/wire/watch-wire.js';
 import { readPut as readLoggedPut } from '../../../server/node/codec/put-codec.js';
 import { readPut } from '../../../server/rpc/kv/put-reader.js';
 import { decodeRenewal } from '../../../server/rpc/lease/renewal-codec.js';
@@ -185,7 +185,7 @@ describe('a reader of the client returns what the generated code returns, or thr
       RangeResponse,
       { header, kvs: [kv, kv], more: true, count: 9n },
       { 1: FLAT, 2: FLAT },
-      (input) => readRange(new AnswerReader(input)),
+      (input) => readRange(new ResponseReader(input)),
       (message) => ({
         ...revisionOf(message),
         entries: message.kvs.map(entryOf),
@@ -199,7 +199,7 @@ describe('a reader of the client returns what the generated code returns, or thr
       PutResponse,
       { header, prevKv: kv },
       { 1: FLAT, 2: FLAT },
-      (input) => readPutWithPrev(new AnswerReader(input)),
+      (input) => readPutWithPrev(new ResponseReader(input)),
       (message) => ({ ...revisionOf(message), prev: message.prevKv === undefined ? null : entryOf(message.prevKv) }),
     ));
 
@@ -208,7 +208,7 @@ describe('a reader of the client returns what the generated code returns, or thr
       DeleteRangeResponse,
       { header, deleted: 2n, prevKvs: [kv, kv] },
       { 1: FLAT, 3: FLAT },
-      (input) => readDelete(new AnswerReader(input), true),
+      (input) => readDelete(new ResponseReader(input), true),
       (message) => ({ ...revisionOf(message), deleted: message.deleted, prev: message.prevKvs.map(entryOf) }),
     ));
 
@@ -219,7 +219,7 @@ describe('a reader of the client returns what the generated code returns, or thr
       TxnResponse,
       { header, succeeded: true, responses },
       { 1: FLAT, 3: { 1: { 1: FLAT, 2: FLAT } } },
-      (input) => readTxn(new AnswerReader(input), ops, ops),
+      (input) => readTxn(new ResponseReader(input), ops, ops),
       (message) => ({
         ...revisionOf(message),
         succeeded: message.succeeded,
@@ -251,7 +251,7 @@ describe('a reader of the client returns what the generated code returns, or thr
       WatchResponse,
       fields,
       { 1: FLAT, 11: { 2: FLAT, 3: FLAT } },
-      (input) => readWatchAnswer(input, 0),
+      (input) => readWatchResponse(input, 0),
       (message) => ({
         ...revisionOf(message),
         watchId: message.watchId,

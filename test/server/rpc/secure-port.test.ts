@@ -86,7 +86,7 @@ it('serves clients that show a certificate of the authority, and says nothing ab
 describe('a caller that is not let in is told why, and so is the log', () => {
   it.each<[name: string, shown: () => Issued | undefined, reason: string]>([
     ['shows no certificate', () => undefined, 'the client certificate is missing'],
-    ['has one of another authority', () => new Authority('x').issue('x'), 'is of an authority that is not trusted'],
+    ['has one of another authority', () => new Authority('x').issue('x'), 'is signed by an untrusted CA'],
     ['has one that has expired', () => authority.issue('old', { fromDays: -9, toDays: -1 }), 'has expired'],
     ['has one for later', () => authority.issue('early', { fromDays: 1 }), 'is not valid yet'],
   ])('that %s', async (_, shown, reason) => {
@@ -128,7 +128,7 @@ describe('a caller that is not let in is told why, and so is the log', () => {
   it('that speaks no version of TLS that is allowed', async () => {
     const { port, said } = await serve({ 'tls-min-version': 'TLS1.3' });
     await expect(handshake(port, { maxVersion: 'TLSv1.2' })).rejects.toThrow('protocol version');
-    await expect.poll(() => said.join(), { timeout: 9_000 }).toContain('no version of TLS that both sides speak');
+    await expect.poll(() => said.join(), { timeout: 9_000 }).toContain('no TLS version in common');
   });
 });
 

@@ -7,7 +7,7 @@ import { seededRandom } from '../../../server/lib/random.js';
 import { NodeAuthMember } from '../../../server/member/auth/auth-member.js';
 import { Tokens } from '../../../server/member/auth/tokens.js';
 import { OverheardTransport } from '../../../server/member/diagnosis/transport-tap.js';
-import { Measures } from '../../../server/stats/stats.js';
+import { Stats } from '../../../server/stats/stats.js';
 import { KvMember } from '../../../server/member/kv-member.js';
 import { NodeGrantMember } from '../../../server/member/grant-member.js';
 import { NodeLeaseMember } from '../../../server/member/lease-member.js';
@@ -84,7 +84,7 @@ export async function serveMember({
     logger: silentLogger,
     options: { ...TEST_OPTIONS, heartbeatMs: 20, electionMs, checkInvariants: false },
   });
-  const measures = new Measures(systemClock);
+  const measures = new Stats(systemClock);
   const kv = new KvMember(node, store, systemClock, 0xc1n);
   const leases = new NodeLeaseMember({
     node,

@@ -4,7 +4,7 @@ import { RangeRequest, KVDefinition } from '@quorate/proto/etcd/kv.js';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { type LogFields, silentLogger } from '../../../server/lib/logger.js';
 import { traceFields } from '../../../server/lib/trace-context.js';
-import { CallMeasures } from '../../../server/stats/call-stats.js';
+import { CallStats } from '../../../server/stats/call-stats.js';
 import { Door } from './door.js';
 import { GrpcClient, putting, reading, request } from './session-client.js';
 
@@ -13,7 +13,7 @@ const SPAN = 'b7ad6b7169203331';
 const traceparent = `00-${TRACE}-${SPAN}-01`;
 const fields = { trace_id: TRACE, span_id: SPAN };
 
-const measures = new CallMeasures();
+const measures = new CallStats();
 const audited: (LogFields | undefined)[] = [];
 const ended: string[] = [];
 let door: Door;

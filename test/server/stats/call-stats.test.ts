@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
-import { CallMeasures } from '../../../server/stats/call-stats.js';
+import { CallStats } from '../../../server/stats/call-stats.js';
 
 const origin = { address: (): string => '127.0.0.1:4' };
 
 it('counts calls by their status, and how long they took unless they waited by design', () => {
-  const calls = new CallMeasures();
+  const calls = new CallStats();
   const put = calls.method('/etcdserverpb.KV/Put', 'unary');
   put.end(0, 3, false, 0, origin);
   put.end(14, 30_000, true, 0, origin);
@@ -15,7 +15,7 @@ it('counts calls by their status, and how long they took unless they waited by d
 });
 
 it('sums up what each kind took, and how often the cluster was at fault', () => {
-  const calls = new CallMeasures();
+  const calls = new CallStats();
   const put = calls.method('/etcdserverpb.KV/Put', 'unary');
   calls.method('/etcdserverpb.KV/Range', 'unary');
   for (const [status, ms] of [
@@ -33,7 +33,7 @@ it('sums up what each kind took, and how often the cluster was at fault', () => 
 });
 
 it('tells of calls that took long, to each listener from where it wants to know', () => {
-  const calls = new CallMeasures();
+  const calls = new CallStats();
   const heard: string[] = [];
   calls.onSlow(100, (call) => heard.push(`${call.name} ${call.ms} ${call.origin.address()}`));
   calls.onSlow(1_000, ({ name }) => heard.push(`very slow: ${name}`));

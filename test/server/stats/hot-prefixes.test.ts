@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { BusyFolders } from '../../../server/stats/hot-prefixes.js';
+import { HotPrefixes } from '../../../server/stats/hot-prefixes.js';
 import { VirtualClock } from '../node/virtual-clock.js';
 
-function started(): { readonly clock: VirtualClock; readonly folders: BusyFolders } {
+function started(): { readonly clock: VirtualClock; readonly folders: HotPrefixes } {
   const clock = new VirtualClock();
-  return { clock, folders: new BusyFolders(clock) };
+  return { clock, folders: new HotPrefixes(clock) };
 }
 
 describe('BusyFolders', () => {

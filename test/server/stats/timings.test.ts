@@ -1,25 +1,25 @@
 import { describe, expect, it } from 'vitest';
-import { Distribution, growingBounds } from '../../../server/stats/histogram.js';
+import { Histogram, exponentialBounds } from '../../../server/stats/histogram.js';
 import { LoopDelays } from '../../../server/stats/loop-delays.js';
 import { Timings } from '../../../server/stats/timings.js';
 import { VirtualClock } from '../node/virtual-clock.js';
 
 describe('Distribution', () => {
   it('counts a value in the first class that holds it', () => {
-    const distribution = new Distribution([1, 2, 4]);
+    const distribution = new Histogram([1, 2, 4]);
     for (const value of [0, 1, 1.5, 4, 5]) distribution.add(value);
     expect(distribution.counts).toEqual([2, 1, 1, 1]);
     expect([distribution.count, distribution.sum]).toEqual([5, 11.5]);
   });
 
   it('tells how many values were higher than a bound', () => {
-    const distribution = new Distribution([1, 2, 4]);
+    const distribution = new Histogram([1, 2, 4]);
     for (const value of [1, 2, 3, 9]) distribution.add(value);
     expect(distribution.above(2)).toBe(2);
   });
 
   it('has bounds as they are printed', () => {
-    expect(growingBounds(0.0001, 2, 6)).toEqual([0.0001, 0.0002, 0.0004, 0.0008, 0.0016, 0.0032]);
+    expect(exponentialBounds(0.0001, 2, 6)).toEqual([0.0001, 0.0002, 0.0004, 0.0008, 0.0016, 0.0032]);
   });
 });
 
@@ -49,7 +49,7 @@ describe('Timings', () => {
     expect(timings.lastMinute()).toMatchObject({ count: 1, maxMs: 2 });
     await clock.advance(3_600_000);
     expect(timings.lastMinute()).toMatchObject({ count: 0, maxMs: 0 });
-    expect(timings.life.counts).toEqual([1, 1]);
+    expect(timings.lifetime.counts).toEqual([1, 1]);
   });
 });
 
@@ -73,7 +73,7 @@ describe('LoopDelays', () => {
     timer?.();
     expect(delays.timings.lastMinute()).toMatchObject({ count: 2, maxMs: 300 });
     // Work came all the time: of 400 ms, 300 were lost.
-    const { life } = delays.timings;
+    const { lifetime: life } = delays.timings;
     expect([life.count, life.above(0.032)]).toEqual([7, 6]);
     delays.stop();
     expect(timer).toBeUndefined();

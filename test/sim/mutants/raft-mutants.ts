@@ -254,7 +254,7 @@ const membershipMutants: readonly Mutant[] = [
       },
       {
         file: 'raft/follower.ts',
-        find: "  assert(meta.conf.voters.length > 0, 'a snapshot tells who votes', { from: message.from, index: meta.index });\n",
+        find: "  assert(meta.conf.voters.length > 0, 'a snapshot lists the voters', { from: message.from, index: meta.index });\n",
         replace: '',
       },
     ],

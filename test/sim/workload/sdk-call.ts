@@ -5,7 +5,7 @@ import type { CallOptions } from '../../../client/calls/caller.js';
 import { type Revision, revision } from '../../../client/core/ids.js';
 import type { KeyRange } from '../../../client/wire/key-range.js';
 import type { KeyValue as SdkKeyValue } from '../../../client/wire/key-value.js';
-import type { DeleteResult, RangeResult } from '../../../client/wire/kv-answers.js';
+import type { DeleteResult, RangeResult } from '../../../client/wire/kv-responses.js';
 import type { Consistency } from '../../../client/wire/request.js';
 import type { Answer, Call, Compare, KeyValue, OpAnswer, Range, RangeAnswer, TxnOp } from '../../checkers/operation.js';
 

@@ -11,7 +11,7 @@ import type { SessionMember } from '../../../server/member/session-member.js';
 import { MEMBER } from '../../../server/state/model/caller.js';
 import { LongCalls } from '../../../server/rpc/call/long-calls.js';
 import { RequestGate } from '../../../server/rpc/call/request-limiter.js';
-import { CallMeasures } from '../../../server/stats/call-stats.js';
+import { CallStats } from '../../../server/stats/call-stats.js';
 import { MemberSessions } from '../../../server/rpc/session/session-source.js';
 import type { ServedStream, StreamMember, StreamOutlet } from './client-line.js';
 import type { MemberProcess } from './member-clock.js';
@@ -56,7 +56,7 @@ export class SessionDoor implements StreamMember {
       longCalls: this.#longCalls,
       clock,
       logger: silentLogger,
-      measures: new CallMeasures(),
+      measures: new CallStats(),
     });
     const streamParts = { member, leases, grants, process: clock, gate: this.#gate, longCalls: this.#longCalls };
     this.#streams = parts.streams && new SdkStreams({ ...streamParts, ...parts.streams });

@@ -67,7 +67,7 @@ function* indexEntries(index: Buffer, hasLengths: boolean): Generator<IndexEntry
     if (hasLengths) reader.varint();
     const lastKey = reader.next(keyBytes);
     const place = { at: reader.varint(), size: reader.varint() };
-    if (reader.isLost) throw malformedBlock('an index entry is truncated');
+    if (reader.hasFailed) throw malformedBlock('an index entry is truncated');
     yield { lastKey, place };
   }
 }

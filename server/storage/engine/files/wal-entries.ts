@@ -52,7 +52,7 @@ export class LoggedEntries {
     const before = this.#fields.length;
     const reader = new WireReader(payload);
     reader.skip(HEADER_BYTES);
-    for (let operation = first; operation < end && !reader.isLost; operation += 1) {
+    for (let operation = first; operation < end && !reader.hasFailed; operation += 1) {
       const isPut = reader.has(PUT);
       if (!isPut) reader.expect(DELETE);
       const key = reader.bytes();

@@ -13,7 +13,7 @@ import { silentLogger } from '../../../../client/lib/logger.js';
 import { ByteWriter } from '../../../../client/wire/byte-writer.js';
 import { grantAwait } from '../../../../client/wire/grant-wire.js';
 import type { KeyValue } from '../../../../client/wire/key-value.js';
-import { type PutResult, readOne, readPut } from '../../../../client/wire/kv-answers.js';
+import { type PutResult, readOne, readPut } from '../../../../client/wire/kv-responses.js';
 import { writePutRequest, writeRangeRequest } from '../../../../client/wire/kv-requests.js';
 import type { Consistency, Request } from '../../../../client/wire/request.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';

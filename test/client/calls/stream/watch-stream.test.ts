@@ -2,7 +2,7 @@ import { Event_EventType } from '@quorate/proto/etcd/mvcc.js';
 import { WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
 import { describe, expect, it } from 'vitest';
 import { noTokens } from '../../../../client/calls/authenticator.js';
-import type { StreamNews, WatchFeed } from '../../../../client/calls/stream/watch-feed.js';
+import type { WatchNotification, WatchFeed } from '../../../../client/calls/stream/watch-feed.js';
 import { WatchStream } from '../../../../client/calls/stream/watch-stream.js';
 import { History } from '../../../../client/calls/history.js';
 import { OpenStreams } from '../../../../client/calls/stream/open-streams.js';
@@ -22,7 +22,7 @@ class Setup {
     clock: this.clock,
     random: { below: () => 0 },
     stats: { seenRevision: 0 },
-    onReplaced: ({ revision }) => this.openStreams.beginAnew(revision),
+    onReplaced: ({ revision }) => this.openStreams.resetHistory(revision),
   });
   readonly reconnects: string[] = [];
   readonly warnings: string[] = [];
@@ -91,7 +91,7 @@ function asked({ requestUnion }: WatchRequest): string {
   return requestUnion?.$case === 'cancelRequest' ? `-${requestUnion.value.watchId}` : '?';
 }
 
-function told(news: StreamNews | undefined): string {
+function told(news: WatchNotification | undefined): string {
   if (news === undefined) return 'over';
   if (news.kind !== 'events') return `${news.kind} ${news.revision}`;
   return news.events.map((event) => (event.kind === 'put' ? event.kv.key : event.key)).join(' ');

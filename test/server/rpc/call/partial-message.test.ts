@@ -4,7 +4,7 @@ import { type ClientHttp2Stream, connect } from 'node:http2';
 import { type AddressInfo, createServer } from 'node:net';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { systemClock } from '../../../../server/lib/clock.js';
-import { CallMeasures } from '../../../../server/stats/call-stats.js';
+import { CallStats } from '../../../../server/stats/call-stats.js';
 import { GrpcConnections } from '../../../../server/rpc/grpc/connections.js';
 import { LocalDoor } from '../../../../server/rpc/call/in-process.js';
 import { passBytes } from '../../../../server/rpc/framing/codec.js';
@@ -27,7 +27,7 @@ const server = createServer((socket) => connections.take(socket));
 beforeAll(async () => {
   const reader = { message: nothing, halfClosed: nothing, drained: nothing, closed: nothing };
   connections.serve('/a/Call', nothing);
-  connections.serveStream('/a/Session', () => reader, new CallMeasures().method('/a/Session', 'bidi_stream'));
+  connections.serveStream('/a/Session', () => reader, new CallStats().method('/a/Session', 'bidi_stream'));
   door.register('/a/Stream', nothing, passBytes, passBytes, 'bidi');
   await once(server.listen(0, '127.0.0.1'), 'listening');
 });

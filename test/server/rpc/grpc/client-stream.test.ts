@@ -3,7 +3,7 @@ import { connect, createServer, type Http2Server, type ServerHttp2Stream } from 
 import { type AddressInfo, createServer as createTcpServer, type Server } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../../../server/lib/clock.js';
-import { CallMeasures } from '../../../../server/stats/call-stats.js';
+import { CallStats } from '../../../../server/stats/call-stats.js';
 import { GrpcConnections } from '../../../../server/rpc/grpc/connections.js';
 import { DialledStream } from '../../../../server/rpc/grpc/client-stream.js';
 import { flag } from '../../../../server/rpc/http2/frames.js';
@@ -41,7 +41,7 @@ function listening(reader: (stream: MessageStream) => StreamReader): Promise<num
     windowBytes: 128 * 1024,
     relay: nothing,
   });
-  connections.serveStream(PATH, reader, new CallMeasures().method(PATH, 'bidi_stream'));
+  connections.serveStream(PATH, reader, new CallStats().method(PATH, 'bidi_stream'));
   return portOf(createTcpServer((socket) => connections.take(socket)));
 }
 

@@ -5,7 +5,7 @@ import { systemClock } from '../../../../server/lib/clock.js';
 import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
 import { FEATURE_LEVEL } from '../../../../server/lib/feature-level.js';
 import type { Logger } from '../../../../server/lib/logger.js';
-import { PeerMeasures } from '../../../../server/stats/peer-stats.js';
+import { PeerStatsTable } from '../../../../server/stats/peer-stats.js';
 import type { PeerMessage } from '../../../../server/node/ports.js';
 import type { Entry, Message } from '../../../../server/raft/types.js';
 import { freePort } from '../../../harness/ports.js';
@@ -17,7 +17,7 @@ interface Peer {
   readonly heard: string[];
   readonly logged: string[];
   readonly url: string;
-  readonly measures: PeerMeasures;
+  readonly measures: PeerStatsTable;
 }
 
 const running: GrpcPeerTransport[] = [];
@@ -40,7 +40,7 @@ async function listen(
 ): Promise<Peer> {
   const logged: string[] = [];
   const parts = { identity: { memberId, clusterId, peerUrls }, listen: [endpointUrl('127.0.0.1', port)], peers };
-  const measures = new PeerMeasures(systemClock);
+  const measures = new PeerStatsTable(systemClock);
   const transport = new GrpcPeerTransport({ ...parts, clock, logger: loggerTo(logged), measures });
   running.push(transport);
   await transport.listen();
@@ -187,7 +187,7 @@ describe('members', () => {
     await expect.poll(() => two.measures.of(1n).receivedBytes).toBeGreaterThan(0);
     expect(link.sentBytes).toBe(two.measures.of(1n).receivedBytes);
     expect(two.measures.of(1n).heardAt).toBeLessThanOrEqual(systemClock.now());
-    await expect.poll(() => link.roundTrips.life.count).toBeGreaterThan(0);
+    await expect.poll(() => link.roundTrips.lifetime.count).toBeGreaterThan(0);
     await two.transport.stop();
     await expect.poll(() => link.sendFailures).toBeGreaterThan(0);
     one.transport.update(new Map(), new Set([2n]));

@@ -10,7 +10,7 @@ import { ClientFrame, type Request } from '@quorate/proto/quorate/v1/session.js'
 import { beforeEach, describe, expect, it } from 'vitest';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import { CallMeasures } from '../../../../server/stats/call-stats.js';
+import { CallStats } from '../../../../server/stats/call-stats.js';
 import { encodeLargeRange } from '../../../../server/rpc/kv/large-answer.js';
 import { encodeMessage } from '../../../../server/rpc/framing/codec.js';
 import { LongCalls } from '../../../../server/rpc/call/long-calls.js';
@@ -42,7 +42,7 @@ let gate: RequestGate;
 let longCalls: LongCalls;
 let source: MemberSessions;
 let errors: string[];
-let measures: CallMeasures;
+let measures: CallStats;
 
 beforeEach(() => {
   clock = new VirtualClock();
@@ -54,7 +54,7 @@ beforeEach(() => {
   errors = [];
   const logger = { ...silentLogger, error: (message: string) => errors.push(message) };
   const limits = { maxRequestBytes: 1000, maxTxnOps: 2 };
-  measures = new CallMeasures();
+  measures = new CallStats();
   const grants = NO_GRANTS;
   source = new MemberSessions({ member, sessions, leases, grants, gate, longCalls, clock, logger, limits, measures });
 });

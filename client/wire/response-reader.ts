@@ -5,7 +5,7 @@ import { KeyValue } from './key-value.js';
 
 const EMPTY: Uint8Array = new Uint8Array(0);
 
-export class AnswerReader extends ByteReader {
+export class ResponseReader extends ByteReader {
   /** The revision in the last response header that was read, or 0 if none was read. */
   revision = 0 as Revision;
   /** The length in bytes of the client's namespace prefix, which is stripped from each key. */

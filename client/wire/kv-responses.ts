@@ -1,6 +1,6 @@
 /** Decodes Range, Put, DeleteRange and Compact responses. Field numbers follow proto/etcd/kv.proto. */
 import type { Revision } from '../core/ids.js';
-import type { AnswerReader } from './answer-reader.js';
+import type { ResponseReader } from './response-reader.js';
 import type { KeyValue } from './key-value.js';
 
 const HEADER = 10;
@@ -37,7 +37,7 @@ export interface CompactResult {
   readonly revision: Revision;
 }
 
-export function readRange(reader: AnswerReader): RangeResult {
+export function readRange(reader: ResponseReader): RangeResult {
   const entries: KeyValue[] = [];
   let more = false;
   let count = 0;
@@ -64,7 +64,7 @@ export function readRange(reader: AnswerReader): RangeResult {
 }
 
 /** Decodes the RangeResponse for a single key. Returns null if the key does not exist. */
-export function readOne(reader: AnswerReader): KeyValue | null {
+export function readOne(reader: ResponseReader): KeyValue | null {
   let found: KeyValue | null = null;
   while (!reader.isAtEnd) {
     const tag = reader.tag();
@@ -75,7 +75,7 @@ export function readOne(reader: AnswerReader): KeyValue | null {
   return found;
 }
 
-export function readPut(reader: AnswerReader): PutResult {
+export function readPut(reader: ResponseReader): PutResult {
   while (!reader.isAtEnd) {
     const tag = reader.tag();
     if (tag === HEADER) reader.header();
@@ -84,7 +84,7 @@ export function readPut(reader: AnswerReader): PutResult {
   return { revision: reader.revision };
 }
 
-export function readPutWithPrev(reader: AnswerReader): PutResult {
+export function readPutWithPrev(reader: ResponseReader): PutResult {
   let prev: KeyValue | null = null;
   while (!reader.isAtEnd) {
     const tag = reader.tag();
@@ -96,7 +96,7 @@ export function readPutWithPrev(reader: AnswerReader): PutResult {
 }
 
 /** Decodes a DeleteRangeResponse. `hasPrev` is true if the request set `prev_kv`. */
-export function readDelete(reader: AnswerReader, hasPrev: boolean): DeleteResult {
+export function readDelete(reader: ResponseReader, hasPrev: boolean): DeleteResult {
   const prev: KeyValue[] = [];
   let deleted = 0;
   while (!reader.isAtEnd) {
@@ -109,6 +109,6 @@ export function readDelete(reader: AnswerReader, hasPrev: boolean): DeleteResult
   return hasPrev ? { revision: reader.revision, deleted, prev } : { revision: reader.revision, deleted };
 }
 
-export function readCompaction(reader: AnswerReader): CompactResult {
+export function readCompaction(reader: ResponseReader): CompactResult {
   return { revision: readPut(reader).revision };
 }

@@ -4,7 +4,7 @@ import type { Clock } from './clock.js';
 /** Maximum number of keys tracked. Messages with further keys are suppressed until older keys expire. */
 const KEYS_MAX = 1_000;
 
-export class RareLog {
+export class LogThrottle {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #intervalMs: number;
   /** When each key was last logged, oldest first. */

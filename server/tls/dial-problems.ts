@@ -2,7 +2,7 @@ import { certificateProblem } from './certificate-problems.js';
 import { handshakeProblem } from './handshake-problems.js';
 
 /** Describes why an outgoing TLS connection failed. Returns undefined for a non-TLS error, which may be transient. */
-export function callProblem(failure: Error): string | undefined {
+export function dialProblem(failure: Error): string | undefined {
   // A stream that was waiting for the connection reports only a cancellation. The TLS error is its cause.
   const error = failure.cause instanceof Error ? failure.cause : failure;
   const { code = '', message } = error as NodeJS.ErrnoException;

@@ -1,6 +1,6 @@
 /** Usage of the V8 heap, in which a member keeps all current keys and values. */
 
-export interface HeapRoom {
+export interface HeapUsage {
   /** Bytes in use after the last full garbage collection. */
   readonly usedBytes: number;
   /** The V8 heap limit. Node.js aborts the process when it needs more. */
@@ -8,7 +8,7 @@ export interface HeapRoom {
 }
 
 /** Returns the latest heap usage, or undefined before the first measurement. */
-export type MeasuredHeap = () => HeapRoom | undefined;
+export type MeasuredHeap = () => HeapUsage | undefined;
 
 /** The heap counts as full below this many free bytes or this free fraction: V8 may then abort at any moment. */
 const LEFT_BYTES_MIN = 20 * 1024 * 1024;
@@ -20,14 +20,14 @@ export class HeapError extends Error {
 }
 
 /** Returns whether the heap is almost at its limit. Returns false if it has not been measured yet. */
-export function isFull(room: HeapRoom | undefined): boolean {
+export function isFull(room: HeapUsage | undefined): boolean {
   if (room === undefined) return false;
   const { usedBytes, limitBytes } = room;
   return limitBytes - usedBytes <= Math.max(LEFT_BYTES_MIN, limitBytes * LEFT_SHARE_MIN);
 }
 
 /** Throws HeapError if the heap is almost full while the member loads its state. */
-export function assertFits(room: HeapRoom | undefined): void {
+export function assertFits(room: HeapUsage | undefined): void {
   if (room === undefined || !isFull(room)) return;
   const { usedBytes, limitBytes } = room;
   throw new HeapError(
