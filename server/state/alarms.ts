@@ -1,6 +1,6 @@
 /**
- * The alarms of the cluster: while one is raised, every member refuses the requests that it is about. A member that runs out of space
- * raises one by itself, and takes it back when there is space again. An operator may raise and clear those of any member.
+ * Cluster alarms (NOSPACE, CORRUPT). While one is raised, every member rejects the requests that it covers. A member
+ * that runs out of space raises and clears its own alarm. An operator may raise and clear the alarms of any member.
  */
 import { compareBigints } from '../lib/bytes.js';
 import { memberName } from '../lib/member-name.js';
@@ -10,17 +10,17 @@ import { isReadOnlyTxn } from './read-only-txn.js';
 import { type Refusal, refuse } from './model/refusal.js';
 import type { StateWrite } from './model/result.js';
 
-/** Operators may name members that do not exist, as in etcd. */
+/** Limits the table, because an operator may raise alarms for member IDs that do not exist, as in etcd. */
 export const ALARMS_MAX = 1_000;
 
-/** `alarms`: those that the command is about, and that are or were there. */
+/** The result of an alarm command. `alarms` holds the alarm that is now raised or was just cleared, if any. */
 export interface ChangedAlarms {
   readonly alarms: readonly Alarm[];
   readonly writes: readonly StateWrite[];
 }
 
 export class AlarmTable {
-  /** Ascending by member and type. The list never changes; a change makes a new one. */
+  /** Sorted by member and type. A change replaces the array and never mutates it. */
   #all: readonly Alarm[];
 
   constructor(alarms: readonly Alarm[] = []) {
@@ -35,9 +35,9 @@ export class AlarmTable {
     return this.#all.find((alarm) => alarm.member === member && alarm.type === type);
   }
 
-  /** Why nobody may do that now; undefined: no alarm is about it. */
+  /** Returns the error if a raised alarm forbids `action`, otherwise undefined. */
   refusalOf(action: Action): Refusal | undefined {
-    // Every write asks, and there is hardly ever one.
+    // Fast path: this runs for every write, and alarms are rare.
     if (this.#all.length === 0) return undefined;
     const corrupt = changesData(action) ? this.#first('corrupt') : undefined;
     if (corrupt !== undefined) return refuse('CORRUPT', `the alarm of ${memberName(corrupt.member)}`);
@@ -48,19 +48,19 @@ export class AlarmTable {
   change({ change, alarm }: ChangeAlarmCommand): ChangedAlarms | Refusal {
     const known = this.find(alarm.member, alarm.type);
     if (change === 'clear') {
-      // What an operator has raised stays until an operator clears it.
-      const isMeant = known !== undefined && (known.isOwn || !alarm.isOwn);
-      return isMeant ? { alarms: [known], writes: this.#remove([known]) } : { alarms: [], writes: [] };
+      // Only an operator can clear an alarm that an operator raised.
+      const mayClear = known !== undefined && (known.isOwn || !alarm.isOwn);
+      return mayClear ? { alarms: [known], writes: this.#remove([known]) } : { alarms: [], writes: [] };
     }
     if (known !== undefined && (alarm.isOwn || !known.isOwn)) return { alarms: [known], writes: [] };
     if (known === undefined && this.#all.length >= ALARMS_MAX) {
       return refuse('TOO_MANY_ALARMS', `there are ${ALARMS_MAX} already`);
     }
-    this.#all = [...this.#all.filter((one) => one !== known), alarm].sort(byPlace);
+    this.#all = [...this.#all.filter((one) => one !== known), alarm].sort(inDiskOrder);
     return { alarms: [alarm], writes: [{ kind: 'putAlarm', alarm }] };
   }
 
-  /** The member is one no longer. */
+  /** Clears the alarms of a member that was removed from the cluster. */
   forget(member: bigint): readonly StateWrite[] {
     return this.#remove(this.#all.filter((alarm) => alarm.member === member));
   }
@@ -75,21 +75,24 @@ export class AlarmTable {
   }
 }
 
-/** As on the disk. */
-function byPlace(a: Alarm, b: Alarm): number {
+/** Orders alarms like their keys on disk. */
+function inDiskOrder(a: Alarm, b: Alarm): number {
   return compareBigints(a.member, b.member) || (a.type === 'noSpace' ? -1 : 1);
 }
 
-/** What others than apply may do with it. */
+/** The read-only part of the table, for code outside apply. */
 export type AlarmView = Pick<AlarmTable, 'all' | 'find'>;
 
-/** What makes the data larger. Whatever frees space goes on, and so do leases, sessions and locks: processes live by them (adr/0022). */
+/**
+ * Whether NOSPACE blocks the action: only puts, also inside transactions. Deletes and compactions free space, and
+ * running processes depend on leases, sessions and locks (adr/0022).
+ */
 function needsSpace(action: Action | TxnOp): boolean {
   if (action.kind === 'put') return true;
   return action.kind === 'txn' && [...action.success, ...action.failure].some(needsSpace);
 }
 
-/** As in etcd. Leases go on ending, because locks hang on them. */
+/** Whether CORRUPT blocks the action, as in etcd. Lease expiry continues, because locks depend on it. */
 function changesData(action: Action): boolean {
   switch (action.kind) {
     case 'put':

@@ -1,7 +1,6 @@
 /**
- * What can be said against a request by reading it alone, in the order in which etcd says it. The doors ask before
- * they propose; apply asks again, because what stands in the log is applied by every member, whoever proposed it.
- * Nothing here looks at the store.
+ * Stateless validation of requests, in the order in which etcd reports errors. A member validates before it proposes.
+ * Apply validates again, because every member applies a log entry regardless of which member proposed it.
  */
 import type {
   CompactCommand,
@@ -20,11 +19,11 @@ import { duplicateKey } from './duplicate-key.js';
 import { type Refusal, refuse } from './model/refusal.js';
 
 /**
- * Compares, success ops and failure ops of a txn, each; a nested txn gets what its parent's longest list leaves. What
- * apply accepts, equal on all members for ever; the doors allow as many of these as they are configured to.
+ * Apply's limit on each list of a transaction (compares, success, failure). A nested transaction gets the limit minus
+ * its parent's longest list. This value must never change; members may be configured to accept fewer.
  */
 export const TXN_OPS_MAX = 65_536;
-/** A txn without nested ones has depth 1. */
+/** Maximum nesting of transactions. A transaction without nested ones has depth 1. */
 export const TXN_DEPTH_MAX = 16;
 
 const SORT_ORDERS: ReadonlySet<SortOrder> = new Set(['none', 'ascend', 'descend']);
@@ -128,7 +127,7 @@ function emptyKey(where: string): Refusal {
   return refuse('EMPTY_KEY', `${where} without a key`);
 }
 
-/** The types know of no such value, yet a log written by another release may: refused, never a crash. */
+/** Rejects a command or operation of unknown kind, as another release may have logged, instead of crashing. */
 export function unknownKind(command: never): Refusal {
   const { kind } = command as { readonly kind: unknown };
   return refuse('UNKNOWN_COMMAND', `kind ${String(kind)}`);

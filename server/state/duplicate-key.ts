@@ -1,11 +1,11 @@
 /**
- * Which key a branch of a txn would write twice, by etcd's rules, quirks included:
- *  - two puts of a key, and a put inside a deleted range, clash, whatever their order;
- *  - a nested txn's puts clash with its parent's ops and with its earlier siblings' writes, its deletes only with what
- *    comes after it; its two branches exclude each other and may repeat keys;
- *  - deletes never clash with deletes;
- *  - a delete from a key on (rangeEnd '\0') never clashes: "clear all, then put" is one txn.
- * A fence counts as a put.
+ * Finds a key that one branch of a transaction would write twice, by etcd's rules and with its quirks:
+ * - Two puts of a key conflict, and so does a put inside a deleted range, in either order.
+ * - The puts of a nested transaction conflict with its parent's operations and its earlier siblings' writes.
+ * - The deletes of a nested transaction conflict only with its parent's puts and its later siblings' puts.
+ * - The two branches of a nested transaction may write the same keys, because only one of them runs.
+ * - Deletes never conflict with each other, and a fence counts as a put.
+ * - An open-ended delete (rangeEnd '\0') never conflicts, so "delete all, then put" is valid.
  */
 import { type ByteString, compareByteStrings } from '../lib/bytes.js';
 import type { DeleteRangeCommand, TxnCommand, TxnOp } from './model/command.js';
@@ -19,7 +19,7 @@ class WrittenKeys {
   readonly #puts = new Set<ByteString>();
   readonly #deleted = new DeletedSpans();
 
-  /** Stops at the first key that is written twice, and tells it. */
+  /** Adds the writes of `ops`. Returns the first key that is written twice, and stops there. */
   addAll(ops: readonly TxnOp[]): ByteString | undefined {
     for (const op of ops) {
       if (op.kind === 'deleteRange') this.#deleted.add(op);
@@ -59,16 +59,16 @@ class WrittenKeys {
 
 interface Span {
   readonly from: ByteString;
-  /** Exclusive. */
+  /** Exclusive upper bound. */
   readonly end: ByteString;
 }
 
-/** A set of half-open spans, asked and added to in turn, by requests that would like it to be slow. */
+/** A set of half-open key spans. Inserts and lookups stay fast even if a hostile request interleaves them. */
 class DeletedSpans {
-  /** Each at least twice as long as the next, so they are few, and few are merged again and again. */
+  /** Sorted lists of spans, each at least twice as long as the next, which keeps lookups and merges cheap. */
   #runs: (readonly Span[])[] = [];
 
-  /** The '\0' of "from a key on" is below every key, so here it makes an empty span like any other such end. */
+  /** Adds the range of a delete. An open-ended one (rangeEnd '\0') deliberately yields an empty span. */
   add({ key, rangeEnd }: DeleteRangeCommand): void {
     const end = rangeEnd === '' ? `${key}\0` : rangeEnd;
     if (key < end) this.#push([{ from: key, end }]);
@@ -96,7 +96,7 @@ class DeletedSpans {
   }
 }
 
-/** Sorted by `from` and by `end` alike: a span inside another one is left out. */
+/** Merges two lists. Spans contained in another span are dropped, so the result is sorted by both `from` and `end`. */
 function mergeRuns(a: readonly Span[], b: readonly Span[]): readonly Span[] {
   const merged: Span[] = [];
   for (const span of [...a, ...b].sort((one, other) => compareByteStrings(one.from, other.from))) {

@@ -1,4 +1,4 @@
-/** What the grant commands do, in the words of a command's outcome. */
+/** Applies the commands of locks, semaphores and elections to the grant table, and builds their results. */
 import type {
   GrantAcquireCommand,
   GrantForceCommand,
@@ -38,10 +38,13 @@ export function applyGrant(store: Store, command: GrantCommand, timeMs: number):
   }
 }
 
-function acquire({ grants, leases }: Store, wish: GrantAcquireCommand, timeMs: number): GrantOutcome | Refusal {
-  if (leases.get(wish.lease) === undefined) return refuse('LEASE_NOT_FOUND', `lease ${wish.lease}`);
-  const acquired = grants.acquire(wish, wish.mayWait, timeMs);
+function acquire({ grants, leases }: Store, request: GrantAcquireCommand, timeMs: number): GrantOutcome | Refusal {
+  if (leases.get(request.lease) === undefined) return refuse('LEASE_NOT_FOUND', `lease ${request.lease}`);
+  const acquired = grants.acquire(request, request.mayWait, timeMs);
   if ('ok' in acquired) return acquired;
   const { place, token, slots } = acquired.entry ?? { place: 0, token: 0, slots: [] };
-  return { result: { kind: wish.kind, place, token, slots, change: grants.clock.changes }, changes: acquired.changes };
+  return {
+    result: { kind: request.kind, place, token, slots, change: grants.clock.changes },
+    changes: acquired.changes,
+  };
 }

@@ -1,4 +1,4 @@
-/** The read that asks for nothing but one key: what other reads differ from by what they name. */
+/** Returns a linearizable range query for a single key, with all options at their defaults. */
 import type { ByteString } from '../lib/bytes.js';
 import type { RangeQuery } from './model/command.js';
 

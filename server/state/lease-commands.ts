@@ -1,8 +1,7 @@
 /**
- * What the lease commands do: grant, end, and note what is left. A leader says `expire` and `checkpoint` under its own
- * term. Nobody else may take the word up: an entry of another term means that the proposal has outlived its leader, and
- * then its view of the time is worth nothing. And it names leases by the entry that granted them: while its word was on the
- * way, a client may have ended the lease that it means, and been granted another one under the same id.
+ * Applies the lease commands: grant, revoke, expire and checkpoint. Expire and checkpoint rely on the proposing
+ * leader's clock, so they carry its term and have no effect in a log entry of another term. They identify a lease by ID
+ * and by the log index that granted it, because a client may revoke and reuse the ID while the proposal is in flight.
  */
 import type { ByteString } from '../lib/bytes.js';
 import type {
@@ -18,11 +17,11 @@ import type { Store } from './mvcc/store.js';
 import { type Refusal, refuse } from './model/refusal.js';
 import type { CommandResult, Event, LeaseInfo, StateWrite } from './model/result.js';
 
-/** etcd's: 9,000,000,000 seconds. */
+/** etcd's maximum TTL, 9,000,000,000 seconds. */
 export const LEASE_TTL_MS_MAX = 9_000_000_000_000;
 /**
- * Keys and grants after which one expiry takes no further lease, so that apply stays short however many run out at once. The first
- * lease is always taken, whatever hangs on it.
+ * An expiry command ends leases only up to this total of keys and grants, so that apply stays short during a mass
+ * expiry. The first lease is always ended, whatever its size.
  */
 export const EXPIRE_KEYS_TARGET = 2_000;
 
@@ -77,15 +76,15 @@ export function leasesEndedBy(store: Store, command: Command): readonly bigint[]
   for (const named of command.kind === 'leaseExpire' ? command.leases : []) {
     const { id } = named;
     if (find(store, named) === undefined || ids.has(id)) continue;
-    const hangsOnIt = store.leases.keyCount(id) + store.grants.onLease(id);
-    if (taken > 0 && taken + hangsOnIt > EXPIRE_KEYS_TARGET) break;
-    taken += hangsOnIt;
+    const attached = store.leases.keyCount(id) + store.grants.onLease(id);
+    if (taken > 0 && taken + attached > EXPIRE_KEYS_TARGET) break;
+    taken += attached;
     ids.add(id);
   }
   return [...ids];
 }
 
-/** Each lease that it ends takes its keys in one revision of its own, in the order in which they are named. */
+/** Ends expired leases in the order listed. The keys of each lease are deleted in a revision of their own. */
 export function expireLeases(
   store: Store,
   command: LeaseExpireCommand,
@@ -102,13 +101,13 @@ export function expireLeases(
     for (const write of writer.writes) writes.push(write);
     writes.push({ kind: 'deleteLease', id });
   }
-  // All of them together: nobody is granted anything on a lease that ends here, too.
+  // End all leases in one call, so that no lock is granted to a waiter whose lease also expires here.
   const grants = store.grants.endLeases(expired, 'leaseExpired', timeMs);
   for (const write of grants.writes) writes.push(write);
   return { result: { kind: 'leaseExpire', expired }, events, writes, grantNames: grants.names };
 }
 
-/** What is left of a lease is noted only while it is less than the whole. */
+/** Stores the remaining TTLs for the next leader. A value that is not below the full TTL clears the checkpoint. */
 export function checkpointLeases(
   store: Store,
   { term, leases }: LeaseCheckpointCommand,
@@ -133,7 +132,7 @@ function find(store: Store, { id, grantedIndex }: LeaseGranted): LeaseInfo | und
   return known?.grantedIndex === grantedIndex ? known : undefined;
 }
 
-/** The lease goes, and its keys with it. */
+/** Deletes the keys of a lease and then the lease itself. */
 function endKeys(
   store: Store,
   id: bigint,

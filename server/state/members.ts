@@ -1,4 +1,4 @@
-/** The members as the replicated state knows them: who they are and where their clients reach them. */
+/** The replicated list of cluster members, with their names and URLs. */
 import { assert } from '../lib/assert.js';
 import { compareBigints } from '../lib/bytes.js';
 import type { ChangeMemberCommand, PublishMemberCommand } from './model/command.js';
@@ -6,7 +6,7 @@ import type { MemberInfo, MemberRecord } from './model/result.js';
 
 export class MemberTable {
   #sorted: readonly MemberInfo[];
-  /** They never come back, and may not know that they were removed. */
+  /** IDs of removed members. An ID must never return, and a removed member may still be running. */
   readonly #removed: Set<bigint>;
 
   constructor(records: readonly MemberRecord[]) {
@@ -15,7 +15,7 @@ export class MemberTable {
     this.#sorted = sorted(records.filter(({ id }) => !this.#removed.has(id)));
   }
 
-  /** Sorted by id. The list never changes; a change makes a new one. */
+  /** Returns the members sorted by ID. A change replaces the array and never mutates it. */
   all(): readonly MemberInfo[] {
     return this.#sorted;
   }
@@ -24,13 +24,13 @@ export class MemberTable {
     return this.#removed;
   }
 
-  /** Undefined when there is no member of that id: it may have been removed while its command was on its way. */
+  /** Sets a member's name and client URLs. Returns undefined if the member is unknown or was removed. */
   publish({ id, name, clientUrls }: PublishMemberCommand): MemberInfo | undefined {
     const known = this.#sorted.find((member) => member.id === id);
     return known === undefined ? undefined : this.#put({ ...known, name, clientUrls: [...clientUrls] });
   }
 
-  /** The records that change. None: the member is gone, or one of that id is or was there. */
+  /** Applies a membership change. Returns the changed records: none for an unknown member or a reused ID. */
   change({ change, id, peerUrls, replaces = 0n }: ChangeMemberCommand): readonly MemberRecord[] {
     const known = this.#sorted.find((member) => member.id === id);
     switch (change) {

@@ -1,7 +1,7 @@
 /**
- * The first step of a large deletion, run in slices before its command is applied: find the keys, sort those of a lease, and allocate
- * their events and writes. In a single event-loop turn this work would delay heartbeats. The store is only read, and the command has
- * the same effect with and without preparation.
+ * The first step of a large deletion, run in slices before its command is applied: find the keys, sort those of a
+ * lease, and allocate their events and writes. In one event loop iteration this work would delay heartbeats. The store
+ * is only read, and the command has the same effect with and without preparation.
  */
 import { type ByteString, compareByteStrings } from '../lib/bytes.js';
 import { checkTxn } from './check-request.js';
@@ -19,7 +19,7 @@ import { WriteSize } from './mvcc/write-size.js';
 type Slices = Generator<void, void>;
 
 export class PreparedDeletion {
-  /** Holds complete ranges and leases only. Any other is deleted without preparation. */
+  /** The ranges and leases whose preparation is complete. Apply deletes any others without preparation. */
   readonly keys: PreparedKeys = new Map();
   readonly #store: Store;
   readonly #revision: number;

@@ -1,12 +1,12 @@
-/** Which transactions need no log: etcd's rule looks at the direct ops only, so a nested txn always takes the log. */
+/** Decides which transactions bypass the Raft log. As in etcd, one that nests another transaction never does. */
 import type { TxnCommand } from './model/command.js';
 
-/** Only ranges in both branches, no nested txn. A txn without any op is read-only too. */
+/** Whether both branches contain only ranges. A transaction without operations is read-only too. */
 export function isReadOnlyTxn(txn: TxnCommand): boolean {
   return [...txn.success, ...txn.failure].every((op) => op.kind === 'range');
 }
 
-/** Read-only and content with this member's own state. Compares without any op count as such, as in etcd. */
+/** Whether every operation is a serializable range, so local state suffices. As in etcd, true if there is none. */
 export function isSerializableTxn(txn: TxnCommand): boolean {
   return [...txn.success, ...txn.failure].every((op) => op.kind === 'range' && op.serializable);
 }

@@ -1,7 +1,7 @@
 /**
- * The replicated state machine: a command in, its outcome, events and writes out. Every member that applies the same
- * commands in the same order holds the same state, so nothing here reads a clock, draws a random number or waits. It
- * never throws for what a command says: whatever stands in the log has an outcome.
+ * The replicated state machine. It applies a command and returns the outcome, the watch events and the records to
+ * store. It must be deterministic, so it never reads a clock, draws a random number or waits. An invalid command yields
+ * a refusal, never an exception.
  */
 import { assert } from '../lib/assert.js';
 import { type ByteString, compareBigints } from '../lib/bytes.js';
@@ -66,11 +66,11 @@ export class StateMachine {
   readonly #auth: AuthTable;
   readonly #alarms: AlarmTable;
   readonly #compaction: Compaction;
-  /** A preparation is garbage collected with its command, whether that was applied, refused or dropped. */
+  /** Prepared large deletions. Each is garbage collected with its command, even if that is never applied. */
   readonly #deletions = new WeakMap<Command, PreparedDeletion>();
   #level: number;
 
-  /** For a state that is already there; see StateRebuild. */
+  /** Wraps existing state. See `create` for an empty one, and StateRebuild for loading from disk. */
   constructor({ store, members, sessions, auth, alarms, level }: StateParts) {
     this.#store = store;
     this.#members = new MemberTable(members);
@@ -81,7 +81,7 @@ export class StateMachine {
     this.#level = level;
   }
 
-  /** An empty store at revision 1. */
+  /** Returns a state machine with an empty store at revision 1. */
   static create({ members }: { readonly members: readonly MemberInfo[] }): StateMachine {
     const sessions = new SessionTable();
     const parts = { store: new Store(), sessions, auth: new AuthTable(), alarms: new AlarmTable() };
@@ -92,22 +92,22 @@ export class StateMachine {
     return this.#store.revision;
   }
 
-  /** -1 when never compacted. */
+  /** -1 if the store was never compacted. */
   get compactedRevision(): number {
     return this.#store.compactedRevision;
   }
 
-  /** What keys, values and their kept history take on the disk. Exact at every moment, and less as soon as a compaction removes something. */
+  /** The estimated disk size of all keys, values and old versions. It shrinks as compaction removes versions. */
   get bytes(): number {
     return this.#store.bytes;
   }
 
-  /** What the keys of the moment take of it. */
+  /** The part of `bytes` that the current versions of existing keys take. */
   get liveBytes(): number {
     return this.#store.liveBytes;
   }
 
-  /** Keys that exist, and those that were deleted and whose history is kept. */
+  /** The number of keys in memory, including deleted keys that are not compacted yet. */
   get keyCount(): number {
     return this.#store.keys.size;
   }
@@ -117,12 +117,12 @@ export class StateMachine {
     return this.#store.oldVersions;
   }
 
-  /** About how many keys the compares of a transaction look at. */
+  /** Estimates how many keys the range compares of a transaction scan. */
   comparedKeys(txn: TxnCommand): number {
     return comparedKeys(this.#store, txn);
   }
 
-  /** The feature level of the cluster: every member knows its commands. */
+  /** The cluster's feature level. Every member supports all commands up to this level. */
   get level(): number {
     return this.#level;
   }
@@ -147,13 +147,13 @@ export class StateMachine {
     return this.#alarms;
   }
 
-  /** Undefined: the caller may do that now, and no alarm forbids it to everybody. */
+  /** Returns the error if the caller lacks permission or an alarm forbids the action, otherwise undefined. */
   authorize(caller: Caller, action: Action): Refusal | undefined {
     const { leases, grants } = this.#store;
     return authorize({ auth: this.#auth, leases, grants }, caller, action) ?? this.#alarms.refusalOf(action);
   }
 
-  /** Whether the caller may go on with a session. While users do not count, everybody may; later one that has no user yet gets one. */
+  /** Whether the caller may use a session. With authentication enabled, it must be the caller's or have no owner. */
   ownsSession(caller: Caller, id: number): boolean {
     if (!this.#auth.isEnabled || caller === MEMBER) return true;
     const owner = this.#sessions.userOf(id);
@@ -161,32 +161,31 @@ export class StateMachine {
     return owner !== undefined && user !== undefined && (owner === 0 || owner === user.id);
   }
 
-  /** Sorted by id; the list itself never changes. */
+  /** Returns the members sorted by ID. The array is never mutated. */
   members(): readonly MemberInfo[] {
     return this.#members.all();
   }
 
-  /** With those that were removed, as a member that joins is told. */
+  /** Returns the members followed by the removed ones, which is the list that a joining member receives. */
   memberRecords(): readonly MemberRecord[] {
     const gone = { name: '', peerUrls: [], clientUrls: [], isRemoved: true } as const;
     return [...this.#members.all(), ...[...this.#members.removed].sort(compareBigints).map((id) => ({ id, ...gone }))];
   }
 
-  /** Ids of members that were removed. */
   get removedMembers(): ReadonlySet<bigint> {
     return this.#members.removed;
   }
 
   /**
-   * Ranges inside a txn come back as PendingRange. Whoever waits for them opens them with openRange, or pins them,
-   * before the next call of apply or compactionStep.
+   * Applies one command. Ranges in a transaction are returned as PendingRange: to read one, call `openRange` or `pin`
+   * before the next `apply` or `compactionStep`.
    *
-   * `entryTerm` and `entryIndex`: of the log entry that the command stands in. Term 0: of none, and what only a leader may
-   * say has no effect. With a stamp it is a write of a session, which is applied at most once, in its turn.
+   * `entryTerm` and `entryIndex` identify the command's log entry. With term 0, commands tied to a leader's term have
+   * no effect. With a `stamp`, the command is a session write, which is applied at most once and in sequence.
    */
   apply(command: Command, entryTerm = 0, entryIndex = 0, stamp?: Stamp, caller: Caller = NOBODY): Applied {
     if (stamp !== undefined) return this.#applyStamped(command, entryIndex, stamp, caller);
-    // The configuration has changed with the entry, whatever is said here: the leader has asked before it appended it.
+    // The leader authorized a membership change before appending it. Raft has adopted it, so apply must not reject it.
     const refusal = command.kind === 'changeMember' ? undefined : this.authorize(caller, command);
     return refusal === undefined ? this.#apply(command, entryTerm, entryIndex, caller) : this.#refused(refusal);
   }
@@ -210,15 +209,17 @@ export class StateMachine {
       case 'changeAlarm':
         return this.#applyAlarmChange(command);
       case 'leaseGrant':
-        return this.#told(grantLease(this.#store, command, entryIndex, this.#userIdOf(caller)));
+        return this.#fromLeaseOutcome(grantLease(this.#store, command, entryIndex, this.#userIdOf(caller)));
       case 'leaseRevoke':
-        return this.#told(revokeLease(this.#store, command, this.#sessions.timeMs, this.#prepared(command)));
+        return this.#fromLeaseOutcome(
+          revokeLease(this.#store, command, this.#sessions.timeMs, this.#prepared(command)),
+        );
       case 'leaseExpire':
-        return this.#told(
+        return this.#fromLeaseOutcome(
           expireLeases(this.#store, command, entryTerm, this.#sessions.timeMs, this.#prepared(command)),
         );
       case 'leaseCheckpoint':
-        return this.#told(checkpointLeases(this.#store, command, entryTerm));
+        return this.#fromLeaseOutcome(checkpointLeases(this.#store, command, entryTerm));
       case 'sessionOpen':
         return this.#applySessionOpen(command, caller);
       case 'clusterTime':
@@ -255,24 +256,23 @@ export class StateMachine {
     return deletion?.isCurrent === true ? deletion.keys : undefined;
   }
 
-  /** Answers a txn that only reads from the state as it stands, without the log. The txn isReadOnlyTxn. */
+  /** Evaluates a read-only transaction against the current state, without a log entry. */
   readTxn(txn: TxnCommand): Applied {
     assert(isReadOnlyTxn(txn), 'readTxn of a txn that writes');
     return this.#applyTxn(txn);
   }
 
   /**
-   * Opens a read of the current state, or of the revision that the query names: FUTURE_REVISION beyond the current
-   * one, COMPACTED before the compacted one. With `at`, a PendingRange's place in history, the query's own revision is
-   * not looked at: it was checked at apply, and the caller has kept it by pin() or came at once.
+   * Opens a range read and runs its first slice. Returns FUTURE_REVISION or COMPACTED for an unreadable revision. `at`
+   * is the position of a PendingRange and overrides the query's revision: apply has validated it, and the caller must
+   * have pinned it or call right after apply.
    *
-   * The first slice is done here. As long as the cursor says `more`, step() it; while `missing`, fetch the records of
-   * missing() and supply() them (some may be of writes that were applied just now and are on their way to disk); once
-   * `done`, take result(). A cursor that is given up before must be closed.
+   * Drive the cursor as RangeProgress describes, and close it if you abandon it. Records listed by missing() may belong
+   * to recent writes that have not reached the disk yet.
    */
   openRange(query: RangeQuery, at?: Revision, maxKeys = RANGE_SLICE_KEYS): Opened<RangeCursor> {
     if (at !== undefined) {
-      assert(at.main >= this.#compaction.thinnedTo, 'a read of history that was not kept', { main: at.main });
+      assert(at.main >= this.#compaction.prunedTo, 'read at a revision that was not kept', { main: at.main });
       return { ok: true, cursor: new RangeCursor(this.#store, query, at, maxKeys) };
     }
     const refusal = checkRange(query) ?? this.#store.checkReadable(query.revision);
@@ -281,15 +281,15 @@ export class StateMachine {
     return { ok: true, cursor: new RangeCursor(this.#store, query, point, maxKeys) };
   }
 
-  /** Keeps what a read at `revision` needs until released. */
+  /** Protects the versions that a read at `revision` needs from physical compaction, until the pin is released. */
   pin(revision: Revision): Pin {
-    assert(revision.main >= this.#compaction.thinnedTo, 'a pin on history that was not kept', { main: revision.main });
+    assert(revision.main >= this.#compaction.prunedTo, 'pin on a revision that was not kept', { main: revision.main });
     return this.#store.pins.pin(revision.main);
   }
 
   /**
-   * Hashes the kept history up to `revision`, 0: up to now. Feed it every record on disk up to cursor.revision, from a
-   * scan that begins after this call and after all writes up to that revision went to disk.
+   * Opens a hash of the history up to `revision` (0 for the current one). Feed the cursor every record up to
+   * `cursor.revision`, from a disk scan that starts after this call and after those writes were stored.
    */
   openHash(revision: number): Opened<HashCursor> {
     if (!Number.isSafeInteger(revision) || revision < 0) return refuse('INVALID_REVISION', `${revision}`);
@@ -298,17 +298,17 @@ export class StateMachine {
     return { ok: true, cursor: new HashCursor(this.#store, revision === 0 ? this.revision : revision) };
   }
 
-  /** Whether compactionStep would get anywhere now: false when all is done, and while pins hold it up. */
+  /** Whether compactionStep can make progress now. False when nothing is left, and while pins block the rest. */
   get hasCompactionWork(): boolean {
     return this.#compaction.hasWork;
   }
 
-  /** Compactions up to here are carried out in full, as soon as the slices told so far are on disk. */
+  /** The revision up to which physical compaction is complete, once the writes from compactionStep are stored. */
   get removedRevision(): number {
     return this.#compaction.removedTo;
   }
 
-  /** One slice of the physical removal: walks up to `maxKeys` keys or tells up to as many removals. */
+  /** Runs one slice of physical compaction. It visits up to `maxKeys` keys and removes up to as many versions. */
   compactionStep(maxKeys: number): CompactionSlice {
     return this.#compaction.step(maxKeys);
   }
@@ -399,25 +399,25 @@ export class StateMachine {
     return this.#applied(applied.result, { events: [], writes, grantNames: names });
   }
 
-  /** Also a write that is refused takes its number: sent again, it is refused again. */
+  /** Applies a session write. A write that fails also uses up its sequence number, so a retry gets the same error. */
   #applyStamped(command: Command, entryIndex: number, stamp: Stamp, caller: Caller): Applied {
-    if (!this.ownsSession(caller, stamp.session)) return this.#refused(this.#foreign(caller, stamp));
+    if (!this.ownsSession(caller, stamp.session)) return this.#refused(this.#foreignSessionError(caller, stamp));
     const admission = this.#sessions.admit(stamp, this.#userIdOf(caller));
     if (admission.kind === 'refused') return { ...this.#refused(admission.refusal), writes: admission.writes };
     if (admission.kind === 'known') return this.#replay(admission);
     const { outcome, revision, events, writes, grantNames } = this.#applyOfSession(command, entryIndex, caller);
-    assert(isSessionOutcome(outcome), 'a write of a session has the result of another command', { kind: command.kind });
+    assert(isSessionOutcome(outcome), 'session write has an unexpected result kind', { kind: command.kind });
     const kept = this.#sessions.keep(stamp, outcome, revision);
     return { outcome, revision, events, writes: [...writes, kept], grantNames };
   }
 
-  /** 0 while users do not count. */
+  /** Returns the caller's user ID, or 0 while authentication is disabled. */
   #userIdOf(caller: Caller): number {
     return this.#auth.isEnabled ? (this.#auth.userOf(caller)?.id ?? 0) : 0;
   }
 
-  /** Nobody writes in the name of another one's session, or learns what that was told. */
-  #foreign(caller: Caller, { session }: Stamp): Refusal {
+  /** Returns the error for a write to another user's session. It mimics an expired session, to disclose nothing. */
+  #foreignSessionError(caller: Caller, { session }: Stamp): Refusal {
     return this.authorize(caller, { kind: 'look' }) ?? refuse('SESSION_EXPIRED', `session ${session}`);
   }
 
@@ -434,14 +434,14 @@ export class StateMachine {
     return { outcome, revision: reply.revision, events: [], writes, isReplay: true };
   }
 
-  #told(outcome: LeaseOutcome | Refusal): Applied {
+  #fromLeaseOutcome(outcome: LeaseOutcome | Refusal): Applied {
     return 'ok' in outcome ? this.#refused(outcome) : this.#applied(outcome.result, outcome);
   }
 
   #applied(result: CommandResult, changes: Changes): Applied {
     const { events, writes, grantNames = [] } = changes;
-    const told = grantNames.length === 0 ? undefined : grantNames;
-    return { outcome: { ok: true, result }, revision: this.revision, events, writes, grantNames: told };
+    const changedNames = grantNames.length === 0 ? undefined : grantNames;
+    return { outcome: { ok: true, result }, revision: this.revision, events, writes, grantNames: changedNames };
   }
 
   #refused(refusal: Refusal): Applied {

@@ -1,4 +1,4 @@
-/** Brings a state machine back from what its writes left on disk, in slices, at a start or after a snapshot. */
+/** Rebuilds a state machine from its stored records, slice by slice, at startup or after a snapshot is installed. */
 import { assert } from '../lib/assert.js';
 import { AlarmTable } from './alarms.js';
 import type { AuthRecord } from './model/auth-records.js';
@@ -29,42 +29,41 @@ export class StateRebuild {
     this.#level = point.level;
   }
 
-  /** All records on disk, ascending by revision; those that a compaction had not yet removed do no harm. */
+  /** Adds key versions in ascending revision order. Compacted versions that were not removed yet are harmless. */
   add(records: readonly RevisionRecord[]): void {
     for (const record of records) this.#addOne(record);
   }
 
-  /** All leases, before or after the records: those of keys that are gone may name leases that are. */
+  /** Adds leases, before or after the key versions. Old versions may refer to leases that no longer exist. */
   addLeases(leases: readonly LeaseInfo[]): void {
     for (const lease of leases) this.#store.leases.set(lease);
   }
 
-  /** All of them, sessions before their replies. */
+  /** Adds session records. A session must come before its replies. */
   addSessions(records: readonly SessionRecord[]): void {
     for (const record of records) this.#sessions.restore(record);
   }
 
-  /** All of them, after the leases that they hang on. */
+  /** Adds grant records. The leases must have been added first. */
   addGrants(records: readonly GrantRecord[]): void {
     const { grants, leases } = this.#store;
     for (const record of records) {
       const isAlive = record.kind === 'putGrant' && record.entry.barsUntilMs === 0;
-      assert(!isAlive || leases.get(record.entry.lease) !== undefined, 'a grant on a lease that is not');
+      assert(!isAlive || leases.get(record.entry.lease) !== undefined, 'grant is attached to an unknown lease');
       grants.restore(record);
     }
   }
 
-  /** All of them. */
   addAuth(records: readonly AuthRecord[]): void {
     for (const record of records) this.#auth.restore(record);
   }
 
-  /** All of them, in the order of the disk. */
+  /** Adds alarms, which must be in their order on disk. */
   addAlarms(alarms: readonly Alarm[]): void {
     this.#alarms.push(...alarms);
   }
 
-  /** The machine as it was: the same answers, the same hash. It removes what earlier compactions left to remove. */
+  /** Returns the rebuilt state machine. It resumes any physical compaction that was unfinished. */
   finish(): StateMachine {
     this.#store.leases.assertComplete();
     this.#sessions.finishRestore();

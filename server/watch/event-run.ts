@@ -1,7 +1,6 @@
 /**
- * Events in the order in which watchers are told them. Whoever is told the same events shares one run, so that what is
- * made of it, such as its bytes on the wire, is made once: with() makes the longer run for the first who asks, and the
- * others get that one.
+ * An immutable, ordered list of watch events. Watchers that receive the same events share one run, so that derived data
+ * such as the wire encoding is computed once. For that, `with` caches the longer run that it returns.
  */
 import type { Event } from '../state/model/result.js';
 
@@ -22,24 +21,24 @@ export class EventRun {
     this.#bytesWithPrevKv = bytesOf(last, true) + (before?.bytes(true) ?? 0);
   }
 
-  /** This one and another event. */
+  /** Returns a run with `event` appended. Repeated calls with the same event return the same object. */
   with(event: Event): EventRun {
     if (this.#next?.last !== event) this.#next = new EventRun(event, this);
     return this.#next;
   }
 
-  /** This one and then all of another. */
+  /** Returns a run with all events of `later` appended. */
   withAll(later: EventRun): EventRun {
     if (later.count === 1) return this.with(later.last);
     return later.events.reduce<EventRun>((run, event) => run.with(event), this);
   }
 
-  /** What it counts in a buffer. */
+  /** Returns the estimated size of the events, for the buffer limits of a stream. */
   bytes(withPrevKv: boolean): number {
     return withPrevKv ? this.#bytesWithPrevKv : this.#bytes;
   }
 
-  /** The same list whenever it is asked. */
+  /** The events as an array. Every call returns the same array, so it can serve as a cache key. */
   get events(): readonly Event[] {
     this.#events ??= this.#listed();
     return this.#events;
@@ -52,7 +51,7 @@ export class EventRun {
   }
 }
 
-/** What one event counts in a buffer, its share of the message around it included. */
+/** The estimated overhead of one buffered event, including its share of the enclosing message. */
 const EVENT_OVERHEAD_BYTES = 96;
 
 export function bytesOf({ kv, prevKv }: Event, withPrevKv: boolean): number {

@@ -1,10 +1,11 @@
 /**
- * Half-open intervals [start, end) of byte strings with a set of items each, asked which of them hold a key. A balanced
- * tree (AVL) by (start, end), in which every node knows the highest end below it.
+ * An interval tree: maps half-open intervals [start, end) of byte strings to sets of items, and finds the intervals
+ * that contain a key. It is an AVL tree ordered by (start, end), in which each node stores the highest end in its
+ * subtree.
  */
 import { type ByteString, compareByteStrings } from '../lib/bytes.js';
 
-/** Above every byte string. */
+/** The end of an unbounded interval. It sorts after every byte string. */
 export const NO_END = '\uffff';
 
 interface Node<T> {
@@ -21,7 +22,7 @@ export class IntervalTree<T> {
   #root: Node<T> | undefined;
   #size = 0;
 
-  /** How many different intervals there are. */
+  /** The number of distinct intervals. */
   get size(): number {
     return this.#size;
   }
@@ -38,12 +39,12 @@ export class IntervalTree<T> {
     this.#size -= 1;
   }
 
-  /** Visits every item whose interval holds `key`. `visit` must not add or remove. */
+  /** Visits every item whose interval contains `key`. `visit` must not modify the tree. */
   forEachAt(key: ByteString, visit: (item: T) => void): void {
     visitAt(this.#root, key, visit);
   }
 
-  /** For tests: that the tree is balanced and every node is right about what is below it. */
+  /** The height of the tree, with which tests check its balance. */
   get height(): number {
     return this.#root?.height ?? 0;
   }

@@ -1,4 +1,4 @@
-/** The newest events, whole revisions without a gap: enough for most who are behind, and cheaper than their way to the disk. */
+/** Caches the newest events, in whole revisions without gaps, so that most lagging watchers need no disk read. */
 import type { Event } from '../state/model/result.js';
 import type { WatchLimits } from './watch-limits.js';
 import { bytesOf } from './event-run.js';
@@ -10,24 +10,24 @@ interface Entry {
 
 export class RecentEvents {
   readonly #limits: WatchLimits;
-  /** Of revision #first + i at #start + i. */
+  /** The events of revision `#first + i` are at index `#start + i`. */
   #entries: (Entry | undefined)[] = [];
   #start = 0;
   #first: number;
   #bytes = 0;
 
-  /** `first`: the revision that is added next. */
+  /** `first` is the next revision to be added. */
   constructor(first: number, limits: WatchLimits) {
     this.#first = first;
     this.#limits = limits;
   }
 
-  /** The oldest revision kept; the next one to come when there is none. */
+  /** The oldest cached revision, or the next one to be added if the cache is empty. */
   get first(): number {
     return this.#first;
   }
 
-  /** All events of the revision that follows the last one. */
+  /** Appends all events of the next revision, and evicts the oldest revisions beyond the limits. */
   add(events: readonly Event[]): void {
     const bytes = events.reduce((sum, event) => sum + bytesOf(event, true), 0);
     this.#entries.push({ events, bytes });
@@ -35,7 +35,7 @@ export class RecentEvents {
     while (this.#isOverfull) this.#dropFirst();
   }
 
-  /** Forgets everything; the next one to come is `first`. */
+  /** Empties the cache. `first` is the next revision to be added. */
   restart(first: number): void {
     if (this.#entries.length > 0) this.#entries = [];
     this.#start = 0;
@@ -43,7 +43,7 @@ export class RecentEvents {
     this.#first = first;
   }
 
-  /** Events from revision `from` on, as many as fit one slice, and the last revision that is among them. */
+  /** Returns one slice of events starting at revision `from`. `to` is the last revision included. */
   slice(from: number): { readonly events: readonly Event[]; readonly to: number } {
     const events: Event[] = [];
     let bytes = 0;

@@ -1,9 +1,10 @@
 /**
- * The hub: the events of every applied entry in, each watcher's batches out. It decides who gets what and in which
- * order; it reads no clock and no disk. Watchers whose stream is full, who begin in the past, or whose state was
- * replaced by a snapshot are behind: the driver brings them their history, slice by slice, until they have caught up.
+ * Distributes the events of applied entries to watchers, without any clock or I/O. A watcher is "behind" (etcd:
+ * unsynced) if its stream was full, it starts at a past revision, or a snapshot replaced the state. WatchFeeder then
+ * supplies its history in slices until it has caught up.
  *
- * Invariant: for every watcher, what it wanted below its position is in its stream once, and nothing from there on.
+ * Invariant: each matching event below a watcher's position was queued on its stream exactly once, and no later event
+ * was.
  */
 import { assert } from '../lib/assert.js';
 import { isFull, type MeasuredHeap } from '../lib/heap-usage.js';
@@ -12,26 +13,32 @@ import { EventRun } from './event-run.js';
 import { RecentEvents } from './recent-events.js';
 import { WatchIndex } from './watch-index.js';
 import { WATCH_LIMITS, type WatchLimits } from './watch-limits.js';
-import { type Objection, type StreamHost, type StreamReader, type StreamWatcher, WatchStream } from './watch-stream.js';
+import {
+  type WatchAuthorizer,
+  type StreamHost,
+  type StreamReader,
+  type StreamWatcher,
+  WatchStream,
+} from './watch-stream.js';
 
 export interface HubOptions {
-  /** The store revision: what comes next is one higher. */
+  /** The current store revision. The first published events must have the next one. */
   readonly revision: number;
-  /** There is something to read or to catch up: see takeReadable() and nextBehind(). */
+  /** Called when a stream has output or a watcher needs history. See takeReadable() and nextBehind(). */
   readonly wake: () => void;
   readonly limits?: Partial<WatchLimits>;
-  /** What stays in memory: when it is full, there is no room for another watcher. Undefined: not known yet. */
+  /** Reports heap usage, or undefined until it is measured. New watchers are rejected while the heap is full. */
   readonly heap?: MeasuredHeap | undefined;
 }
 
 export interface WatchLoad {
   readonly streams: number;
   readonly watchers: number;
-  /** Watchers that have not been told everything yet. */
+  /** The number of watchers that are still catching up. */
   readonly behind: number;
-  /** How many revisions the last of them lacks. */
+  /** The number of revisions by which the slowest watcher is behind. */
   readonly lag: number;
-  /** What waits to be read, on all streams. */
+  /** The number of queued responses on all streams. `bytes` is their estimated size. */
   readonly outputs: number;
   readonly bytes: number;
 }
@@ -43,14 +50,14 @@ export class WatchHub {
   readonly #index = new WatchIndex<StreamWatcher>();
   readonly #recent: RecentEvents;
   readonly #streams = new Set<WatchStream>();
-  /** Those with watchers that are behind. */
+  /** The streams that have watchers that are behind. */
   readonly #behind = new Set<WatchStream>();
   readonly #readable = new Set<WatchStream>();
   readonly #host: StreamHost;
   #revision: number;
-  /** Where those who were fed last stand now. */
+  /** The revision after the last slice of history that was fed. nextBehind() continues its round from there. */
   #fedTo = 0;
-  /** How many slices of history were fed. */
+  /** The number of history slices fed so far, which also identifies the current slice. */
   #feeds = 0;
   #watchers = 0;
   #keyBytes = 0;
@@ -70,13 +77,13 @@ export class WatchHub {
   get watchers(): number {
     return this.#watchers;
   }
-  /** Watchers that have not been told everything yet. */
+  /** The number of watchers that are still catching up. */
   get watchersBehind(): number {
     let count = 0;
     for (const { behind } of this.#behind) count += behind.size;
     return count;
   }
-  /** Looks at every stream: for whoever asks now and then. */
+  /** Returns statistics. It visits every stream, so it is meant for occasional calls. */
   load(): WatchLoad {
     let outputs = 0;
     let bytes = 0;
@@ -92,18 +99,18 @@ export class WatchHub {
   get streams(): readonly WatchStream[] {
     return [...this.#streams];
   }
-  /** For tests: nothing is left of watchers that are gone. */
+  /** Whether the hub holds no watcher state at all. Tests use it to detect leaks. */
   get isEmpty(): boolean {
     return this.#watchers === 0 && this.#keyBytes === 0 && this.#index.isEmpty && this.#behind.size === 0;
   }
 
-  open(reader: StreamReader, objectionTo?: Objection): WatchStream {
-    const stream = new WatchStream(this.#host, reader, objectionTo);
+  open(reader: StreamReader, authorize?: WatchAuthorizer): WatchStream {
+    const stream = new WatchStream(this.#host, reader, authorize);
     this.#streams.add(stream);
     return stream;
   }
 
-  /** The events of one applied entry: whole revisions, each one higher than the last. */
+  /** Delivers the events of one applied entry. They must be whole revisions that follow the last one without a gap. */
   publish(events: readonly Event[]): void {
     for (let at = 0; at < events.length; ) {
       const revision = events[at]?.revision.main;
@@ -114,22 +121,22 @@ export class WatchHub {
     }
   }
 
-  /** Another state took the place of this one, at `revision`: what happened in between is in its history. */
+  /** Jumps to `revision` after a snapshot install. Watchers fall behind and get the skipped events from history. */
   reload(revision: number): void {
-    assert(revision >= this.#revision, 'a state that goes back', { from: this.#revision, to: revision });
-    const told = this.#revision;
+    assert(revision >= this.#revision, 'revision went backwards', { from: this.#revision, to: revision });
+    const published = this.#revision;
     this.#revision = revision;
     this.#recent.restart(revision + 1);
     for (const stream of this.#streams) {
       stream.forEach((watcher) => {
-        if (!watcher.isBehind) this.#fallBehind(watcher, Math.max(watcher.next, told + 1));
+        if (!watcher.isBehind) this.#fallBehind(watcher, Math.max(watcher.next, published + 1));
       });
     }
-    // While the state was being replaced there was nothing to read for those who were behind already.
+    // Watchers that were already behind could not be fed during the snapshot install, so resume feeding them.
     if (this.#behind.size > 0) this.#wake();
   }
 
-  /** A stream that has something to read; each is told once for each time it was filled. */
+  /** Returns the next stream that received output since it was last returned, or undefined if there is none. */
   takeReadable(): WatchStream | undefined {
     const [stream] = this.#readable;
     if (stream !== undefined) this.#readable.delete(stream);
@@ -139,9 +146,7 @@ export class WatchHub {
     return this.#readable.size > 0;
   }
 
-  // Catching up
-
-  /** Ends every watcher whose next revision a compaction has taken. */
+  /** Cancels every lagging watcher whose next revision has been compacted. */
   cancelCompacted(compactedRevision: number): void {
     for (const stream of this.#behind) {
       for (const watcher of stream.behind) {
@@ -151,8 +156,9 @@ export class WatchHub {
   }
 
   /**
-   * The position of a watcher that is behind and whose stream takes history: the lowest one beyond those that were fed
-   * last, or the lowest of all. Going around like this, nobody waits for somebody who is much further behind.
+   * Returns the revision from which to feed history next, considering only streams that have room. It is the lowest
+   * watcher position beyond the last slice, or else the lowest of all. With this round-robin, a watcher that is far
+   * behind cannot starve the others.
    */
   nextBehind(): number | undefined {
     let lowest = Infinity;
@@ -168,7 +174,7 @@ export class WatchHub {
     return lowest === Infinity ? undefined : lowest;
   }
 
-  /** Gives a slice of the newest events to those who are behind at `from`. False: what they want of it is only on the disk. */
+  /** Feeds a slice of history from revision `from` out of the cache. Returns false if it must be read from disk. */
   feedRecent(from: number): boolean {
     if (from < this.#recent.first) return false;
     const { events, to } = this.#recent.slice(from);
@@ -176,7 +182,7 @@ export class WatchHub {
     return true;
   }
 
-  /** Whether anybody whom this slice concerns wants events with what was before. */
+  /** Whether any lagging watcher positioned in revisions `from` to `to` requested prevKv. */
   wantsPrevKv(from: number, to: number): boolean {
     for (const stream of this.#behind) {
       for (const { next, spec } of stream.behind) if (spec.prevKv && next >= from && next <= to) return true;
@@ -185,8 +191,8 @@ export class WatchHub {
   }
 
   /**
-   * All events of the revisions `from` to `to`, in order, for those who are behind and stand there. They may get less
-   * than that: then they stand somewhere in between, and are behind still.
+   * Feeds history to the lagging watchers positioned in revisions `from` to `to`. `events` must be all events of those
+   * revisions, in order. A watcher may receive only a part and remain behind.
    */
   feed(from: number, to: number, events: readonly Event[]): void {
     this.#feeds += 1;
@@ -197,16 +203,16 @@ export class WatchHub {
       for (const watcher of stream.behind) {
         const { collected } = watcher;
         watcher.collected = undefined;
-        const isConcerned = watcher.next >= from && watcher.next <= fedTo && watcher.passedOver !== this.#feeds;
-        if (!isConcerned || (collected !== undefined && !stream.hasRoom)) continue;
-        if (collected !== undefined) stream.tell(watcher, collected);
+        const isInSlice = watcher.next >= from && watcher.next <= fedTo && watcher.skippedSlice !== this.#feeds;
+        if (!isInSlice || (collected !== undefined && !stream.hasRoom)) continue;
+        if (collected !== undefined) stream.enqueueEvents(watcher, collected);
         watcher.next = fedTo + 1;
-        if (watcher.next > this.#revision) this.#leaveBehind(watcher);
+        if (watcher.next > this.#revision) this.#stopLagging(watcher);
       }
     }
   }
 
-  /** Collects what each one gets, and tells up to which revision: a key with very many watchers ends the slice early. */
+  /** Collects each watcher's events and returns the last revision covered. `sliceVisitsMax` may end it early. */
   #collect(from: number, to: number, events: readonly Event[]): number {
     let visits = 0;
     let revision = from;
@@ -214,52 +220,53 @@ export class WatchHub {
       const { main } = event.revision;
       if (main > revision && visits > this.limits.sliceVisitsMax) return main - 1;
       revision = main;
-      const alone = new EventRun(event);
+      const single = new EventRun(event);
       this.#index.forEachOf(event.kv.key, (watcher) => {
         visits += 1;
-        const isConcerned = watcher.isBehind && watcher.next >= from && watcher.next <= main;
-        if (isConcerned && watcher.wants(event)) this.#collectFor(watcher, alone);
+        const isInSlice = watcher.isBehind && watcher.next >= from && watcher.next <= main;
+        if (isInSlice && watcher.wants(event)) this.#collectFor(watcher, single);
       });
     }
     return to;
   }
 
-  /** What surely finds no room in the stream is not even collected. */
-  #collectFor(watcher: StreamWatcher, alone: EventRun): void {
+  /** Adds an event to a watcher's batch, or skips the watcher for this slice if its stream has no room left. */
+  #collectFor(watcher: StreamWatcher, single: EventRun): void {
     const { stream, spec } = watcher;
-    if (watcher.passedOver === this.#feeds) return;
+    if (watcher.skippedSlice === this.#feeds) return;
     if (watcher.collected === undefined && stream.historyBytes <= 0) {
-      watcher.passedOver = this.#feeds;
+      watcher.skippedSlice = this.#feeds;
       return;
     }
-    stream.historyBytes -= alone.bytes(spec.prevKv);
-    collect(watcher, alone);
+    stream.historyBytes -= single.bytes(spec.prevKv);
+    collect(watcher, single);
   }
 
   #publishRevision(events: readonly Event[]): void {
     const revision = events[0]?.revision.main ?? 0;
-    assert(revision === this.#revision + 1, 'a revision left out', { from: this.#revision, to: revision });
+    assert(revision === this.#revision + 1, 'revision skipped', { from: this.#revision, to: revision });
     this.#revision = revision;
     if (this.#watchers === 0) {
-      // Whoever comes later reads history. Kept for nobody, events outlive the young generation, and that costs most of all.
+      // Without watchers, cache nothing: cached events survive young-generation GC, which is costly. Later watchers
+      // read the disk.
       this.#recent.restart(revision + 1);
       return;
     }
-    const told = withHonestPrevKv(events);
-    this.#recent.add(told);
-    const concerned: StreamWatcher[] = [];
-    for (const event of told) {
-      const alone = new EventRun(event);
+    const visible = withPrevKvBeforeRevision(events);
+    this.#recent.add(visible);
+    const recipients: StreamWatcher[] = [];
+    for (const event of visible) {
+      const single = new EventRun(event);
       this.#index.forEachOf(event.kv.key, (watcher) => {
         if (watcher.isBehind || watcher.next > revision || !watcher.wants(event)) return;
-        if (watcher.collected === undefined) concerned.push(watcher);
-        collect(watcher, alone);
+        if (watcher.collected === undefined) recipients.push(watcher);
+        collect(watcher, single);
       });
     }
-    for (const watcher of concerned) {
+    for (const watcher of recipients) {
       const { collected, stream } = watcher;
       watcher.collected = undefined;
-      if (collected !== undefined && stream.hasRoom) stream.tell(watcher, collected);
+      if (collected !== undefined && stream.hasRoom) stream.enqueueEvents(watcher, collected);
       else this.#fallBehind(watcher, revision);
     }
   }
@@ -273,8 +280,8 @@ export class WatchHub {
     this.#wake();
   }
 
-  /** No longer behind: it has everything, or is gone. */
-  #leaveBehind(watcher: StreamWatcher): void {
+  /** Takes a watcher off the lagging list, because it has caught up or was removed. */
+  #stopLagging(watcher: StreamWatcher): void {
     const { stream } = watcher;
     watcher.isBehind = false;
     stream.behind.delete(watcher);
@@ -319,7 +326,7 @@ export class WatchHub {
     this.#watchers -= 1;
     this.#keyBytes -= keyBytesOf(watcher);
     this.#index.remove(watcher);
-    this.#leaveBehind(watcher);
+    this.#stopLagging(watcher);
   }
 }
 
@@ -327,20 +334,20 @@ function keyBytesOf({ spec }: StreamWatcher): number {
   return spec.key.length + spec.rangeEnd.length;
 }
 
-/** `alone`: the run of one event, the same for all who get it. */
-function collect(watcher: StreamWatcher, alone: EventRun): void {
-  watcher.collected = watcher.collected?.with(alone.last) ?? alone;
+/** Appends an event to a watcher's pending batch. `single` is the one-event run that all recipients share. */
+function collect(watcher: StreamWatcher, single: EventRun): void {
+  watcher.collected = watcher.collected?.with(single.last) ?? single;
 }
 
 /**
- * What a watcher is shown as the key before is what it was before the whole revision. An event knows what its own
- * operation found, which may be the work of another operation of the same request.
+ * Sets each event's prevKv to the key's state before the whole revision, which is what watchers expect. The state
+ * machine reports what each operation replaced, and an earlier operation of the same transaction may have written that.
  */
-function withHonestPrevKv(events: readonly Event[]): readonly Event[] {
-  const isOwnWork = ({ prevKv, revision }: Event): boolean => prevKv?.modRevision === revision.main;
-  if (!events.some(isOwnWork)) return events;
+function withPrevKvBeforeRevision(events: readonly Event[]): readonly Event[] {
+  const isFromSameRevision = ({ prevKv, revision }: Event): boolean => prevKv?.modRevision === revision.main;
+  if (!events.some(isFromSameRevision)) return events;
   return events.map((event) => {
-    if (!isOwnWork(event)) return event;
+    if (!isFromSameRevision(event)) return event;
     const first = events.find(({ kv }) => kv.key === event.kv.key);
     const isCreation = event.type === 'put' && event.kv.createRevision === event.revision.main;
     return { ...event, prevKv: isCreation ? undefined : first?.prevKv };

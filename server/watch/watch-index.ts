@@ -1,4 +1,4 @@
-/** Which watchers a key concerns: O(1) for those of the key alone, O(log n) for each range that holds it. */
+/** Finds the watchers of a key: in O(1) for single-key watchers, and in O(log n) per range that contains it. */
 import type { ByteString } from '../lib/bytes.js';
 import { IntervalTree, NO_END } from './interval-tree.js';
 import type { WatchSpec } from './watch-output.js';
@@ -29,14 +29,14 @@ export class WatchIndex<W extends { readonly spec: Pick<WatchSpec, 'key' | 'rang
     if (watchers?.size === 0) this.#keys.delete(key);
   }
 
-  /** `visit` must not add or remove. */
+  /** Visits every watcher whose key or range matches `key`. `visit` must not modify the index. */
   forEachOf(key: ByteString, visit: (watcher: W) => void): void {
     const watchers = this.#keys.get(key);
     if (watchers !== undefined) for (const watcher of watchers) visit(watcher);
     this.#ranges.forEachAt(key, visit);
   }
 
-  /** For tests: nothing is left of what was removed. */
+  /** Whether the index has no entries. Tests use it to detect leaks. */
   get isEmpty(): boolean {
     return this.#keys.size === 0 && this.#ranges.size === 0;
   }

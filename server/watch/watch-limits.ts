@@ -1,32 +1,31 @@
-/** Every bound of the watches, by name. */
 export const WATCH_LIMITS = {
-  /** What one stream holds for its reader; beyond it the stream's watchers fall behind. The last one counts whole. */
+  /** Limits on a stream's output queue, which the last batch may overshoot. At either, its watchers fall behind. */
   streamBatchesMax: 4_096,
   streamBytesMax: 2 * 1024 * 1024,
-  /** Batches of one watcher that wait become one of at most so many events and bytes. */
+  /** Queued batches of one watcher are merged up to this many events and bytes. */
   joinedEventsMax: 512,
   joinedBytesMax: 64 * 1024,
-  /** Revisions in one batch of history, as in etcd. */
+  /** Maximum revisions in one slice of history, as in etcd. */
   sliceRevisionsMax: 1_000,
-  /** Bytes of events in one batch of history; the last revision counts whole, because it is never split. */
+  /** Maximum event bytes in one slice of history. The last revision may exceed it, as revisions are never split. */
   sliceBytesMax: 1024 * 1024,
-  /** How often a watcher is looked at for one batch of history: many watchers of a busy key get shorter batches. */
+  /** Maximum event-watcher pairs checked per slice of history. A busy key with many watchers gets shorter slices. */
   sliceVisitsMax: 100_000,
-  /** The newest events, kept in memory: whoever is no further behind needs no disk. */
+  /** The size of the cache of recent events, from which lagging watchers catch up without disk reads. */
   recentRevisionsMax: 16_384,
   recentBytesMax: 8 * 1024 * 1024,
-  /** What all watchers of a member may take; beyond it creations are refused. Less with a small heap. */
+  /** Limits on all watchers of a member, beyond which new ones are rejected. They are lower with a small heap. */
   watchersMax: 1_000_000,
   watchedKeyBytesMax: 256 * 1024 * 1024,
 } as const;
 
 export type WatchLimits = { readonly [Name in keyof typeof WATCH_LIMITS]: number };
 
-/** Each takes 500 bytes and its key: a quarter of the heap, and a sixteenth for the keys. The rest is for data and requests. */
+/** At about 500 bytes per watcher, these ratios give watchers a quarter of the heap, and their keys a sixteenth. */
 const HEAP_BYTES_PER_WATCHER = 2_048;
 const HEAP_BYTES_PER_KEY_BYTE = 16;
 
-/** What fits beside the data of a member whose heap may grow to `heapBytes`. */
+/** Returns the watcher limits for a member whose heap limit is `heapBytes`. */
 export function watchLimitsWithin(heapBytes: number): Partial<WatchLimits> {
   const { watchersMax, watchedKeyBytesMax } = WATCH_LIMITS;
   return {

@@ -1,34 +1,34 @@
-/** What a watch stream is asked and what it says, as plain data. */
+/** The requests and responses of a watch stream, as plain data. */
 import type { ByteString } from '../lib/bytes.js';
 import type { ErrorCode } from '../lib/quorate-error.js';
 import type { Event } from '../state/model/result.js';
 
 export interface WatchSpec {
-  /** Not empty. */
+  /** The key or the start of the range. It must not be empty. */
   readonly key: ByteString;
-  /** '' names the single key, '\0' every key >= `key`, else the range is [key, rangeEnd). */
+  /** '' selects the single key and '\0' every key >= `key`. Any other value selects [key, rangeEnd). */
   readonly rangeEnd: ByteString;
-  /** The first revision of interest, inclusive; 0: what happens from now on. */
+  /** The first revision to deliver, inclusive. 0 means changes from now on. */
   readonly startRevision: number;
   readonly noPut: boolean;
   readonly noDelete: boolean;
-  /** Wants each event with the key as it was before. */
+  /** Include the previous version of the key with each event. */
   readonly prevKv: boolean;
-  /** Wants to hear now and then how far it has been told everything. */
+  /** Send periodic progress notifications while there are no events. */
   readonly progressNotify: boolean;
-  /** Allows the door to split a large batch. */
+  /** Allow the RPC layer to split a large batch into several responses. */
   readonly fragment: boolean;
 }
 
-/** Progress of the whole stream is told under this id. */
+/** The watch ID of a progress notification that covers the whole stream. */
 export const ALL_WATCHERS = -1n;
 
 const FAULTS = ['emptyRange', 'negativeStart', 'duplicateId', 'tooManyWatchers'] as const;
 
-/** What is wrong with the watch itself. */
+/** A reason for rejecting a watch that has nothing to do with permissions. */
 export type WatchFault = (typeof FAULTS)[number];
 
-/** A code: whoever asks may not watch that. */
+/** Why a watch was rejected or canceled. An ErrorCode means that authorization failed. */
 export type WatchRefusal = WatchFault | ErrorCode;
 
 export function isWatchFault(reason: WatchRefusal): reason is WatchFault {
@@ -36,13 +36,13 @@ export function isWatchFault(reason: WatchRefusal): reason is WatchFault {
 }
 
 export type WatchOutput =
-  /** Comes before anything else of this watcher. Whatever happens after `revision` is told, and what `spec` asked for before. */
+  /** The first output of a watcher. All of its events follow, and they have revisions above `revision`. */
   | { readonly kind: 'created'; readonly watchId: bigint; readonly revision: number }
   | { readonly kind: 'refused'; readonly reason: WatchRefusal; readonly revision: number }
   | WatchBatch
-  /** Every event up to `revision` was told before this, for this watcher or for all. */
+  /** All events up to `revision` were delivered to this watcher or, with ALL_WATCHERS, to all on the stream. */
   | { readonly kind: 'progress'; readonly watchId: bigint; readonly revision: number }
-  /** The last that is told of this watcher. `compactRevision` is 0 when the reader asked for it. */
+  /** The last output of a watcher. `compactRevision` is 0 unless the watcher was canceled by a compaction. */
   | {
       readonly kind: 'canceled';
       readonly watchId: bigint;
@@ -51,12 +51,12 @@ export type WatchOutput =
       readonly reason?: WatchRefusal;
     };
 
-/** Whole revisions, ascending. Watchers that are told the same events together share one list of them. */
+/** Events for one watcher, in whole revisions in ascending order. Identical batches share the `events` array. */
 export interface WatchBatch {
   readonly kind: 'events';
   readonly watchId: bigint;
   readonly spec: WatchSpec;
-  /** Of the last event. */
+  /** The revision of the last event. */
   readonly revision: number;
   readonly events: readonly Event[];
 }

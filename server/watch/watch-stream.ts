@@ -1,6 +1,6 @@
 /**
- * One reader's stream: its watchers, and what waits to be read, in order and bounded. Answers to what the reader asks
- * always find room, so whoever feeds requests in must stop while the stream is full.
+ * One client's watch stream: its watchers and a bounded, ordered output queue. Responses to create, cancel and progress
+ * requests bypass the bound, so the caller must stop passing in requests while the stream is full.
  */
 import type { ErrorCode } from '../lib/quorate-error.js';
 import type { KeyRange } from '../state/model/key-range.js';
@@ -10,64 +10,64 @@ import type { WatchLimits } from './watch-limits.js';
 import type { EventRun } from './event-run.js';
 import { type WaitingBatch, Watcher } from './watcher.js';
 
-/** What the hub does for its streams. */
+/** The hub's interface to its streams. */
 export interface StreamHost {
   readonly revision: number;
   readonly limits: WatchLimits;
-  /** False: the member has no room for another watcher. */
+  /** Registers a watcher. Returns false if the member's watcher or memory limits are reached. */
   admit(watcher: StreamWatcher): boolean;
   dismiss(watcher: StreamWatcher): void;
-  /** There is something to read. */
+  /** Reports that the stream has new output. */
   filled(stream: WatchStream): void;
-  /** Its watchers that are behind may go on. */
+  /** Reports that a stalled stream has drained enough for its lagging watchers to resume. */
   madeRoom(stream: WatchStream): void;
   closed(stream: WatchStream): void;
 }
 
-/** Why the reader may not watch these keys now. */
-export type Objection = (range: KeyRange) => ErrorCode | undefined;
+/** Returns the error code if the stream's client may not watch the range now, otherwise undefined. */
+export type WatchAuthorizer = (range: KeyRange) => ErrorCode | undefined;
 
 export type StreamWatcher = Watcher<WatchStream>;
 
-/** Told by the driver, never from inside a call of the hub. */
+/** The consumer of a stream. WatchFeeder calls it asynchronously, never from inside a hub method. */
 export interface StreamReader {
-  /** take() has something. */
+  /** Signals that the stream's take() has output. */
   readable(): void;
-  /** The member serves this stream no longer. */
+  /** Signals that the member has closed the stream. */
   ended(): void;
 }
 
-/** What one output counts besides its events. */
+/** The estimated size of one queued output, excluding its events. */
 const OUTPUT_OVERHEAD_BYTES = 64;
 
-/** What waits to be read: events of a watcher, or what was said otherwise. */
+/** An item in the output queue: either a control response (created, progress, ...) or a batch of events. */
 type Entry =
   | { readonly output: WatchOutput; readonly watcher?: never; readonly bytes: number }
   | (WaitingBatch & { readonly watcher: StreamWatcher });
 
 export class WatchStream {
   readonly reader: StreamReader;
-  /** Those of its watchers that are behind. The hub's. */
+  /** The stream's watchers that are still catching up. The hub maintains this set. */
   readonly behind = new Set<StreamWatcher>();
-  /** How much history may still be collected for it in the slice that is being fed. The hub's. */
+  /** The bytes of history that the stream may still take in the current slice. The hub maintains this value. */
   historyBytes = 0;
   readonly #host: StreamHost;
-  readonly #objectionTo: Objection;
+  readonly #authorize: WatchAuthorizer;
   readonly #watchers = new Map<bigint, StreamWatcher>();
   #nextId = 0n;
   #queue: Entry[] = [];
   #taken = 0;
   #bytes = 0;
-  /** How often something was said that is not an event. */
-  #said = 0;
+  /** The number of control responses (outputs other than events) queued so far. */
+  #controlCount = 0;
   #isOpen = true;
-  /** Was full, and is not yet half empty again: history waits, so that it comes in large pieces. */
+  /** The queue was full and has not yet drained to half. History waits meanwhile, so that it is fed in large slices. */
   #isStalled = false;
 
-  constructor(host: StreamHost, reader: StreamReader, objectionTo: Objection = () => undefined) {
+  constructor(host: StreamHost, reader: StreamReader, authorize: WatchAuthorizer = () => undefined) {
     this.#host = host;
     this.reader = reader;
-    this.#objectionTo = objectionTo;
+    this.#authorize = authorize;
   }
 
   get watchers(): number {
@@ -86,23 +86,21 @@ export class WatchStream {
     if (!hasRoom) this.#isStalled = true;
     return hasRoom;
   }
-  /** Whether watchers that are behind may be given history. */
+  /** Whether the stream has room for history for its lagging watchers. */
   get takesHistory(): boolean {
     return this.hasRoom && !this.#isStalled;
   }
 
-  /** How much history to collect for it now. */
+  /** The number of bytes of history that the stream can take now. */
   get roomForHistory(): number {
     return this.takesHistory ? this.#host.limits.streamBytesMax - this.#bytes : 0;
   }
 
-  // What the reader asks
-
-  /** `id` 0n: the stream chooses. */
+  /** Creates a watcher and queues a 'created' or 'refused' response. With `id` 0n, the stream assigns an ID. */
   create(spec: WatchSpec, id = 0n): void {
     const { revision } = this.#host;
-    const objection = this.#objectionTo(spec);
-    if (objection !== undefined) return this.#refuse(objection);
+    const denied = this.#authorize(spec);
+    if (denied !== undefined) return this.#refuse(denied);
     if (spec.startRevision < 0) return this.#refuse('negativeStart');
     const isRange = spec.rangeEnd !== '' && spec.rangeEnd !== '\0';
     if (isRange && spec.rangeEnd <= spec.key) return this.#refuse('emptyRange');
@@ -111,50 +109,48 @@ export class WatchStream {
     const watcher: StreamWatcher = new Watcher(watchId, spec, this, revision);
     if (!this.#host.admit(watcher)) return this.#refuse('tooManyWatchers');
     this.#watchers.set(watchId, watcher);
-    // Some clients go on after a broken connection from the last revision they saw: it must not be beyond their events.
-    this.#say({ kind: 'created', watchId, revision: Math.min(revision, watcher.next - 1) });
+    // Some clients resume from the last revision they saw after a disconnect, so it must not be ahead of their events.
+    this.#enqueueControl({ kind: 'created', watchId, revision: Math.min(revision, watcher.next - 1) });
   }
 
-  /** An unknown id is ignored. */
+  /** Cancels a watcher. An unknown ID is ignored. */
   cancel(id: bigint): void {
     const watcher = this.#watchers.get(id);
     if (watcher === undefined) return;
-    this.#forget(watcher);
-    this.#say({ kind: 'canceled', watchId: id, revision: this.#host.revision, compactRevision: 0 });
+    this.#remove(watcher);
+    this.#enqueueControl({ kind: 'canceled', watchId: id, revision: this.#host.revision, compactRevision: 0 });
   }
 
-  /** Answered only when all watchers were told everything up to now; without watchers there is nothing to say. */
+  /** Queues a progress notification for the whole stream, if it has watchers and all of them are up to date. */
   requestProgress(): void {
     if (this.#watchers.size === 0) return;
     const { revision } = this.#host;
-    for (const watcher of this.#watchers.values()) if (!watcher.isToldUpTo(revision)) return;
-    this.#say({ kind: 'progress', watchId: ALL_WATCHERS, revision });
+    for (const watcher of this.#watchers.values()) if (!watcher.isSyncedTo(revision)) return;
+    this.#enqueueControl({ kind: 'progress', watchId: ALL_WATCHERS, revision });
   }
 
-  // What the driver does
-
-  /** Somebody may do something else than before. Whoever is known no more is told so on the whole stream, and not here. */
+  /** Cancels watchers that lost permission in an auth change. On an invalid login, the RPC layer ends the stream. */
   checkRights(): void {
     for (const watcher of this.#watchers.values()) {
-      const reason = this.#objectionTo(watcher.spec);
+      const reason = this.#authorize(watcher.spec);
       if (reason !== 'PERMISSION_DENIED') continue;
-      this.#forget(watcher);
+      this.#remove(watcher);
       const { revision } = this.#host;
-      this.#say({ kind: 'canceled', watchId: watcher.id, revision, compactRevision: 0, reason });
+      this.#enqueueControl({ kind: 'canceled', watchId: watcher.id, revision, compactRevision: 0, reason });
     }
   }
 
-  /** Tells those who want to know, and have heard nothing since the last call, that they were told everything. */
+  /** Queues a progress notification for each synced `progressNotify` watcher without events since the last call. */
   notifyProgress(): void {
     const { revision } = this.#host;
     for (const watcher of this.#watchers.values()) {
-      const isDue = watcher.spec.progressNotify && watcher.isQuiet && watcher.isToldUpTo(revision);
-      if (isDue && this.hasRoom) this.#say({ kind: 'progress', watchId: watcher.id, revision });
+      const isDue = watcher.spec.progressNotify && watcher.isQuiet && watcher.isSyncedTo(revision);
+      if (isDue && this.hasRoom) this.#enqueueControl({ kind: 'progress', watchId: watcher.id, revision });
       watcher.isQuiet = true;
     }
   }
 
-  /** The oldest output that was not read yet. */
+  /** Removes and returns the oldest queued output. */
   take(): WatchOutput | undefined {
     const entry = this.#queue[this.#taken];
     if (entry === undefined) return undefined;
@@ -171,53 +167,51 @@ export class WatchStream {
     return entry.watcher === undefined ? entry.output : batchOf(entry.watcher, entry);
   }
 
-  /** Idempotent. Nothing is left of it. */
+  /** Removes all watchers and discards the queue. It is idempotent. */
   close(): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;
-    for (const watcher of this.#watchers.values()) this.#forget(watcher);
+    for (const watcher of this.#watchers.values()) this.#remove(watcher);
     this.#queue = [];
     this.#taken = 0;
     this.#bytes = 0;
     this.#host.closed(this);
   }
 
-  // What the hub does
-
   forEach(visit: (watcher: StreamWatcher) => void): void {
     for (const watcher of this.#watchers.values()) visit(watcher);
   }
 
   /**
-   * Whole revisions, later ones than the watcher was told before. They join what waits for it already, so that a reader
-   * gets fewer and larger batches the further behind it is; but they overtake nothing else that was said.
+   * Queues events for a watcher. They must be whole revisions, later than its previous ones. They are merged into its
+   * queued batch, so that a slow client gets fewer and larger batches, but they never overtake a control response.
    */
-  tell(watcher: StreamWatcher, run: EventRun): void {
+  enqueueEvents(watcher: StreamWatcher, run: EventRun): void {
     if (!this.#isOpen) return;
     watcher.isQuiet = false;
     const bytes = run.bytes(watcher.spec.prevKv);
     const { waiting } = watcher;
-    if (waiting !== undefined && this.#mayJoin(waiting, run, bytes)) {
+    if (waiting !== undefined && this.#canMerge(waiting, run, bytes)) {
       waiting.run = waiting.run.withAll(run);
       waiting.bytes += bytes;
       this.#bytes += bytes;
     } else {
-      const batch = { watcher, run, bytes: bytes + OUTPUT_OVERHEAD_BYTES, saidBefore: this.#said };
+      const batch = { watcher, run, bytes: bytes + OUTPUT_OVERHEAD_BYTES, controlCount: this.#controlCount };
       watcher.waiting = batch;
       this.#push(batch);
     }
     this.#host.filled(this);
   }
 
-  /** Its history is gone. */
+  /** Cancels a watcher because the revisions that it needs were compacted. */
   compacted(watcher: StreamWatcher, compactRevision: number): void {
-    this.#forget(watcher);
-    this.#say({ kind: 'canceled', watchId: watcher.id, revision: 0, compactRevision });
+    this.#remove(watcher);
+    this.#enqueueControl({ kind: 'canceled', watchId: watcher.id, revision: 0, compactRevision });
   }
 
-  #say(output: WatchOutput): void {
+  #enqueueControl(output: WatchOutput): void {
     if (!this.#isOpen) return;
-    this.#said += 1;
+    this.#controlCount += 1;
     this.#push({ output, bytes: OUTPUT_OVERHEAD_BYTES });
     this.#host.filled(this);
   }
@@ -227,20 +221,20 @@ export class WatchStream {
     this.#bytes += entry.bytes;
   }
 
-  #mayJoin(waiting: WaitingBatch, run: EventRun, bytes: number): boolean {
+  #canMerge(waiting: WaitingBatch, run: EventRun, bytes: number): boolean {
     const { joinedEventsMax, joinedBytesMax } = this.#host.limits;
     return (
-      waiting.saidBefore === this.#said &&
+      waiting.controlCount === this.#controlCount &&
       waiting.run.count + run.count <= joinedEventsMax &&
       waiting.bytes + bytes <= joinedBytesMax
     );
   }
 
   #refuse(reason: WatchRefusal): void {
-    this.#say({ kind: 'refused', reason, revision: this.#host.revision });
+    this.#enqueueControl({ kind: 'refused', reason, revision: this.#host.revision });
   }
 
-  #forget(watcher: StreamWatcher): void {
+  #remove(watcher: StreamWatcher): void {
     this.#watchers.delete(watcher.id);
     this.#host.dismiss(watcher);
   }
@@ -258,7 +252,7 @@ export class WatchStream {
   }
 }
 
-/** From now on nothing joins it. */
+/** Converts a dequeued batch to its output form, and closes it to further merges. */
 function batchOf(watcher: StreamWatcher, batch: WaitingBatch): WatchBatch {
   if (watcher.waiting === batch) watcher.waiting = undefined;
   const { last, events } = batch.run;

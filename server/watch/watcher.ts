@@ -1,14 +1,14 @@
-/** One watcher: what it wants and how far it has come. */
+/** One watcher: its request and its position in history. */
 import type { Event } from '../state/model/result.js';
 import type { EventRun } from './event-run.js';
 import type { WatchSpec } from './watch-output.js';
 
-/** Events of one watcher that wait in its stream. */
+/** A watcher's batch of events in the output queue of its stream. */
 export interface WaitingBatch {
   run: EventRun;
   bytes: number;
-  /** How many other things were said in the stream before it: nothing joins it once there is one more. */
-  readonly saidBefore: number;
+  /** The stream's count of control responses when the batch was queued. A later one closes the batch to merges. */
+  readonly controlCount: number;
 }
 
 export class Watcher<Stream> {
@@ -16,20 +16,21 @@ export class Watcher<Stream> {
   readonly spec: WatchSpec;
   readonly stream: Stream;
   /**
-   * Nothing below it is told any more. While the watcher is behind, everything below it that it wanted is in the
-   * stream; while it is synced that is so for everything up to the hub's revision.
+   * The lowest revision that may still be delivered. A lagging watcher has been queued all its events below this
+   * revision. A synced watcher has been queued all its events up to the hub's revision, so `next` is not updated for
+   * it.
    */
   next: number;
-  /** Unsynced: it gets its events from history, from `next` on, and none as they happen. */
+  /** The watcher is unsynced: it gets its events from history, starting at `next`, instead of as they happen. */
   isBehind: boolean;
-  /** No event was put into the stream since it was last told its progress. */
+  /** No event was queued for the watcher since the last round of progress notifications. */
   isQuiet = true;
-  /** What is being collected for the next batch. */
+  /** The events that the hub has collected for the watcher's next batch. */
   collected: EventRun | undefined;
-  /** The last batch of it that was not read yet. The stream's. */
+  /** The watcher's newest batch that is still in the output queue. The stream maintains this field. */
   waiting: WaitingBatch | undefined;
-  /** The last slice of history in which its stream had no room for it. */
-  passedOver = 0;
+  /** The number of the last history slice that skipped this watcher because its stream had no room. */
+  skippedSlice = 0;
 
   constructor(id: bigint, spec: WatchSpec, stream: Stream, revision: number) {
     this.id = id;
@@ -43,8 +44,8 @@ export class Watcher<Stream> {
     return event.type === 'put' ? !this.spec.noPut : !this.spec.noDelete;
   }
 
-  /** Everything up to `revision` was told, and `revision` is not before what it asked for. */
-  isToldUpTo(revision: number): boolean {
+  /** Whether all events up to `revision` were queued, and `revision` is not before the watcher's start revision. */
+  isSyncedTo(revision: number): boolean {
     return !this.isBehind && revision >= this.spec.startRevision;
   }
 }

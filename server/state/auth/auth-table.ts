@@ -1,6 +1,6 @@
 /**
- * The users, their roles, and what each role allows. It decides what becomes of a change, by etcd's rules; who may ask for one is
- * told by authorize.ts. Only apply may write.
+ * Users, roles and permissions, changed by etcd's rules. authorize.ts decides who may request a change. Only apply may
+ * modify the table.
  */
 import { compareByteStrings } from '../../lib/bytes.js';
 import { type Refusal, refuse } from '../model/refusal.js';
@@ -20,7 +20,7 @@ import {
 import { type Caller, LAST_RESERVED } from '../model/caller.js';
 import { KeyRights } from './key-rights.js';
 
-/** What others than apply may do with it. */
+/** The read-only part of the table, for code outside apply. */
 export type AuthView = Pick<
   AuthTable,
   'settings' | 'isEnabled' | 'version' | 'user' | 'role' | 'users' | 'roles' | 'userOf' | 'userWithId' | 'rightsOf'
@@ -31,7 +31,7 @@ export class AuthTable {
   readonly #roles = new Map<string, RoleRecord>();
   readonly #byLogin = new Map<Caller, UserRecord>();
   readonly #byId = new Map<number, UserRecord>();
-  /** By user. */
+  /** Cache of merged permissions, by user name. Every change to the table clears it. */
   readonly #rights = new Map<string, KeyRights>();
   #settings: AuthSettings = { isEnabled: false, revision: 1, lastId: LAST_RESERVED, tokenKey: '' };
   #version: object = {};
@@ -42,7 +42,7 @@ export class AuthTable {
   get isEnabled(): boolean {
     return this.#settings.isEnabled;
   }
-  /** Another one as soon as anybody may do something else than before. */
+  /** An opaque object that every change replaces. Compare it by identity to invalidate cached permission checks. */
   get version(): object {
     return this.#version;
   }
@@ -55,7 +55,7 @@ export class AuthTable {
     return this.#roles.get(name);
   }
 
-  /** In the order of their names. */
+  /** Returns the user names, sorted. */
   users(): readonly string[] {
     return [...this.#users.keys()].sort();
   }
@@ -64,7 +64,7 @@ export class AuthTable {
     return [...this.#roles.keys()].sort();
   }
 
-  /** Undefined: its password has changed, or it is gone. */
+  /** Returns the user of a login, or undefined if the user was deleted or has changed its password since. */
   userOf(login: Caller): UserRecord | undefined {
     return this.#byLogin.get(login);
   }
@@ -82,7 +82,7 @@ export class AuthTable {
     return rights;
   }
 
-  /** What is to be stored; nothing where it was so already. */
+  /** Applies a change and returns the records to store. The list is empty if the change was already in effect. */
   apply(change: AuthChange): Refusal | readonly AuthWrite[] {
     const writes = this.#changed(change);
     if ('ok' in writes || writes.length === 0) return writes;
@@ -90,7 +90,7 @@ export class AuthTable {
     return writes;
   }
 
-  /** From the disk. */
+  /** Loads one record from disk. */
   restore(record: AuthRecord): void {
     this.#write(record);
   }
@@ -100,24 +100,24 @@ export class AuthTable {
       case 'enable':
         return this.#enable(change.tokenKey);
       case 'disable':
-        // The next key makes an end of all tokens.
+        // No token is revoked here: enabling authentication again sets a new signing key, which invalidates them all.
         return this.isEnabled ? [this.#next({ isEnabled: false })] : [];
       case 'addUser':
         return this.#addUser(change.name, change.password);
       case 'deleteUser':
-        if (this.isEnabled && change.name === ROOT) return keepsRoot();
+        if (this.isEnabled && change.name === ROOT) return rootRequired();
         return this.#withUser(change.name, ({ name }) => [{ kind: 'deleteUser', name }, this.#next()]);
       case 'setPassword':
         return this.#withUser(change.name, (user) => this.#setPassword(user, change.password));
       case 'grantRole':
         return this.#withUser(change.user, (user) => this.#grantRole(user, change.role));
       case 'revokeRole':
-        if (this.isEnabled && change.user === ROOT && change.role === ROOT) return keepsRoot();
+        if (this.isEnabled && change.user === ROOT && change.role === ROOT) return rootRequired();
         return this.#withUser(change.user, (user) => this.#revokeRole(user, change.role));
       case 'addRole':
         return this.#addRole(change.name);
       case 'deleteRole':
-        if (this.isEnabled && change.name === ROOT) return keepsRoot();
+        if (this.isEnabled && change.name === ROOT) return rootRequired();
         return this.#withRole(change.name, ({ name }) => this.#deleteRole(name));
       case 'grantPermission':
         return this.#withRole(change.role, (role) => this.#grantPermission(role, change.permission));
@@ -146,7 +146,7 @@ export class AuthTable {
     ];
   }
 
-  /** Who proves itself by a certificate goes on doing so, as in etcd. */
+  /** Changes a password. As in etcd, a user created without one (certificate login only) stays without one. */
   #setPassword(user: UserRecord, password: string): readonly AuthWrite[] {
     const login = this.#settings.lastId + 1;
     const changed = { ...user, login, password: user.password === '' ? '' : password };
@@ -243,8 +243,8 @@ export class AuthTable {
   }
 }
 
-/** While users count, somebody must be left who may change them. */
-function keepsRoot(): Refusal {
+/** The error for removing the root user or role while authentication is enabled, which would leave no administrator. */
+function rootRequired(): Refusal {
   return refuse('INVALID_AUTH_MANAGEMENT', 'while authentication is enabled, root keeps its user and its role');
 }
 
@@ -261,7 +261,7 @@ function checkCount(count: number, max: number, what: string): Refusal | undefin
   return count < max ? undefined : refuse('INVALID_AUTH_MANAGEMENT', `there are ${count} ${what}, at most ${max}`);
 }
 
-/** Else a permission would allow more, or nothing, than whoever grants it believes. */
+/** Rejects an oversized, empty or inverted range, which would not grant what the administrator intended. */
 function checkRange({ key, rangeEnd }: Permission): Refusal | undefined {
   const bytes = Math.max(key.length, rangeEnd.length);
   if (bytes > PERMISSION_KEY_BYTES_MAX) {

@@ -1,11 +1,11 @@
 /**
- * THE answer to whether somebody may do something. Every door asks it before it begins, and apply asks it again, because what a
- * user may do, and what hangs on a lease, can change while a request is on its way. It walks the whole request: what a
- * transaction does not do this time tells something as well.
+ * The permission check for all requests. A member runs it on receiving a request, and apply runs it again, because
+ * permissions and the keys of a lease can change in between. Both branches of a transaction are checked, because even
+ * the branch not taken reveals information.
  */
 import type { ByteString } from '../../lib/bytes.js';
 import type { Command, Compare, PutCommand, RangeQuery, TxnOp } from '../model/command.js';
-import { isOfMembers } from '../model/command-kinds.js';
+import { isInternal } from '../model/command-kinds.js';
 import type { GrantTable } from '../grant/grant-table.js';
 import type { LeaseTable } from '../lease/lease-table.js';
 import type { KeyRange } from '../model/key-range.js';
@@ -14,33 +14,33 @@ import type { AuthTable } from './auth-table.js';
 import { type Caller, MEMBER, NOBODY } from '../model/caller.js';
 import type { KeyRights } from './key-rights.js';
 
-/** What somebody wants to do. */
+/** An operation that needs authorization. */
 export type Action =
   | Command
   | RangeQuery
   | ({ readonly kind: 'watch' } & KeyRange)
-  /** To look at the queues of these names. */
+  /** Reads the holders and waiters of the lock names in this range. */
   | ({ readonly kind: 'lookAtGrants' } & KeyRange)
-  /** To hear what becomes of an attempt, and whether somebody else wants the name. */
+  /** Waits for the outcome of an acquire attempt, or for another client to queue for the lock. */
   | { readonly kind: 'awaitGrant'; readonly attempt: string; readonly name: ByteString }
   | { readonly kind: 'renewLease' | 'lookAtLease'; readonly id: bigint }
   | { readonly kind: 'lookAtUser' | 'lookAtRole'; readonly name: string }
-  /** What every user may do: to see the members, for example. */
+  /** Any operation that every authenticated user may perform, such as listing the members. */
   | { readonly kind: 'look' }
-  /** Whatever else concerns the whole cluster, or all that it stores. */
+  /** Any other operation on the whole cluster or all its data. It needs the root role. */
   | { readonly kind: 'administer' };
 
-/** What the answer depends on. */
-export interface Grounds {
+/** The parts of the replicated state that authorization reads. */
+export interface AuthState {
   readonly auth: AuthTable;
   readonly leases: Pick<LeaseTable, 'everyKey'>;
   readonly grants: Pick<GrantTable, 'find' | 'namesOnLease'>;
 }
 
-/** Undefined: yes. */
-export function authorize(grounds: Grounds, caller: Caller, action: Action): Refusal | undefined {
-  const { auth } = grounds;
-  if (!auth.isEnabled || caller === MEMBER || isOfMembers(action)) return undefined;
+/** Returns undefined if `caller` may perform `action`, otherwise the error. */
+export function authorize(state: AuthState, caller: Caller, action: Action): Refusal | undefined {
+  const { auth } = state;
+  if (!auth.isEnabled || caller === MEMBER || isInternal(action)) return undefined;
   if (caller === NOBODY) return refuse('USER_EMPTY', 'authentication is enabled: log in first');
   const user = auth.userOf(caller);
   if (user === undefined) return refuse('INVALID_AUTH_TOKEN', 'the user is gone, or has another password');
@@ -49,15 +49,15 @@ export function authorize(grounds: Grounds, caller: Caller, action: Action): Ref
   const isOwn =
     (action.kind === 'lookAtUser' && action.name === user.name) ||
     (action.kind === 'lookAtRole' && user.roles.includes(action.name));
-  return isOwn || new Judge(grounds, rights).allows(action) ? undefined : refuse('PERMISSION_DENIED', '');
+  return isOwn || new PermissionCheck(state, rights).allows(action) ? undefined : refuse('PERMISSION_DENIED', '');
 }
 
-class Judge {
-  readonly #grounds: Grounds;
+class PermissionCheck {
+  readonly #state: AuthState;
   readonly #rights: KeyRights;
 
-  constructor(grounds: Grounds, rights: KeyRights) {
-    this.#grounds = grounds;
+  constructor(state: AuthState, rights: KeyRights) {
+    this.#state = state;
     this.#rights = rights;
   }
 
@@ -83,7 +83,7 @@ class Judge {
       case 'renewLease':
         return this.#ownsLease(action.id);
       case 'lookAtLease':
-        return this.#grounds.leases.everyKey(action.id, (key) => rights.mayRead(keyOf(key)));
+        return this.#state.leases.everyKey(action.id, (key) => rights.mayRead(keyOf(key)));
       case 'grantAcquire':
         return this.#ownsNames(action.names) && this.#ownsLease(action.lease);
       case 'grantRelease':
@@ -92,13 +92,13 @@ class Judge {
       case 'awaitGrant':
         return this.#ownsNames([action.name]) && this.#ownsAttempt(action.attempt);
       case 'lookAtGrants':
-        return this.#mayLookAt(action);
+        return this.#mayReadGrants(action);
       case 'leaseGrant':
       case 'sessionOpen':
       case 'void':
       case 'look':
         return true;
-      // For root alone.
+      // These need the root role.
       case 'compact':
       case 'changeMember':
       case 'changeAuth':
@@ -108,7 +108,7 @@ class Judge {
       case 'lookAtRole':
       case 'administer':
         return false;
-      // They come from members only.
+      // Only members propose these.
       case 'publishMember':
       case 'leaseExpire':
       case 'leaseCheckpoint':
@@ -118,7 +118,7 @@ class Judge {
     }
   }
 
-  /** Who hangs a key on a lease may end that lease: so it must own what hangs there already. */
+  /** A put with a lease needs write permission on everything that is already attached to that lease. */
   #allowsPut(put: PutCommand): boolean {
     const key = keyOf(put.key);
     if (!this.#rights.mayWrite(key) || (put.prevKv && !this.#rights.mayRead(key))) return false;
@@ -126,35 +126,38 @@ class Judge {
   }
 
   #allowsCompare(compare: Compare): boolean {
-    return this.#rights.mayRead(compare.target === 'grant' ? placesOf(compare.key) : compare);
+    return this.#rights.mayRead(compare.target === 'grant' ? lockKeysOf(compare.key) : compare);
   }
 
   #ownsLease(id: bigint): boolean {
-    const { leases, grants } = this.#grounds;
+    const { leases, grants } = this.#state;
     const rights = this.#rights;
     return (
       leases.everyKey(id, (key) => rights.mayWrite(keyOf(key)), rights) && this.#ownsNames(grants.namesOnLease(id))
     );
   }
 
-  /** Of the names in a range, those that its end begins with have places behind that end. */
-  #mayLookAt({ key, rangeEnd }: KeyRange): boolean {
+  /**
+   * Whether the caller may read all lock names in the range. A name that is a prefix of `rangeEnd` can have lock keys
+   * (`name/...`) beyond `rangeEnd`, so it is checked separately.
+   */
+  #mayReadGrants({ key, rangeEnd }: KeyRange): boolean {
     const rights = this.#rights;
-    if (rangeEnd === '') return rights.mayRead(placesOf(key));
+    if (rangeEnd === '') return rights.mayRead(lockKeysOf(key));
     if (!rights.mayRead({ key, rangeEnd })) return false;
     for (let length = 1; length < rangeEnd.length; length += 1) {
       const name = rangeEnd.slice(0, length);
-      if (name >= key && !rights.mayRead(placesOf(name))) return false;
+      if (name >= key && !rights.mayRead(lockKeysOf(name))) return false;
     }
     return true;
   }
 
   #ownsAttempt(attempt: string): boolean {
-    return this.#ownsNames(this.#grounds.grants.find(attempt)?.names ?? []);
+    return this.#ownsNames(this.#state.grants.find(attempt)?.names ?? []);
   }
 
   #ownsNames(names: readonly ByteString[]): boolean {
-    return names.every((name) => this.#rights.mayWrite(placesOf(name)));
+    return names.every((name) => this.#rights.mayWrite(lockKeysOf(name)));
   }
 }
 
@@ -163,9 +166,9 @@ export function keyOf(key: ByteString): KeyRange {
 }
 
 /**
- * The keys that etcd's lock and election services use for a name. What a role allows there it allows for the grants of that
- * name: so one permission is enough for both.
+ * Returns the key range `name/...` that etcd's lock and election services use. Permissions on that range also govern
+ * Quorate's grants of the name, so one permission covers both kinds of lock.
  */
-export function placesOf(name: ByteString): KeyRange {
+export function lockKeysOf(name: ByteString): KeyRange {
   return { key: `${name}/`, rangeEnd: `${name}0` };
 }

@@ -1,12 +1,12 @@
 /**
- * What a request needs that its user may not do, for people. Told at the doors alone: sessions keep the texts of what apply refuses, and members
- * of all releases must keep the same.
+ * Builds the detail of a PERMISSION_DENIED error, naming the missing permission. Only the member that received the
+ * request adds it: sessions store the error texts of apply, so those must be identical in all releases.
  */
 import { type ByteString, bytesFrom } from '../../lib/bytes.js';
 import type { TxnOp } from '../model/command.js';
 import { FROM_KEY_ON, isSingleKey, type KeyRange } from '../model/key-range.js';
 import type { AuthView } from './auth-table.js';
-import { type Action, keyOf, placesOf } from './authorize.js';
+import { type Action, keyOf, lockKeysOf } from './authorize.js';
 import type { Caller } from '../model/caller.js';
 
 interface Need {
@@ -14,7 +14,10 @@ interface Need {
   readonly range: KeyRange;
 }
 
-/** Empty: it is about no keys that the request itself names. What else hangs on a lease is not told. */
+/**
+ * Names the first permission that the caller lacks. Returns '' if the denial concerns no key of the request itself, so
+ * that other keys attached to a lease are not disclosed.
+ */
 export function denialOf(auth: AuthView, caller: Caller, action: Action): string {
   const user = auth.userOf(caller);
   if (user === undefined) return '';
@@ -40,14 +43,14 @@ function needsOf(action: Action | TxnOp): readonly Need[] {
       return writing(keyOf(action.key), true);
     case 'txn': {
       const compared = action.compares.map((compare): Need => {
-        return { right: 'read', range: compare.target === 'grant' ? placesOf(compare.key) : compare };
+        return { right: 'read', range: compare.target === 'grant' ? lockKeysOf(compare.key) : compare };
       });
       return [...compared, ...[...action.success, ...action.failure].flatMap(needsOf)];
     }
     case 'grantAcquire':
-      return action.names.flatMap((name) => writing(placesOf(name), false));
+      return action.names.flatMap((name) => writing(lockKeysOf(name), false));
     case 'awaitGrant':
-      return writing(placesOf(action.name), false);
+      return writing(lockKeysOf(action.name), false);
     default:
       return [];
   }

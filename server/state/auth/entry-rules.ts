@@ -7,7 +7,7 @@ import type { LeaseView } from '../lease/lease-table.js';
 import type { KeyRange } from '../model/key-range.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { AuthView } from './auth-table.js';
-import { type Action, keyOf, placesOf } from './authorize.js';
+import { type Action, keyOf, lockKeysOf } from './authorize.js';
 import type { Caller } from '../model/caller.js';
 import type { KeyRights } from './key-rights.js';
 
@@ -59,7 +59,7 @@ function operationsOf(action: Action | TxnOp): readonly (Action | TxnOp)[] {
 
 function leaseUseOf(op: Action | TxnOp): LeaseUse | undefined {
   if (op.kind === 'put' && op.lease !== 0n) return { kind: op.kind, id: op.lease, attached: [keyOf(op.key)] };
-  if (op.kind === 'grantAcquire') return { kind: op.kind, id: op.lease, attached: op.names.map(placesOf) };
+  if (op.kind === 'grantAcquire') return { kind: op.kind, id: op.lease, attached: op.names.map(lockKeysOf) };
   return op.kind === 'leaseRevoke' ? { kind: op.kind, id: op.id, attached: [] } : undefined;
 }
 

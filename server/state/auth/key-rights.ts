@@ -1,19 +1,19 @@
 /**
- * Which keys a user may read and write: what all of its roles allow together, so that a request may span what two of them
- * allow side by side. Never changes: another permission makes another one.
+ * The keys that a user may read and write. The permissions of all its roles are merged, so one request may span
+ * adjacent ranges of two roles. Instances are immutable.
  */
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
 import { FROM_KEY_ON, type KeyRange } from '../model/key-range.js';
 import type { Permission, Right } from '../model/auth-records.js';
 
-/** From `from` on, up to but without `to`; undefined: to the end. */
+/** The keys in [from, to). An undefined `to` means no upper bound. */
 interface Interval {
   readonly from: ByteString;
   to: ByteString | undefined;
 }
 
 export class KeyRights {
-  /** Has the role root: everything is allowed, and not only with keys. */
+  /** The user has the root role, which allows every operation, including administration. */
   readonly isRoot: boolean;
   readonly #read: readonly Interval[];
   readonly #write: readonly Interval[];
@@ -24,7 +24,7 @@ export class KeyRights {
     this.#write = merged(permissions, 'write');
   }
 
-  /** Every key that the range names, whether it exists or not. */
+  /** Whether the user may read every key in the range, existing or not. */
   mayRead(range: KeyRange): boolean {
     return this.isRoot || covers(this.#read, range);
   }
@@ -42,7 +42,7 @@ export class KeyRights {
   }
 }
 
-/** Ascending, with a gap between each and the next. */
+/** Merges the permissions that include `wanted` into sorted intervals that neither overlap nor touch. */
 function merged(permissions: readonly Permission[], wanted: Exclude<Right, 'readWrite'>): readonly Interval[] {
   const intervals = permissions
     .filter(({ right }) => right === wanted || right === 'readWrite')
@@ -64,7 +64,7 @@ function covers(intervals: readonly Interval[], range: KeyRange): boolean {
   return interval.to === undefined || (to !== undefined && to <= interval.to);
 }
 
-/** The last one that begins at `key` or before it. */
+/** Returns the last interval that starts at or before `key` (binary search). */
 function lastFrom(intervals: readonly Interval[], key: ByteString): Interval | undefined {
   let [low, high] = [0, intervals.length];
   while (low < high) {
@@ -75,7 +75,7 @@ function lastFrom(intervals: readonly Interval[], key: ByteString): Interval | u
   return intervals[low - 1];
 }
 
-/** A range that ends before it begins names no key. It counts as its first one, so that nobody learns anything by it. */
+/** Converts a range to an interval. An inverted range counts as its first key, so it still needs a permission. */
 function intervalOf({ key, rangeEnd }: KeyRange): Interval {
   if (rangeEnd === FROM_KEY_ON) return { from: key, to: undefined };
   return { from: key, to: rangeEnd > key ? rangeEnd : `${key}\0` };

@@ -1,4 +1,4 @@
-/** What can be said against a wish by reading it alone. The doors ask before they propose, apply asks again. */
+/** Stateless validation of acquire requests. A member runs it before proposing, and apply runs it again. */
 import type { ByteString } from '../../lib/bytes.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { GrantWish } from '../model/grant-entry.js';
@@ -14,8 +14,8 @@ import {
   TOKENS_PER_GRANT_MAX,
 } from './grant-limits.js';
 
-export function checkWish(wish: GrantWish): Refusal | undefined {
-  return checkNames(wish) ?? checkTexts(wish) ?? checkNumbers(wish);
+export function checkWish(request: GrantWish): Refusal | undefined {
+  return checkNames(request) ?? checkTexts(request) ?? checkNumbers(request);
 }
 
 function checkNames({ names, mode }: GrantWish): Refusal | undefined {
@@ -41,7 +41,7 @@ function checkTexts({ attempt, owner, metadata, value }: GrantWish): Refusal | u
   );
 }
 
-/** No grant has a longer one, so a request that names one is at fault. */
+/** Rejects an attempt ID that exceeds the length limit, because no grant can have such an ID. */
 export function checkAttemptId(attempt: string): Refusal | undefined {
   return tooLong('an attempt id', attempt, ATTEMPT_LENGTH_MAX);
 }

@@ -1,22 +1,22 @@
-/** Bounds of grants. They are part of the log's meaning: every member refuses the same. */
+/** Limits on grants. Apply enforces them, so they must be equal on all members and in all releases. */
 
-/** Names with an entry at one time. */
+/** Maximum number of lock names that have a holder or waiter at the same time. */
 export const GRANT_NAMES_MAX = 100_000;
 export const GRANT_NAME_BYTES_MAX = 1_024;
-/** Names that one entry takes together. */
+/** Maximum number of lock names that one request acquires atomically. */
 export const NAMES_PER_ENTRY_MAX = 16;
-/** Entries of one name, those that hold it among them. */
+/** Maximum number of holders plus waiters of one lock name. */
 export const ENTRIES_PER_NAME_MAX = 10_000;
-/** Entries on one lease: its end takes them all in one entry of the log. */
+/** Maximum number of holders plus waiters on one lease, because a single log entry removes them all when it ends. */
 export const ENTRIES_PER_LEASE_MAX = 1_000;
 export const ATTEMPT_LENGTH_MAX = 64;
 export const OWNER_LENGTH_MAX = 128;
-/** Of metadata and value, each. */
+/** Applies separately to the `metadata` and the `value` of a grant. */
 export const GRANT_METADATA_BYTES_MAX = 4_096;
 export const GRANT_CAPACITY_MAX = 1_024;
-/** At ten thousand grants a second the numbers last for a century. */
+/** Maximum fencing tokens reserved by one grant. At 10,000 grants per second, safe integers then last a century. */
 export const TOKENS_PER_GRANT_MAX = 256;
-/** Either way from 0. */
+/** Priorities range from minus this value to plus this value. */
 export const GRANT_PRIORITY_MAX = 1_000_000;
-/** An hour, in the cluster's time. */
+/** One hour of cluster time. */
 export const LOCK_DELAY_MS_MAX = 3_600_000;

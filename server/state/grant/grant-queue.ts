@@ -1,17 +1,17 @@
 /**
- * The entries of one name: those that are granted, and those that wait, in the order of their turns.
+ * The holders and waiters of one lock name.
  *
- * Invariant: the granted ones fit together: one exclusive entry alone, or shared ones whose weights do not exceed the
- * capacity. Nothing that waits is granted before what waits ahead of it.
+ * Invariants: the holders are either one exclusive entry, or shared entries whose weights fit the capacity. Waiters are
+ * granted strictly in queue order.
  */
 import { assert } from '../../lib/assert.js';
-import { compareTurns, type GrantEntry, type GrantWish, hasToken, isHeld } from '../model/grant-entry.js';
+import { compareWaiters, type GrantEntry, type GrantWish, hasToken, isHeld } from '../model/grant-entry.js';
 
 export class GrantQueue {
-  /** By token. */
+  /** The holders, by fencing token. */
   readonly #granted = new Map<number, GrantEntry>();
   readonly #waiting: GrantEntry[] = [];
-  /** How many entries each owner has here, and how many of them are exclusive. */
+  /** For each owner ID, the number of its entries in this queue and how many of them are exclusive. */
   readonly #owners = new Map<string, { entries: number; exclusive: number }>();
   #shared = 0;
   #capacity = 0;
@@ -19,15 +19,15 @@ export class GrantQueue {
   get size(): number {
     return this.#granted.size + this.#waiting.length;
   }
-  /** Also those that only keep others out. In the order of their tokens, whatever became of them since they were granted. */
+  /** The granted entries in token order, including lost ones that still block the name during their lock-delay. */
   get granted(): readonly GrantEntry[] {
     return [...this.#granted.values()].sort((a, b) => a.token - b.token);
   }
-  /** The next one first. */
+  /** The waiters, in the order in which they will be granted. */
   get waiting(): readonly GrantEntry[] {
     return this.#waiting;
   }
-  /** In the cluster's time, since when somebody has it who has it still; undefined: nobody has. */
+  /** The cluster time at which the oldest current holder was granted, or undefined if there is no holder. */
   get heldSinceMs(): number | undefined {
     let since = Infinity;
     for (const { grantedMs } of this.#granted.values()) since = Math.min(since, grantedMs);
@@ -37,29 +37,29 @@ export class GrantQueue {
     return this.#waiting[0];
   }
 
-  /** The holder under this token: only one that is alone may have several. */
+  /** Returns the current holder of `token`. A holder with several tokens is exclusive, so it is the only one. */
   held(token: number): GrantEntry | undefined {
     const entry = this.#granted.get(token) ?? this.#granted.values().next().value;
     return entry !== undefined && isHeld(entry) && hasToken(entry, token) ? entry : undefined;
   }
 
-  /** What shared entries say of the name; undefined while there are none. */
+  /** The capacity that the shared entries declare, or undefined while there are none. */
   get capacity(): number | undefined {
     return this.#shared === 0 ? undefined : this.#capacity;
   }
 
-  /** Whether an entry of the owner would wait for another one of its own, now or later. */
-  isInItsOwnWay({ owner, mode }: GrantWish): boolean {
+  /** Whether the request could wait for another entry of the same owner, and so deadlock with itself. */
+  wouldSelfDeadlock({ owner, mode }: GrantWish): boolean {
     const own = this.#owners.get(owner);
     return own !== undefined && (mode === 'exclusive' || own.exclusive > 0);
   }
 
-  /** Whether it may be granted now: it is its turn, and it fits. */
+  /** Whether the entry can be granted now: no waiter is ahead of it and it is compatible with the holders. */
   hasRoom(entry: GrantEntry): boolean {
-    return this.#turn(entry) === 0 && this.#fits(entry);
+    return this.#indexOf(entry) === 0 && this.#fits(entry);
   }
 
-  /** The lowest parts of the capacity that are free. */
+  /** Returns the lowest free semaphore slots, one per unit of weight. Empty for exclusive and unlimited entries. */
   freeSlots({ mode, weight, capacity }: GrantEntry): readonly number[] {
     if (mode === 'exclusive' || capacity === 0) return [];
     const taken = new Set([...this.#granted.values()].flatMap(({ slots }) => slots));
@@ -71,18 +71,18 @@ export class GrantQueue {
   add(entry: GrantEntry): void {
     this.#count(entry, 1);
     if (entry.token > 0) this.#granted.set(entry.token, entry);
-    else this.#waiting.splice(this.#turn(entry), 0, entry);
+    else this.#waiting.splice(this.#indexOf(entry), 0, entry);
   }
 
   remove(entry: GrantEntry): void {
     this.#count(entry, -1);
     if (entry.token > 0) {
-      assert(this.#granted.delete(entry.token), 'an entry leaves a name that it was not granted', { ...entry });
+      assert(this.#granted.delete(entry.token), 'removed grant entry is not a holder', { ...entry });
       return;
     }
-    const turn = this.#turn(entry);
-    assert(this.#waiting[turn]?.place === entry.place, 'an entry leaves a name that it did not wait for', { ...entry });
-    this.#waiting.splice(turn, 1);
+    const index = this.#indexOf(entry);
+    assert(this.#waiting[index]?.place === entry.place, 'removed grant entry is not a waiter', { ...entry });
+    this.#waiting.splice(index, 1);
   }
 
   #fits({ mode, weight, capacity }: GrantEntry): boolean {
@@ -95,15 +95,15 @@ export class GrantQueue {
     return capacity === 0 || taken + weight <= capacity;
   }
 
-  /** Where it stands among those that wait, or would stand. */
-  #turn(entry: GrantEntry): number {
+  /** Returns the index that the entry has, or would have, among the waiters (binary search). */
+  #indexOf(entry: GrantEntry): number {
     let low = 0;
     let high = this.#waiting.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       const other = this.#waiting[middle];
-      assert(other !== undefined, 'a turn outside of the queue', { middle });
-      if (compareTurns(other, entry) < 0) low = middle + 1;
+      assert(other !== undefined, 'waiter index out of range', { middle });
+      if (compareWaiters(other, entry) < 0) low = middle + 1;
       else high = middle;
     }
     return low;

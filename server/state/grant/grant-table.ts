@@ -1,10 +1,10 @@
 /**
- * All names, and who holds or waits for them. Whatever frees a place (a release, the end of a lease, an operator, time)
- * grants what then fits in the same command, so nobody has to be told that a place is free, and nobody can be granted
- * one on a lease that is gone. Only apply may write.
+ * The holders and waiters of all locks, semaphores and elections. A command that frees a lock (release, end of a lease,
+ * forced release, end of a lock-delay) also grants it to the next waiters. So waiters need no retry, and none is
+ * granted on a lease that has ended. Only apply may modify the table.
  *
- * Invariants: an entry is in the queue of each of its names, and on its lease while it is alive; its lease exists. After
- * each command nothing waits that would fit: no first one of any name has room in all of its names.
+ * Invariants: an entry is in the queue of each of its names. Until it is lost, it is attached to a lease that exists.
+ * After each command, no waiter could be granted.
  */
 import { assert } from '../../lib/assert.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
@@ -14,9 +14,9 @@ import type { GrantClock, StateWrite } from '../model/result.js';
 import { checkWish } from './check-acquire.js';
 import { SortedKeys } from '../../lib/sorted-keys.js';
 import {
-  BAR_NOT_BEGUN,
-  BAR_TOLD_ONCE,
-  compareTurns,
+  DELAY_NOT_STARTED,
+  DELAY_STARTING,
+  compareWaiters,
   type GrantEntry,
   type GrantWish,
   isHeld,
@@ -30,12 +30,12 @@ import {
 } from './grant-limits.js';
 import { GrantQueue } from './grant-queue.js';
 
-/** Why an entry goes. */
-export type GrantEnd = 'released' | 'leaseRevoked' | 'leaseExpired' | 'forced' | 'barOver';
+/** The reason why a holder or waiter is removed. */
+export type GrantEnd = 'released' | 'leaseRevoked' | 'leaseExpired' | 'forced' | 'lockDelayOver';
 
-/** What one command has done. */
+/** The effects of one command on the grant table. */
 export interface GrantChanges {
-  /** Ascending: each name whose holders or waiters are not what they were. */
+  /** The lock names whose holders or waiters changed, sorted. */
   readonly names: readonly ByteString[];
   readonly writes: readonly StateWrite[];
 }
@@ -44,10 +44,10 @@ export const NO_GRANT_CHANGES: GrantChanges = { names: [], writes: [] };
 
 export type Acquired = Refusal | { readonly entry: GrantEntry | undefined; readonly changes: GrantChanges };
 
-/** What the disk holds of grants. */
+/** A stored record of the grant table. */
 export type GrantRecord = Extract<StateWrite, { readonly kind: 'grantClock' | 'putGrant' }>;
 
-/** What others than apply may do with it. */
+/** The read-only part of the table, for code outside apply. */
 export type GrantView = Pick<
   GrantTable,
   'clock' | 'size' | 'isTimeWanted' | 'queue' | 'names' | 'find' | 'isCurrent' | 'onLease'
@@ -55,37 +55,37 @@ export type GrantView = Pick<
 
 export class GrantTable {
   readonly #queues = new SortedKeys<GrantQueue>();
-  /** The living, by attempt id. */
+  /** Holders and waiters by attempt ID, without the lost entries in lock-delay. */
   readonly #attempts = new Map<string, GrantEntry>();
   readonly #leases = new Map<bigint, Map<number, GrantEntry>>();
-  /** Those that keep others out, by place. */
-  readonly #bars = new Map<number, GrantEntry>();
+  /** Lost entries in their lock-delay, by `place`. */
+  readonly #delayed = new Map<number, GrantEntry>();
   #clock: GrantClock = { lastPlace: 0, lastToken: 0, changes: 0 };
-  /** Of the command that is being applied. */
+  /** The names that the command being applied has changed so far. */
   readonly #dirty = new Set<ByteString>();
   readonly #changed = new Map<number, GrantEntry | undefined>();
 
   get clock(): GrantClock {
     return this.#clock;
   }
-  /** Entries, those among them that only keep others out. */
+  /** The number of holders, waiters and lost entries in lock-delay. */
   get size(): number {
-    return this.#attempts.size + this.#bars.size;
+    return this.#attempts.size + this.#delayed.size;
   }
-  /** Whether it makes a difference that the cluster's time comes to this. */
+  /** Whether advancing cluster time to `timeMs` would start or end a lock-delay. */
   isTimeWanted(timeMs: number): boolean {
-    for (const { barsUntilMs } of this.#bars.values()) {
-      if (barsUntilMs >= BAR_TOLD_ONCE || barsUntilMs <= timeMs) return true;
+    for (const { barsUntilMs } of this.#delayed.values()) {
+      if (barsUntilMs >= DELAY_STARTING || barsUntilMs <= timeMs) return true;
     }
     return false;
   }
 
-  /** Undefined when nobody is there. */
+  /** Returns the queue of a lock name, or undefined if it has no entries. */
   queue(name: ByteString): Pick<GrantQueue, 'size' | 'granted' | 'waiting' | 'capacity' | 'heldSinceMs'> | undefined {
     return this.#queues.get(name);
   }
 
-  /** Ascending, from <= name, and name < end unless that is undefined; at most `max` of them. */
+  /** Returns up to `max` lock names in [from, end), sorted. An undefined `end` means no upper bound. */
   names(from: ByteString = '', end?: ByteString, max = Infinity): readonly ByteString[] {
     const names: ByteString[] = [];
     this.#queues.scan(from, end, max, (_, name) => names.push(name) > 0);
@@ -96,7 +96,7 @@ export class GrantTable {
     return this.#attempts.get(attempt);
   }
 
-  /** Whether the token is of a grant of the name that holds now. */
+  /** Whether `token` is the fencing token of a current holder of `name`. */
   isCurrent(name: ByteString, token: number): boolean {
     return this.#queues.get(name)?.held(token) !== undefined;
   }
@@ -110,41 +110,45 @@ export class GrantTable {
   }
 
   /**
-   * The lease exists. A known attempt finds its entry as it stands. Without `mayWait` the entry is undefined when it
-   * would have to wait, and nothing is left of it.
+   * Queues a request and grants it if possible. The caller has checked that its lease exists. A retry with a known
+   * attempt ID returns the existing entry. If the request would have to wait and `mayWait` is false, nothing changes
+   * and `entry` is undefined.
    */
-  acquire(wish: GrantWish, mayWait: boolean, timeMs: number): Acquired {
-    const malformed = checkWish(wish);
+  acquire(request: GrantWish, mayWait: boolean, timeMs: number): Acquired {
+    const malformed = checkWish(request);
     if (malformed !== undefined) return malformed;
-    const known = this.#attempts.get(wish.attempt);
+    const known = this.#attempts.get(request.attempt);
     if (known !== undefined)
-      return isSameWish(known, wish) ? { entry: known, changes: NO_GRANT_CHANGES } : otherWish(known);
-    const refusal = this.#checkRoom(wish);
+      return isSameRequest(known, request) ? { entry: known, changes: NO_GRANT_CHANGES } : conflictingRetry(known);
+    const refusal = this.#checkLimits(request);
     if (refusal !== undefined) return refusal;
     const place = this.#clock.lastPlace + 1;
-    const entry = newEntry(wish, place, timeMs);
+    const entry = newEntry(request, place, timeMs);
     if (!mayWait && !this.#hasRoom(entry)) return { entry: undefined, changes: NO_GRANT_CHANGES };
     this.#clock = { ...this.#clock, lastPlace: place };
     this.#insert(entry);
     const changes = this.#finish(timeMs);
-    return { entry: this.#attempts.get(wish.attempt), changes };
+    return { entry: this.#attempts.get(request.attempt), changes };
   }
 
-  /** The end of an attempt, granted or not; undefined when there is none. `to`: a holder's choice of who comes next. */
+  /**
+   * Removes a holder or waiter, or returns undefined if the attempt is unknown. Unless `to` is '', the holder hands the
+   * lock over to the waiter with that attempt ID.
+   */
   release(attempt: string, to: string, timeMs: number): Refusal | GrantChanges | undefined {
     const entry = this.#attempts.get(attempt);
     if (entry === undefined) return undefined;
     if (to !== '') {
       const next = this.#attempts.get(to);
-      const mayFollow = entry.token > 0 && next?.token === 0 && isSameNames(next.names, entry.names);
-      if (!mayFollow) return refuse('GRANT_NOT_FOUND', `attempt ${to} does not wait for what ${attempt} holds`);
+      const canHandOver = entry.token > 0 && next?.token === 0 && isSameNames(next.names, entry.names);
+      if (!canHandOver) return refuse('GRANT_NOT_FOUND', `attempt ${to} does not wait for what ${attempt} holds`);
       this.#replace(next, { ...next, isFirst: true });
     }
     this.#end(entry, 'released');
     return this.#finish(timeMs);
   }
 
-  /** An operator's: the holder goes, whether it wants or not, and its lease stays. */
+  /** Removes a holder at an operator's request. The holder's lease is not revoked. */
   force(name: ByteString, token: number, timeMs: number): Refusal | GrantChanges {
     const entry = this.#queues.get(name)?.held(token);
     if (entry === undefined) return refuse('GRANT_NOT_FOUND', `token ${token} is not current`);
@@ -152,7 +156,7 @@ export class GrantTable {
     return this.#finish(timeMs);
   }
 
-  /** A holder says something new of itself. */
+  /** Replaces the value that a holder publishes, like Proclaim in etcd's elections. */
   proclaim(attempt: string, token: number, value: ByteString, timeMs: number): Refusal | GrantChanges {
     if (value.length > GRANT_METADATA_BYTES_MAX) {
       return refuse('INVALID_GRANT', `a value of ${value.length} bytes, at most ${GRANT_METADATA_BYTES_MAX}`);
@@ -165,24 +169,24 @@ export class GrantTable {
     return this.#finish(timeMs);
   }
 
-  /** All entries of all these leases go before anything is granted. */
+  /** Removes the entries of all these leases, and only then grants the freed locks. */
   endLeases(leases: readonly bigint[], end: 'leaseRevoked' | 'leaseExpired', timeMs: number): GrantChanges {
     for (const lease of leases) for (const entry of this.#leases.get(lease)?.values() ?? []) this.#end(entry, end);
     return this.#finish(timeMs);
   }
 
-  /** The cluster's time has moved on. */
+  /** Starts and ends lock-delays after cluster time has advanced to `timeMs`. */
   advance(timeMs: number): GrantChanges {
-    for (const entry of [...this.#bars.values()]) {
-      if (entry.barsUntilMs === BAR_NOT_BEGUN) this.#replace(entry, { ...entry, barsUntilMs: BAR_TOLD_ONCE });
-      else if (entry.barsUntilMs === BAR_TOLD_ONCE)
+    for (const entry of [...this.#delayed.values()]) {
+      if (entry.barsUntilMs === DELAY_NOT_STARTED) this.#replace(entry, { ...entry, barsUntilMs: DELAY_STARTING });
+      else if (entry.barsUntilMs === DELAY_STARTING)
         this.#replace(entry, { ...entry, barsUntilMs: timeMs + entry.lockDelayMs });
-      else if (entry.barsUntilMs <= timeMs) this.#end(entry, 'barOver');
+      else if (entry.barsUntilMs <= timeMs) this.#end(entry, 'lockDelayOver');
     }
     return this.#finish(timeMs);
   }
 
-  /** From the disk, in any order. */
+  /** Loads one record from disk. Records may come in any order. */
   restore(record: GrantRecord): void {
     if (record.kind === 'grantClock') {
       this.#clock = record.clock;
@@ -193,33 +197,34 @@ export class GrantTable {
     this.#changed.clear();
   }
 
-  #checkRoom(wish: GrantWish): Refusal | undefined {
-    if (this.onLease(wish.lease) >= ENTRIES_PER_LEASE_MAX) {
-      return refuse('TOO_MANY_GRANTS', `${ENTRIES_PER_LEASE_MAX} on lease ${wish.lease} already`);
+  #checkLimits(request: GrantWish): Refusal | undefined {
+    if (this.onLease(request.lease) >= ENTRIES_PER_LEASE_MAX) {
+      return refuse('TOO_MANY_GRANTS', `${ENTRIES_PER_LEASE_MAX} on lease ${request.lease} already`);
     }
-    const newNames = wish.names.filter((name) => this.#queues.get(name) === undefined).length;
+    const newNames = request.names.filter((name) => this.#queues.get(name) === undefined).length;
     if (this.#queues.size + newNames > GRANT_NAMES_MAX) {
       return refuse(
         'TOO_MANY_GRANTS',
         `${this.#queues.size} names and ${newNames} new ones, at most ${GRANT_NAMES_MAX}`,
       );
     }
-    for (const name of wish.names) {
+    for (const name of request.names) {
       const queue = this.#queues.get(name);
       if (queue === undefined) continue;
       if (queue.size >= ENTRIES_PER_NAME_MAX) {
         return refuse('TOO_MANY_GRANTS', `${ENTRIES_PER_NAME_MAX} for one name already`);
       }
-      if (queue.isInItsOwnWay(wish)) return refuse('GRANT_OWNED', `owner ${wish.owner} waits for it or holds it`);
+      if (queue.wouldSelfDeadlock(request))
+        return refuse('GRANT_OWNED', `owner ${request.owner} waits for it or holds it`);
       const { capacity } = queue;
-      if (wish.mode === 'shared' && capacity !== undefined && capacity !== wish.capacity) {
-        return refuse('INVALID_GRANT', `a capacity of ${wish.capacity}, others of the name say ${capacity}`);
+      if (request.mode === 'shared' && capacity !== undefined && capacity !== request.capacity) {
+        return refuse('INVALID_GRANT', `a capacity of ${request.capacity}, others of the name say ${capacity}`);
       }
     }
     return undefined;
   }
 
-  /** Whether it could be granted as it stands, or as it would stand. */
+  /** Whether the entry can be granted now in all of its names. It need not be queued yet. */
   #hasRoom(entry: GrantEntry): boolean {
     return entry.names.every((name) => this.#queues.get(name)?.hasRoom(entry) ?? true);
   }
@@ -228,30 +233,30 @@ export class GrantTable {
     const isLoss = end === 'leaseExpired' || end === 'forced';
     this.#delete(entry);
     if (!isLoss || !isHeld(entry) || entry.lockDelayMs === 0) return;
-    this.#insert({ ...entry, barsUntilMs: BAR_NOT_BEGUN });
+    this.#insert({ ...entry, barsUntilMs: DELAY_NOT_STARTED });
   }
 
   /**
-   * Grants what has room now in what has changed, the first turn first, until nothing has. Each name is looked at once, and
-   * again when somebody was granted it. Whoever is ready is the first of all of its names: two that are ready have none in
-   * common, so granting one takes no room from the other.
+   * Grants every eligible waiter of the changed names, in queue order. A name is checked once, and again after each
+   * grant. An eligible waiter is first in the queues of all its names, so two eligible waiters share no name and
+   * granting one cannot block the other.
    */
   #promote(timeMs: number): void {
-    const ready = new Heap<GrantEntry>(compareTurns);
-    const look = (name: ByteString): void => {
+    const ready = new Heap<GrantEntry>(compareWaiters);
+    const check = (name: ByteString): void => {
       const first = this.#queues.get(name)?.first;
       if (first !== undefined && this.#hasRoom(first)) ready.push(first);
     };
-    for (const name of this.#dirty) look(name);
+    for (const name of this.#dirty) check(name);
     for (let next = ready.pop(); next !== undefined; next = ready.pop()) {
-      // It was granted already, found under another of its names.
+      // A waiter for several names can be in the heap more than once. Skip it if it was granted already.
       if (this.#attempts.get(next.attempt) !== next) continue;
       const token = this.#clock.lastToken + 1;
       this.#clock = { ...this.#clock, lastToken: token + next.tokens - 1 };
       const [name = ''] = next.names;
       const slots = this.#queues.get(name)?.freeSlots(next) ?? [];
       this.#replace(next, { ...next, token, slots, grantedMs: timeMs });
-      for (const taken of next.names) look(taken);
+      for (const taken of next.names) check(taken);
     }
   }
 
@@ -281,9 +286,9 @@ export class GrantTable {
       queue.add(entry);
       this.#dirty.add(name);
     }
-    if (entry.barsUntilMs > 0) this.#bars.set(entry.place, entry);
+    if (entry.barsUntilMs > 0) this.#delayed.set(entry.place, entry);
     else {
-      assert(!this.#attempts.has(entry.attempt), 'an attempt that is there twice', { place: entry.place });
+      assert(!this.#attempts.has(entry.attempt), 'duplicate attempt ID', { place: entry.place });
       this.#attempts.set(entry.attempt, entry);
       const onLease = this.#leases.get(entry.lease) ?? new Map<number, GrantEntry>();
       this.#leases.set(entry.lease, onLease.set(entry.place, entry));
@@ -294,12 +299,12 @@ export class GrantTable {
   #delete(entry: GrantEntry): void {
     for (const name of entry.names) {
       const queue = this.#queues.get(name);
-      assert(queue !== undefined, 'an entry of a name that is not there', { place: entry.place });
+      assert(queue !== undefined, 'grant entry has no queue', { place: entry.place });
       queue.remove(entry);
       if (queue.size === 0) this.#queues.delete(name);
       this.#dirty.add(name);
     }
-    if (entry.barsUntilMs > 0) this.#bars.delete(entry.place);
+    if (entry.barsUntilMs > 0) this.#delayed.delete(entry.place);
     else {
       this.#attempts.delete(entry.attempt);
       const onLease = this.#leases.get(entry.lease);
@@ -314,13 +319,13 @@ function isSameNames(a: readonly ByteString[], b: readonly ByteString[]): boolea
   return a.length === b.length && a.every((name, place) => name === b[place]);
 }
 
-function isSameWish(entry: GrantEntry, wish: GrantWish): boolean {
-  const { mode, lease, weight } = wish;
+function isSameRequest(entry: GrantEntry, request: GrantWish): boolean {
+  const { mode, lease, weight } = request;
   return (
-    isSameNames(entry.names, wish.names) && entry.mode === mode && entry.lease === lease && entry.weight === weight
+    isSameNames(entry.names, request.names) && entry.mode === mode && entry.lease === lease && entry.weight === weight
   );
 }
 
-function otherWish({ attempt }: GrantEntry): Refusal {
+function conflictingRetry({ attempt }: GrantEntry): Refusal {
   return refuse('INVALID_GRANT', `attempt ${attempt} is there already, with another wish`);
 }

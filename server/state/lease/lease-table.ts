@@ -1,9 +1,8 @@
 /**
- * The leases that exist, and which keys hang on each. It knows no time: how long a lease has still to live is counted
- * by the leader, and only what that leader put into the log, a remaining time, is known here. Only apply may write.
+ * The leases and their attached keys. The table has no clock: the leader tracks deadlines, and only its checkpoints of
+ * the remaining TTL are replicated here. Only apply may modify the table.
  *
- * Invariant: every live key with a lease is attached to it here, and to no other; every attachment is to a lease that
- * exists.
+ * Invariant: every live key with a lease is attached to exactly that lease, and the lease exists.
  */
 import { assert } from '../../lib/assert.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
@@ -11,26 +10,23 @@ import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from '../model/write-limi
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { LeaseInfo } from '../model/result.js';
 
-/**
- * What may hang on one lease. Its end deletes all of it in one revision, which is one atomic batch: so a lease never
- * holds more than one request may write.
- */
+/** Limits on a lease's keys. They equal a request's write limits, because one batch must delete them all. */
 export const LEASE_KEYS_MAX = REQUEST_WRITES_MAX;
 export const LEASE_KEY_BYTES_MAX = REQUEST_WRITE_BYTES_MAX;
 
 interface Attached {
   readonly keys: Set<ByteString>;
   bytes: number;
-  /** For whom every key was found right, and which have come since. */
+  /** Cache for `everyKey`: all keys passed the check `by`, except those in `since`, which were attached later. */
   approval?: { readonly by: object; readonly since: Set<ByteString> };
 }
 
-/** What others than apply may do with it. */
+/** The read-only part of the table, for code outside apply. */
 export type LeaseView = Pick<LeaseTable, 'size' | 'get' | 'keyCount' | 'keysOf' | 'all'>;
 
 export class LeaseTable {
   readonly #leases = new Map<bigint, LeaseInfo>();
-  /** Of leases with keys only: most leases of many have one key or none. */
+  /** Has entries only for leases with keys, to save memory: many leases have none. */
   readonly #attached = new Map<bigint, Attached>();
 
   get size(): number {
@@ -41,7 +37,7 @@ export class LeaseTable {
     return this.#leases.get(id);
   }
 
-  /** In the order in which they came to be. The iterator goes on over leases that come and go meanwhile. */
+  /** Iterates over the leases in insertion order. The iterator stays valid while leases are added and removed. */
   all(): IterableIterator<LeaseInfo> {
     return this.#leases.values();
   }
@@ -50,14 +46,15 @@ export class LeaseTable {
     return this.#attached.get(id)?.keys.size ?? 0;
   }
 
-  /** In byte order. */
+  /** Returns the keys attached to a lease, in byte order. */
   keysOf(id: bigint): readonly ByteString[] {
     return [...(this.#attached.get(id)?.keys ?? [])].sort(compareByteStrings);
   }
 
   /**
-   * Whether `holds` is true of each of its keys. The same `by` always gives the same answer for a key, so it is asked only for keys
-   * that came since it found all right: a lease with many keys gets them one after the other.
+   * Whether `holds` is true for every key of the lease. `by` identifies the predicate for caching: after a success with
+   * the same `by`, only newly attached keys are checked. Otherwise filling a lease key by key would take quadratic
+   * time.
    */
   everyKey(id: bigint, holds: (key: ByteString) => boolean, by?: object): boolean {
     const attached = this.#attached.get(id);
@@ -69,30 +66,30 @@ export class LeaseTable {
     return true;
   }
 
-  /** A new lease, or a known one with another remaining time. */
+  /** Adds a lease, or replaces it after a checkpoint. */
   set(lease: LeaseInfo): void {
     this.#leases.set(lease.id, lease);
   }
 
-  /** Its keys have to be deleted before. */
+  /** Removes a lease. Its keys must have been deleted first. */
   remove(id: bigint): void {
-    assert(!this.#attached.has(id), 'a lease ends while keys hang on it', { id });
+    assert(!this.#attached.has(id), 'removed lease still has keys', { id });
     this.#leases.delete(id);
   }
 
-  /** `from` and `to`: 0n for no lease. */
+  /** Moves a key from one lease to another. 0n stands for no lease. */
   move(key: ByteString, from: bigint, to: bigint): void {
     if (from === to) return;
     if (from !== 0n) this.#detach(key, from);
     if (to !== 0n) this.#attach(key, to);
   }
 
-  /** An end for the rebuild: what it attached before it knew the leases must hang on leases that exist. */
+  /** Asserts at the end of a rebuild that every attached key has a lease. Keys may be loaded before their leases. */
   assertComplete(): void {
-    for (const id of this.#attached.keys()) assert(this.#leases.has(id), 'a key hangs on a lease that is not', { id });
+    for (const id of this.#attached.keys()) assert(this.#leases.has(id), 'key is attached to an unknown lease', { id });
   }
 
-  /** Whether `keys` more, of `bytes` together, may hang on the lease. */
+  /** Returns LEASE_TOO_LARGE if attaching `keys` more keys with `bytes` in total would exceed the lease's limits. */
   checkRoom(id: bigint, keys: number, bytes: number): Refusal | undefined {
     const attached = this.#attached.get(id);
     if ((attached?.keys.size ?? 0) + keys > LEASE_KEYS_MAX) {
@@ -116,7 +113,7 @@ export class LeaseTable {
   #detach(key: ByteString, id: bigint): void {
     const attached = this.#attached.get(id);
     const wasThere = attached?.keys.delete(key) === true;
-    assert(wasThere, 'a key leaves a lease that it did not hang on', { id });
+    assert(wasThere, 'detached key was not attached to this lease', { id });
     attached.bytes -= key.length;
     attached.approval?.since.delete(key);
     if (attached.keys.size === 0) this.#attached.delete(id);

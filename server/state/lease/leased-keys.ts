@@ -1,4 +1,4 @@
-/** Which keys hang on which lease in a history that somebody else has made. etcd lets a lease have more than its end may delete here. */
+/** Tracks the lease of each key while a backup is restored. etcd allows more keys on one lease than Quorate does. */
 import type { ByteString } from '../../lib/bytes.js';
 import { LargeMap } from '../../lib/large-map.js';
 import { LeaseTable } from './lease-table.js';
@@ -9,7 +9,7 @@ export class LeasedKeys {
   readonly #table = new LeaseTable();
   readonly #leaseOf = new LargeMap<ByteString, bigint>();
 
-  /** The key names `lease` from now on, 0n for none. False: the lease is full, and the key has none. */
+  /** Attaches `key` to `lease` (0n for none). If the lease is full, detaches the key and returns false. */
   hang(key: ByteString, lease: bigint): boolean {
     const before = this.#leaseOf.get(key) ?? NONE;
     if (lease === before) return true;

@@ -11,34 +11,34 @@ export interface Permission extends KeyRange {
 
 export interface RoleRecord {
   readonly name: string;
-  /** Ascending by key and end, each pair once. */
+  /** Sorted by key and range end, with each range at most once. */
   readonly permissions: readonly Permission[];
 }
 
 export interface UserRecord {
   readonly name: string;
-  /** Never given to another user, also not to one of the same name. */
+  /** Never reused, even for a new user of the same name. */
   readonly id: number;
-  /** Changes with the password. */
+  /** The number that identifies this user in tokens and log entries. A password change assigns a new one. */
   readonly login: Caller;
-  /** Its hash, which says how it was made. '': the user has none, and proves itself by a certificate. */
+  /** The password hash, including its algorithm. '' for a user that authenticates by client certificate only. */
   readonly password: string;
-  /** Ascending, each once. */
+  /** Role names, sorted and unique. */
   readonly roles: readonly string[];
 }
 
 export interface AuthSettings {
-  /** Else everybody may do everything. */
+  /** While false, every client may perform every operation. */
   readonly isEnabled: boolean;
-  /** Rises with every change of users, roles and permissions, as in etcd. */
+  /** Increases with every change to users, roles and permissions, as in etcd. */
   readonly revision: number;
-  /** Of users and logins. Never used again. */
+  /** The last number assigned as a user ID or login. Numbers are never reused. */
   readonly lastId: number;
-  /** Signs tokens; '' until users count for the first time. */
+  /** The key that signs auth tokens. It is '' until authentication is first enabled. */
   readonly tokenKey: ByteString;
 }
 
-/** What the disk holds of it. */
+/** A stored record of the auth table. */
 export type AuthRecord =
   | { readonly kind: 'authSettings'; readonly settings: AuthSettings }
   | { readonly kind: 'putUser'; readonly user: UserRecord }
@@ -49,5 +49,5 @@ export type AuthWrite =
   | { readonly kind: 'deleteUser'; readonly name: string }
   | { readonly kind: 'deleteRole'; readonly name: string };
 
-/** The role that may do everything, and the user that must have it before users count. */
+/** The name of the role that allows everything, and of the user that must have it before authentication is enabled. */
 export const ROOT = 'root';

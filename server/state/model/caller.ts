@@ -1,12 +1,12 @@
 /**
- * Who asks, as it stands in the log: one of the two below, or the login of a user. A user gets a new login with each password,
- * so nothing that was begun under the old one goes on.
+ * The originator of a request, as recorded in the log: NOBODY, MEMBER or a user's `login` number. A password change
+ * assigns a new login, so requests and streams started under the old password fail.
  */
 export type Caller = number;
 
-/** Has not said who it is. While users do not count, everybody is that. */
+/** An unauthenticated client. While authentication is disabled, every client is NOBODY. */
 export const NOBODY: Caller = 0;
-/** A member of the cluster, on its own account. */
+/** A cluster member acting on its own behalf. */
 export const MEMBER: Caller = 1;
-/** Numbers up to here are no users. */
+/** The highest reserved caller number. User IDs and logins start above it. */
 export const LAST_RESERVED = 1;

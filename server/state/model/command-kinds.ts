@@ -1,13 +1,13 @@
-/** Facts about every kind of command. The compiler asks for them when a kind is added. */
+/** Properties of each command kind. Adding a kind without listing it here is a compile error. */
 import type { Command } from './command.js';
 
 interface CommandFacts {
-  /** The feature level that it came with. */
+  /** The feature level that introduced the command. */
   readonly level: number;
-  /** Whether a session may write it, so that it is applied once however often it is sent. */
+  /** Whether the command may be sent through a session, which applies it exactly once despite retries. */
   readonly isSessionWrite: boolean;
-  /** Only members propose it, on their own account: no client can ask for it, so no rights are needed. */
-  readonly isOfMembers?: true;
+  /** Only members propose the command. No client can send it, so it needs no authorization. */
+  readonly isInternal?: true;
 }
 
 const COMMAND_KINDS = {
@@ -15,19 +15,19 @@ const COMMAND_KINDS = {
   deleteRange: { level: 0, isSessionWrite: true },
   txn: { level: 0, isSessionWrite: true },
   compact: { level: 0, isSessionWrite: true },
-  publishMember: { level: 0, isSessionWrite: false, isOfMembers: true },
+  publishMember: { level: 0, isSessionWrite: false, isInternal: true },
   leaseGrant: { level: 0, isSessionWrite: true },
   leaseRevoke: { level: 0, isSessionWrite: true },
-  leaseExpire: { level: 0, isSessionWrite: false, isOfMembers: true },
-  leaseCheckpoint: { level: 0, isSessionWrite: false, isOfMembers: true },
+  leaseExpire: { level: 0, isSessionWrite: false, isInternal: true },
+  leaseCheckpoint: { level: 0, isSessionWrite: false, isInternal: true },
   sessionOpen: { level: 0, isSessionWrite: false },
-  clusterTime: { level: 0, isSessionWrite: false, isOfMembers: true },
+  clusterTime: { level: 0, isSessionWrite: false, isInternal: true },
   void: { level: 0, isSessionWrite: true },
   grantAcquire: { level: 0, isSessionWrite: true },
   grantRelease: { level: 0, isSessionWrite: true },
   grantForce: { level: 0, isSessionWrite: false },
   grantProclaim: { level: 0, isSessionWrite: true },
-  raiseLevel: { level: 1, isSessionWrite: false, isOfMembers: true },
+  raiseLevel: { level: 1, isSessionWrite: false, isInternal: true },
   changeMember: { level: 2, isSessionWrite: false },
   changeAuth: { level: 3, isSessionWrite: false },
   changeAlarm: { level: 4, isSessionWrite: false },
@@ -38,7 +38,7 @@ type SessionWriteKind = {
   [Kind in keyof Kinds]: Kinds[Kind]['isSessionWrite'] extends true ? Kind : never;
 }[keyof Kinds];
 
-/** Commands that a session may write. */
+/** The commands that may be sent through a session. */
 export type SessionWrite = Extract<Command, { readonly kind: SessionWriteKind }>;
 
 export function isSessionWrite(command: Command): command is SessionWrite {
@@ -49,7 +49,7 @@ export function isSessionWriteKind(kind: Command['kind']): kind is SessionWriteK
   return COMMAND_KINDS[kind].isSessionWrite;
 }
 
-/** Older members take a peer URL that begins with https for a mistake. */
+/** The feature level that https peer URLs need. Older members reject them as invalid. */
 const SECURE_PEERS_LEVEL = 3;
 
 export function levelOf(command: Command): number {
@@ -57,7 +57,7 @@ export function levelOf(command: Command): number {
   return isSecure ? SECURE_PEERS_LEVEL : COMMAND_KINDS[command.kind].level;
 }
 
-export function isOfMembers({ kind }: { readonly kind: string }): boolean {
+export function isInternal({ kind }: { readonly kind: string }): boolean {
   const kinds: Readonly<Record<string, CommandFacts>> = COMMAND_KINDS;
-  return kinds[kind]?.isOfMembers === true;
+  return kinds[kind]?.isInternal === true;
 }

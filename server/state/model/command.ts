@@ -1,6 +1,6 @@
 /**
- * What goes into the log, as plain data. A command's meaning is frozen once released: a change of behaviour is a new
- * kind or a new version. A kind this member does not know is a deterministic refusal, never a crash.
+ * The commands in the Raft log, as plain data. A released command's behavior never changes; new behavior needs a new
+ * kind or version. The state machine rejects an unknown kind deterministically instead of crashing.
  */
 import type { ByteString } from '../../lib/bytes.js';
 import type { AuthChange } from './auth-change.js';
@@ -28,12 +28,12 @@ export type Command =
   | ChangeAuthCommand
   | ChangeAlarmCommand;
 
-/** Which write of which session a command is: see state/session. Without one it is nobody's, and applied as it comes. */
+/** Identifies a write within a session, so that retries are deduplicated. Commands without a stamp are not. */
 export interface Stamp {
   readonly session: number;
-  /** From 1. */
+  /** The write's sequence number in its session, starting at 1. */
   readonly sequence: number;
-  /** The client has the replies of all writes up to here, or has given them up. */
+  /** The client has received or abandoned the replies up to this sequence number, so members may drop them. */
   readonly settled: number;
 }
 
@@ -41,7 +41,7 @@ export interface PutCommand {
   readonly kind: 'put';
   readonly key: ByteString;
   readonly value: ByteString;
-  /** 0n: no lease. */
+  /** The lease to attach the key to, or 0n for none. */
   readonly lease: bigint;
   readonly prevKv: boolean;
   readonly ignoreValue: boolean;
@@ -51,7 +51,7 @@ export interface PutCommand {
 export interface DeleteRangeCommand {
   readonly kind: 'deleteRange';
   readonly key: ByteString;
-  /** '' names the single key, '\0' every key >= `key`, else the range is [key, rangeEnd). */
+  /** '' selects the single key and '\0' every key >= `key`. Any other value selects [key, rangeEnd). */
   readonly rangeEnd: ByteString;
   readonly prevKv: boolean;
 }
@@ -65,7 +65,7 @@ export interface TxnCommand {
 
 export type TxnOp = RangeQuery | PutCommand | DeleteRangeCommand | TxnCommand | FenceOp;
 
-/** Raises the mark at `key`, a fencing token in decimal, and refuses the transaction when it is higher already. */
+/** Stores the fencing token at `key` in decimal. Fails the transaction if the key holds a higher token. */
 export interface FenceOp {
   readonly kind: 'fence';
   readonly key: ByteString;
@@ -77,7 +77,7 @@ export interface CompactCommand {
   readonly revision: number;
 }
 
-/** A member tells the cluster its name and where its clients reach it. */
+/** Publishes a member's name and client URLs to the cluster. */
 export interface PublishMemberCommand {
   readonly kind: 'publishMember';
   readonly id: bigint;
@@ -85,96 +85,96 @@ export interface PublishMemberCommand {
   readonly clientUrls: readonly string[];
 }
 
-/** Changes who the members are. But for `update` it stands in the entry that changes the configuration. */
+/** Changes the membership. Except for `update`, it is carried in the log entry that changes the Raft configuration. */
 export interface ChangeMemberCommand {
   readonly kind: 'changeMember';
   readonly change: 'add' | 'addLearner' | 'promote' | 'remove' | 'update' | 'replace';
-  /** One that was removed never comes back. */
+  /** The member's ID. The ID of a removed member cannot be added again. */
   readonly id: bigint;
-  /** Of a new one, and of an update. */
+  /** The peer URLs of an added member, or the new ones for `update`. */
   readonly peerUrls: readonly string[];
-  /** The member whose place a new one takes. */
+  /** For `replace`: the ID of the member to remove. */
   readonly replaces?: bigint;
 }
 
 export interface LeaseGrantCommand {
   readonly kind: 'leaseGrant';
-  /** Never 0n. */
+  /** The lease ID, never 0n. */
   readonly id: bigint;
   readonly ttlMs: number;
 }
 
-/** Ends a lease because a client said so. */
+/** Revokes a lease at a client's request. */
 export interface LeaseRevokeCommand {
   readonly kind: 'leaseRevoke';
   readonly id: bigint;
 }
 
-/** One lease, and not another one that came under the same id after it. */
+/** Identifies a lease unambiguously, even if its ID is reused later. */
 export interface LeaseGranted {
   readonly id: bigint;
-  /** The log entry that granted it. */
+  /** The index of the log entry that granted the lease. */
   readonly grantedIndex: number;
 }
 
-/** Ends leases whose time is over, by the clock of the leader of `term`. Of no effect in an entry of another term. */
+/** Ends leases that expired on the clock of the leader of `term`. Ignored in a log entry of another term. */
 export interface LeaseExpireCommand {
   readonly kind: 'leaseExpire';
   readonly term: number;
   readonly leases: readonly LeaseGranted[];
 }
 
-/** What is left of leases, by the clock of the leader of `term`. Of no effect in an entry of another term. */
+/** Records remaining TTLs as measured by the leader of `term`. It has no effect in a log entry of another term. */
 export interface LeaseCheckpointCommand {
   readonly kind: 'leaseCheckpoint';
   readonly term: number;
-  /** `remainingMs` 0: the full ttl counts again. */
+  /** A `remainingMs` of 0 clears the checkpoint, so that the full TTL applies again. */
   readonly leases: readonly (LeaseGranted & { readonly remainingMs: number })[];
 }
 
 export interface SessionOpenCommand {
   readonly kind: 'sessionOpen';
-  /** For people. */
+  /** A label for diagnostics only. */
   readonly clientName: string;
-  /** In the cluster's time. */
+  /** The session expires after this much cluster time without a write. */
   readonly ttlMs: number;
 }
 
-/** Moves the cluster's time on, by the clock of the leader of `term`. Of no effect in an entry of another term. */
+/** Advances cluster time to `ms`, as measured by the leader of `term`. Ignored in a log entry of another term. */
 export interface ClusterTimeCommand {
   readonly kind: 'clusterTime';
   readonly term: number;
   readonly ms: number;
 }
 
-/** A write of nothing, with a stamp only: keeps its session, or takes the place of a write that the client gives up. */
+/** A no-op session write. It keeps the session alive, or uses up the sequence number of an abandoned write. */
 export interface VoidCommand {
   readonly kind: 'void';
 }
 
-/** Takes a place in the queue of one name or several, and the grant at once when it is free. See state/grant. */
+/** Queues for one or more lock names, and acquires them at once if they are free. See state/grant. */
 export interface GrantAcquireCommand extends GrantWish {
   readonly kind: 'grantAcquire';
-  /** False: when the grant is not free, nothing happens. */
+  /** If false, the command is a try-lock: it changes nothing when the lock is not free. */
   readonly mayWait: boolean;
 }
 
-/** Gives up an attempt, whether it holds or waits. */
+/** Releases a held lock or cancels a waiting attempt. */
 export interface GrantReleaseCommand {
   readonly kind: 'grantRelease';
   readonly attempt: string;
-  /** An attempt that waits for the same and goes before all others now; '': whoever's turn it is. */
+  /** The attempt ID of a waiter to hand the lock to, ahead of the queue. '' keeps the normal order. */
   readonly to: string;
 }
 
-/** An operator takes a grant away. */
+/** Removes a lock's holder at an operator's request. */
 export interface GrantForceCommand {
   readonly kind: 'grantForce';
   readonly name: ByteString;
   readonly token: number;
 }
 
-/** A holder says something new of itself to who observes. */
+/** Replaces the value that a holder publishes to observers, like Proclaim in etcd's elections. */
 export interface GrantProclaimCommand {
   readonly kind: 'grantProclaim';
   readonly attempt: string;
@@ -182,13 +182,12 @@ export interface GrantProclaimCommand {
   readonly value: ByteString;
 }
 
-/** Every member knows the commands of `level`: later entries may hold them. Only leaders propose it. */
+/** Raises the cluster's feature level. The leader proposes it once every member supports the commands of `level`. */
 export interface RaiseLevelCommand {
   readonly kind: 'raiseLevel';
   readonly level: number;
 }
 
-/** Changes who may do what. */
 export interface ChangeAuthCommand {
   readonly kind: 'changeAuth';
   readonly change: AuthChange;
@@ -196,11 +195,11 @@ export interface ChangeAuthCommand {
 
 export type AlarmType = 'noSpace' | 'corrupt';
 
-/** Something is wrong with a member, and the cluster refuses some requests for as long: see state/alarms.ts. */
+/** A fault of one member. While it is raised, the whole cluster rejects some requests (see state/alarms.ts). */
 export interface Alarm {
   readonly member: bigint;
   readonly type: AlarmType;
-  /** The member itself has raised it, and clears it by itself. */
+  /** True if the member raised the alarm itself and will clear it itself. False if an operator raised it. */
   readonly isOwn: boolean;
 }
 
@@ -213,21 +212,21 @@ export interface ChangeAlarmCommand {
 export type SortOrder = 'none' | 'ascend' | 'descend';
 export type SortTarget = 'key' | 'version' | 'create' | 'mod' | 'value';
 
-/** A read. Revisions and limits are safe integers: the doors clamp wider ones, which cannot change an answer. */
+/** A range read. The RPC layer clamps 64-bit revisions and limits to safe integers, which cannot change the result. */
 export interface RangeQuery {
   readonly kind: 'range';
   readonly key: ByteString;
   readonly rangeEnd: ByteString;
-  /** <= 0: unlimited. */
+  /** The maximum number of keys to return. 0 or less means unlimited. */
   readonly limit: number;
-  /** <= 0: the current revision; inside a txn a negative one below the compacted revision is refused, as in etcd. */
+  /** 0 or less: the current revision. As in etcd, a txn rejects a negative value below the compacted revision. */
   readonly revision: number;
   readonly sortOrder: SortOrder;
   readonly sortTarget: SortTarget;
   readonly serializable: boolean;
   readonly keysOnly: boolean;
   readonly countOnly: boolean;
-  /** Inclusive bounds; 0: off. */
+  /** The four revision filters are inclusive bounds, and 0 disables a filter. */
   readonly minModRevision: number;
   readonly maxModRevision: number;
   readonly minCreateRevision: number;
@@ -236,7 +235,7 @@ export interface RangeQuery {
 
 export type CompareResult = 'equal' | 'greater' | 'less' | 'notEqual';
 
-/** True when every key of the range satisfies it; a missing key counts as version 0 and revisions 0. */
+/** A transaction condition, true if every key in the range meets it. A missing key has version and revisions 0. */
 export type Compare = {
   readonly key: ByteString;
   readonly rangeEnd: ByteString;
@@ -245,6 +244,6 @@ export type Compare = {
   | { readonly target: 'version' | 'create' | 'mod'; readonly operand: number }
   | { readonly target: 'value'; readonly operand: ByteString }
   | { readonly target: 'lease'; readonly operand: bigint }
-  /** Of a name: whether it is held under this token now. 'equal' and 'notEqual' only, of one name. */
+  /** Tests whether fencing token `operand` holds the lock named `key`. Only 'equal' and 'notEqual' are valid. */
   | { readonly target: 'grant'; readonly operand: number }
 );

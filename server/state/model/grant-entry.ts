@@ -1,72 +1,73 @@
-/** One attempt to get a grant, from the moment it stands in the log until it is released or lost. Plain data. */
+/** The state of one attempt to acquire a lock, semaphore or election, from queueing until it is released or lost. */
 import type { ByteString } from '../../lib/bytes.js';
 
 export type GrantMode = 'exclusive' | 'shared';
 
-/** What a client asks for. */
+/** A client's request to acquire a lock, semaphore permits or leadership of an election. */
 export interface GrantWish {
-  /** Chosen by the client before it first asks: asking again finds the same entry. */
+  /** An ID that the client chooses in advance, so that a retry finds the same entry. */
   readonly attempt: string;
-  /** Ascending, each once. All of them are granted together, or none. More than one: exclusive only. */
+  /** Lock names, sorted and unique, which are granted atomically. Several names require exclusive mode. */
   readonly names: readonly ByteString[];
-  /** '': nobody. An owner is refused the exclusive grant of a name that it waits for or holds already. */
+  /** Optional owner ID ('' for none). A request that would wait for another entry of the same owner is rejected. */
   readonly owner: string;
   readonly lease: bigint;
   readonly mode: GrantMode;
-  /** What a shared grant takes of the capacity, from 1; of an exclusive one 1, and it takes all. */
+  /** The number of permits that a shared grant takes, at least 1. Always 1 for an exclusive grant. */
   readonly weight: number;
-  /** How much the shared grants of the name may take together; 0: any number. All that share a name say the same. */
+  /** The semaphore's total permits, or 0 for unlimited sharing. All shared entries of a name must agree on it. */
   readonly capacity: number;
-  /** The highest goes first; among equals the one that came first. */
+  /** Waiters with a higher priority are granted first. Equal priorities are served in arrival order. */
   readonly priority: number;
-  /** After a loss that its holder did not want, for how long nobody else gets what it held. */
+  /** How long the lock stays blocked after its holder loses it through lease expiry or a forced release. */
   readonly lockDelayMs: number;
   /**
-   * How many tokens come with the grant: its own, and those after it for whoever has it next inside of the client. All are
-   * current while it is held. Of a shared one 1.
+   * The number of consecutive fencing tokens to reserve, so that a client can pass the lock between local callers
+   * without a round trip. All of them are valid while the grant is held. Always 1 for a shared grant.
    */
   readonly tokens: number;
-  /** For people. */
+  /** Free-form data for diagnostics. */
   readonly metadata: ByteString;
-  /** For observers: what an elected leader says of itself. */
+  /** The value that observers see, such as the address of an elected leader. */
   readonly value: ByteString;
 }
 
 export interface GrantEntry extends GrantWish {
-  /** Numbers the entries in the order in which they came, over all names. Never used again. */
+  /** The arrival number of the entry, from one counter for all lock names. Never reused. */
   readonly place: number;
-  /** Somebody who left named it as the next one: it goes before every priority. */
+  /** The previous holder handed the lock to this waiter, so it goes before all priorities. */
   readonly isFirst: boolean;
-  /** The cluster's time when it came, and when it was granted. */
+  /** The cluster time at which the entry was queued. */
   readonly cameMs: number;
   readonly grantedMs: number;
-  /** The first of its fencing tokens, which are higher than those of every grant before it, of whatever name. 0: it waits. */
+  /** The entry's first fencing token, or 0 while it waits. It exceeds the tokens of all earlier grants of any name. */
   readonly token: number;
-  /** Which parts of a limited capacity it holds, ascending: each part's tokens rise. */
+  /** The semaphore slots that the entry holds, sorted. Successive holders of one slot have increasing tokens. */
   readonly slots: readonly number[];
   /**
-   * It is lost, and until then, in the cluster's time, it keeps others out; 0: it is alive. BAR_NOT_BEGUN until the time is
-   * told after the loss, and BAR_TOLD_ONCE until it is told again: what is told first may have been on its way before the
-   * loss, for a while, and only when that is applied does a leader tell the time anew.
+   * For a lost grant, the cluster time at which its lock-delay ends. 0 for a holder or waiter. After the loss it is
+   * DELAY_NOT_STARTED, and after the next clusterTime command DELAY_STARTING. Only the second such command starts the
+   * delay, because the first may have been proposed before the loss, and the leader proposes the second only after
+   * applying the first.
    */
   readonly barsUntilMs: number;
 }
 
-/** It came, and waits. Written out: to spread the wish costs V8 more than all else that the command does. */
-export function newEntry(wish: GrantWish, place: number, cameMs: number): GrantEntry {
+/** Creates a waiting entry. It lists each field, because in V8 a spread costs more than the rest of the command. */
+export function newEntry(request: GrantWish, place: number, cameMs: number): GrantEntry {
   return {
-    attempt: wish.attempt,
-    names: wish.names,
-    owner: wish.owner,
-    lease: wish.lease,
-    mode: wish.mode,
-    weight: wish.weight,
-    capacity: wish.capacity,
-    priority: wish.priority,
-    lockDelayMs: wish.lockDelayMs,
-    tokens: wish.tokens,
-    metadata: wish.metadata,
-    value: wish.value,
+    attempt: request.attempt,
+    names: request.names,
+    owner: request.owner,
+    lease: request.lease,
+    mode: request.mode,
+    weight: request.weight,
+    capacity: request.capacity,
+    priority: request.priority,
+    lockDelayMs: request.lockDelayMs,
+    tokens: request.tokens,
+    metadata: request.metadata,
+    value: request.value,
     place,
     isFirst: false,
     cameMs,
@@ -79,11 +80,11 @@ export function newEntry(wish: GrantWish, place: number, cameMs: number): GrantE
 
 const NO_SLOTS: readonly number[] = [];
 
-export const BAR_NOT_BEGUN = Number.MAX_SAFE_INTEGER;
-export const BAR_TOLD_ONCE = Number.MAX_SAFE_INTEGER - 1;
+export const DELAY_NOT_STARTED = Number.MAX_SAFE_INTEGER;
+export const DELAY_STARTING = Number.MAX_SAFE_INTEGER - 1;
 
-/** Who is served first. No two entries are equal, so a wish for several names never waits in a circle. */
-export function compareTurns(a: GrantEntry, b: GrantEntry): number {
+/** Orders waiters by who is served first. All names share this order, so multi-name requests cannot deadlock. */
+export function compareWaiters(a: GrantEntry, b: GrantEntry): number {
   if (a.isFirst !== b.isFirst) return a.isFirst ? -1 : 1;
   return b.priority - a.priority || a.place - b.place;
 }

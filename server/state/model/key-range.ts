@@ -1,12 +1,12 @@
-/** What the pair (key, rangeEnd) of a request names. */
+/** etcd's convention for selecting keys with a (key, rangeEnd) pair. */
 import type { ByteString } from '../../lib/bytes.js';
 
-/** As a rangeEnd: every key from `key` on. */
+/** The `rangeEnd` that selects every key >= `key`. */
 export const FROM_KEY_ON: ByteString = '\0';
 
 export interface KeyRange {
   readonly key: ByteString;
-  /** '' names the single key, '\0' every key >= `key`; else it is [key, rangeEnd), empty unless key < rangeEnd. */
+  /** '' selects the single key and '\0' every key >= `key`. Any other value selects [key, rangeEnd). */
   readonly rangeEnd: ByteString;
 }
 
@@ -14,7 +14,7 @@ export function isSingleKey(range: KeyRange): boolean {
   return range.rangeEnd === '';
 }
 
-/** The exclusive end of a range that is not a single key; undefined: there is none. */
+/** Returns the exclusive end of a multi-key range, or undefined if the range has no upper bound. */
 export function endOf(range: KeyRange): ByteString | undefined {
   return range.rangeEnd === FROM_KEY_ON ? undefined : range.rangeEnd;
 }

@@ -1,10 +1,13 @@
-/** The refusal half of an outcome: a caller's fault, told the same way on every member, and nothing changed. */
+/** The outcome of a rejected command. Every member computes the same refusal, and the command changes nothing. */
 import type { ErrorCode } from '../../lib/quorate-error.js';
 import type { Outcome } from './result.js';
 
 export type Refusal = Extract<Outcome, { readonly ok: false }>;
 
-/** `detail` is for people: it names the limit and the value. */
+/**
+ * Creates a refusal. `detail` is a human-readable text that names the value and the limit. Do not reword the detail of
+ * a session write: it is stored with the reply, and its length counts toward limits on which all releases must agree.
+ */
 export function refuse(code: ErrorCode, detail: string): Refusal {
   return { ok: false, code, detail };
 }

@@ -1,4 +1,4 @@
-/** What applying a command says back, what it tells the watchers and what it wants on disk. Plain data, no I/O. */
+/** The outputs of applying a command, as plain data: its result, its watch events and the records to store. */
 import type { ByteString } from '../../lib/bytes.js';
 import type { ErrorCode } from '../../lib/quorate-error.js';
 import type { AuthWrite } from './auth-records.js';
@@ -6,7 +6,7 @@ import type { Alarm, RangeQuery } from './command.js';
 import type { SessionWrite } from './command-kinds.js';
 import type { GrantEntry } from './grant-entry.js';
 
-/** `main` is the store revision of the request that wrote, `sub` the position of the write inside it, from 0. */
+/** The position of a write: `main` is its request's store revision, and `sub` its 0-based index in the request. */
 export interface Revision {
   readonly main: number;
   readonly sub: number;
@@ -21,44 +21,44 @@ export interface KeyValue {
   readonly lease: bigint;
 }
 
-/** Why a key was deleted. A client that sees its key go learns whether somebody wanted that or its time ran out. */
+/** Why a key was deleted. It lets a watcher distinguish an explicit delete from a lease expiry. */
 export type DeleteCause = 'delete' | 'txn' | 'leaseExpired' | 'leaseRevoked';
 
-/** A change of one key. `kv` of a delete holds the key and modRevision alone. */
+/** A change of one key. For a delete, only `key` and `modRevision` of `kv` are set. */
 export interface Event {
   readonly type: 'put' | 'delete';
   readonly kv: KeyValue;
   readonly revision: Revision;
   readonly prevKv: KeyValue | undefined;
-  /** Of no put, and of every delete that was stored since causes are. */
+  /** Set for deletes, except those stored by releases that did not record a cause. */
   readonly cause?: DeleteCause;
 }
 
 export interface LeaseInfo {
   readonly id: bigint;
-  /** As granted. */
+  /** The full TTL with which the lease was granted. */
   readonly ttlMs: number;
-  /** What a leader has noted as left of it, for the leader after it; 0: the full ttl. */
+  /** The remaining TTL at the last checkpoint, which a new leader starts from. 0 means the full TTL. */
   readonly remainingMs: number;
-  /** The log entry that granted it: an id may come again. */
+  /** The index of the log entry that granted the lease. It distinguishes leases that reuse an ID. */
   readonly grantedIndex: number;
   /** The id of the user that granted it. Older releases do not record it, so apply must not depend on it. */
   readonly owner?: number;
 }
 
-/** What all sessions share. */
+/** The replicated counters that all sessions share. */
 export interface SessionClock {
-  /** The cluster's time: it never goes back, and stands still while nobody leads. */
+  /** Cluster time, the replicated clock. It never goes back, and it stands still while there is no leader. */
   readonly timeMs: number;
-  /** Ids are never used again. */
+  /** The last session ID assigned. IDs are never reused. */
   readonly lastId: number;
 }
 
-/** What all grants share. Nothing of it is ever used again. */
+/** The replicated counters that all grants share. They only increase. */
 export interface GrantClock {
   readonly lastPlace: number;
   readonly lastToken: number;
-  /** Counts the commands that changed anything: the version of what observers are told. */
+  /** The number of commands that changed the grant table. Observers use it as a version. */
   readonly changes: number;
 }
 
@@ -66,24 +66,24 @@ export interface SessionInfo {
   readonly id: number;
   readonly clientName: string;
   readonly ttlMs: number;
-  /** Replies up to here are not kept, and what was not applied by then never will be. */
+  /** Replies up to this sequence number are dropped, and writes up to it that were not applied never will be. */
   readonly settled: number;
-  /** The highest sequence number that was applied; 0: none. */
+  /** The highest sequence number applied, or 0 if there is none. */
   readonly applied: number;
-  /** The cluster's time when its last command was applied. */
+  /** The cluster time at which the session's last command was applied. */
   readonly contactMs: number;
-  /** Whose it is; 0: it was registered while users did not count. */
+  /** The ID of the user that owns the session, or 0 if it was opened while authentication was disabled. */
   readonly user: number;
 }
 
-/** What became of one write of a session. With it stands what has changed of the session itself. */
+/** The stored outcome of a session write. It also carries the session's updated fields, to save a second record. */
 export interface SessionReply extends Pick<SessionInfo, 'settled' | 'contactMs'> {
   readonly session: number;
   readonly sequence: number;
   readonly outcome: SessionOutcome;
-  /** Of the entry. */
+  /** The store revision after the write. */
   readonly revision: number;
-  /** On the disk: how many replies just before this one it stands for as well, each with one revision less. */
+  /** On disk only: how many preceding replies this record also represents, each one revision below the next. */
   readonly before?: number;
 }
 
@@ -95,16 +95,16 @@ export type CommandResult =
   | { readonly kind: 'publishMember' }
   | { readonly kind: 'leaseGrant'; readonly id: bigint; readonly ttlMs: number }
   | { readonly kind: 'leaseRevoke' }
-  /** Those that it really ended: the others were gone, or were too much for one entry and are there still. */
+  /** `expired` lists the leases that were ended. The others were gone already, or remain due to the size limit. */
   | { readonly kind: 'leaseExpire'; readonly expired: readonly bigint[] }
   | { readonly kind: 'leaseCheckpoint' }
   | { readonly kind: 'sessionOpen'; readonly id: number; readonly ttlMs: number }
-  /** Those whose time was over: too many for one entry are left for the next. */
+  /** `expired` lists the sessions that were ended. If too many are due, the rest is left to the next command. */
   | { readonly kind: 'clusterTime'; readonly expired: readonly number[] }
   | { readonly kind: 'void' }
-  /** Token 0: it waits. No place: it did not want to wait, and is not there. `change`: of the grants, for observers. */
+  /** `token` is 0 for a waiter. After a failed try-lock, `place` is 0 too. `change` is the grant table's version. */
   | ({ readonly kind: 'grantAcquire'; readonly change: number } & Pick<GrantEntry, 'place' | 'token' | 'slots'>)
-  /** False: there was no such attempt any more. */
+  /** `released` is false if the attempt no longer existed. */
   | { readonly kind: 'grantRelease'; readonly released: boolean }
   | { readonly kind: 'grantForce' }
   | { readonly kind: 'grantProclaim' }
@@ -113,7 +113,7 @@ export type CommandResult =
   | { readonly kind: 'changeAuth' }
   | { readonly kind: 'changeAlarm'; readonly alarms: readonly Alarm[] };
 
-/** One result for each executed op, in order. `revision` is what the op's own header shows. */
+/** The result of one executed transaction operation. `revision` goes into the operation's response header. */
 export type TxnOpResult =
   | { readonly kind: 'put'; readonly revision: number; readonly prevKv: KeyValue | undefined }
   | {
@@ -126,15 +126,15 @@ export type TxnOpResult =
   | { readonly kind: 'txn'; readonly succeeded: boolean; readonly results: readonly TxnOpResult[] };
 
 /**
- * A read inside a transaction is answered after apply, at the exact point of history where the op stood: apply stays
- * short, and members on which nobody waits for the answer do no work for it. Whoever keeps it pins its revision.
+ * A range inside a transaction. It is evaluated after apply, at the operation's position in history. This keeps apply
+ * short, and members without a waiting client skip the read. Code that defers the read must pin its revision.
  */
 export interface PendingRange {
   readonly kind: 'range';
   readonly query: RangeQuery;
-  /** Sees every write at or before this revision. */
+  /** The read sees every write at or before this position. */
   readonly at: Revision;
-  /** What the op's header shows. */
+  /** The revision for the operation's response header. */
   readonly revision: number;
 }
 
@@ -142,25 +142,25 @@ export type Outcome<Result extends CommandResult = CommandResult> =
   | { readonly ok: true; readonly result: Result }
   | { readonly ok: false; readonly code: ErrorCode; readonly detail: string };
 
-/** Of a write of a session: it is stored, to be told again. */
+/** The result of a session write. It is stored, so that a retry gets the same reply. */
 export type SessionResult = Extract<CommandResult, { readonly kind: SessionWrite['kind'] }>;
 export type SessionOutcome = Outcome<SessionResult>;
 
 export interface Applied<Result extends CommandResult = CommandResult> {
   readonly outcome: Outcome<Result>;
-  /** The store revision after the entry; of a replay, after the entry that was applied. */
+  /** The store revision after the command. For a replay, the revision after the original write. */
   readonly revision: number;
-  /** A session's write that was applied before: the outcome is what was told then, and nothing is applied now. */
+  /** The command is a retry of an applied session write: it gets the stored outcome and is not executed again. */
   readonly isReplay?: true;
-  /** Events in the order of their revisions; empty when nothing changed. */
+  /** Watch events in revision order. Empty if no key changed. */
   readonly events: readonly Event[];
-  /** Ascending: names whose holders or waiters are not what they were. Undefined: none. */
+  /** The lock names whose holders or waiters changed, sorted. Undefined if there are none. */
   readonly grantNames?: readonly ByteString[] | undefined;
-  /** Belong into one atomic batch together with the applied index. */
+  /** Records that must be stored in one atomic batch together with the applied index. */
   readonly writes: readonly StateWrite[];
 }
 
-/** What the state wants on disk, in its own words; storage owns the encoding, the CRC and the key layout. */
+/** A logical change to the stored state. The storage layer owns the encoding, the CRC and the key layout. */
 export type StateWrite =
   | PutRevision
   | { readonly kind: 'deleteRevision'; readonly revision: Revision }
@@ -171,17 +171,17 @@ export type StateWrite =
   | { readonly kind: 'sessionClock'; readonly clock: SessionClock }
   | { readonly kind: 'putSession'; readonly session: SessionInfo }
   | { readonly kind: 'deleteSession'; readonly id: number }
-  /** Takes the place of the one that came a window (WINDOW_REPLIES) before it. */
+  /** Overwrites the reply that is WINDOW_REPLIES sequence numbers older, as in a ring buffer. */
   | { readonly kind: 'putReply'; readonly reply: SessionReply }
   | { readonly kind: 'deleteReply'; readonly session: number; readonly sequence: number }
   | { readonly kind: 'grantClock'; readonly clock: GrantClock }
-  /** Takes the place of what stood under its place. */
+  /** Inserts or overwrites the entry stored under `entry.place`. */
   | { readonly kind: 'putGrant'; readonly entry: GrantEntry }
   | { readonly kind: 'deleteGrant'; readonly place: number }
   | { readonly kind: 'putAlarm' | 'deleteAlarm'; readonly alarm: Alarm }
   | AuthWrite;
 
-/** A put (`kv`), or with `tombstone` a delete: then only `cause` and the key and modRevision of `kv` mean anything. */
+/** Stores one version of a key. A `tombstone` is a delete, and uses only `cause`, `kv.key` and `kv.modRevision`. */
 export interface PutRevision {
   readonly kind: 'putRevision';
   readonly revision: Revision;
@@ -190,23 +190,22 @@ export interface PutRevision {
   readonly cause?: DeleteCause;
 }
 
-/** As it is stored. */
+/** A member as it is stored. Removed members keep their record. */
 export interface MemberRecord extends MemberInfo {
-  /** It was one once. */
   readonly isRemoved?: true;
 }
 
 export interface MemberInfo {
   readonly id: bigint;
-  /** '' until the member has published itself. */
+  /** '' until the member has started and published its name. */
   readonly name: string;
   readonly peerUrls: readonly string[];
   readonly clientUrls: readonly string[];
-  /** It learns, and is promoted by itself as soon as it has caught up. */
+  /** The member is a learner that is promoted automatically once it has caught up. */
   readonly willVote?: true;
 }
 
-/** The answer to a range. `count` is of all keys in the range, whatever limit and filters left out of `kvs`. */
+/** The result of a range read. `count` is the number of keys in the range, ignoring the limit and the filters. */
 export interface RangeResult {
   readonly kvs: readonly KeyValue[];
   readonly more: boolean;

@@ -1,4 +1,4 @@
-/** Keys written or deleted by one request. Part of the log's meaning: every member refuses the same requests. */
+/** Maximum keys that one request writes or deletes. Apply enforces it, so it must be equal in all releases. */
 export const REQUEST_WRITES_MAX = 500_000;
-/** Bytes of the keys and values that it writes; of a deleted key only the key counts. */
+/** Maximum bytes of keys and values that one request writes. For a delete, only the key counts. */
 export const REQUEST_WRITE_BYTES_MAX = 96 * 1024 * 1024;

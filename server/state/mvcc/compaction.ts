@@ -1,6 +1,6 @@
 /**
- * The physical half of compaction: takes out of memory and disk what no read can reach any more, a few keys at a time,
- * and never what a pinned read needs. Members do it each at its own pace; no answer and no hash tells them apart.
+ * Physical compaction: incrementally removes the versions that no read can reach from memory and disk, except those
+ * that a pinned read needs. Each member proceeds at its own pace, which affects neither responses nor hashes.
  */
 import { assert } from '../../lib/assert.js';
 import type { ByteString } from '../../lib/bytes.js';
@@ -11,17 +11,17 @@ import type { Store } from './store.js';
 
 export interface CompactionSlice {
   /**
-   * They belong on disk in this order, slice after slice: the older revisions of a key come first, so that no part of
-   * it can bring a deleted key back.
+   * Deletions to store in this order, slice after slice. A key's older versions come first, so that a crash midway
+   * cannot resurrect a deleted key.
    */
   readonly writes: readonly StateWrite[];
-  /** Nothing is left of what the compactions so far made unreachable; with pins held it takes another call later. */
+  /** All compactions so far are fully carried out. It stays false while pins hold back some of the work. */
   readonly done: boolean;
 }
 
 export class Compaction {
   readonly #store: Store;
-  /** A rebuilt member does not know how far it came before, and goes through all keys once more. */
+  /** Progress is not stored, so after a restart or snapshot the member walks all keys again. */
   #removedTo = NEVER_COMPACTED;
   #pass: Pass | undefined;
 
@@ -29,24 +29,24 @@ export class Compaction {
     this.#store = store;
   }
 
-  /** What the compactions up to this revision made unreachable is gone from memory, and every removal was told. */
+  /** The compacted revision up to which `step` has removed all old versions and returned their deletions. */
   get removedTo(): number {
     return this.#removedTo;
   }
 
-  /** History before this revision may have gaps already. */
-  get thinnedTo(): number {
+  /** The revision below which versions may already be missing, counting the pass in progress. */
+  get prunedTo(): number {
     return this.#pass?.bound ?? this.#removedTo;
   }
 
-  /** Whether a step would get anywhere now. False while pins hold it up. */
+  /** Whether `step` can make progress now. False while pins block the remaining work. */
   get hasWork(): boolean {
     return this.#pass !== undefined || this.#store.removableTo > this.#removedTo;
   }
 
   /** Visits up to `max` keys and removes up to `max` versions. */
   step(max: number): CompactionSlice {
-    assert(max >= 1, 'a slice without keys', { max });
+    assert(max >= 1, 'max must be at least 1', { max });
     if (this.#pass === undefined && this.hasWork) this.#pass = new Pass(this.#store, this.#store.removableTo);
     const writes = this.#pass?.step(max) ?? [];
     if (this.#pass?.isDone === true) {
@@ -57,11 +57,11 @@ export class Compaction {
   }
 }
 
-/** One walk over all keys. */
+/** One pass over all keys, which removes the versions that a compaction at `bound` made unreachable. */
 class Pass {
   readonly bound: number;
   readonly #store: Store;
-  /** Undefined once all keys were walked. */
+  /** The key at which the next step resumes, or undefined when the pass is complete. */
   #nextKey: ByteString | undefined = '';
 
   constructor(store: Store, bound: number) {

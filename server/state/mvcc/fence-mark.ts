@@ -1,6 +1,6 @@
 /**
- * The mark of an order fence: an ordinary key whose value is the highest token that was ever here, in decimal. So it can
- * be read, watched and deleted as any other key.
+ * The fence operation of transactions. Its mark is an ordinary key whose value is the highest fencing token seen so
+ * far, in decimal, so it can be read, watched and deleted like any other key.
  */
 import type { ByteString } from '../../lib/bytes.js';
 import type { FenceOp, PutCommand } from '../model/command.js';
@@ -16,7 +16,7 @@ export function validateFence(store: Store, { key, token }: FenceOp): Refusal | 
   return Number(mark) <= token ? undefined : refuse('FENCED', `token ${token} came after ${mark}`);
 }
 
-/** Undefined: the mark is there already. */
+/** Returns the put that stores the token at the fence's key, or undefined if the key already holds that token. */
 export function raiseFence(store: Store, { key, token }: FenceOp): PutCommand | undefined {
   if (markAt(store, key) === String(token)) return undefined;
   const value = String(token);

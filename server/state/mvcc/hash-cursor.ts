@@ -1,6 +1,7 @@
 /**
- * The hash over the kept history up to a revision, fed with the records on disk. It is a function of (revision,
- * compactedRevision) alone: what compaction drops does not count, whether this member has removed it yet or not.
+ * Computes the HashKV checksum of the history up to a revision from the records on disk. Compacted versions are skipped
+ * even if this member has not removed them yet, so members with equal `revision` and `compactedRevision` get equal
+ * hashes.
  */
 import { assert } from '../../lib/assert.js';
 import type { ByteString } from '../../lib/bytes.js';
@@ -10,13 +11,13 @@ import type { RevisionRecord } from './revision.js';
 import type { Store } from './store.js';
 
 export class HashCursor {
-  /** The revision that is hashed: the current one if none was asked for. */
+  /** The highest revision that the hash covers. */
   readonly revision: number;
-  /** As it was when the hash was opened; -1 when never compacted. */
+  /** The compacted revision at the time the hash was opened, or -1 if the store was never compacted. */
   readonly compactedRevision: number;
   readonly #store: Store;
   #crc = CRC_START;
-  /** Which records compaction keeps is asked of the histories in memory, so they must not be thinned any further. */
+  /** Keeps later compactions from changing the in-memory histories, which `add` uses to skip compacted records. */
   readonly #pin: Pin;
   #lastMain = 0;
   #lastSub = -1;
@@ -28,7 +29,7 @@ export class HashCursor {
     this.#pin = store.pins.pin(store.compactedRevision);
   }
 
-  /** Every record on disk up to `revision`, ascending, as it was at some moment since the hash was opened. */
+  /** Hashes one record. Pass all records up to `revision` in order, from a scan begun after the hash was opened. */
   add({ revision, tombstone, kv }: RevisionRecord): void {
     const { main, sub } = revision;
     const isNext = main > this.#lastMain || (main === this.#lastMain && sub > this.#lastSub);
@@ -48,13 +49,13 @@ export class HashCursor {
     this.#addString(kv.value);
   }
 
-  /** CRC-32, unsigned. Closes. */
+  /** Closes the cursor and returns the unsigned CRC-32. */
   result(): number {
     this.close();
     return ~this.#crc >>> 0;
   }
 
-  /** Idempotent. Required when a hash is abandoned. */
+  /** Releases the pin. It is idempotent, and must be called when a hash is abandoned. */
   close(): void {
     this.#pin.release();
   }

@@ -1,19 +1,18 @@
 /**
- * One key's life. The newest version is in memory as a whole;
- * of older ones only what is needed to find, filter and sort them. A key with a single version costs this object and its KeyValue.
+ * The versions of one key. The newest version is fully in memory. Of older versions, only the numbers needed to find,
+ * filter and sort them are. A key with a single version costs only this object and its KeyValue.
  *
- *   put@4  put@6  delete@7  put@9       older:  [4,0,1,50,  6,0,2,50,  7,0,0,49]     latest: put@9, version 1
+ *    put@4  put@6  delete@7  put@9       older: [4,0,1,50,  6,0,2,50,  7,0,0,49]     latest: put@9, version 1
  *
- * Each older version is four numbers: main, sub, version, stored bytes; version 0 is a tombstone. Versions count up by
- * one from the put that created the key, so that put stands (version - 1) entries before; where compaction has taken it,
- * #firstCreated remembers its revision.
+ * Each older version is four numbers: main, sub, version (0 for a tombstone) and stored bytes. The put that created the
+ * key is (version - 1) entries earlier. If compaction has removed that put, #firstCreated holds its revision.
  */
 import type { ByteString } from '../../lib/bytes.js';
 import type { KeyValue, Revision } from '../model/result.js';
 import { ChunkedNumbers } from './chunked-numbers.js';
 import { isVisibleAt, storedBytes } from './revision.js';
 
-/** An older version: its value and its lease are on disk only. */
+/** An older version of a key. Its value and lease must be fetched from disk. */
 export interface PastVersion {
   readonly key: ByteString;
   readonly createRevision: number;
@@ -28,7 +27,7 @@ export function isInMemory(version: SelectedVersion): version is KeyValue {
   return 'value' in version;
 }
 
-/** Numbers for each older version. */
+/** The number of array elements per older version: main, sub, version and stored bytes. */
 export const STRIDE = 4;
 /**
  * A history with more older versions than this is stored in chunks of this many versions. The list of chunks would reach
@@ -52,12 +51,12 @@ export class KeyHistory {
     return this.#latest.key;
   }
 
-  /** Undefined while the key is deleted. */
+  /** The current version, or undefined if the key is deleted. */
   get live(): KeyValue | undefined {
     return this.#latest.version === 0 ? undefined : this.#latest;
   }
 
-  /** `kv.version` is 0 for a tombstone. Invariant: revisions only rise. */
+  /** Adds the newest version, whose revision must be the highest so far. `kv.version` is 0 for a tombstone. */
   append(kv: KeyValue, sub: number, chunkVersions = HISTORY_CHUNK_VERSIONS): void {
     const { modRevision, version, createRevision } = this.#latest;
     const bytes = storedBytes(this.#latest);
@@ -77,7 +76,7 @@ export class KeyHistory {
     this.#sub = sub;
   }
 
-  /** What a read at `at` sees; undefined when the key does not exist there. */
+  /** Returns the version that a read at position `at` sees, or undefined if the key does not exist there. */
   at(at: Revision): SelectedVersion | undefined {
     if (isVisibleAt(at, this.#latest.modRevision, this.#sub)) return this.live;
     const entry = this.#countUntil((main, sub) => isVisibleAt(at, main, sub)) - 1;
@@ -93,9 +92,9 @@ export class KeyHistory {
   }
 
   /**
-   * Whether the compaction rule keeps the write (main, sub) of this key: every write at or after `bound` stays, and of
-   * those before it the newest, unless it is a tombstone or `bound` itself has a write of the key. A delete at exactly
-   * `bound` stays until the next compaction, so that a watch from there misses nothing.
+   * Whether a compaction at `bound` keeps this write. It keeps every write at or after `bound`. It also keeps the
+   * newest earlier write, unless that is a tombstone or the key was written at `bound`. A delete at exactly `bound`
+   * stays until the next compaction, so that a watch from `bound` sees it.
    */
   keeps({ main, sub }: Revision, bound: number): boolean {
     if (main >= bound) return true;
@@ -125,7 +124,7 @@ export class KeyHistory {
     return gone;
   }
 
-  /** Whether compaction at `bound` would leave nothing: a tombstone before it is all that this key still is. */
+  /** Whether a compaction at `bound` removes the key entirely, because it was deleted before `bound`. */
   isGone(bound: number): boolean {
     return this.#latest.version === 0 && this.#latest.modRevision < bound;
   }
@@ -134,7 +133,7 @@ export class KeyHistory {
     return (this.#older?.length ?? 0) / STRIDE;
   }
 
-  /** The first entry that the compaction rule keeps; entries count on through #older to the latest version. */
+  /** Returns the index of the first version that a compaction at `bound` keeps, counting #older and then #latest. */
   #firstKept(bound: number): number {
     const isLatestBefore = this.#latest.modRevision < bound;
     const before = this.#countUntil((main) => main < bound) + (isLatestBefore ? 1 : 0);
@@ -144,7 +143,7 @@ export class KeyHistory {
     return isTombstone ? before : newest;
   }
 
-  /** How many older versions satisfy `holds`, which must hold for a prefix of them. */
+  /** Counts the older versions that satisfy `holds`, by binary search. They must form a prefix of the list. */
   #countUntil(holds: (main: number, sub: number) => boolean): number {
     let low = 0;
     let high = this.#olderCount;

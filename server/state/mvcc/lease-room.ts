@@ -1,6 +1,7 @@
 /**
- * How much one request hangs on each lease. Counted before anything is written, and without what the request itself
- * takes off again: close to the limit a request may be refused that would just have fitted, the same on every member.
+ * Checks the keys that one request attaches to leases against the per-lease limits, before anything is written. Keys
+ * that the request detaches are not subtracted, so near the limit every member may reject a request that would just
+ * fit.
  */
 import type { PutCommand } from '../model/command.js';
 import type { Store } from './store.js';
@@ -13,7 +14,7 @@ interface Load {
 
 export class LeaseRoom {
   readonly #store: Store;
-  /** Made when there is something to count: hardly any put has a lease. */
+  /** The keys and bytes added to each lease. Allocated lazily, because most puts have no lease. */
   #loads: Map<bigint, Load> | undefined;
 
   constructor(store: Store) {

@@ -1,9 +1,9 @@
 /**
- * Reads that are under way hold on to their revision: what such a read still needs, physical removal must leave. As
- * many pins exist as the callers have reads in flight, which is what they bound.
+ * A read in progress pins its revision, so that physical compaction keeps the versions it needs. There is one pin per
+ * read, and callers limit the number of reads.
  */
 export interface Pin {
-  /** Idempotent, and required on every path: a pin that leaks stops removal for good. */
+  /** Idempotent. Call it on every path: a leaked pin blocks physical compaction permanently. */
   release(): void;
 }
 
@@ -22,7 +22,7 @@ export class Pins {
     };
   }
 
-  /** The lowest revision held; Infinity when none is. */
+  /** Returns the lowest pinned revision, or Infinity if there is no pin. */
   lowest(): number {
     let lowest = Infinity;
     for (const main of this.#counts.keys()) lowest = Math.min(lowest, main);

@@ -1,7 +1,7 @@
 /**
- * One read on its way to its answer, in slices that leave the loop free in between: select the versions, fetch the
- * values that are not in memory, sort, cut, shape. Writes and compactions in between do not change the answer: the
- * cursor looks from a fixed point of history, and holds a pin on it as long as it is not done.
+ * Executes a range read in slices, so that it does not block the event loop: select versions, sort, apply the limit,
+ * fetch old values and build the result. The cursor reads at a fixed position in history and pins it until done, so
+ * concurrent writes and compactions do not change the result.
  */
 import { assert } from '../../lib/assert.js';
 import type { ByteString } from '../../lib/bytes.js';
@@ -15,21 +15,21 @@ import type { RevisionRecord } from './revision.js';
 import { SlicedSort } from './sliced-sort.js';
 import type { Store } from './store.js';
 
-/** Keys of one slice: well under a millisecond of work in a range of its size, one or two in a store of a million. */
+/** Keys per slice. A slice takes well under 1 ms in a small store, and 1 to 2 ms in a store of a million keys. */
 export const RANGE_SLICE_KEYS = 2048;
 
-/** `more`: step again. `missing`: fetch what missing() lists and supply() it. `done`: result() stands. */
+/** What the caller does next. `more`: step(). `missing`: fetch missing() and supply() it. `done`: take result(). */
 export type RangeProgress = 'more' | 'missing' | 'done';
 
 type Missing = PastVersion & { readonly position: number };
 
 type Phase = 'select' | 'fetch' | 'sort' | 'shape';
-/** Values are fetched for the versions that are left after the cut, unless the order depends on them. */
+/** Old values are fetched after the limit is applied, unless the sort is by value. */
 const PHASES: readonly Phase[] = ['select', 'sort', 'fetch', 'shape'];
 const PHASES_BY_VALUE: readonly Phase[] = ['select', 'fetch', 'sort', 'shape'];
 
 export class RangeCursor {
-  /** The store revision when the read was opened: what its header shows. */
+  /** The store revision at the time the read was opened, for the response header. */
   readonly revision: number;
   readonly #store: Store;
   readonly #query: RangeQuery;
@@ -38,20 +38,20 @@ export class RangeCursor {
   readonly #phases: readonly Phase[];
   #phase = 0;
   #pin: Pin | undefined;
-  /** Where the selection goes on. */
+  /** The key at which the select phase resumes. */
   #nextKey: ByteString;
   #count = 0;
   #pastCount = 0;
   #versions: SelectedVersion[] = [];
   #sort: SlicedSort<SelectedVersion> | undefined;
-  /** How far the phases that walk the selection have come. */
+  /** The index in #versions at which the fetch or shape phase resumes. */
   #walked = 0;
   #missing: Missing[] = [];
   readonly #kvs: KeyValue[] = [];
   #more = false;
   #isClosed = false;
 
-  /** Does the first slice at once, so a small read of keys in memory is done and never pins anything. */
+  /** Runs the first slice at once, so a small read of current values completes without taking a pin. */
   constructor(store: Store, query: RangeQuery, at: Revision, maxKeys: number) {
     this.revision = store.revision;
     this.#store = store;
@@ -68,14 +68,14 @@ export class RangeCursor {
     return this.#phase < this.#phases.length ? 'more' : 'done';
   }
 
-  /** How many versions it has in hand. */
+  /** The number of versions selected so far, which measures the cursor's memory use. */
   get held(): number {
     return this.#versions.length;
   }
 
-  /** Works on up to `maxKeys` keys, at least one. */
+  /** Processes up to `maxKeys` keys. `maxKeys` must be at least 1. */
   step(maxKeys: number): RangeProgress {
-    assert(maxKeys >= 1, 'a slice without keys', { maxKeys });
+    assert(maxKeys >= 1, 'maxKeys must be at least 1', { maxKeys });
     assert(!this.#isClosed, 'step of a closed cursor');
     let left = maxKeys;
     while (left > 0 && this.progress === 'more') left -= this.#run(left);
@@ -83,14 +83,16 @@ export class RangeCursor {
     return this.progress;
   }
 
-  /** The revisions of versions that are on disk only, no more than one slice's worth at a time. */
+  /** Returns the revisions that the caller must fetch from disk, at most one slice's worth. */
   missing(): readonly Revision[] {
     return this.#missing.map(({ modRevision, sub }) => ({ main: modRevision, sub }));
   }
 
-  /** Answers missing(), positionally. Fails on a record that is not there: the pin has kept it. */
+  /** Takes the records for missing(), in the same order. They are pinned, so an absent record is a fatal error. */
   supply(records: readonly (RevisionRecord | undefined)[]): void {
-    assert(records.length === this.#missing.length, 'supply does not answer missing()', { records: records.length });
+    assert(records.length === this.#missing.length, 'supplied records do not match missing()', {
+      records: records.length,
+    });
     this.#missing.forEach(({ position, key, modRevision, sub }, index) => {
       const record = records[index];
       const isRight = record?.kv.key === key && record.revision.main === modRevision && record.revision.sub === sub;
@@ -100,19 +102,19 @@ export class RangeCursor {
     this.#missing = [];
   }
 
-  /** Only once done. */
+  /** Returns the result. Throws unless `progress` is 'done'. */
   result(): RangeResult {
     assert(this.progress === 'done', 'result of an unfinished read');
     return { kvs: this.#kvs, more: this.#more, count: this.#count };
   }
 
-  /** Idempotent. Required when a cursor is abandoned; a done one holds nothing any more. */
+  /** Releases the pin. It is idempotent, and required only when the cursor is abandoned before it is done. */
   close(): void {
     this.#isClosed = true;
     this.#pin?.release();
   }
 
-  /** Runs the phase at hand and returns the work done. A phase that has nothing more to do moves on to the next. */
+  /** Runs the current phase on up to `max` keys, advancing it when finished. Returns the keys processed. */
   #run(max: number): number {
     switch (this.#phases[this.#phase]) {
       case 'select':

@@ -1,7 +1,7 @@
 /**
- * What a query asks for, in the terms of the work: what to keep, how to order it, where to cut. etcd 3.4's answers to
- * the letter: without a sort order and without filters the limit is applied in key order, with one key in reserve to
- * know of `more`; a sort target other than the key then still sorts, ascending, the reserve included.
+ * Translates a range query into a filter, an order and a limit, matching etcd 3.4 exactly. Without a sort order and
+ * filters, the first limit + 1 keys are taken in key order; the extra key determines `more`. A sort target other than
+ * the key then still sorts those keys, including the extra one, in ascending order.
  */
 import { compareByteStrings } from '../../lib/bytes.js';
 import type { RangeQuery, SortTarget } from '../model/command.js';
@@ -10,17 +10,17 @@ import { isInMemory, type SelectedVersion } from './key-history.js';
 export type Order = (a: SelectedVersion, b: SelectedVersion) => number;
 
 export interface RangePlan {
-  /** How many versions to keep in key order; what comes after only counts. */
+  /** How many versions to select in key order. Later keys are only counted. */
   readonly selectMax: number;
-  /** Undefined: keep all. */
+  /** The revision filters of the query, or undefined if it has none. */
   readonly filter: ((version: SelectedVersion) => boolean) | undefined;
-  /** Key order, from the last to the first. */
+  /** The result is in descending key order. */
   readonly isReversed: boolean;
-  /** Undefined: key order, or reversed. Tells any two keys apart. */
+  /** A total order for the result, or undefined when sorting by key. */
   readonly order: Order | undefined;
-  /** The order cannot be known before the values are. */
+  /** The sort is by value, so old values must be fetched before sorting. */
   readonly needsValues: boolean;
-  /** How many versions the answer holds at most. */
+  /** The maximum number of keys in the result, or Infinity. */
   readonly limit: number;
 }
 
@@ -50,7 +50,7 @@ function filterOf(query: RangeQuery): RangePlan['filter'] {
     (maxCreateRevision === 0 || createRevision <= maxCreateRevision);
 }
 
-/** Versions that are equal in the target stand in ascending key order, in a descending sort too. */
+/** Returns the comparator for the sort target. Ties are in ascending key order, even in a descending sort. */
 function orderOf({ sortOrder, sortTarget }: RangeQuery): Order | undefined {
   if (sortTarget === 'key') return undefined;
   const byTarget = TARGET_ORDERS[sortTarget];

@@ -1,6 +1,6 @@
 /**
- * The writes of one request: they share one revision and are numbered from 0 inside it. The store moves on with the
- * first write; a request that writes nothing leaves it where it was. What may be refused is refused before.
+ * Performs the writes of one request. They share one main revision and are numbered from 0 within it. The first write
+ * advances the store revision, so a request without writes leaves it unchanged. The caller validates beforehand.
  */
 import { assert } from '../../lib/assert.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
@@ -41,7 +41,7 @@ export class RevisionWriter {
   /** Keys that this request has created, and that prepared ranges therefore lack. */
   #created: SortedKeys<KeyHistory> | undefined;
 
-  /** `cause`: why whatever it deletes is deleted. */
+  /** `cause` is recorded with every delete that this writer performs. */
   constructor(store: Store, cause: DeleteCause, prepared?: PreparedKeys) {
     this.#store = store;
     this.#prepared = prepared;
@@ -56,18 +56,18 @@ export class RevisionWriter {
     return this.#writes;
   }
 
-  /** What an op's header shows: the revision before the request until its first write, then the request's own. */
-  get shownRevision(): number {
+  /** The revision for an operation's response header: the previous revision until the first write, then the new one. */
+  get headerRevision(): number {
     return this.#events.length === 0 ? this.#begin : this.#begin + 1;
   }
 
-  /** Where a read stands that comes now: it sees the writes so far. */
+  /** The position in history for a read at this point of the request. It sees all writes made so far. */
   get point(): Revision {
     const written = this.#events.length;
     return written === 0 ? afterAllOf(this.#begin) : { main: this.#begin + 1, sub: written - 1 };
   }
 
-  /** Returns what the key was before. */
+  /** Writes a key and returns its previous version, if it existed. */
   put(command: PutCommand): KeyValue | undefined {
     const { key } = command;
     let history = this.#store.keys.get(key);
@@ -90,13 +90,13 @@ export class RevisionWriter {
     return prevKv;
   }
 
-  /** A mark that stands there already is not written again. */
+  /** Stores the token of a fence operation, unless its key already holds that token. */
   fence(op: FenceOp): void {
     const raised = raiseFence(this.#store, op);
     if (raised !== undefined) this.put(raised);
   }
 
-  /** Returns what was deleted, in key order. */
+  /** Deletes a range and returns the deleted versions in key order. */
   deleteRange(command: DeleteRangeCommand): readonly KeyValue[] {
     const deleted: KeyValue[] = [];
     for (const deletion of this.#preparedRange(command) ?? this.#allocateRange(command)) {
@@ -160,7 +160,7 @@ export class RevisionWriter {
     this.#store.leases.move(kv.key, prevKv?.lease ?? 0n, kv.lease);
     this.#store.countWrite(kv, prevKv);
     if (this.#events.length === 0) {
-      // Most requests write once, and an array that a first element is pushed into gets room for seventeen.
+      // Most requests write one key. A push into an empty array would make V8 allocate room for 17 elements.
       this.#events = [event];
       this.#writes = [write];
       return;
@@ -181,14 +181,14 @@ export function allocateDeletion(history: KeyHistory, cause: DeleteCause): KeyDe
   };
 }
 
-/** Asserts that the key exists. */
+/** Returns the history of a key, and asserts that the key currently exists. */
 export function liveHistoryOf(store: Store, key: ByteString): KeyHistory {
   const history = store.keys.get(key);
   assert(history?.live !== undefined, 'a key to delete does not exist', { key });
   return history;
 }
 
-/** Version 0 marks it: no key that exists has that. */
+/** Returns the KeyValue that records a delete. It has version 0, which no existing key has. */
 export function tombstone(key: ByteString, modRevision: number): KeyValue {
   return { key, value: '', createRevision: 0, modRevision, version: 0, lease: 0n };
 }

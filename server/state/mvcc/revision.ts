@@ -1,28 +1,28 @@
-/** Points of history: every write stands at one (main, sub), every read looks from one. */
+/** Positions in MVCC history. Every write has a (main, sub) position, and every read sees the writes up to one. */
 import type { KeyValue, Revision } from '../model/result.js';
 
-/** The store revision of an empty store; the first write makes 2. */
+/** The revision of an empty store. The first write has revision 2. */
 export const FIRST_REVISION = 1;
 /** The compacted revision of a store that was never compacted. */
 export const NEVER_COMPACTED = -1;
 
-/** One kept write, as the disk has it: what a fetch of values and the hash are fed with. */
+/** One stored version of a key, as read from disk for a historical read, a hash or a rebuild. */
 export interface RevisionRecord {
   readonly revision: Revision;
-  /** Then only key and modRevision of `kv` mean anything. */
+  /** The record is a delete, and only `kv.key` and `kv.modRevision` are meaningful. */
   readonly tombstone: boolean;
   readonly kv: KeyValue;
 }
 
-/** About what a stored write takes besides its key and its value. */
+/** The approximate overhead of a stored version, beyond its key and value. */
 const RECORD_BYTES = 48;
 
-/** What a write takes on the disk. Every member counts the same. */
+/** Returns the estimated disk size of a version. The estimate is identical on every member. */
 export function storedBytes(kv: KeyValue): number {
   return RECORD_BYTES + kv.key.length + kv.value.length;
 }
 
-/** The point after the last write of `main`. */
+/** Returns the position after the last write of revision `main`. */
 export function afterAllOf(main: number): Revision {
   return { main, sub: Number.MAX_SAFE_INTEGER };
 }

@@ -1,24 +1,24 @@
 /**
- * A merge sort that can stop at any time: sorting a million versions at once would hold everything else up. With
- * `keepMax` only the first so many of the sorted list are kept, and whatever cannot be among them is dropped early.
+ * An incremental merge sort, because sorting a million versions at once would block the event loop. Only the first
+ * `keepMax` items of the result are kept, and items that cannot be among them are dropped early.
  */
 export class SlicedSort<T> {
   readonly #items: readonly T[];
   readonly #compare: (a: T, b: T) => number;
   readonly #keepMax: number;
   #taken = 0;
-  /** Sorted lists, merged two at a time until one is left: the first two in line, the result at the end. */
+  /** A FIFO queue of sorted runs. The first two are merged and the result is appended, until one run is left. */
   #runs: T[][] = [];
   #merge: Merge<T> | undefined;
 
-  /** `compare` must tell any two items apart: then the result does not depend on how the work was sliced. */
+  /** `compare` must never return 0 for distinct items. Otherwise the result would depend on the slice size. */
   constructor(items: readonly T[], compare: (a: T, b: T) => number, keepMax: number) {
     this.#items = items;
     this.#compare = compare;
     this.#keepMax = keepMax;
   }
 
-  /** Works on up to `max` items. Returns the sorted list once it stands, undefined before. */
+  /** Processes up to `max` items. Returns the sorted list when it is complete, otherwise undefined. */
   step(max: number): T[] | undefined {
     if (this.#taken < this.#items.length) {
       const run = this.#items.slice(this.#taken, this.#taken + max).sort(this.#compare);

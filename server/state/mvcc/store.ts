@@ -1,6 +1,6 @@
 /**
- * The multi-version store: every key with its history, the store revision, and how far history was compacted. It holds
- * the facts; RevisionWriter changes them, RangeCursor, Compaction and HashCursor read them. Only apply may write.
+ * The MVCC store: every key with its history, the store revision and the compacted revision. RevisionWriter modifies it
+ * during apply, Compaction removes old versions, and RangeCursor and HashCursor read it.
  */
 import { assert } from '../../lib/assert.js';
 import type { ByteString } from '../../lib/bytes.js';
@@ -16,12 +16,12 @@ import { SortedKeys } from '../../lib/sorted-keys.js';
 
 export interface StorePoint {
   readonly revision: number;
-  /** -1 when never compacted. */
+  /** -1 if the store was never compacted. */
   readonly compactedRevision: number;
 }
 
 export class Store {
-  /** Deleted keys included, until compaction takes their tombstones. */
+  /** The history of every key. Deleted keys remain until compaction removes their tombstones. */
   readonly keys = new SortedKeys<KeyHistory>();
   readonly pins = new Pins();
   readonly leases = new LeaseTable();
@@ -48,12 +48,12 @@ export class Store {
     return this.#compactedRevision;
   }
 
-  /** What keys, values and their kept history take on the disk. */
+  /** The estimated disk size of all keys and values, including old versions that are not removed yet. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** What the keys of the moment take of it. The rest is history. */
+  /** The part of `bytes` that the current versions of existing keys take. */
   get liveBytes(): number {
     return this.#liveBytes;
   }
@@ -63,7 +63,7 @@ export class Store {
     return this.#versions - this.keys.size;
   }
 
-  /** One more write is kept. `before`: what the key was; undefined when it did not exist. */
+  /** Adds a new version to the size counters. `before` is the version that it replaces, if the key existed. */
   countWrite(kv: KeyValue, before: KeyValue | undefined): void {
     const bytes = storedBytes(kv);
     this.#bytes += bytes;
@@ -78,9 +78,9 @@ export class Store {
     this.#versions -= 1;
   }
 
-  /** Invariant: the revision rises by one for each request that writes. */
+  /** Sets the store revision, which must increase by exactly one for each request that writes. */
   advance(revision: number): void {
-    assert(revision === this.#revision + 1, 'revision left out', { from: this.#revision, to: revision });
+    assert(revision === this.#revision + 1, 'revision skipped', { from: this.#revision, to: revision });
     this.#revision = revision;
   }
 
@@ -101,19 +101,19 @@ export class Store {
     });
   }
 
-  /** The revision rules of a plain read: <= 0 is the current revision, the compacted one itself is still readable. */
+  /** Rejects a read above the current or below the compacted revision. 0 or less means the current revision. */
   checkReadable(revision: number): Refusal | undefined {
     if (revision > this.#revision) return refuse('FUTURE_REVISION', `${revision}, the store is at ${this.#revision}`);
     return revision > 0 && revision < this.#compactedRevision ? this.#compacted(revision) : undefined;
   }
 
-  /** The rules for a read inside a txn, which lack the exception for negative revisions. */
+  /** Like checkReadable, but for a range in a transaction, where etcd also rejects negative revisions as compacted. */
   checkReadableInTxn(revision: number): Refusal | undefined {
     if (revision < 0 && revision < this.#compactedRevision) return this.#compacted(revision);
     return this.checkReadable(revision);
   }
 
-  /** Takes effect on reads at once; Compaction removes what it made unreachable. */
+  /** Sets the compacted revision, which affects reads at once. Compaction removes the old versions later. */
   compact(revision: number): Refusal | undefined {
     if (revision <= this.#compactedRevision) return this.#compacted(revision);
     if (revision > this.#revision) return refuse('FUTURE_REVISION', `${revision}, the store is at ${this.#revision}`);
@@ -122,8 +122,8 @@ export class Store {
   }
 
   /**
-   * Until which revision history may be thinned now. One below the lowest pin, because a read inside a txn may stand
-   * between two writes of its revision.
+   * The revision up to which old versions may be removed now. It stays one below the lowest pin, because a read in a
+   * transaction may be positioned between two writes of its revision.
    */
   get removableTo(): number {
     return Math.min(this.#compactedRevision, this.pins.lowest() - 1);

@@ -1,7 +1,7 @@
 /**
- * A transaction in three steps: decide which branches are taken, validate them, execute them. All compares, those of
- * nested transactions too, look at the state before any op; nothing is written before the whole taken path is valid,
- * so there is never anything to undo.
+ * Runs a transaction in three steps: choose the branches, validate them, execute them. All compares, including nested
+ * ones, see the state before the transaction. Nothing is written until the chosen branches are valid, so no rollback is
+ * needed.
  */
 import { assertNever } from '../../lib/assert.js';
 import { type ByteString, compareBigints, compareByteStrings } from '../../lib/bytes.js';
@@ -24,7 +24,7 @@ import type { PreparedKeys, RevisionWriter } from './revision-writer.js';
 import type { Store } from './store.js';
 import { WriteSize } from './write-size.js';
 
-/** The branches taken, through all levels. */
+/** The branch that a transaction takes, with its nested transactions resolved in the same way. */
 export interface TakenPath {
   readonly succeeded: boolean;
   readonly ops: readonly TakenOp[];
@@ -40,7 +40,7 @@ export function decidePath(store: Store, txn: TxnCommand): TakenPath {
   return { succeeded, ops };
 }
 
-/** About how many keys all compares look at: every member does that in one go. */
+/** Estimates how many keys the range compares of a transaction scan. Every member scans them without yielding. */
 export function comparedKeys(store: Store, { compares, success, failure }: TxnCommand): number {
   let keys = 0;
   for (const compare of compares)
@@ -62,14 +62,14 @@ function compareHolds(store: Store, compare: Compare): boolean {
     return holds;
   });
   if (!isMissing) return holds;
-  // There is no value to compare with: '' would not tell a missing key from an empty one.
+  // A value compare on a missing key always fails, as in etcd. Comparing with '' would treat it as an empty value.
   if (compare.target === 'value') return false;
   return isSatisfied(compare.result, compareTarget(compare, MISSING));
 }
 
 const MISSING: KeyValue = { key: '', value: '', createRevision: 0, modRevision: 0, version: 0, lease: 0n };
 
-/** Negative when the key's side is the lower one. */
+/** Compares the key's field with the operand. The result is negative if the field is lower. */
 function compareTarget(compare: Exclude<Compare, { target: 'grant' }>, kv: KeyValue): number {
   switch (compare.target) {
     case 'version':
@@ -102,7 +102,7 @@ function isSatisfied(result: CompareResult, order: number): boolean {
   }
 }
 
-/** Every put of the taken path, then every range: etcd's order, which decides what a doubly wrong txn is told. */
+/** Validates puts, then ranges, then the size. This is etcd's order, so the same error wins if several apply. */
 export function validatePath(store: Store, path: TakenPath, prepared?: PreparedKeys): Refusal | undefined {
   return (
     new PutValidation(store).validate(path) ??
@@ -139,7 +139,7 @@ export function validateDeleteRange(
 
 class PutValidation {
   readonly #store: Store;
-  /** Every key from here on is deleted by an earlier op. Other deletes cannot meet a put: see duplicate-key.ts. */
+  /** An earlier operation deletes all keys from this one on. Other deletes cannot overlap a put (duplicate-key.ts). */
   #deletedFrom: ByteString | undefined;
 
   constructor(store: Store) {
@@ -164,16 +164,16 @@ class PutValidation {
     return undefined;
   }
 
-  /** Unlike etcd, which panics when it comes to a put that keeps the value of a key deleted just before. */
+  /** Rejects ignoreValue or ignoreLease on a key that is missing or, where etcd panics, deleted by this txn. */
   #checkKey(put: PutCommand): Refusal | undefined {
     const isDeleted = this.#deletedFrom !== undefined && put.key >= this.#deletedFrom;
-    return needsKey(put) && isDeleted ? keyNotFound(put) : checkKept(this.#store, put);
+    return needsKey(put) && isDeleted ? keyNotFound(put) : checkKeyExists(this.#store, put);
   }
 }
 
-/** For a put of its own etcd looks at the lease first, for one in a txn at the key. */
+/** Validates a standalone put. Like etcd, it checks the lease before the key; a transaction does the reverse. */
 export function validatePut(store: Store, put: PutCommand): Refusal | undefined {
-  return checkLease(store, put) ?? checkKept(store, put) ?? new LeaseRoom(store).add(put);
+  return checkLease(store, put) ?? checkKeyExists(store, put) ?? new LeaseRoom(store).add(put);
 }
 
 function checkLease(store: Store, { lease }: PutCommand): Refusal | undefined {
@@ -181,7 +181,7 @@ function checkLease(store: Store, { lease }: PutCommand): Refusal | undefined {
   return exists ? undefined : refuse('LEASE_NOT_FOUND', `lease ${lease}`);
 }
 
-function checkKept(store: Store, put: PutCommand): Refusal | undefined {
+function checkKeyExists(store: Store, put: PutCommand): Refusal | undefined {
   return needsKey(put) && store.live(put.key) === undefined ? keyNotFound(put) : undefined;
 }
 
@@ -213,18 +213,18 @@ function executeOp(writer: RevisionWriter, op: TakenOp): TxnOpResult {
       return pendingRange(writer, op);
     case 'put': {
       const prevKv = writer.put(op);
-      return { kind: 'put', revision: writer.shownRevision, prevKv: op.prevKv ? prevKv : undefined };
+      return { kind: 'put', revision: writer.headerRevision, prevKv: op.prevKv ? prevKv : undefined };
     }
     case 'deleteRange': {
       const deleted = writer.deleteRange(op);
       const prevKvs = op.prevKv ? deleted : [];
-      return { kind: 'deleteRange', revision: writer.shownRevision, deleted: deleted.length, prevKvs };
+      return { kind: 'deleteRange', revision: writer.headerRevision, deleted: deleted.length, prevKvs };
     }
     case 'txn':
       return { kind: 'txn', succeeded: op.path.succeeded, results: executePath(writer, op.path) };
     case 'fence':
       writer.fence(op);
-      return { kind: 'put', revision: writer.shownRevision, prevKv: undefined };
+      return { kind: 'put', revision: writer.headerRevision, prevKv: undefined };
     default:
       return assertNever(op);
   }
@@ -232,5 +232,5 @@ function executeOp(writer: RevisionWriter, op: TakenOp): TxnOpResult {
 
 function pendingRange(writer: RevisionWriter, query: RangeQuery): PendingRange {
   const at = query.revision > 0 ? afterAllOf(query.revision) : writer.point;
-  return { kind: 'range', query, at, revision: writer.shownRevision };
+  return { kind: 'range', query, at, revision: writer.headerRevision };
 }

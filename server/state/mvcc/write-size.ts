@@ -1,7 +1,7 @@
 /**
- * How much one request may write. A small request can ask for much: a delete of every key, or puts that keep large
- * values. All of it goes to the disk in one atomic batch, which has a limit; so this has one too, and it is part of the
- * log's meaning: every member refuses the same requests.
+ * Limits how much one request writes. A small request can write a lot, such as a delete of all keys or puts with
+ * ignoreValue on large values, and all of it must fit into one atomic batch of the storage engine. The check is
+ * deterministic, so every member rejects the same requests.
  */
 import type { FenceOp, PutCommand } from '../model/command.js';
 import { type Refusal, refuse } from '../model/refusal.js';
@@ -31,7 +31,7 @@ export class WriteSize {
     return this.#add(key.length + String(token).length);
   }
 
-  /** Stops counting at the limit. */
+  /** Counts the keys that a delete removes, and stops scanning at the limit. */
   addDelete(range: KeyRange): Refusal | undefined {
     if (isSingleKey(range)) return this.#add(range.key.length);
     let refusal: Refusal | undefined;

@@ -1,12 +1,12 @@
 /**
- * Reads inside a kept reply are kept as what they read. As long as history goes back that far they can be read again; a
- * compaction ends that, at the same entry on every member, whatever each of them has removed by then.
+ * A stored transaction reply holds the query and revision of each range instead of its result, so a retry reads again.
+ * That fails once the revision is compacted. The check uses the replicated compacted revision, so all members agree.
  */
 import { afterAllOf } from '../mvcc/revision.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { Outcome, Revision, TxnOpResult } from '../model/result.js';
 
-/** Undefined while the reply can be given again. */
+/** Returns REPLY_TOO_OLD if a range in the stored reply reads compacted history, otherwise undefined. */
 export function checkAge(outcome: Outcome, compactedRevision: number): Refusal | undefined {
   if (!outcome.ok || outcome.result.kind !== 'txn') return undefined;
   const lost = firstLost(outcome.result.results, compactedRevision);
@@ -23,7 +23,7 @@ function firstLost(results: readonly TxnOpResult[], compactedRevision: number): 
   return undefined;
 }
 
-/** Of the compacted revision itself only its end is kept: a read may stand between two of its writes. */
+/** Whether a read position is compacted. In the compacted revision itself, only the end is still readable. */
 function isLost({ main, sub }: Revision, compactedRevision: number): boolean {
   return main < compactedRevision || (main === compactedRevision && sub !== afterAllOf(main).sub);
 }

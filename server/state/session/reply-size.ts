@@ -1,7 +1,7 @@
-/** What a kept reply counts for. About what it takes in memory, and the same on every member. */
+/** Estimates the memory that a stored session reply takes. The estimate is identical on every member. */
 import type { KeyValue, Outcome, TxnOpResult } from '../model/result.js';
 
-/** Of a reply, and of each operation in it. */
+/** The fixed cost of a reply, and of each transaction operation in it. */
 const REPLY_BYTES = 128;
 const KEY_VALUE_BYTES = 64;
 const QUERY_BYTES = 192;
@@ -13,7 +13,7 @@ export function replyBytes(outcome: Outcome): number {
   return REPLY_BYTES;
 }
 
-/** Of an operation, or of a request that is one; what it says of its revision is in the fixed part. */
+/** The result of a transaction operation or of a standalone request. The revision is covered by REPLY_BYTES. */
 type Op = TxnOpResult extends infer Result ? (Result extends unknown ? Omit<Result, 'revision'> : never) : never;
 
 function bytesOf(op: Op): number {

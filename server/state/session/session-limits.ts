@@ -1,6 +1,5 @@
-/** Bounds of sessions. They are part of the log's meaning: every member refuses, forgets and expires the same. */
+/** Limits on sessions. Apply enforces them, so they must be equal on all members and in all releases. */
 
-/** Sessions at one time. */
 export const SESSIONS_MAX = 65_536;
 export const CLIENT_NAME_LENGTH_MAX = 128;
 /**
@@ -8,18 +7,18 @@ export const CLIENT_NAME_LENGTH_MAX = 128;
  * release applies that alike, so closing does not raise the feature level. The record stays until the session expires.
  */
 export const SETTLED_WHEN_CLOSED = Number.MAX_SAFE_INTEGER;
-/** A day. */
+/** One day. */
 export const SESSION_TTL_MS_MAX = 86_400_000;
 
-/** Replies that one session keeps, and their bytes (see reply-size.ts): beyond either it takes no further write. */
+/** Maximum number and bytes of a session's unacknowledged replies. At either limit, its writes are rejected. */
 export const WINDOW_REPLIES = 1_024;
 export const WINDOW_BYTES = 1024 * 1024;
-/** A reply of more bytes than this is not kept. */
+/** A larger reply is not stored, and a retry of its write gets REPLY_TOO_LARGE. */
 export const REPLY_BYTES_MAX = 256 * 1024;
-/** The bytes that all sessions keep together. */
+/** Maximum size of the stored replies of all sessions together. */
 export const REPLIES_BYTES_MAX = 256 * 1024 * 1024;
 
-/** By how much one entry moves the cluster's time on at most, and how often a leader lets it pass. */
+/** The interval at which the leader proposes cluster time, and the most that one command can advance it. */
 export const CLUSTER_TIME_PERIOD_MS = 10_000;
-/** Records that one entry deletes with the sessions it ends; the first session is always taken, whatever it has. */
+/** One command expires sessions only up to this total of deleted records. The first session is always expired. */
 export const EXPIRE_RECORDS_TARGET = 8_192;

@@ -1,7 +1,7 @@
 /**
- * The sessions of the cluster and its time (server/adr/0008). It decides for each write of a session whether it is to be
- * applied, was applied before, or is refused; and it ends sessions whose clients are silent. Time comes from the log
- * alone: `advance` is the only clock there is. Only apply may write.
+ * The client sessions and cluster time (adr/0008). The table decides whether a session write is new, a retry or
+ * invalid, and it expires idle sessions. Its only clock is `advance`, which the log drives. Only apply may modify the
+ * table.
  */
 import { assert } from '../../lib/assert.js';
 import type { ClusterTimeCommand, SessionOpenCommand, Stamp } from '../model/command.js';
@@ -22,51 +22,50 @@ import {
 } from './session-limits.js';
 import { replyBytes } from './reply-size.js';
 
-/** What is to be done with a write of a session. `writes`: what changes all the same when it is not applied. */
+/** Whether to apply a session write, return its stored reply, or reject it. `writes` update the session record. */
 export type Admission =
   | { readonly kind: 'apply' }
   | { readonly kind: 'known'; readonly reply: KeptReply; readonly writes: readonly StateWrite[] }
   | { readonly kind: 'refused'; readonly refusal: Refusal; readonly writes: readonly StateWrite[] };
 
-/** What the disk holds of sessions. */
+/** A stored record of the session table. */
 export type SessionRecord = Extract<StateWrite, { readonly kind: 'sessionClock' | 'putSession' | 'putReply' }>;
 
-/** What others than apply may do with it. */
+/** The read-only part of the table, for code outside apply. */
 export type SessionView = Pick<
   SessionTable,
   'size' | 'openCount' | 'bytes' | 'timeMs' | 'lastId' | 'hasOverdue' | 'get' | 'all'
 >;
 
 export class SessionTable {
-  /** Ascending by id, which is the order in which they came to be. */
+  /** Sessions by ID. IDs increase, so the map iterates in ID order. */
   readonly #sessions = new Map<number, Session>();
   #timeMs = 0;
   #lastId = 0;
-  /** Of all replies kept. */
   #bytes = 0;
   #hasOverdue = false;
 
   get size(): number {
     return this.#sessions.size;
   }
-  /** Sessions that their clients have not closed. */
+  /** The number of sessions that their clients have not closed. */
   get openCount(): number {
     let count = 0;
     for (const { settled } of this.#sessions.values()) if (settled !== SETTLED_WHEN_CLOSED) count += 1;
     return count;
   }
-  /** Of all replies that are kept. */
+  /** The estimated size of all stored replies. */
   get bytes(): number {
     return this.#bytes;
   }
-  /** The cluster's time. It never goes back. */
+  /** Cluster time, the replicated clock. It never goes back. */
   get timeMs(): number {
     return this.#timeMs;
   }
   get lastId(): number {
     return this.#lastId;
   }
-  /** Sessions whose time is over were too many for one entry: another one should follow. */
+  /** The last clusterTime command left some expired sessions for lack of room, so the leader should propose another. */
   get hasOverdue(): boolean {
     return this.#hasOverdue;
   }
@@ -75,12 +74,12 @@ export class SessionTable {
     return this.#sessions.get(id)?.info;
   }
 
-  /** Whose it is; 0: nobody's yet. Undefined: there is no such session. Asked with every write, so nothing is put together for it. */
+  /** Returns the owner's user ID (0 for none), or undefined for an unknown session. Unlike `get`, allocation-free. */
   userOf(id: number): number | undefined {
     return this.#sessions.get(id)?.user;
   }
 
-  /** Ascending by id. */
+  /** Iterates over the sessions in ID order. */
   all(): IterableIterator<Pick<Session, 'info' | 'replies'>> {
     return this.#sessions.values();
   }
@@ -103,13 +102,13 @@ export class SessionTable {
     return { id, writes: [this.#clockWrite(), { kind: 'putSession', session: session.info }] };
   }
 
-  /** After `apply` the outcome has to be kept at once. `user`: who writes; 0: users do not count. */
+  /** Classifies a session write. `user` is 0 without authentication. After 'apply', call `keep` at once. */
   admit({ session: id, sequence, settled }: Stamp, user = 0): Admission {
     const session = this.#sessions.get(id);
     if (session === undefined) return refused(refuse('SESSION_EXPIRED', `session ${id}`), []);
     const bytesBefore = session.bytes;
     const writes: StateWrite[] = [];
-    const isNew = session.belongsTo(user);
+    const isNew = session.claim(user);
     if (session.contact(this.#timeMs, settled) || isNew) writes.push({ kind: 'putSession', session: session.info });
     this.#bytes += session.bytes - bytesBefore;
     const reply = session.replies.get(sequence);
@@ -118,17 +117,20 @@ export class SessionTable {
     return refusal === undefined ? { kind: 'apply' } : refused(refusal, writes);
   }
 
-  /** What became of the write that was admitted just now. */
+  /** Stores the outcome of the write that was just admitted, and returns its record. */
   keep({ session: id, sequence }: Stamp, outcome: SessionOutcome, revision: number): StateWrite {
     const session = this.#sessions.get(id);
-    assert(session !== undefined, 'the reply to a session that is not there', { id });
+    assert(session !== undefined, 'reply for an unknown session', { id });
     const bytesBefore = session.bytes;
     const reply = session.keep(sequence, keepable(outcome), revision);
     this.#bytes += session.bytes - bytesBefore;
     return { kind: 'putReply', reply };
   }
 
-  /** By one period at most: a contact is never more than that younger than it is noted, however late a leader comes. */
+  /**
+   * Advances cluster time and expires idle sessions. Time moves by at most one period per command, so a session's
+   * recorded contact time is at most one period too early, however long the cluster had no leader.
+   */
   advance({ term, ms }: ClusterTimeCommand, entryTerm: number): { expired: readonly number[]; writes: StateWrite[] } {
     const expired: number[] = [];
     const writes: StateWrite[] = [];
@@ -141,7 +143,7 @@ export class SessionTable {
     this.#hasOverdue = false;
     let deletes = 0;
     for (const session of this.#sessions.values()) {
-      if (!session.isOver(this.#timeMs, CLUSTER_TIME_PERIOD_MS)) continue;
+      if (!session.isExpired(this.#timeMs, CLUSTER_TIME_PERIOD_MS)) continue;
       const sequences = session.storedSequences();
       deletes += sequences.length + 1;
       if (expired.length > 0 && deletes > EXPIRE_RECORDS_TARGET) {
@@ -157,7 +159,7 @@ export class SessionTable {
     return { expired, writes };
   }
 
-  /** From the disk: a session before its replies. */
+  /** Loads one record from disk. A session must come before its replies. */
   restore(record: SessionRecord): void {
     if (record.kind === 'sessionClock') {
       this.#timeMs = record.clock.timeMs;
@@ -166,12 +168,12 @@ export class SessionTable {
       this.#sessions.set(record.session.id, new Session(record.session));
     } else {
       const session = this.#sessions.get(record.reply.session);
-      assert(session !== undefined, 'a reply of a session that is not there', { session: record.reply.session });
+      assert(session !== undefined, 'stored reply of an unknown session', { session: record.reply.session });
       session.restore(record.reply);
     }
   }
 
-  /** All records are restored. */
+  /** Completes loading. Call it once after the last `restore`. */
   finishRestore(): void {
     for (const session of this.#sessions.values()) {
       session.finishRestore();

@@ -1,11 +1,11 @@
 /**
- * One session: how far its writes have come, and the replies that its client has not settled.
+ * One client session: its sequence numbers, and the replies that the client has not yet acknowledged ("settled").
  *
- *     1 ... settled | settled+1 ... applied | next
- *     no reply kept | a reply kept for each |
+ *    1 ... settled | settled+1 ... applied | next
+ *    no reply kept | a reply kept for each |
  *
- * Invariant: a reply is kept for every number above `settled` up to `applied`, and for no other. `settled` may be ahead
- * of `applied`: then the numbers between are given up, and the next one comes after them.
+ * Invariant: a reply is kept for exactly the numbers in (settled, applied]. If `settled` exceeds `applied`, the client
+ * has abandoned the writes in between, and the next write follows `settled`.
  */
 import { assert } from '../../lib/assert.js';
 import type { SessionOutcome, SessionInfo, SessionReply } from '../model/result.js';
@@ -14,7 +14,7 @@ import { WINDOW_REPLIES } from './session-limits.js';
 
 export interface KeptReply {
   readonly outcome: SessionOutcome;
-  /** The store revision after the entry. */
+  /** The store revision after the write. */
   readonly revision: number;
   readonly bytes: number;
 }
@@ -22,7 +22,6 @@ export interface KeptReply {
 export class Session {
   readonly #identity: Pick<SessionInfo, 'id' | 'clientName' | 'ttlMs'>;
   #user: number;
-  /** Ascending by sequence number. */
   readonly #replies = new Map<number, KeptReply>();
   #bytes = 0;
   #settled: number;
@@ -49,44 +48,44 @@ export class Session {
   get id(): number {
     return this.#identity.id;
   }
-  /** 0: it has none yet. */
+  /** The ID of the owning user, or 0 if the session has no owner yet. */
   get user(): number {
     return this.#user;
   }
   get settled(): number {
     return this.#settled;
   }
-  /** The only number that a write may have now to be applied. */
+  /** The sequence number that the next new write must have. */
   get next(): number {
     return Math.max(this.#applied, this.#settled) + 1;
   }
-  /** Ascending by sequence number. */
+  /** The unacknowledged replies, by sequence number in ascending order. */
   get replies(): ReadonlyMap<number, KeptReply> {
     return this.#replies;
   }
-  /** Of the replies. */
+  /** The estimated size of the kept replies. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Those that may stand on the disk: replies that were settled do until others take their place. */
+  /** Returns the sequence numbers that may have a record on disk. Acknowledged replies stay there until overwritten. */
   storedSequences(): readonly number[] {
     return Array.from({ length: Math.min(this.#applied, WINDOW_REPLIES) }, (_, back) => this.#applied - back);
   }
 
-  /** Whether its client was silent for longer than its time. `marginMs`: what a contact may be younger than noted. */
-  isOver(timeMs: number, marginMs: number): boolean {
+  /** Whether the session was idle for longer than its TTL plus `marginMs`, the imprecision of its contact time. */
+  isExpired(timeMs: number, marginMs: number): boolean {
     return timeMs - this.#contactMs > this.#identity.ttlMs + marginMs;
   }
 
-  /** The first user that writes in it keeps it. True when that changes what is on the disk of it. */
-  belongsTo(user: number): boolean {
+  /** Makes `user` the owner if the session has none. Returns whether the stored record must be updated. */
+  claim(user: number): boolean {
     if (this.#user !== 0 || user === 0) return false;
     this.#user = user;
     return true;
   }
 
-  /** A command of it came. True when that changes what is on the disk of it. */
+  /** Records activity and the client's acknowledgment. Returns whether the stored record must be updated. */
   contact(timeMs: number, settled: number): boolean {
     const hasChanged = timeMs > this.#contactMs || settled > this.#settled;
     this.#contactMs = timeMs;
@@ -94,15 +93,15 @@ export class Session {
     return hasChanged;
   }
 
-  /** `sequence` is `next`. */
+  /** Stores the reply to a write, whose `sequence` must equal `next`. */
   keep(sequence: number, outcome: SessionOutcome, revision: number): SessionReply {
-    assert(sequence === this.next, 'a write of a session is applied out of turn', { sequence, next: this.next });
+    assert(sequence === this.next, 'session write applied out of order', { sequence, next: this.next });
     this.#applied = sequence;
     this.#add(sequence, outcome, revision);
     return { session: this.id, sequence, outcome, revision, settled: this.#settled, contactMs: this.#contactMs };
   }
 
-  /** From the disk, in any order. What was settled may still stand there. */
+  /** Loads one reply from disk. Replies may come in any order and may include acknowledged ones. */
   restore(reply: SessionReply): void {
     this.#settled = Math.max(this.#settled, reply.settled);
     this.#applied = Math.max(this.#applied, reply.sequence);
@@ -111,7 +110,7 @@ export class Session {
     for (let back = before; back >= 0; back -= 1) this.#add(sequence - back, outcome, revision - back);
   }
 
-  /** All of it is restored. */
+  /** Sorts the loaded replies, drops the acknowledged ones and asserts that none is missing. */
   finishRestore(): void {
     const restored = [...this.#replies].sort(([a], [b]) => a - b);
     this.#replies.clear();

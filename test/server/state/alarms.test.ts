@@ -1,4 +1,4 @@
-/** What alarms refuse, who may clear them, and that they survive a restart. */
+/** Tests which requests an alarm blocks, who may clear it, and that it survives a restart. */
 import { describe, expect, it } from 'vitest';
 import { ALARMS_MAX } from '../../../server/state/alarms.js';
 import { MEMBER } from '../../../server/state/model/caller.js';
@@ -83,11 +83,11 @@ describe('alarms', () => {
 
   it('are told when they are raised and cleared, and nothing else is', () => {
     const machine = machineWith(FULL);
-    const told = (command: Command): unknown => machine.apply(command).outcome;
+    const outcomeOf = (command: Command): unknown => machine.apply(command).outcome;
     const answer = (...alarms: readonly Alarm[]): unknown => ({ ok: true, result: { kind: 'changeAlarm', alarms } });
-    expect(told(raise(FULL))).toEqual(answer(FULL));
-    expect(told(clear(CORRUPT))).toEqual(answer());
-    expect(told(clear({ ...FULL, isOwn: false }))).toEqual(answer(FULL));
+    expect(outcomeOf(raise(FULL))).toEqual(answer(FULL));
+    expect(outcomeOf(clear(CORRUPT))).toEqual(answer());
+    expect(outcomeOf(clear({ ...FULL, isOwn: false }))).toEqual(answer(FULL));
     expect(listed(machine)).toEqual([]);
   });
 

@@ -9,7 +9,7 @@ import {
   TXN_OPS_MAX,
 } from '../../../server/state/check-request.js';
 import type { Compare, TxnCommand, TxnOp } from '../../../server/state/model/command.js';
-import { compact, del, put, range, strange, txn } from './commands.js';
+import { compact, del, put, range, unknownCommand, txn } from './commands.js';
 
 const compare: Compare = { key: 'a', rangeEnd: '', result: 'equal', target: 'version', operand: 0 };
 const times = <T>(count: number, draw: (index: number) => T): T[] => Array.from({ length: count }, (_, at) => draw(at));
@@ -37,12 +37,12 @@ describe('requests that are wrong by themselves', () => {
     ['range at a negative revision', checkRange(range('a', '', { revision: -1 })), undefined],
     [
       'range in an unknown order',
-      checkRange({ ...range('a'), ...strange({ sortOrder: 'sideways' }), kind: 'range' }),
+      checkRange({ ...range('a'), ...unknownCommand({ sortOrder: 'sideways' }), kind: 'range' }),
       'INVALID_SORT_OPTION',
     ],
     [
       'range by an unknown target',
-      checkRange({ ...range('a'), ...strange({ sortTarget: 'mood' }), kind: 'range' }),
+      checkRange({ ...range('a'), ...unknownCommand({ sortTarget: 'mood' }), kind: 'range' }),
       'INVALID_SORT_OPTION',
     ],
     ['compact at no number', checkCompact(compact(Number.POSITIVE_INFINITY)), 'INVALID_REVISION'],
@@ -52,7 +52,7 @@ describe('requests that are wrong by themselves', () => {
   });
 });
 
-/** What the doors allow by default. */
+/** The default of --max-txn-ops. */
 const OPS_MAX = 128;
 
 describe('malformed transactions', () => {
@@ -65,15 +65,15 @@ describe('malformed transactions', () => {
     ['a key missing far down', txn([nested(5, put(''))]), 'EMPTY_KEY'],
     ['a value too many', txn([put('a', 'v', { ignoreValue: true })]), 'VALUE_PROVIDED'],
     ['a lease too many', txn([put('a', '', { ignoreLease: true, lease: 1n })]), 'LEASE_PROVIDED'],
-    ['an unknown op', txn([strange({ kind: 'dance' })]), 'UNKNOWN_COMMAND'],
+    ['an unknown op', txn([unknownCommand({ kind: 'dance' })]), 'UNKNOWN_COMMAND'],
     [
       'a compare by an unknown target',
-      txn([], [], [{ ...compare, ...strange({ target: 'mood' }) }]),
+      txn([], [], [{ ...compare, ...unknownCommand({ target: 'mood' }) }]),
       'INVALID_COMPARE',
     ],
     [
       'a compare with an unknown result',
-      txn([], [], [{ ...compare, ...strange({ result: 'odd' }) }]),
+      txn([], [], [{ ...compare, ...unknownCommand({ result: 'odd' }) }]),
       'INVALID_COMPARE',
     ],
     ['as many ops as may be', txn(ranges(OPS_MAX), ranges(OPS_MAX)), undefined],

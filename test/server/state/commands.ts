@@ -1,4 +1,4 @@
-/** Short ways to write commands down in tests: what a test does not name has its usual value. */
+/** Builders for commands in tests. Fields that a test does not set have their defaults. */
 import type {
   ClusterTimeCommand,
   Command,
@@ -51,12 +51,14 @@ export function revoke(id: bigint): LeaseRevokeCommand {
   return { kind: 'leaseRevoke', id };
 }
 
-/** Of leases that were granted by no entry of a log, as by StateMachine.apply without one. */
+/**
+ * Builds an expiry of leases with `grantedIndex` 0, which is what StateMachine.apply records when given no log index.
+ */
 export function expire(term: number, ...ids: readonly bigint[]): LeaseExpireCommand {
   return { kind: 'leaseExpire', term, leases: ids.map((id) => ({ id, grantedIndex: 0 })) };
 }
 
-/** The same. */
+/** Builds a checkpoint of leases with `grantedIndex` 0, like `expire`. */
 export function checkpoint(
   term: number,
   ...leases: readonly { readonly id: bigint; readonly remainingMs: number }[]
@@ -74,8 +76,8 @@ export function clusterTime(term: number, ms: number): ClusterTimeCommand {
 
 export const VOID: VoidCommand = { kind: 'void' };
 
-/** A command that no type allows, as another release might have logged it. */
-export function strange(command: object): Command & TxnOp {
+/** Casts an arbitrary object to a command, to simulate a log entry written by another release. */
+export function unknownCommand(command: object): Command & TxnOp {
   return command as Command & TxnOp;
 }
 

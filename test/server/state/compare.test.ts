@@ -1,6 +1,6 @@
 /**
- * What each compare says, written down by hand. A row names the results that hold, out of E(qual), N(otEqual),
- * G(reater), L(ess), so it stands for four cases.
+ * An explicit table of transaction compares. Each row covers four cases: it lists the operators that hold, out of
+ * E(qual), N(otEqual), G(reater) and L(ess).
  */
 import { describe, expect, it } from 'vitest';
 import type { Compare, CompareResult } from '../../../server/state/model/command.js';
@@ -72,7 +72,7 @@ const ROWS: readonly Row[] = [
   ['twice', '', 'value', 'a', 'NG'],
   ['twice', '', 'value', 'z', 'E'],
   ['twice', '', 'value', '\xff', 'NL'],
-  // A key that was deleted and put again: it starts anew.
+  // A key that was deleted and put again restarts at version 1.
   ['again', '', 'version', 0, 'NG'],
   ['again', '', 'version', 1, 'E'],
   ['again', '', 'version', 2, 'NL'],
@@ -81,18 +81,18 @@ const ROWS: readonly Row[] = [
   ['again', '', 'create', 8, 'NL'],
   ['again', '', 'mod', 6, 'NG'],
   ['again', '', 'mod', 7, 'E'],
-  // An empty value is a value.
+  // An empty value differs from a missing key.
   ['empty', '', 'version', 1, 'E'],
   ['empty', '', 'value', '', 'E'],
   ['empty', '', 'value', '\0', 'NL'],
   ['empty', '', 'value', 'a', 'NL'],
-  // Values are bytes.
+  // Values are compared as bytes.
   ['bytes', '', 'value', '\0', 'NG'],
   ['bytes', '', 'value', '\0\xfe', 'NG'],
   ['bytes', '', 'value', '\0\xff', 'E'],
   ['bytes', '', 'value', '\0\xff\0', 'NL'],
   ['bytes', '', 'value', '\x01', 'NL'],
-  // A key that never was has version, revisions and lease 0, and no value to compare with.
+  // A key that never existed has version, revisions and lease 0, and every value compare fails.
   ['never', '', 'version', -1, 'NG'],
   ['never', '', 'version', 0, 'E'],
   ['never', '', 'version', 1, 'NL'],
@@ -107,7 +107,7 @@ const ROWS: readonly Row[] = [
   ['never', '', 'value', '', ''],
   ['never', '', 'value', 'a', ''],
   ['never', '', 'value', '\0', ''],
-  // So has one that was deleted.
+  // A deleted key behaves like one that never existed.
   ['gone', '', 'version', 0, 'E'],
   ['gone', '', 'version', 1, 'NL'],
   ['gone', '', 'create', 0, 'E'],
@@ -144,7 +144,7 @@ const ROWS: readonly Row[] = [
   ['\0', '\0', 'version', 0, 'NG'],
   ['\0', '\0', 'create', 16, 'NL'],
   ['\0', '\0', 'value', '\xff', 'NL'],
-  // A range without a key is a missing key, also when it is upside down.
+  // An empty or inverted range behaves like a missing key.
   ['x', 'z', 'version', 0, 'E'],
   ['x', 'z', 'create', 1, 'NL'],
   ['x', 'z', 'mod', -1, 'NG'],

@@ -1,4 +1,4 @@
-/** Short ways to ask for grants in tests: what a test does not name has its usual value. */
+/** Builders for grant commands in tests. Fields that a test does not set have their defaults. */
 import type { GrantAcquireCommand, GrantReleaseCommand } from '../../../server/state/model/command.js';
 
 export function acquire(attempt: string, lease: bigint, rest: Partial<GrantAcquireCommand> = {}): GrantAcquireCommand {

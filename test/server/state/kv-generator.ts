@@ -1,6 +1,6 @@
 /**
- * Draws random requests over a small, awkward set of keys, most of them valid. Revisions are drawn around the store's
- * own, so that reads meet the compacted, the current and the future side of history.
+ * Generates random requests, most of them valid, over a small set of edge-case keys. Revisions are drawn near the
+ * store's revision, so that reads hit compacted, current and future revisions.
  */
 import type { Random } from '../../../server/lib/random.js';
 import type {
@@ -21,9 +21,9 @@ const TXN_DEPTH = 4;
 
 export class KvGenerator {
   readonly #random: Random;
-  /** The store's revision, to be kept up to date by the user. */
+  /** The store's revision. The test must keep it up to date. */
   revision = 1;
-  /** The leases that exist, as well. */
+  /** The IDs of the existing leases. The test must keep them up to date. */
   leases: readonly bigint[] = [];
 
   constructor(random: Random) {
@@ -65,12 +65,12 @@ export class KvGenerator {
     });
   }
 
-  /** Mostly one that exists. */
+  /** Returns a lease ID, usually of an existing lease. */
   #lease(): bigint {
     return this.leases.length > 0 && this.chance(85) ? this.pick(this.leases) : this.pick(LEASES);
   }
 
-  /** Mostly of term 1. */
+  /** Returns a lease command. Expiries and checkpoints usually carry term 1. */
   #leaseCommand(): Command {
     const roll = this.below(100);
     const term = this.chance(85) ? 1 : 2;

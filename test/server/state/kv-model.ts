@@ -1,8 +1,7 @@
 /**
- * What the key-value store is, told as simply as possible: the list of every write ever made, and linear scans. It
- * forgets nothing, has no index, and is far too slow to serve; it is the specification that the real one is held
- * against. Read it from the top: reads, requests, transactions, leases, compaction, and what stands in a malformed
- * request.
+ * The reference model of the key-value store: a list of every write ever made, searched by linear scans. It is the
+ * specification against which the real store is tested, so it favors simplicity over speed. Sections: reads, requests,
+ * transactions, leases, compaction and request validation.
  */
 import type {
   Command,
@@ -19,10 +18,9 @@ import type { DeleteCause, KeyValue, LeaseInfo, RangeResult, Revision } from '..
 export interface ModelWrite {
   readonly key: string;
   readonly at: Revision;
-  /** Undefined: the key was deleted. */
+  /** Undefined for a delete. */
   readonly kv: KeyValue | undefined;
   readonly prevKv: KeyValue | undefined;
-  /** Why it was deleted. */
   readonly cause: DeleteCause | undefined;
 }
 
@@ -41,7 +39,7 @@ export type ModelResult =
   | { readonly kind: 'leaseExpire'; readonly expired: readonly bigint[] }
   | { readonly kind: 'leaseCheckpoint' };
 
-/** `revision` is what the op's own header shows; a nested txn has none. */
+/** `revision` is that of the operation's response header. A nested transaction has none. */
 export type ModelOpResult = ModelResult & { readonly revision?: number };
 
 const END = Infinity;
@@ -79,7 +77,7 @@ export class KvModel {
     const hasFilters = Boolean(
       query.minModRevision || query.maxModRevision || query.minCreateRevision || query.maxCreateRevision,
     );
-    // Without a sort order the limit cuts in key order, and one key in reserve tells of more. It is sorted along.
+    // Without a sort order, limit + 1 keys are taken in key order. The extra key determines `more` and is sorted too.
     const selected = query.sortOrder === 'none' && !hasFilters ? all.slice(0, limit + 1) : all.filter(passes(query));
     const sorted = sort(selected, query);
     const kvs = sorted.slice(0, limit).map((kv) => (query.keysOnly ? { ...kv, value: '' } : kv));
@@ -91,7 +89,7 @@ export class KvModel {
     return revision > 0 && revision < this.compacted ? 'COMPACTED' : undefined;
   }
 
-  // ---- Requests. One that writes takes the next revision; one that does not, or is refused, leaves all as it was.
+  // ---- Requests. A request that writes takes the next revision. A read-only or rejected one changes nothing.
 
   apply(command: Command, entryTerm: number): ModelAnswer {
     const before = { revision: this.revision, compacted: this.compacted, writes: this.writes };
@@ -107,7 +105,7 @@ export class KvModel {
     }
   }
 
-  /** What was written since the last revision is the next one. */
+  /** Makes the writes since the last revision, if there are any, the next revision. */
   private nextRevision(): void {
     if (this.writes.some((write) => write.at.main > this.revision)) this.revision += 1;
   }
@@ -168,12 +166,12 @@ export class KvModel {
     this.writes = [...this.writes, { key, at: { main, sub }, kv, prevKv, cause }];
   }
 
-  // ---- Transactions. Every compare looks at the state before; the ops then see each other's writes.
+  // ---- Transactions. All compares see the state before the transaction. Operations see the writes of earlier ones.
 
   private txn(txn: TxnCommand): ModelResult {
     const taken = this.decide(txn);
     const result = this.run(taken);
-    // A put's refusal comes before any range's.
+    // An error in a put takes precedence over an error in a range.
     for (const range of rangesOf(taken)) refuseIf(this.checkRevisionInTxn(range.revision));
     return result;
   }
@@ -210,13 +208,13 @@ export class KvModel {
     return { kind: 'range', answer: this.answer(op, { main: op.revision > 0 ? op.revision : END, sub: END }) };
   }
 
-  /** A negative revision is only another word for the current one as long as it is not below the compacted one. */
+  /** In a transaction, a negative revision means the current one only if it is not below the compacted revision. */
   private checkRevisionInTxn(revision: number): ErrorCode | undefined {
     if (revision < 0 && revision < this.compacted) return 'COMPACTED';
     return this.checkRevision(revision);
   }
 
-  // ---- Leases. One that ends takes its keys along, in one revision and in order.
+  // ---- Leases. Ending a lease deletes its keys in one revision, in key order.
 
   has(id: bigint): boolean {
     return this.leases.some((lease) => lease.id === id);
@@ -266,7 +264,7 @@ export class KvModel {
     return { kind: 'leaseCheckpoint' };
   }
 
-  // ---- Compaction. What lies before it can no longer be asked for.
+  // ---- Compaction. Revisions before the compacted one can no longer be read.
 
   private compact(revision: number): ModelResult {
     if (revision <= this.compacted) throw new Refused('COMPACTED');
@@ -275,10 +273,7 @@ export class KvModel {
     return { kind: 'compact' };
   }
 
-  /**
-   * The writes that must outlive compaction: all from the compacted revision on, and for each key what reads at that
-   * revision see.
-   */
+  /** Returns the writes that compaction must keep: all from the compacted revision on, and each key's version at it. */
   kept(): readonly ModelWrite[] {
     const at = { main: this.compacted, sub: END };
     return this.writes.filter(
@@ -290,7 +285,7 @@ export class KvModel {
   }
 }
 
-// ---- What can be wrong with a request by itself.
+// ---- Stateless request validation.
 
 export function checkPut(put: PutCommand): ErrorCode | undefined {
   if (put.key === '') return 'EMPTY_KEY';
@@ -332,7 +327,7 @@ function checkOps(txn: TxnCommand, opsMax: number, depthMax: number): ErrorCode 
   return undefined;
 }
 
-/** Within one branch no key is put twice and none is put that is deleted; deleting from a key on does not count. */
+/** Returns 'clash' if a branch puts a key twice, or puts and deletes it. Open-ended deletes never clash. */
 function keysWritten(ops: readonly TxnOp[]): { puts: string[]; deletes: DeleteRangeCommand[] } | 'clash' {
   const puts: string[] = [];
   const deletes = ops.filter((op) => op.kind === 'deleteRange').filter((op) => op.rangeEnd !== '\0');
@@ -354,7 +349,7 @@ function keysWritten(ops: readonly TxnOp[]): { puts: string[]; deletes: DeleteRa
   return { puts, deletes };
 }
 
-// ---- Small words used above.
+// ---- Helpers.
 
 class Refused extends Error {
   constructor(readonly code: ErrorCode) {
@@ -393,7 +388,7 @@ function passes(query: RangeQuery): (kv: KeyValue) => boolean {
     !(query.maxCreateRevision !== 0 && kv.createRevision > query.maxCreateRevision);
 }
 
-/** The keys come in ascending order, and a stable sort leaves equal ones so. */
+/** Sorts by the query's target. The input is in key order and the sort is stable, so ties stay in key order. */
 function sort(kvs: readonly KeyValue[], query: RangeQuery): KeyValue[] {
   const descends = query.sortOrder === 'descend';
   return kvs.toSorted((a, b) => {

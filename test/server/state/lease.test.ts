@@ -1,4 +1,4 @@
-/** Leases where the random programs of the property test do not come: limits, causes, terms, what goes to the disk. */
+/** Lease cases that the property test does not reach: limits, delete causes, terms and the stored records. */
 import { describe, expect, it } from 'vitest';
 import { EXPIRE_KEYS_TARGET, LEASE_TTL_MS_MAX } from '../../../server/state/lease-commands.js';
 import { LEASE_KEY_BYTES_MAX, LEASE_KEYS_MAX } from '../../../server/state/lease/lease-table.js';
@@ -161,7 +161,7 @@ describe('the room on a lease', () => {
     );
     expect(codeOf(machine.apply(put('x', '', { lease: 1n }), TERM))).toBe('ok');
     expect(codeOf(machine.apply(put('y', '', { lease: 1n }), TERM))).toBe('LEASE_TOO_LARGE');
-    // Those that hang on it already may be written.
+    // Keys that are already attached to the lease may still be written.
     expect(codeOf(machine.apply(put('x', 'again', { lease: 1n }), TERM))).toBe('ok');
     const applied = machine.apply(revoke(1n), TERM);
     expect(applied.events).toHaveLength(LEASE_KEYS_MAX);

@@ -1,4 +1,4 @@
-/** A state machine together with a disk that takes its writes, so that old values can be fetched and it can restart. */
+/** A state machine with a simulated disk that stores its writes, so that tests can read old values and restart it. */
 import type { Alarm, Command, RangeQuery, Stamp } from '../../../server/state/model/command.js';
 import type { RangeCursor } from '../../../server/state/mvcc/range-cursor.js';
 import type { RevisionRecord } from '../../../server/state/mvcc/revision.js';
@@ -14,7 +14,7 @@ export class MachineOnDisk {
   readonly #records = new Map<string, RevisionRecord>();
   readonly #members = new Map<bigint, MemberInfo>();
   readonly #leases = new Map<bigint, LeaseInfo>();
-  /** By key, as storage orders them: the clock, sessions, replies. */
+  /** Session records, under keys that sort as in real storage: the clock, then sessions, then replies. */
   readonly #sessions = new Map<string, SessionRecord>();
   readonly #alarms = new Map<string, Alarm>();
   #compacted = -1;
@@ -94,19 +94,19 @@ export class MachineOnDisk {
     }
   }
 
-  /** Ascending. */
+  /** Returns the stored key versions in ascending revision order. */
   records(): RevisionRecord[] {
     return [...this.#records.values()].sort(
       (a, b) => a.revision.main - b.revision.main || a.revision.sub - b.revision.sub,
     );
   }
 
-  /** In the order of the disk, through the bytes that stand there. */
+  /** Returns the session records in disk order, after a round trip through the storage codec. */
   sessionRecords(): SessionRecord[] {
     return [...this.#sessions].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, record]) => throughBytes(record));
   }
 
-  /** One slice; fetches what is missing. True once done. */
+  /** Runs one slice of a read or supplies its missing records. Returns true when the read is done. */
   step(cursor: RangeCursor, maxKeys: number): boolean {
     if (cursor.progress === 'missing') {
       const records = cursor.missing().map((revision) => this.#records.get(keyOf(revision)));

@@ -1,4 +1,4 @@
-/** A deletion does the same, however far it was prepared and whatever has happened since. */
+/** Tests that a deletion has the same effect however far it was prepared, and whatever was applied in between. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Command, Compare, TxnOp } from '../../../server/state/model/command.js';

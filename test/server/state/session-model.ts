@@ -1,6 +1,6 @@
 /**
- * Sessions as simply as they can be told: every answer is kept for ever, nothing is counted ahead, and each question is
- * answered by looking at all of it. `Answer`: whatever the test wants to be told again.
+ * The reference model of sessions: it keeps every reply forever and computes everything by linear scans. `Answer` is
+ * whatever the test expects a retry to return.
  */
 import type { Stamp } from '../../../server/state/model/command.js';
 
@@ -53,7 +53,7 @@ export class SessionModel<Answer> {
     this.get(id)?.answers.set(sequence, answer);
   }
 
-  /** Those that it ended. */
+  /** Advances cluster time and returns the IDs of the sessions that expired. */
   pass(ms: number): number[] {
     this.timeMs = Math.max(this.timeMs, Math.min(ms, this.timeMs + PERIOD_MS));
     const over = this.sessions.filter(({ contactMs, ttlMs }) => this.timeMs > contactMs + ttlMs + PERIOD_MS);
@@ -61,7 +61,7 @@ export class SessionModel<Answer> {
     return over.map(({ id }) => id);
   }
 
-  /** The numbers whose replies are kept, of each session. */
+  /** Returns each session's state, with the sequence numbers whose replies must be kept. */
   kept(): (readonly [id: number, settled: number, contactMs: number, sequences: readonly number[]])[] {
     return this.sessions.map(({ id, settled, contactMs, answers }) => {
       return [id, settled, contactMs, [...answers.keys()].filter((sequence) => sequence > settled)] as const;

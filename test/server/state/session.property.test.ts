@@ -1,7 +1,8 @@
 /**
- * Sessions against session-model.ts: writes that come once, twice, too early, too late or void, clients that settle and
- * fall silent, restarts from the records, and a twin that applies the same entries. What a write does is told by a machine
- * that knows no sessions and gets each write once. QUORATE_SEED repeats a run, QUORATE_RUNS sets how many.
+ * Compares sessions with session-model.ts over random programs: new, duplicate, early, late and void writes,
+ * acknowledgments, idle clients, restarts from the stored records, and a second replica. A state machine without
+ * sessions gets each write once and gives the expected results. QUORATE_SEED repeats a run, and QUORATE_RUNS sets the
+ * number of runs.
  */
 import { deepStrictEqual } from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
@@ -20,19 +21,19 @@ const FIRST_SEED = firstSeed();
 const STEPS = 150;
 const TERM = 3;
 
-interface Told {
+interface Reply {
   readonly outcome: Outcome;
   readonly revision: number;
-  /** What its reads showed, in order. */
+  /** The results of the ranges in the write, in order. */
   readonly reads: readonly RangeResult[];
 }
 
 class Run {
   readonly real = new MachineOnDisk();
   readonly twin = StateMachine.create({ members: [] });
-  /** Gets every write once, and no stamp. */
+  /** The reference machine, which gets every write exactly once and without a stamp. */
   readonly plain = StateMachine.create({ members: [] });
-  readonly model = new SessionModel<Told>();
+  readonly model = new SessionModel<Reply>();
   readonly generator: KvGenerator;
   readonly counts: Record<string, number> = {};
 
@@ -61,7 +62,7 @@ class Run {
     deepStrictEqual(applied.outcome, { ok: true, result: { kind: 'sessionOpen', id: this.model.open(ttlMs), ttlMs } });
   }
 
-  /** A write that also reads, a compaction of what it read, and the write once more. */
+  /** Sends a write that also reads, compacts the revision it read, and retries the write. */
   outlive(): void {
     const stamp = this.stamp();
     const command = txn([range('a', '\0'), put('a')]);
@@ -92,10 +93,10 @@ class Run {
     return this.generator.chance(12) ? VOID : kvCommand(this.generator);
   }
 
-  /** Told as the first time; unless it reads what was compacted since. */
-  checkAgain(applied: Applied, told: Told): void {
-    deepStrictEqual([applied.isReplay, applied.revision], [true, told.revision]);
-    const lowest = Math.min(...pendingOf(told.outcome).map(({ at }) => at.main));
+  /** Checks that a retry gets the original reply, unless that reply reads a revision that was compacted since. */
+  checkAgain(applied: Applied, expected: Reply): void {
+    deepStrictEqual([applied.isReplay, applied.revision], [true, expected.revision]);
+    const lowest = Math.min(...pendingOf(expected.outcome).map(({ at }) => at.main));
     const { compactedRevision } = this.real.machine;
     if (codeOf(applied.outcome) === 'REPLY_TOO_OLD') {
       deepStrictEqual(lowest <= compactedRevision, true, 'a reply is called too old that is not');
@@ -103,8 +104,8 @@ class Run {
       return;
     }
     deepStrictEqual(lowest >= compactedRevision, true, 'a reply is told that cannot be read any more');
-    deepStrictEqual(applied.outcome, told.outcome);
-    deepStrictEqual(this.read(applied), told.reads);
+    deepStrictEqual(applied.outcome, expected.outcome);
+    deepStrictEqual(this.read(applied), expected.reads);
   }
 
   alone(command: Command): void {
@@ -113,7 +114,10 @@ class Run {
     deepStrictEqual([applied.outcome, applied.events, applied.revision], [once.outcome, once.events, once.revision]);
   }
 
-  /** A clusterTime of another term does nothing, and none moves the time back or by more than a period. */
+  /**
+   * Applies a clusterTime command. One of another term has no effect, and none moves time back or by more than a
+   * period.
+   */
   pass(): void {
     const term = this.generator.chance(85) ? TERM : TERM - 1;
     const ms = this.model.timeMs + this.generator.below(30) * 1000 - 4000;
@@ -127,7 +131,7 @@ class Run {
     this.count('restarts');
   }
 
-  /** Mostly the next number of a session that is there. */
+  /** Returns a stamp, usually with the next sequence number of an existing session. */
   stamp(): Stamp {
     const { generator, model } = this;
     const known = model.sessions.length > 0 && generator.chance(95) ? generator.pick(model.sessions) : undefined;
@@ -185,7 +189,7 @@ describe(`sessions and their model agree (QUORATE_SEED=${FIRST_SEED}, ${RUNS} ru
   });
 });
 
-/** Of those that a session may write. */
+/** Returns a random command of a kind that sessions may send. */
 function kvCommand(generator: KvGenerator): Command {
   for (;;) {
     const command = generator.command();

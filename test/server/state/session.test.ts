@@ -1,4 +1,6 @@
-/** Sessions where the random programs of the property test do not come: limits, slots, expiry of many, odd commands. */
+/**
+ * Session cases that the property test does not reach: limits, reply slots on disk, mass expiry and invalid commands.
+ */
 import { describe, expect, it } from 'vitest';
 import type { Command, Stamp } from '../../../server/state/model/command.js';
 import type { Applied } from '../../../server/state/model/result.js';
@@ -30,12 +32,12 @@ function write(disk: MachineOnDisk, command: Command, sequence: number, rest: Pa
   return disk.apply(command, TERM, { session: 1, sequence, settled: 0, ...rest });
 }
 
-/** 'ok', or the code and what it says. */
-function told({ outcome }: Applied): string {
+/** Returns 'ok', or the error code followed by its detail. */
+function summary({ outcome }: Applied): string {
   return outcome.ok ? 'ok' : `${outcome.code} ${outcome.detail}`;
 }
 
-/** Until it has moved on by `ms` at least. */
+/** Advances cluster time by at least `ms`, and returns the IDs of the sessions that expired. */
 function pass(disk: MachineOnDisk, ms: number): readonly number[] {
   const expired: number[] = [];
   const to = disk.machine.sessions.timeMs + ms;
@@ -54,13 +56,13 @@ describe('a session', () => {
     ['no time', '', 0, 'INVALID_SESSION'],
     ['half a millisecond', '', 0.5, 'INVALID_SESSION'],
   ])('with %s', (_, name, ttlMs, code) => {
-    expect(told(new MachineOnDisk().apply(sessionOpen(name, ttlMs)))).toMatch(new RegExp(`^${code}`));
+    expect(summary(new MachineOnDisk().apply(sessionOpen(name, ttlMs)))).toMatch(new RegExp(`^${code}`));
   });
 
   it(`is one of ${SESSIONS_MAX} at most, and its id is never used again`, () => {
     const disk = withSession(1);
     for (let count = 1; count < SESSIONS_MAX; count += 1) disk.apply(sessionOpen(''), TERM);
-    expect(told(disk.apply(sessionOpen(''), TERM))).toBe(`TOO_MANY_SESSIONS there are ${SESSIONS_MAX} already`);
+    expect(summary(disk.apply(sessionOpen(''), TERM))).toBe(`TOO_MANY_SESSIONS there are ${SESSIONS_MAX} already`);
     expect(pass(disk, 2 * CLUSTER_TIME_PERIOD_MS)).toEqual([1]);
     disk.restart();
     expect(disk.apply(sessionOpen(''), TERM).outcome).toMatchObject({ result: { id: SESSIONS_MAX + 1 } });
@@ -76,15 +78,15 @@ describe('a session', () => {
       { kind: 'raiseLevel' as const, level: 1 },
     ];
     kinds.forEach((command, place) => {
-      expect(told(write(disk, command, place + 1))).toBe(`UNKNOWN_COMMAND ${command.kind} as a write of a session`);
+      expect(summary(write(disk, command, place + 1))).toBe(`UNKNOWN_COMMAND ${command.kind} as a write of a session`);
       expect(write(disk, put('a'), place + 1)).toMatchObject({ isReplay: true, outcome: { code: 'UNKNOWN_COMMAND' } });
     });
     expect(disk.machine.sessions.size).toBe(1);
-    expect(told(write(disk, put('a'), kinds.length + 1))).toBe('ok');
+    expect(summary(write(disk, put('a'), kinds.length + 1))).toBe('ok');
   });
 
   it('alone may write nothing', () => {
-    expect(told(new MachineOnDisk().apply(VOID))).toBe('UNKNOWN_COMMAND a void write of no session');
+    expect(summary(new MachineOnDisk().apply(VOID))).toBe('UNKNOWN_COMMAND a void write of no session');
   });
 
   it('is told the lease that was granted first, whatever it asks for again', () => {
@@ -93,19 +95,19 @@ describe('a session', () => {
     const again = write(disk, grant(8n, 9000), 1);
     expect(again).toMatchObject({ isReplay: true, outcome: { result: { kind: 'leaseGrant', id: 7n, ttlMs: 5000 } } });
     expect([...disk.machine.leases.all()].map(({ id }) => id)).toEqual([7n]);
-    expect(told(write(disk, revoke(7n), 2))).toBe('ok');
-    expect(told(write(disk, revoke(7n), 2))).toBe('ok');
-    expect(told(write(disk, revoke(7n), 3))).toMatch(/^LEASE_NOT_FOUND/);
+    expect(summary(write(disk, revoke(7n), 2))).toBe('ok');
+    expect(summary(write(disk, revoke(7n), 2))).toBe('ok');
+    expect(summary(write(disk, revoke(7n), 3))).toMatch(/^LEASE_NOT_FOUND/);
   });
 
   it('that settles ahead of its writes gives up those between', () => {
     const disk = withSession();
     write(disk, put('a'), 1);
-    expect(told(write(disk, put('b'), 9, { settled: 8 }))).toBe('ok');
-    expect(told(write(disk, put('c'), 5))).toBe('SEQUENCE_SETTLED 5, settled up to 8');
-    expect(told(write(disk, put('c'), 11))).toBe('SEQUENCE_GAP 11, the next one is 10');
+    expect(summary(write(disk, put('b'), 9, { settled: 8 }))).toBe('ok');
+    expect(summary(write(disk, put('c'), 5))).toBe('SEQUENCE_SETTLED 5, settled up to 8');
+    expect(summary(write(disk, put('c'), 11))).toBe('SEQUENCE_GAP 11, the next one is 10');
     disk.restart();
-    expect(told(write(disk, put('c'), 8))).toBe('SEQUENCE_SETTLED 8, settled up to 8');
+    expect(summary(write(disk, put('c'), 8))).toBe('SEQUENCE_SETTLED 8, settled up to 8');
     expect(disk.machine.sessions.get(1)).toMatchObject({ settled: 8, applied: 9 });
   });
 });
@@ -124,7 +126,7 @@ describe('records that are missing', () => {
 
   it('of a session, or of a reply before its last one, keep a member from going on', () => {
     expect(() => rebuilt(records())).not.toThrow();
-    expect(() => rebuilt(records().filter(({ kind }) => kind !== 'putSession'))).toThrow('a session that is not there');
+    expect(() => rebuilt(records().filter(({ kind }) => kind !== 'putSession'))).toThrow('unknown session');
     expect(() => rebuilt(records().filter((_, place) => place !== 3))).toThrow('replies of a session are missing');
   });
 });
@@ -133,14 +135,14 @@ describe('the window', () => {
   it(`holds ${WINDOW_REPLIES} replies, void ones too`, () => {
     const disk = withSession();
     for (let sequence = 1; sequence <= WINDOW_REPLIES; sequence += 1) {
-      expect(told(write(disk, sequence % 2 === 0 ? VOID : put('a'), sequence))).toBe('ok');
+      expect(summary(write(disk, sequence % 2 === 0 ? VOID : put('a'), sequence))).toBe('ok');
     }
     const beyond = WINDOW_REPLIES + 1;
     const full = `SESSION_WINDOW_FULL ${WINDOW_REPLIES} replies are not settled, at most ${WINDOW_REPLIES}`;
-    expect(told(write(disk, put('a'), beyond))).toBe(full);
-    expect(told(write(disk, VOID, beyond))).toBe(full);
+    expect(summary(write(disk, put('a'), beyond))).toBe(full);
+    expect(summary(write(disk, VOID, beyond))).toBe(full);
     expect(write(disk, put('a'), 1)).toMatchObject({ isReplay: true });
-    expect(told(write(disk, put('a'), beyond, { settled: 1 }))).toBe('ok');
+    expect(summary(write(disk, put('a'), beyond, { settled: 1 }))).toBe('ok');
     disk.restart();
     for (let sequence = 2; sequence <= beyond; sequence += 1) {
       expect(write(disk, put('a'), sequence)).toMatchObject({ isReplay: true });
@@ -157,7 +159,7 @@ describe('the window', () => {
       const { settled: kept } = disk.machine.sessions.get(1) ?? { settled: -1 };
       expect(write(disk, put('a'), sequence)).toMatchObject({ isReplay: true, revision });
       expect(write(disk, put('a'), kept + 1)).toMatchObject({ isReplay: true, revision: kept + 2 });
-      expect(told(write(disk, put('a'), kept))).toMatch(/^SEQUENCE_SETTLED/);
+      expect(summary(write(disk, put('a'), kept))).toMatch(/^SEQUENCE_SETTLED/);
     }
     expect(disk.sessionRecords()).toHaveLength(WINDOW_REPLIES + 2);
   });
@@ -167,17 +169,17 @@ describe('the window', () => {
     const big = put('a', 'x'.repeat(REPLY_BYTES_MAX - 1000), { prevKv: true });
     write(disk, big, 1);
     for (let sequence = 2; sequence <= 6; sequence += 1) {
-      expect(told(write(disk, big, sequence))).toBe('ok');
+      expect(summary(write(disk, big, sequence))).toBe('ok');
       disk.restart();
     }
-    expect(told(write(disk, big, 7))).toMatch(/^SESSION_WINDOW_FULL \d+ bytes of replies are not settled, at most /);
+    expect(summary(write(disk, big, 7))).toMatch(/^SESSION_WINDOW_FULL \d+ bytes of replies are not settled, at most /);
     expect(write(disk, big, 6)).toMatchObject({ isReplay: true, outcome: { result: { prevKv: { key: 'a' } } } });
     write(disk, put('a', 'x'.repeat(REPLY_BYTES_MAX)), 7, { settled: 6 });
     const whole = write(disk, put('a', '', { prevKv: true }), 8);
     expect(whole.outcome).toMatchObject({ ok: true, result: { prevKv: { modRevision: 8 } } });
     disk.restart();
     const again = write(disk, put('a', '', { prevKv: true }), 8);
-    expect(told(again)).toMatch(/^REPLY_TOO_LARGE the reply had \d+ bytes, at most 262144 are kept$/);
+    expect(summary(again)).toMatch(/^REPLY_TOO_LARGE the reply had \d+ bytes, at most 262144 are kept$/);
     expect(again).toMatchObject({ isReplay: true, revision: whole.revision });
   });
 
@@ -186,13 +188,13 @@ describe('the window', () => {
     const big = put('a', 'x'.repeat(REPLY_BYTES_MAX - 1000), { prevKv: true });
     disk.apply(big);
     const perSession = Math.ceil(WINDOW_BYTES / REPLY_BYTES_MAX) + 1;
-    /** Until one is refused. */
+    /** Sends writes until one is rejected. */
     const fill = (): { readonly writes: number; readonly answer: string } => {
       for (let writes = 0; writes < 10_000; ) {
         const { outcome } = disk.apply(sessionOpen(''), TERM);
         const session = outcome.ok && outcome.result.kind === 'sessionOpen' ? outcome.result.id : 0;
         for (let sequence = 1; sequence <= perSession; sequence += 1, writes += 1) {
-          const answer = told(write(disk, big, sequence, { session }));
+          const answer = summary(write(disk, big, sequence, { session }));
           if (answer !== 'ok') return { writes, answer };
         }
       }
@@ -200,9 +202,9 @@ describe('the window', () => {
     };
     const first = fill();
     expect(first.answer).toMatch(/^SESSION_WINDOW_FULL all sessions keep \d+ bytes, at most /);
-    // What one settles is room for the others.
+    // Replies that one session acknowledges free room for the other sessions.
     write(disk, VOID, perSession + 1, { session: 2, settled: perSession });
-    expect(told(write(disk, put('b'), perSession + 1, { session: 3, settled: 1 }))).toBe('ok');
+    expect(summary(write(disk, put('b'), perSession + 1, { session: 3, settled: 1 }))).toBe('ok');
     pass(disk, 320_000);
     expect(disk.machine.sessions.size).toBe(0);
     expect(fill()).toEqual(first);
@@ -222,10 +224,10 @@ describe("the cluster's time", () => {
     pass(disk, 40_000);
     write(disk, put('a'), 1);
     expect(pass(disk, 60_000 + CLUSTER_TIME_PERIOD_MS)).toEqual([]);
-    expect(told(write(disk, put('a'), 1))).toBe('ok');
+    expect(summary(write(disk, put('a'), 1))).toBe('ok');
     expect(pass(disk, 60_000 + CLUSTER_TIME_PERIOD_MS)).toEqual([]);
     expect(pass(disk, 1)).toEqual([1]);
-    expect(told(write(disk, put('a'), 2))).toBe('SESSION_EXPIRED session 1');
+    expect(summary(write(disk, put('a'), 2))).toBe('SESSION_EXPIRED session 1');
     expect(disk.sessionRecords().map(({ kind }) => kind)).toEqual(['sessionClock']);
   });
 
@@ -255,9 +257,9 @@ describe('a reply that reads', () => {
     const between = txn([put('a', '1'), range('a'), put('b', '2')]);
     write(disk, between, 1);
     disk.apply(put('c'));
-    expect(told(write(disk, between, 1))).toBe('ok');
+    expect(summary(write(disk, between, 1))).toBe('ok');
     disk.apply({ kind: 'compact', revision: 2 });
-    expect(told(write(disk, between, 1))).toBe('REPLY_TOO_OLD it reads revision 2, compacted up to 2');
+    expect(summary(write(disk, between, 1))).toBe('REPLY_TOO_OLD it reads revision 2, compacted up to 2');
   });
 
   it('at the end of a revision can be told as long as that one can be read', () => {
@@ -267,8 +269,8 @@ describe('a reply that reads', () => {
     disk.apply(put('a', '2'));
     disk.apply({ kind: 'compact', revision: 2 });
     disk.removeAll();
-    expect(told(write(disk, VOID, 1))).toBe('ok');
+    expect(summary(write(disk, VOID, 1))).toBe('ok');
     disk.apply({ kind: 'compact', revision: 3 });
-    expect(told(write(disk, VOID, 1))).toBe('REPLY_TOO_OLD it reads revision 2, compacted up to 3');
+    expect(summary(write(disk, VOID, 1))).toBe('REPLY_TOO_OLD it reads revision 2, compacted up to 3');
   });
 });

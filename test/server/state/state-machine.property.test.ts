@@ -1,6 +1,6 @@
 /**
- * The state machine against kv-model.ts: random requests, reads in slices that overlap with writes and compaction,
- * restarts, and a twin that applies the same commands. QUORATE_SEED repeats a run, QUORATE_RUNS sets how many.
+ * Compares the state machine with kv-model.ts over random programs: requests, sliced reads that overlap with writes and
+ * compaction, restarts, and a second replica. QUORATE_SEED repeats a run, and QUORATE_RUNS sets the number of runs.
  */
 import { deepStrictEqual } from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
@@ -18,14 +18,14 @@ import { firstSeed, runs } from '../../harness/seed.js';
 const RUNS = runs({ always: 1_200, exploring: 12_000 });
 const FIRST_SEED = firstSeed();
 const STEPS = 120;
-/** Of the entries that the commands stand in. */
+/** The term of the log entries that carry the commands. */
 const TERM = 1;
 
-/** A read under way, with the answer that the model gave when it was opened. */
+/** A read in progress, with the result that the model gave when the read was opened. */
 interface Read {
   readonly query: RangeQuery;
   readonly expected: RangeResult;
-  /** Of a range inside a txn, which may also wait, pinned, to be opened. */
+  /** The position of a range inside a transaction. Such a read may stay pinned for a while before it is opened. */
   readonly at: Revision | undefined;
   pin: Pin | undefined;
   cursor: RangeCursor | undefined;
@@ -70,7 +70,7 @@ class Run {
     );
   }
 
-  /** The table, and for each lease the keys that say they hang on it. */
+  /** Checks the lease table against the model, including the keys attached to each lease. */
   checkLeases(): void {
     const { leases } = this.real.machine;
     deepStrictEqual([...leases.all()].sort(byId), [...this.model.leases].sort(byId));
@@ -80,7 +80,7 @@ class Run {
     }
   }
 
-  /** Events tell the same story as the model's writes, and the disk is told the same as the watchers. */
+  /** Checks that the events match the model's writes, and that the stored records match the events. */
   checkEvents(applied: Applied, written: number): void {
     const expected = this.model.writes.slice(written).map(({ key, at, kv, prevKv, cause }) => ({
       type: kv === undefined ? 'delete' : 'put',
@@ -137,7 +137,7 @@ class Run {
     this.reads.splice(index, 1);
   }
 
-  /** True once the read is answered, and rightly. */
+  /** Advances a read by one step. Returns true once it is complete and its result has been checked. */
   advance(read: Read): boolean {
     if (read.cursor === undefined) {
       read.cursor = opened(this.real.machine.openRange(read.query, read.at, 1));
@@ -156,7 +156,7 @@ class Run {
     }
   }
 
-  /** One hash for everybody: however far this member has removed, restarted or not. */
+  /** Checks that the hash is the same regardless of compaction progress and restarts. */
   hash(): void {
     const revision = this.generator.chance(50) ? 0 : Math.max(this.model.compacted, 1, this.model.revision - 3);
     const before = this.real.hash(revision);
@@ -219,7 +219,10 @@ function byId(a: LeaseInfo, b: LeaseInfo): number {
   return a.id < b.id ? -1 : 1;
 }
 
-/** The model answers ranges inside a txn at once, the machine later: taken apart to compare both parts. */
+/**
+ * Separates a transaction's range results from the rest, because the model evaluates ranges at once and the machine
+ * later.
+ */
 function splitRanges(answer: ModelAnswer): { answer: object; expectedAnswers: RangeResult[] } {
   const expectedAnswers: RangeResult[] = [];
   if (!answer.ok) return { answer, expectedAnswers };

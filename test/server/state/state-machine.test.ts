@@ -1,9 +1,9 @@
-/** What single commands do and say; the property test covers their combinations. */
+/** Tests the effects and results of single commands. The property test covers their combinations. */
 import { describe, expect, it } from 'vitest';
 import type { Command } from '../../../server/state/model/command.js';
 import type { Applied, TxnOpResult } from '../../../server/state/model/result.js';
 import { StateMachine } from '../../../server/state/state-machine.js';
-import { compact, del, kv, put, range, strange, txn } from './commands.js';
+import { compact, del, kv, put, range, unknownCommand, txn } from './commands.js';
 import { MachineOnDisk } from './machine-on-disk.js';
 
 function machineAfter(...commands: Command[]): MachineOnDisk {
@@ -272,8 +272,8 @@ describe('compact', () => {
 
 describe('whatever stands in the log', () => {
   it.each<[string, Command, string]>([
-    ['an unknown kind', strange({ kind: 'dance' }), 'UNKNOWN_COMMAND'],
-    ['an unknown op inside a txn', txn([strange({ kind: 'compact', revision: 1 })]), 'UNKNOWN_COMMAND'],
+    ['an unknown kind', unknownCommand({ kind: 'dance' }), 'UNKNOWN_COMMAND'],
+    ['an unknown op inside a txn', txn([unknownCommand({ kind: 'compact', revision: 1 })]), 'UNKNOWN_COMMAND'],
     ['a deleteRange without a key', del('', '\0'), 'EMPTY_KEY'],
     ['a compaction to no number', compact(Number.NaN), 'INVALID_REVISION'],
     ['a range at no number', txn([range('a', '', { revision: Number.NaN })]), 'INVALID_REVISION'],

@@ -1,4 +1,4 @@
-/** A state machine, its hub, and a driver that is one function: history comes from a list instead of a disk. */
+/** A test rig for the watch hub: a state machine, its hub, and a minimal feeder that reads history from a list. */
 import type { Command } from '../../../server/state/model/command.js';
 import type { Event, KeyValue } from '../../../server/state/model/result.js';
 import { StateMachine } from '../../../server/state/state-machine.js';
@@ -27,7 +27,7 @@ export class HubKit {
   readonly machine = StateMachine.create({ members: [] });
   readonly hub: WatchHub;
   readonly events: Event[] = [];
-  /** The key as it was before each event's whole revision, by place. */
+  /** For each event, the key's version before the event's whole revision. */
   readonly #before = new Map<Event, KeyValue | undefined>();
   readonly #live = new Map<string, KeyValue>();
 
@@ -44,7 +44,7 @@ export class HubKit {
     if (events.length > 0) this.hub.publish(events);
   }
 
-  /** Without a word to the hub, as on another member whose state comes here later by snapshot. */
+  /** Applies a command without publishing its events, as if it were part of a snapshot that arrives later. */
   applyUnseen(command: Command): readonly Event[] {
     const { events } = this.machine.apply(command);
     for (const event of events) this.#before.set(event, this.#live.get(event.kv.key));
@@ -56,7 +56,7 @@ export class HubKit {
     return events;
   }
 
-  /** One slice for whoever is behind, as the driver would. False when nobody can be served. */
+  /** Feeds one slice of history to lagging watchers, like WatchFeeder. Returns false if no watcher can take any. */
   feedOnce(sliceRevisions = 3): boolean {
     this.hub.cancelCompacted(this.machine.compactedRevision);
     const from = this.hub.nextBehind();
@@ -73,7 +73,7 @@ export class HubKit {
     return true;
   }
 
-  /** A new object for each read, and with what was before only where it is wanted and not compacted. */
+  /** Copies an event as a disk read would, with prevKv only if it was requested and is not compacted. */
   #fromDisk(event: Event, withPrevKv: boolean): Event {
     const isCreation = event.type === 'put' && event.kv.createRevision === event.revision.main;
     const isKept = event.revision.main - 1 >= this.machine.compactedRevision;

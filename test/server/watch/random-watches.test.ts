@@ -11,7 +11,7 @@ describe('random programs over the hub', () => {
       expect(isEmptyAtEnd, `seed ${seed}`).toBe(true);
       for (const [what, count] of Object.entries(counts)) totals[what] = (totals[what] ?? 0) + count;
     }
-    // A program that never gets there proves nothing.
+    // Check coverage: the random programs must have reached each of these situations.
     for (const what of ['created', 'events', 'progress', 'canceled', 'compacted', 'reload', 'largeBatch'] as const) {
       expect(totals[what], what).toBeGreaterThan(100);
     }

@@ -1,6 +1,6 @@
 /**
- * A random program over the hub: requests of every kind, streams that come and go, readers that stop, compactions,
- * states replaced by snapshots. Everything told is recorded, watcher by watcher, for the checker.
+ * Runs a random program against the watch hub: all kinds of requests, streams that open and close, stalled readers,
+ * compactions and snapshot installs. It records each watcher's output for the watch checker.
  */
 import { type Random, seededRandom } from '../../../server/lib/random.js';
 import type { WatchLimits } from '../../../server/watch/watch-limits.js';
@@ -13,7 +13,7 @@ import { HubKit } from './hub-kit.js';
 const KEYS = ['\0', 'a', 'a\0', 'a\xff', 'b', 'c', 'd', '\xff', '\xff\xff'];
 const ENDS = ['', '', '\0', 'b', 'c', 'c', '\xff', '\xff\xff'];
 
-/** Small enough that every limit is met all the time. */
+/** Limits so small that the programs hit all of them constantly. */
 const TIGHT: WatchLimits = {
   streamBatchesMax: 3,
   streamBytesMax: 1_500,
@@ -37,8 +37,8 @@ interface Story {
 
 interface Reader {
   readonly stream: WatchStream;
-  /** Creations that were not answered yet, in order. */
-  readonly asked: { readonly spec: WatchSpec; readonly id: bigint }[];
+  /** Create requests that have no response yet, in order. */
+  readonly pending: { readonly spec: WatchSpec; readonly id: bigint }[];
   readonly byId: Map<bigint, Story>;
 }
 
@@ -46,7 +46,7 @@ export interface RandomWatchesResult {
   readonly history: WatchHistory;
   readonly records: readonly WatchRecord[];
   readonly counts: Readonly<Record<string, number>>;
-  /** Most bytes that waited in one stream. */
+  /** The peak size of any stream's output queue, in bytes. */
   readonly mostBytes: number;
   readonly isEmptyAtEnd: boolean;
 }
@@ -106,7 +106,7 @@ class RandomWatches {
     this.#kit.apply(this.#generator.command());
   }
 
-  /** A snapshot: many revisions at once, none of them told. */
+  /** Simulates a snapshot install: the state jumps several revisions ahead without publishing events. */
   #replaceState(): void {
     for (let count = this.#random.below(12); count > 0; count -= 1) {
       this.#generator.revision = this.#kit.machine.revision;
@@ -119,7 +119,7 @@ class RandomWatches {
   #openOrClose(): void {
     const reader = this.#reader();
     if (this.#readers.size < 4 || reader === undefined) {
-      this.#readers.add({ stream: this.#kit.open(), asked: [], byId: new Map() });
+      this.#readers.add({ stream: this.#kit.open(), pending: [], byId: new Map() });
       return;
     }
     if (this.#random.below(2) === 0) return;
@@ -147,7 +147,7 @@ class RandomWatches {
       fragment: false,
     };
     const id = this.#random.below(3) === 0 ? BigInt(this.#random.below(6) - 2) : 0n;
-    reader.asked.push({ spec, id });
+    reader.pending.push({ spec, id });
     reader.stream.create(spec, id);
   }
 
@@ -173,7 +173,7 @@ class RandomWatches {
         return this.#begin(reader, output.watchId, output.revision);
       case 'refused':
         this.#count(output.reason);
-        reader.asked.shift();
+        reader.pending.shift();
         return;
       case 'events':
         if (output.events.length > 1) this.#count('largeBatch');
@@ -194,10 +194,10 @@ class RandomWatches {
   }
 
   #begin(reader: Reader, id: bigint, revision: number): void {
-    const asked = reader.asked.shift();
-    if (asked === undefined || reader.byId.has(id)) throw new Error(`${id} was created, and nobody asked`);
-    if (asked.id !== 0n && asked.id !== id) throw new Error(`${id} was created, ${asked.id} was asked for`);
-    const story: Story = { name: `w${this.#stories.length}`, spec: asked.spec, said: [], isOver: false };
+    const pending = reader.pending.shift();
+    if (pending === undefined || reader.byId.has(id)) throw new Error(`${id} was created, and nobody asked`);
+    if (pending.id !== 0n && pending.id !== id) throw new Error(`${id} was created, ${pending.id} was asked for`);
+    const story: Story = { name: `w${this.#stories.length}`, spec: pending.spec, said: [], isOver: false };
     story.said.push({ kind: 'created', revision });
     this.#stories.push(story);
     reader.byId.set(id, story);
@@ -209,7 +209,7 @@ class RandomWatches {
     story.said.push(said);
   }
 
-  /** Readers read on, and whoever is behind is caught up, until there is nothing left to do. */
+  /** Reads all streams and feeds all lagging watchers until no work is left. */
   #drain(): void {
     for (let isBusy = true; isBusy; ) {
       isBusy = this.#kit.feedOnce();

@@ -12,7 +12,7 @@ function read(stream: WatchStream): WatchOutput[] {
   return outputs;
 }
 
-/** Kind, id, revision and the revisions of the events. */
+/** Summarizes each output as its kind, watch ID, revision and event revisions. */
 function brief(outputs: readonly WatchOutput[]): string[] {
   return outputs.map((output) => {
     if (output.kind === 'refused') return `refused ${output.reason}`;
@@ -45,8 +45,8 @@ describe('a watcher from now on', () => {
       for (let count = 0; count < 3; count += 1) stream.create(spec('a', { rangeEnd: '\0' }));
     kit.apply(put('a', '1'));
     kit.apply(put('b', '1'));
-    const told = streams.flatMap(read).flatMap((output) => (output.kind === 'events' ? [output.events] : []));
-    expect([told.length, new Set(told).size, new Set(told.flat()).size]).toEqual([6, 1, 2]);
+    const received = streams.flatMap(read).flatMap((output) => (output.kind === 'events' ? [output.events] : []));
+    expect([received.length, new Set(received).size, new Set(received.flat()).size]).toEqual([6, 1, 2]);
   });
 });
 
@@ -198,8 +198,8 @@ describe('a transaction', () => {
     const stream = kit.open();
     stream.create(spec('k', { prevKv: true }));
     kit.apply(txn([txn([put('k', 'between')]), del('a', '\0')]));
-    const told = read(stream).flatMap((output) => (output.kind === 'events' ? output.events : []));
-    expect(told.map(({ type, prevKv }) => [type, prevKv?.value])).toEqual([
+    const received = read(stream).flatMap((output) => (output.kind === 'events' ? output.events : []));
+    expect(received.map(({ type, prevKv }) => [type, prevKv?.value])).toEqual([
       ['put', 'old'],
       ['delete', 'old'],
     ]);
@@ -219,15 +219,15 @@ describe('a stream whose reader stopped', () => {
       expect(slow.queued.bytes).toBeLessThan(12_500);
     }
     expect(seen.quick).toBe(2_000);
-    const told: number[] = [];
+    const received: number[] = [];
     do {
       for (const output of read(slow)) {
-        if (output.kind === 'events') told.push(...output.events.map(({ revision }) => revision.main));
+        if (output.kind === 'events') received.push(...output.events.map(({ revision }) => revision.main));
       }
     } while (kit.feedOnce(7));
     for (const output of read(slow))
-      if (output.kind === 'events') told.push(...output.events.map(({ revision }) => revision.main));
-    expect(told).toEqual(Array.from({ length: 2_000 }, (_, at) => at + 2));
+      if (output.kind === 'events') received.push(...output.events.map(({ revision }) => revision.main));
+    expect(received).toEqual(Array.from({ length: 2_000 }, (_, at) => at + 2));
   });
 
   it('is told no progress while it is behind', () => {

@@ -1,4 +1,4 @@
-/** Changes of users and roles, by etcd's rules and in its words. */
+/** Tests that changes to users and roles follow etcd's rules and error codes. */
 import { describe, expect, it } from 'vitest';
 import type { AuthChange } from '../../../../server/state/model/auth-change.js';
 import { NAME_LENGTH_MAX, PERMISSION_KEY_BYTES_MAX } from '../../../../server/state/auth/auth-limits.js';
@@ -20,7 +20,7 @@ const forbid = (role: string, key: string, rangeEnd = ''): AuthChange => ({
   permission: { key, rangeEnd, right: 'read' },
 });
 
-/** The code of the refusal, or what the revision has risen by. */
+/** Applies the changes. Returns for each its error code, or the amount by which the auth revision increased. */
 function apply(table: AuthTable, ...changes: readonly AuthChange[]): (string | number)[] {
   return changes.map((change) => {
     const { revision } = table.settings;

@@ -1,11 +1,11 @@
-/** Ranges that roles allow together, against a look at every single key. */
+/** Compares the merged permission ranges of KeyRights with a brute-force check of every key. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Permission, Right } from '../../../../server/state/model/auth-records.js';
 import { KeyRights } from '../../../../server/state/auth/key-rights.js';
 import type { KeyRange } from '../../../../server/state/model/key-range.js';
 
-/** Every key of up to two of three letters: between any two of them nothing else is asked for. */
+/** The test's key space is every key of up to two of these letters. Ranges begin and end on such keys only. */
 const LETTERS = ['a', 'b', 'c'];
 const KEYS = [...LETTERS, ...LETTERS.flatMap((first) => ['\0', ...LETTERS].map((second) => first + second))].sort();
 
@@ -30,7 +30,7 @@ it('are what all permissions name together, and not a key more', () => {
       const rights = new KeyRights(false, permissions);
       const allows = (right: Right, one: string): boolean =>
         permissions.some((known) => (known.right === right || known.right === 'readWrite') && names(known, one));
-      // What ends before it begins stands for its first key.
+      // An inverted range counts as its first key.
       const isEmpty = asked.rangeEnd !== '' && asked.rangeEnd !== '\0' && asked.rangeEnd <= asked.key;
       const wanted = isEmpty ? [asked.key] : KEYS.filter((one) => names(asked, one));
       const isOpen = asked.rangeEnd === '\0';
@@ -38,7 +38,8 @@ it('are what all permissions name together, and not a key more', () => {
         const isAllowed = right === 'read' ? rights.mayRead(asked) : rights.mayWrite(asked);
         const each = wanted.every((one) => allows(right, one));
         const toTheEnd = permissions.some((known) => known.rangeEnd === '\0' && known.right !== other(right));
-        // Keys that are longer lie in between; what allows all of them in a range allows the range.
+        // Longer keys lie between the test's keys, so allowing each test key is necessary for the range but not
+        // sufficient.
         if (isAllowed) expect(each && (!isOpen || toTheEnd)).toBe(true);
         if (!each || (isOpen && !toTheEnd)) expect(isAllowed).toBe(false);
         if (asked.rangeEnd === '' || isEmpty) expect(isAllowed).toBe(each);

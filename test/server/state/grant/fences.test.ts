@@ -1,4 +1,4 @@
-/** What guards a write: that a grant is current, and that no newer token was here. */
+/** Tests the two guards for writes: the compare that a grant is still held, and the fence that rejects older tokens. */
 import { describe, expect, it } from 'vitest';
 import type { Compare, TxnOp } from '../../../../server/state/model/command.js';
 import type { Applied } from '../../../../server/state/model/result.js';
@@ -66,8 +66,8 @@ describe('a transaction that needs a current grant', () => {
 describe('a fence', () => {
   it('raises its mark, lets the same token through, and nothing below', () => {
     const state = machine();
-    const told = [3, 3, 5, 4, 3, 6].map((token) => codeOf(state.apply(txn([fence(token), put('k', `${token}`)]))));
-    expect(told).toEqual(['ok', 'ok', 'ok', 'FENCED', 'FENCED', 'ok']);
+    const codes = [3, 3, 5, 4, 3, 6].map((token) => codeOf(state.apply(txn([fence(token), put('k', `${token}`)]))));
+    expect(codes).toEqual(['ok', 'ok', 'ok', 'FENCED', 'FENCED', 'ok']);
     const mark = state.openRange(range('mark'));
     expect(mark.ok && mark.cursor.result()).toMatchObject({ kvs: [{ value: '6', version: 3 }] });
   });

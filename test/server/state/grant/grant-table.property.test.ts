@@ -1,7 +1,7 @@
 /**
- * Grants against grant-model.ts, through commands of the state machine: all modes, several names at once, priorities,
- * retries, hand-overs, operators, leases that end in all ways, lock-delays, and a restart from the records at any
- * point. QUORATE_SEED repeats a run, QUORATE_RUNS sets how many.
+ * Compares the state machine's grants with grant-model.ts over random commands: all modes, multiple names, priorities,
+ * retries, handovers, forced releases, every way a lease ends, lock-delays, and restarts from the stored records.
+ * QUORATE_SEED repeats a run, and QUORATE_RUNS sets the number of runs.
  */
 import { deepStrictEqual, ok } from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
@@ -20,12 +20,12 @@ const FIRST_SEED = firstSeed();
 const STEPS = 120;
 const TERM = 3;
 const LEASES = 5;
-/** `m`: mutexes, `r`: read-write locks, `s`: a semaphore of three. */
+/** The first letter gives the kind: `m` is a mutex, `r` a read-write lock, and `s` a semaphore with three permits. */
 const NAMES = ['m0', 'm1', 'm2', 'r0', 's0'] as const;
 const PERMITS = 3;
 
-/** Each of them in every run of the test. */
-const WHAT_HAPPENS = [
+/** Situations that must all occur in each execution of the test, or the random commands cover too little. */
+const REQUIRED_COVERAGE = [
   'GRANT_OWNED',
   'forced',
   'forced by an old token',
@@ -72,23 +72,23 @@ class Run {
   }
 
   #acquire(): void {
-    const wish = this.#wish();
+    const request = this.#randomRequest();
     const mayWait = this.#random.below(4) > 0;
-    const { outcome } = this.#apply({ kind: 'grantAcquire', ...wish, mayWait });
+    const { outcome } = this.#apply({ kind: 'grantAcquire', ...request, mayWait });
     if (!outcome.ok) {
       this.#count(outcome.code);
-      deepStrictEqual(outcome.code, this.#mustBeRefused(wish));
+      deepStrictEqual(outcome.code, this.#mustBeRefused(request));
       return;
     }
-    deepStrictEqual(this.#mustBeRefused(wish), undefined);
-    const told = this.model.acquire(wish, mayWait);
-    this.#count(told === 'taken' ? 'taken' : told.token > 0 ? 'granted at once' : 'waits');
-    const { place, token, slots } = told === 'taken' ? { place: 0, token: 0, slots: [] } : told;
+    deepStrictEqual(this.#mustBeRefused(request), undefined);
+    const expected = this.model.acquire(request, mayWait);
+    this.#count(expected === 'taken' ? 'taken' : expected.token > 0 ? 'granted at once' : 'waits');
+    const { place, token, slots } = expected === 'taken' ? { place: 0, token: 0, slots: [] } : expected;
     const change = this.machine.grants.clock.changes;
     deepStrictEqual(outcome.result, { kind: 'grantAcquire', place, token, slots, change });
   }
 
-  /** The same attempt once more finds itself, and changes nothing. */
+  /** Repeats an acquire request, which must return the existing entry and change nothing. */
   #retry(): void {
     const entry = this.#pick(this.model.entries.filter(({ barsUntilMs }) => barsUntilMs === 0));
     if (entry === undefined) return;
@@ -185,7 +185,7 @@ class Run {
     this.#checkInvariants();
   }
 
-  /** What every lock promises, said without the model. */
+  /** Checks the guarantees of every lock directly, without the model. */
   #checkInvariants(): void {
     const { grants, leases } = this.machine;
     ok(grants.clock.lastToken >= this.#lastToken, 'tokens rise');
@@ -213,7 +213,7 @@ class Run {
     return table;
   }
 
-  #wish(): GrantWish {
+  #randomRequest(): GrantWish {
     this.#attempts += 1;
     const random = this.#random;
     const first = this.#pick(NAMES) ?? 'm0';
@@ -238,10 +238,11 @@ class Run {
 
   #mustBeRefused({ names, owner, mode }: GrantWish): string | undefined {
     const own = this.model.entries.filter(
-      ({ wish, barsUntilMs }) =>
-        wish.owner === owner && barsUntilMs === 0 && wish.names.some((name) => names.includes(name)),
+      ({ wish: request, barsUntilMs }) =>
+        request.owner === owner && barsUntilMs === 0 && request.names.some((name) => names.includes(name)),
     );
-    const isInItsWay = owner !== '' && own.some(({ wish }) => mode === 'exclusive' || wish.mode === 'exclusive');
+    const isInItsWay =
+      owner !== '' && own.some(({ wish: request }) => mode === 'exclusive' || request.mode === 'exclusive');
     return isInItsWay ? 'GRANT_OWNED' : undefined;
   }
 
@@ -279,6 +280,6 @@ describe('grants', () => {
     }
     const rare = [...counts].filter(([, count]) => count < RUNS / 20).map(([what]) => what);
     expect(rare).toEqual([]);
-    expect([...counts.keys()].sort()).toEqual(WHAT_HAPPENS);
+    expect([...counts.keys()].sort()).toEqual(REQUIRED_COVERAGE);
   });
 });

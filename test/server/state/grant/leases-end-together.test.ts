@@ -1,4 +1,4 @@
-/** Leases that run out in one entry of the log: nobody is granted anything on one of them. */
+/** Tests that when several leases expire in one log entry, no lock is granted to a waiter on one of them. */
 import { expect, it } from 'vitest';
 import { StateMachine } from '../../../../server/state/state-machine.js';
 import { clusterTime, expire, grant } from '../commands.js';

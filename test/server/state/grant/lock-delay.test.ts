@@ -1,4 +1,4 @@
-/** How long a lost grant keeps others out, by what the log says of the time. */
+/** Tests how long a lost grant blocks other clients, in cluster time. */
 import { expect, it } from 'vitest';
 import { StateMachine } from '../../../../server/state/state-machine.js';
 import { clusterTime, grant } from '../commands.js';
@@ -12,7 +12,7 @@ it('does not begin with a time that was on its way before the loss, however long
   state.apply(acquire('lost', 1n, { lockDelayMs: 4000 }), TERM);
   state.apply(acquire('next', 2n), TERM);
   state.apply({ kind: 'grantForce', name: 'n', token: 1 }, TERM);
-  // Told ten seconds ago, and committed just now.
+  // This time was proposed ten seconds ago and is committed only now.
   state.apply(clusterTime(TERM, 1000), TERM);
   state.apply(clusterTime(TERM, 11_000), TERM);
   expect(state.grants.find('next')?.token).toBe(0);

@@ -1,4 +1,6 @@
-/** How much is looked at when one entry of the log frees many names at once: counted, not timed. */
+/**
+ * Bounds the work of a log entry that frees many lock names at once. It counts queue checks instead of measuring time.
+ */
 import { afterAll, expect, it } from 'vitest';
 import type { GrantEntry, GrantWish } from '../../../../server/state/model/grant-entry.js';
 import { ENTRIES_PER_LEASE_MAX, NAMES_PER_ENTRY_MAX } from '../../../../server/state/grant/grant-limits.js';
@@ -9,21 +11,21 @@ import { acquire } from '../grant-wishes.js';
 const HOLDER = 1n;
 const WAITER = 2n;
 
-/** How often a name was looked at. Spies would remember each call. */
-let looks = 0;
+/** The number of queue checks so far. A spy is not used, because it would record every call. */
+let checks = 0;
 const { first, hasRoom } = Object.getOwnPropertyDescriptors(GrantQueue.prototype);
 Object.defineProperties(GrantQueue.prototype, {
   first: {
     configurable: true,
     get(this: GrantQueue): unknown {
-      looks += 1;
+      checks += 1;
       return first.get?.call(this);
     },
   },
   hasRoom: {
     configurable: true,
     value(this: GrantQueue, entry: GrantEntry): unknown {
-      looks += 1;
+      checks += 1;
       return hasRoom.value?.call(this, entry);
     },
   },
@@ -39,11 +41,11 @@ function tableOf(wishes: readonly GrantWish[]): GrantTable {
   return table;
 }
 
-/** Ends the holder's lease: how often a name was looked at until all who waited hold. */
+/** Ends the holder's lease, and returns the number of queue checks needed to grant all waiters. */
 function stepsOf(table: GrantTable, waiting: readonly GrantWish[]): number {
-  looks = 0;
+  checks = 0;
   table.endLeases([HOLDER], 'leaseRevoked', 1);
-  const steps = looks;
+  const steps = checks;
   const tokens = waiting.map(({ attempt }) => table.find(attempt)?.token ?? 0);
   // First come, first served.
   expect(tokens).toEqual(tokens.toSorted((a, b) => a - b));
@@ -67,6 +69,6 @@ it('several names at once cost each entry its names, and no more', () => {
   const held = Array.from({ length: count }, (_, at) => acquire(`a${at}`, HOLDER, { names: namesOf(at) }));
   const waiting = held.map(({ names }, at) => acquire(`b${at}`, WAITER, { names }));
   const steps = stepsOf(tableOf([...held, ...waiting]), waiting);
-  // Under each of its names it is looked at with all of them.
+  // A waiter is found once under each of its names, and each time all of its names are checked.
   expect(steps).toBeLessThan(2 * count * NAMES_PER_ENTRY_MAX ** 2);
 });

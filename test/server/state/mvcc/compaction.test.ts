@@ -1,4 +1,4 @@
-/** Physical removal: what goes, what pins hold, in which slices. */
+/** Tests physical compaction: which versions it removes, which ones pins protect, and how the work is sliced. */
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../../server/lib/random.js';
 import { Compaction } from '../../../../server/state/mvcc/compaction.js';
@@ -13,7 +13,7 @@ function onDisk(real: MachineOnDisk): string[] {
   return real.records().map(({ revision, kv }) => `${kv.key}@${keyOf(revision)}`);
 }
 
-/** Until pins or the end stop it. */
+/** Runs compaction until it is complete or blocked by a pin. */
 function removeWhatMayGo(real: MachineOnDisk): void {
   while (real.machine.hasCompactionWork) real.compactionStep(2);
 }
@@ -57,15 +57,15 @@ describe('compaction', () => {
     );
     const compaction = new Compaction(store);
     store.compact(store.revision);
-    const told: number[] = [];
+    const removed: number[] = [];
     const lengths: number[] = [];
     for (let done = false; !done; ) {
       const slice = compaction.step(8);
       done = slice.done;
       lengths.push(slice.writes.length);
-      for (const write of slice.writes) if (write.kind === 'deleteRevision') told.push(write.revision.main);
+      for (const write of slice.writes) if (write.kind === 'deleteRevision') removed.push(write.revision.main);
     }
-    expect(told).toEqual(Array.from({ length: 49 }, (_, at) => at + 2));
+    expect(removed).toEqual(Array.from({ length: 49 }, (_, at) => at + 2));
     expect(Math.max(...lengths)).toBe(8);
     expect(compaction.removedTo).toBe(store.revision);
   });
@@ -173,7 +173,7 @@ describe('pins', () => {
   it('keep what a read between two writes of one revision needs', () => {
     const real = new MachineOnDisk();
     real.apply(put('a', 'old'));
-    // The range stands before the second write of its own revision.
+    // The range is positioned before the second write of its own revision.
     const applied = real.apply(txn([put('b', 'new'), range('a'), put('a', 'new')]));
     const pending = pendingOf(applied.outcome);
     const pin = real.machine.pin(pending.at);

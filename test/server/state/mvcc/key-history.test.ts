@@ -1,4 +1,4 @@
-/** A key's history against a plain list of its writes, and the drawn example of the compaction rule. */
+/** Compares KeyHistory with a plain list of writes, and checks the compaction rule on a worked example. */
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../../server/lib/random.js';
 import { KeyHistory, STRIDE } from '../../../../server/state/mvcc/key-history.js';
@@ -15,7 +15,9 @@ interface Write {
   readonly kv: KeyValue;
 }
 
-/** One letter for each write: p(ut), d(elete), in revisions of their own, or joined to the one before by '+'. */
+/**
+ * Parses one letter per write: p(ut) or d(elete). Each gets its own revision, unless '+' joins it to the previous one.
+ */
 function writesOf(letters: string, from = 4): Write[] {
   const writes: Write[] = [];
   let [main, sub, version, create] = [from - 1, 0, 0, 0];
@@ -39,7 +41,7 @@ function historyOf(writes: readonly Write[]): KeyHistory {
   return history;
 }
 
-/** What is visible at `at`, by looking through the list. */
+/** Returns the version visible at `at`, by a linear scan. */
 function seenAt(writes: readonly Write[], at: Revision): object | undefined {
   const write = writes.findLast(({ main, sub }) => main < at.main || (main === at.main && sub <= at.sub));
   if (write === undefined || write.kv.version === 0) return undefined;
@@ -47,7 +49,7 @@ function seenAt(writes: readonly Write[], at: Revision): object | undefined {
   return { key, createRevision, modRevision, version };
 }
 
-/** What the compaction rule keeps, by looking through the list. */
+/** Returns the writes that a compaction at `bound` keeps, by a linear scan. */
 function keptAfter(writes: readonly Write[], bound: number): Write[] {
   const newest = writes.findLast(({ main }) => main <= bound);
   return writes.filter((write) => write.main >= bound || (write === newest && write.kv.version !== 0));
@@ -118,7 +120,7 @@ describe('a key history', () => {
   });
 
   it('may have a key written twice in one revision', () => {
-    // delete@5,0 and put@5,1, as a txn does that deletes from a key on and then puts.
+    // A delete at 5.0 and a put at 5.1, as from a transaction with an open-ended delete followed by a put.
     const [first] = writesOf('p');
     if (first === undefined) throw new Error('no write');
     const again = { main: 5, sub: 1, kv: { ...first.kv, createRevision: 5, modRevision: 5 } };
@@ -170,7 +172,7 @@ describe('a key history', () => {
     const random = seededRandom(SEED);
     for (let run = 0; run < 3_000; run += 1) {
       const letters = Array.from({ length: 1 + random.below(12) }, () => (random.below(4) === 0 ? 'd' : 'p')).join('');
-      // A delete of a key that is not there is no write.
+      // Deleting a missing key writes nothing, so repeated deletes are collapsed.
       const [first, ...rest] = writesOf(`p${letters.replaceAll(/d+/g, 'd')}`);
       if (first === undefined) throw new Error('no write');
       const written = [first];

@@ -1,4 +1,4 @@
-/** Single reads: how they are ordered and cut, what they fetch, what they pin. */
+/** Tests range reads: sorting, limits, fetching of old values, and pins. */
 import { describe, expect, it } from 'vitest';
 import type { RangeQuery } from '../../../../server/state/model/command.js';
 import type { RangeCursor } from '../../../../server/state/mvcc/range-cursor.js';
@@ -30,13 +30,13 @@ describe('a range', () => {
     [{ sortOrder: 'descend' }, 'dcba all 4'],
     [{ sortOrder: 'descend', limit: 1 }, 'd more 4'],
     [{ sortOrder: 'ascend', limit: 3 }, 'abc more 4'],
-    // Without an order the limit, and one key in reserve, cut before the sort.
+    // Without a sort order, limit + 1 keys are selected before the sort.
     [{ sortTarget: 'value' }, 'dcba all 4'],
     [{ sortTarget: 'value', limit: 1 }, 'b more 4'],
     [{ sortTarget: 'value', limit: 2 }, 'cb more 4'],
     [{ sortTarget: 'value', limit: 3 }, 'dcb more 4'],
     [{ sortTarget: 'value', limit: 4 }, 'dcba all 4'],
-    // With an order, or with a filter, the limit cuts after it.
+    // With a sort order or a filter, the limit applies after the sort.
     [{ sortTarget: 'value', sortOrder: 'ascend', limit: 1 }, 'd more 4'],
     [{ sortTarget: 'value', sortOrder: 'descend', limit: 2 }, 'ab more 4'],
     [{ sortTarget: 'value', limit: 2, minModRevision: 1 }, 'dc more 4'],
@@ -158,10 +158,10 @@ describe('a read in slices', () => {
     const cursor = open(real, range('k100', '', { revision: 101 }), 10);
     const [other] = real.records().slice(1);
     expect(cursor.missing()).toEqual([{ main: 2, sub: 0 }]);
-    expect(() => cursor.supply([])).toThrow(/does not answer/);
+    expect(() => cursor.supply([])).toThrow(/do not match/);
     expect(() => cursor.supply([undefined])).toThrow(/not on disk/);
     expect(() => cursor.supply([other])).toThrow(/not on disk/);
     expect(() => cursor.result()).toThrow(/unfinished/);
-    expect(() => cursor.step(0)).toThrow(/without keys/);
+    expect(() => cursor.step(0)).toThrow(/at least 1/);
   });
 });

@@ -20,7 +20,7 @@ it(`sorts like a plain sort, in slices of any size, and cuts (QUORATE_SEED=${SEE
       steps += 1;
     }
     expect(sorted).toEqual(items.toSorted(compare).slice(0, keepMax));
-    // Each merge handles an item once, and runs double in length: no more rounds than that.
+    // Each round of merges handles every item once and doubles the run length, which bounds the number of steps.
     const runs = Math.ceil(items.length / slice);
     expect(steps).toBeLessThanOrEqual(1 + runs + (runs + 1) * (1 + Math.ceil(Math.log2(runs + 1))));
   }

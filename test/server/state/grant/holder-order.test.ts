@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import type { GrantWish } from '../../../../server/state/model/grant-entry.js';
 import { GrantQueue } from '../../../../server/state/grant/grant-queue.js';
 
-const wish: GrantWish = {
+const request: GrantWish = {
   attempt: '',
   names: ['r'],
   owner: '',
@@ -20,7 +20,7 @@ const wish: GrantWish = {
 it('holders are told in the order of their tokens, whatever became of them since', () => {
   const queue = new GrantQueue();
   const held = [3, 5, 9].map((token) => ({
-    ...wish,
+    ...request,
     attempt: `a${token}`,
     place: token,
     token,
