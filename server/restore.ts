@@ -136,7 +136,7 @@ async function restoreTo(
       clear: () => rm(location, { recursive: true, force: true }),
       nowMs: clock.wallTime(),
       newKey: () => nodeSecrets.newKey(),
-      hang: (key, lease) => leased.hang(key, lease),
+      hang: (key, lease) => leased.attach(key, lease),
       lastReservedId: LAST_RESERVED,
       ...(bumpRevision !== undefined && { bumpRevision }),
     });

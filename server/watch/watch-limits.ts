@@ -3,8 +3,8 @@ export const WATCH_LIMITS = {
   streamBatchesMax: 4_096,
   streamBytesMax: 2 * 1024 * 1024,
   /** Queued batches of one watcher are merged up to this many events and bytes. */
-  joinedEventsMax: 512,
-  joinedBytesMax: 64 * 1024,
+  mergedEventsMax: 512,
+  mergedBytesMax: 64 * 1024,
   /** Maximum revisions in one slice of history, as in etcd. */
   sliceRevisionsMax: 1_000,
   /** Maximum event bytes in one slice of history. The last revision may exceed it, as revisions are never split. */

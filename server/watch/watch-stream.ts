@@ -130,7 +130,7 @@ export class WatchStream {
   }
 
   /** Cancels watchers that lost permission in an auth change. On an invalid login, the RPC layer ends the stream. */
-  checkRights(): void {
+  checkPermissions(): void {
     for (const watcher of this.#watchers.values()) {
       const reason = this.#authorize(watcher.spec);
       if (reason !== 'PERMISSION_DENIED') continue;
@@ -222,11 +222,11 @@ export class WatchStream {
   }
 
   #canMerge(waiting: WaitingBatch, run: EventRun, bytes: number): boolean {
-    const { joinedEventsMax, joinedBytesMax } = this.#host.limits;
+    const { mergedEventsMax, mergedBytesMax } = this.#host.limits;
     return (
       waiting.controlCount === this.#controlCount &&
-      waiting.run.count + run.count <= joinedEventsMax &&
-      waiting.bytes + bytes <= joinedBytesMax
+      waiting.run.count + run.count <= mergedEventsMax &&
+      waiting.bytes + bytes <= mergedBytesMax
     );
   }
 

@@ -2,10 +2,10 @@
  * Grants as plainly as they can be said: one list of attempts, searched from the beginning for everything. It has no
  * queues, no indexes and no order that is kept: what may be granted is decided anew by looking at all there is.
  */
-import type { GrantEntry, GrantWish } from '../../server/state/model/grant-entry.js';
+import type { GrantEntry, AcquireRequest } from '../../server/state/model/grant-entry.js';
 
 export interface ModelEntry {
-  readonly wish: GrantWish;
+  readonly wish: AcquireRequest;
   readonly place: number;
   isFirst: boolean;
   token: number;
@@ -27,7 +27,7 @@ export class GrantModel {
   }
 
   /** What is to be told of the attempt afterwards. */
-  acquire(wish: GrantWish, mayWait: boolean): ModelEntry | 'taken' {
+  acquire(wish: AcquireRequest, mayWait: boolean): ModelEntry | 'taken' {
     const known = this.living(wish.attempt);
     if (known !== undefined) return known;
     const entry: ModelEntry = {

@@ -1,5 +1,5 @@
 /** Calls about grants, and what became of them, as plain data. */
-import type { GrantEntry, GrantWish } from '../../server/state/model/grant-entry.js';
+import type { GrantEntry, AcquireRequest } from '../../server/state/model/grant-entry.js';
 
 export interface GrantOperation {
   readonly client: number;
@@ -14,7 +14,7 @@ export interface GrantOperation {
 export type GrantCall =
   | {
       readonly kind: 'acquire';
-      readonly wish: GrantWish;
+      readonly wish: AcquireRequest;
       readonly mayWait: boolean;
       /** It is answered when it is granted, not when it has a place. */
       readonly waitsThere: boolean;

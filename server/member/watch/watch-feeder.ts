@@ -31,7 +31,7 @@ export class WatchFeeder {
       () => this.#hub.reload(node.machine.revision),
     );
     node.stateListeners.onAuth(() => {
-      for (const stream of this.#hub.streams) stream.checkRights();
+      for (const stream of this.#hub.streams) stream.checkPermissions();
     });
   }
 

@@ -52,7 +52,7 @@ export class SessionTime {
     if (!isTimeNeeded) office.toldTo = now;
     if (!isTimeNeeded || applied.index < office.index) return;
     const passed = now - office.toldTo;
-    const isWanted = sessions.hasOverdue || grants.isTimeWanted(sessions.timeMs + Math.floor(passed));
+    const isWanted = sessions.hasOverdue || grants.needsClusterTime(sessions.timeMs + Math.floor(passed));
     if (passed >= CLUSTER_TIME_PERIOD_MS || isWanted) this.#tell(office, sessions.timeMs, passed, now);
   }
 

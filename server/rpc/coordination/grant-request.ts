@@ -18,7 +18,7 @@ import type {
   GrantProclaimCommand,
   GrantReleaseCommand,
 } from '../../state/model/command.js';
-import { checkAttemptId, checkGrantName, checkWish } from '../../state/grant/check-acquire.js';
+import { checkAttemptId, checkGrantName, checkAcquire } from '../../state/grant/check-acquire.js';
 import type { Refusal } from '../../state/model/refusal.js';
 import type { GrantMode } from '../../state/model/grant-entry.js';
 
@@ -42,7 +42,7 @@ export function acquireFrom(request: GrantAcquireRequest): GrantAcquireCommand {
     value: byteStringFrom(request.value),
     mayWait: !request.noWait,
   };
-  throwIfRefused(checkWish(command));
+  throwIfRefused(checkAcquire(command));
   return command;
 }
 

@@ -2,16 +2,16 @@
 
 export type CallHeaders = Readonly<Record<string, string | string[] | undefined>>;
 
-export function speaksGrpc({ 'content-type': type }: CallHeaders): boolean {
+export function hasGrpcContentType({ 'content-type': type }: CallHeaders): boolean {
   return typeof type === 'string' && type.startsWith('application/grpc');
 }
 
 /** A call of gRPC that is not compressed, with headers that make sense. */
-export function isPlain(headers: CallHeaders): boolean {
+export function isUncompressedGrpc(headers: CallHeaders): boolean {
   const { 'grpc-encoding': encoding, hasleader } = headers;
   return (
     headers[':method'] === 'POST' &&
-    speaksGrpc(headers) &&
+    hasGrpcContentType(headers) &&
     (encoding === undefined || encoding === 'identity') &&
     (hasleader === undefined || hasleader === 'true')
   );

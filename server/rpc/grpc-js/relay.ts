@@ -20,7 +20,7 @@ import { joinedEnds } from './duplex-pair.js';
 import type { RoundTrips } from '../http2/round-trips.js';
 import type { DataReader, Http2Stream } from '../http2/stream.js';
 import { http2ServersOf } from './http2-servers.js';
-import { speaksGrpc } from '../framing/headers.js';
+import { hasGrpcContentType } from '../framing/headers.js';
 
 /**
  * The nghttp2 library in Node.js closes a server session after a burst of 1,000 stream resets, and Node.js 20 cannot raise that limit.
@@ -96,7 +96,7 @@ class InnerSession {
       if (request.rstCode !== constants.NGHTTP2_NO_ERROR) this.#resets += 1;
       if (this.#isRetired) this.retire();
     });
-    const hasKnownLength = speaksGrpc(headers) || headers['content-length'] !== undefined;
+    const hasKnownLength = hasGrpcContentType(headers) || headers['content-length'] !== undefined;
     return new RelayedStream(stream, request, cancellation, hasKnownLength ? undefined : roundTrips);
   }
 

@@ -3,7 +3,7 @@ import type { Http2Server, IncomingHttpHeaders, ServerHttp2Stream } from 'node:h
 import type { Server } from '@grpc/grpc-js';
 import { assert } from '../../lib/assert.js';
 import { http2ServersOf } from './http2-servers.js';
-import { speaksGrpc } from '../framing/headers.js';
+import { hasGrpcContentType } from '../framing/headers.js';
 import { timeoutMsFrom } from '../framing/timeout-header.js';
 
 export type StreamListener = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders, ...rest: unknown[]) => void;
@@ -25,7 +25,7 @@ function lookAtRequestsOf(http2Server: Http2Server, onOther?: StreamListener): v
       stream.on('error', () => undefined).destroy();
       return;
     }
-    if (onOther !== undefined && !speaksGrpc(headers)) {
+    if (onOther !== undefined && !hasGrpcContentType(headers)) {
       onOther(stream, headers, ...rest);
       return;
     }

@@ -8,7 +8,7 @@ import { status } from '@grpc/grpc-js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import { addressOf, type EndpointUrl, isSecure, parseEndpointUrl, schemeOf } from '../../lib/endpoint-url.js';
 import { dialProblem } from '../../tls/dial-problems.js';
-import { type AnswerReader, CallingConnection } from '../http2/client-connection.js';
+import { type ResponseReader, ClientConnection } from '../http2/client-connection.js';
 import { FRAME_HEAD_BYTES } from '../http2/frames.js';
 import type { RequestHeaders } from '../http2/hpack-decoder.js';
 import { bytesOf, fill, FRAME_HEADER_BYTES, writeFramed, writeFrameHeader } from '../framing/message-frame.js';
@@ -37,9 +37,9 @@ export interface DialHandler {
   ended(reason: string, isRefusal: boolean): void;
 }
 
-export class DialledStream implements AnswerReader {
+export class DialledStream implements ResponseReader {
   readonly #socket: Socket;
-  readonly #connection: CallingConnection;
+  readonly #connection: ClientConnection;
   readonly #splitter: MessageSplitter;
   readonly #options: DialOptions;
   readonly #handler: DialHandler;
@@ -56,7 +56,7 @@ export class DialledStream implements AnswerReader {
     this.#splitter = new MessageSplitter(options.receiveBytesMax);
     const endpoint = parseEndpointUrl(options.url);
     this.#socket = isSecure(endpoint) ? dialSecurely(endpoint, options.tls) : connect(endpoint);
-    this.#connection = new CallingConnection(this.#socket, this);
+    this.#connection = new ClientConnection(this.#socket, this);
     this.#socket.setNoDelay();
     this.#socket.on('data', (chunk: Buffer) => this.#read(chunk));
     // An answer to a ping may wait behind data, which a slow line takes its time for.
@@ -83,7 +83,7 @@ export class DialledStream implements AnswerReader {
     const frame = this.#connection.frameFor(FRAME_HEADER_BYTES + length);
     if (frame === undefined) return writeFramed(this.#connection.stream, ...message);
     fill(frame, writeFrameHeader(frame, FRAME_HEAD_BYTES, length), message);
-    this.#connection.leave(frame);
+    this.#connection.writeFrame(frame);
     return true;
   }
 

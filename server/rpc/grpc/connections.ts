@@ -17,7 +17,7 @@ import type { MessageStream, StreamReader } from '../call/message-stream.js';
 import type { LocalDoor } from '../call/in-process.js';
 import { CloseLog } from '../listener/close-log.js';
 import type { Pace } from '../call/read-throttle.js';
-import { isPlain } from '../framing/headers.js';
+import { isUncompressedGrpc } from '../framing/headers.js';
 import { timeoutMsFrom } from '../framing/timeout-header.js';
 import type { ServeUnary } from '../call/unary-call.js';
 import { Http2MessageStream } from './message-stream.js';
@@ -90,7 +90,7 @@ export class GrpcConnections {
       windowBytes,
       pace,
       keepaliveMs: KEEPALIVE_MS,
-      unusedMs: { patience: unusedMs, notice: noticeMs },
+      unusedMs: { timeout: unusedMs, grace: noticeMs },
       accept: (stream, headers) =>
         this.#served(stream, headers, credentialsIn(headers, socket, address)) ??
         relayed.take(stream, headers, connection.roundTrips),
@@ -113,7 +113,7 @@ export class GrpcConnections {
 
   #served(stream: Http2Stream, headers: RequestHeaders, credentials: Credentials): DataReader | undefined {
     const timeoutMs = timeoutMsFrom(headers['grpc-timeout']);
-    if (!isPlain(headers) || timeoutMs === undefined) return undefined;
+    if (!isUncompressedGrpc(headers) || timeoutMs === undefined) return undefined;
     const { clock, receiveBytesMax, room, door } = this.#parts;
     const path = headers[':path'] ?? '';
     const serve = this.#unary.get(path);

@@ -23,7 +23,7 @@ import { Outbox } from './write-buffer.js';
 import { type DataReader, FIRST_WINDOW_BYTES, Http2Stream, type StreamCarrier, windowFrame } from './stream.js';
 
 /** Who takes what is answered. */
-export interface AnswerReader extends DataReader {
+export interface ResponseReader extends DataReader {
   /** Before the data, or behind them. */
   headers(headers: RequestHeaders): void;
   /** The answer to a ping. */
@@ -34,11 +34,11 @@ export interface AnswerReader extends DataReader {
 const STREAM = 1;
 const NOTHING = Buffer.alloc(0);
 
-export class CallingConnection implements StreamCarrier {
+export class ClientConnection implements StreamCarrier {
   readonly windowBytes = FIRST_WINDOW_BYTES;
   readonly stream: Http2Stream;
   readonly #socket: Socket;
-  readonly #reader: AnswerReader;
+  readonly #reader: ResponseReader;
   readonly #splitter = new FrameSplitter();
   readonly #decoder = new HeaderDecoder();
   readonly #outbox: Outbox;
@@ -49,7 +49,7 @@ export class CallingConnection implements StreamCarrier {
   #streamWindow = FIRST_WINDOW_BYTES;
   #taken = 0;
 
-  constructor(socket: Socket, reader: AnswerReader) {
+  constructor(socket: Socket, reader: ResponseReader) {
     this.#socket = socket;
     this.#reader = reader;
     // Not at the end of the turn: the other end can begin while this one goes on.
@@ -113,7 +113,7 @@ export class CallingConnection implements StreamCarrier {
     return frame;
   }
 
-  leave(frame: Buffer): void {
+  writeFrame(frame: Buffer): void {
     this.#socket.write(frame);
   }
 

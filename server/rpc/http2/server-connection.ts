@@ -40,7 +40,7 @@ export interface ConnectionOptions {
   /** How often a silent caller is asked for a sign of life, and how long it has for that. */
   readonly keepaliveMs: KeepaliveMs;
   /** For how long nobody may ask anything at first, and then for a call that was on its way when the caller was told to ask elsewhere. */
-  readonly unusedMs: { readonly patience: number; readonly notice: number };
+  readonly unusedMs: { readonly timeout: number; readonly grace: number };
   /** Undefined: it was refused. */
   readonly accept: (stream: Http2Stream, headers: RequestHeaders) => DataReader | undefined;
   /** Called when the server closes the connection because the client exceeded a limit or violated the protocol. */
@@ -110,7 +110,7 @@ export class Http2Connection implements StreamCarrier {
       ping: () => ping(Buffer.alloc(8)),
       expire: () => socket.destroy(),
     });
-    this.#unusedTimer = clock.setTimer(() => this.#endUnused(), unusedMs.patience);
+    this.#unusedTimer = clock.setTimer(() => this.#endUnused(), unusedMs.timeout);
     this.send(serverSettings(streamsMax, windowBytes));
     this.send(windowFrame(0, windowBytes - FIRST_WINDOW_BYTES));
     socket.on('error', () => undefined);
@@ -473,10 +473,10 @@ export class Http2Connection implements StreamCarrier {
   }
 
   #endUnused(): void {
-    const message = `no request within ${this.#options.unusedMs.patience} ms`;
+    const message = `no request within ${this.#options.unusedMs.timeout} ms`;
     this.#options.onError?.(new ConnectionError(constants.NGHTTP2_NO_ERROR, message));
     this.#sayGoodbye(ANY_STREAM, constants.NGHTTP2_NO_ERROR);
-    this.#unusedTimer = this.#options.clock.setTimer(() => this.drain(), this.#options.unusedMs.notice);
+    this.#unusedTimer = this.#options.clock.setTimer(() => this.drain(), this.#options.unusedMs.grace);
   }
 }
 

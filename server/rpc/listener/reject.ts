@@ -3,7 +3,7 @@ import { type IncomingHttpHeaders, performServerHandshake, type ServerHttp2Strea
 import type { Socket } from 'node:net';
 import { status } from '@grpc/grpc-js';
 import type { Clock } from '../../lib/clock.js';
-import { speaksGrpc } from '../framing/headers.js';
+import { hasGrpcContentType } from '../framing/headers.js';
 
 /** Until then it must have asked something to hear the answer. */
 const HANG_UP_MS = 2_000;
@@ -23,7 +23,7 @@ export function turnAway(socket: Socket, firstBytes: Buffer, reason: string, clo
     stream.on('error', () => undefined);
     // To answer a call that was taken back already would throw.
     if (stream.closed) return;
-    if (!speaksGrpc(headers)) {
+    if (!hasGrpcContentType(headers)) {
       stream.respond({ ':status': 403, 'content-type': 'text/plain' });
       stream.end(`${reason}\n`);
       return;

@@ -1,7 +1,7 @@
 /** Stateless validation of acquire requests. A member runs it before proposing, and apply runs it again. */
 import type { ByteString } from '../../lib/bytes.js';
 import { type Refusal, refuse } from '../model/refusal.js';
-import type { GrantWish } from '../model/grant-entry.js';
+import type { AcquireRequest } from '../model/grant-entry.js';
 import {
   ATTEMPT_LENGTH_MAX,
   GRANT_CAPACITY_MAX,
@@ -14,11 +14,11 @@ import {
   TOKENS_PER_GRANT_MAX,
 } from './grant-limits.js';
 
-export function checkWish(request: GrantWish): Refusal | undefined {
+export function checkAcquire(request: AcquireRequest): Refusal | undefined {
   return checkNames(request) ?? checkTexts(request) ?? checkNumbers(request);
 }
 
-function checkNames({ names, mode }: GrantWish): Refusal | undefined {
+function checkNames({ names, mode }: AcquireRequest): Refusal | undefined {
   if (names.length === 0) return invalid('no name');
   if (names.length > NAMES_PER_ENTRY_MAX) return invalid(`${names.length} names, at most ${NAMES_PER_ENTRY_MAX}`);
   for (const [place, name] of names.entries()) {
@@ -31,7 +31,7 @@ function checkNames({ names, mode }: GrantWish): Refusal | undefined {
   return names.length === 1 || mode === 'exclusive' ? undefined : invalid('several names that are not exclusive');
 }
 
-function checkTexts({ attempt, owner, metadata, value }: GrantWish): Refusal | undefined {
+function checkTexts({ attempt, owner, metadata, value }: AcquireRequest): Refusal | undefined {
   if (attempt === '') return invalid('no attempt id');
   return (
     checkAttemptId(attempt) ??
@@ -54,7 +54,7 @@ function tooLong(what: string, text: string, max: number): Refusal | undefined {
   return text.length <= max ? undefined : invalid(`${what} of ${text.length} bytes, at most ${max}`);
 }
 
-function checkNumbers({ mode, weight, capacity, priority, lockDelayMs, tokens }: GrantWish): Refusal | undefined {
+function checkNumbers({ mode, weight, capacity, priority, lockDelayMs, tokens }: AcquireRequest): Refusal | undefined {
   if (mode !== 'exclusive' && mode !== 'shared') return invalid(`mode ${String(mode)}`);
   const isExclusive = mode === 'exclusive';
   return (

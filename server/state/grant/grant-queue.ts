@@ -5,7 +5,7 @@
  * granted strictly in queue order.
  */
 import { assert } from '../../lib/assert.js';
-import { compareWaiters, type GrantEntry, type GrantWish, hasToken, isHeld } from '../model/grant-entry.js';
+import { compareWaiters, type GrantEntry, type AcquireRequest, hasToken, isHeld } from '../model/grant-entry.js';
 
 export class GrantQueue {
   /** The holders, by fencing token. */
@@ -49,7 +49,7 @@ export class GrantQueue {
   }
 
   /** Whether the request could wait for another entry of the same owner, and so deadlock with itself. */
-  wouldSelfDeadlock({ owner, mode }: GrantWish): boolean {
+  wouldSelfDeadlock({ owner, mode }: AcquireRequest): boolean {
     const own = this.#owners.get(owner);
     return own !== undefined && (mode === 'exclusive' || own.exclusive > 0);
   }

@@ -11,14 +11,14 @@ import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
 import { Heap } from '../../lib/heap.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { GrantClock, StateWrite } from '../model/result.js';
-import { checkWish } from './check-acquire.js';
+import { checkAcquire } from './check-acquire.js';
 import { SortedKeys } from '../../lib/sorted-keys.js';
 import {
   DELAY_NOT_STARTED,
   DELAY_STARTING,
   compareWaiters,
   type GrantEntry,
-  type GrantWish,
+  type AcquireRequest,
   isHeld,
   newEntry,
 } from '../model/grant-entry.js';
@@ -50,7 +50,7 @@ export type GrantRecord = Extract<StateWrite, { readonly kind: 'grantClock' | 'p
 /** The read-only part of the table, for code outside apply. */
 export type GrantView = Pick<
   GrantTable,
-  'clock' | 'size' | 'isTimeWanted' | 'queue' | 'names' | 'find' | 'isCurrent' | 'onLease'
+  'clock' | 'size' | 'needsClusterTime' | 'queue' | 'names' | 'find' | 'isCurrent' | 'onLease'
 >;
 
 export class GrantTable {
@@ -73,7 +73,7 @@ export class GrantTable {
     return this.#attempts.size + this.#delayed.size;
   }
   /** Whether advancing cluster time to `timeMs` would start or end a lock-delay. */
-  isTimeWanted(timeMs: number): boolean {
+  needsClusterTime(timeMs: number): boolean {
     for (const { barsUntilMs } of this.#delayed.values()) {
       if (barsUntilMs >= DELAY_STARTING || barsUntilMs <= timeMs) return true;
     }
@@ -114,8 +114,8 @@ export class GrantTable {
    * attempt ID returns the existing entry. If the request would have to wait and `mayWait` is false, nothing changes
    * and `entry` is undefined.
    */
-  acquire(request: GrantWish, mayWait: boolean, timeMs: number): Acquired {
-    const malformed = checkWish(request);
+  acquire(request: AcquireRequest, mayWait: boolean, timeMs: number): Acquired {
+    const malformed = checkAcquire(request);
     if (malformed !== undefined) return malformed;
     const known = this.#attempts.get(request.attempt);
     if (known !== undefined)
@@ -197,7 +197,7 @@ export class GrantTable {
     this.#changed.clear();
   }
 
-  #checkLimits(request: GrantWish): Refusal | undefined {
+  #checkLimits(request: AcquireRequest): Refusal | undefined {
     if (this.onLease(request.lease) >= ENTRIES_PER_LEASE_MAX) {
       return refuse('TOO_MANY_GRANTS', `${ENTRIES_PER_LEASE_MAX} on lease ${request.lease} already`);
     }
@@ -319,7 +319,7 @@ function isSameNames(a: readonly ByteString[], b: readonly ByteString[]): boolea
   return a.length === b.length && a.every((name, place) => name === b[place]);
 }
 
-function isSameRequest(entry: GrantEntry, request: GrantWish): boolean {
+function isSameRequest(entry: GrantEntry, request: AcquireRequest): boolean {
   const { mode, lease, weight } = request;
   return (
     isSameNames(entry.names, request.names) && entry.mode === mode && entry.lease === lease && entry.weight === weight

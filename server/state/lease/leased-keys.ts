@@ -10,7 +10,7 @@ export class LeasedKeys {
   readonly #leaseOf = new LargeMap<ByteString, bigint>();
 
   /** Attaches `key` to `lease` (0n for none). If the lease is full, detaches the key and returns false. */
-  hang(key: ByteString, lease: bigint): boolean {
+  attach(key: ByteString, lease: bigint): boolean {
     const before = this.#leaseOf.get(key) ?? NONE;
     if (lease === before) return true;
     const hasRoom = lease === NONE || this.#table.checkRoom(lease, 1, key.length) === undefined;

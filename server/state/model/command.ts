@@ -4,7 +4,7 @@
  */
 import type { ByteString } from '../../lib/bytes.js';
 import type { AuthChange } from './auth-change.js';
-import type { GrantWish } from './grant-entry.js';
+import type { AcquireRequest } from './grant-entry.js';
 
 export type Command =
   | PutCommand
@@ -153,7 +153,7 @@ export interface VoidCommand {
 }
 
 /** Queues for one or more lock names, and acquires them at once if they are free. See state/grant. */
-export interface GrantAcquireCommand extends GrantWish {
+export interface GrantAcquireCommand extends AcquireRequest {
   readonly kind: 'grantAcquire';
   /** If false, the command is a try-lock: it changes nothing when the lock is not free. */
   readonly mayWait: boolean;

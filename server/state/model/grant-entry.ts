@@ -4,7 +4,7 @@ import type { ByteString } from '../../lib/bytes.js';
 export type GrantMode = 'exclusive' | 'shared';
 
 /** A client's request to acquire a lock, semaphore permits or leadership of an election. */
-export interface GrantWish {
+export interface AcquireRequest {
   /** An ID that the client chooses in advance, so that a retry finds the same entry. */
   readonly attempt: string;
   /** Lock names, sorted and unique, which are granted atomically. Several names require exclusive mode. */
@@ -32,7 +32,7 @@ export interface GrantWish {
   readonly value: ByteString;
 }
 
-export interface GrantEntry extends GrantWish {
+export interface GrantEntry extends AcquireRequest {
   /** The arrival number of the entry, from one counter for all lock names. Never reused. */
   readonly place: number;
   /** The previous holder handed the lock to this waiter, so it goes before all priorities. */
@@ -54,7 +54,7 @@ export interface GrantEntry extends GrantWish {
 }
 
 /** Creates a waiting entry. It lists each field, because in V8 a spread costs more than the rest of the command. */
-export function newEntry(request: GrantWish, place: number, cameMs: number): GrantEntry {
+export function newEntry(request: AcquireRequest, place: number, cameMs: number): GrantEntry {
   return {
     attempt: request.attempt,
     names: request.names,

@@ -3,7 +3,7 @@ import type * as log from '@quorate/proto/quorate/internal/command.js';
 import * as wire from '@quorate/proto/quorate/internal/storage.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { safeInteger } from '../../lib/integers.js';
-import type { GrantEntry, GrantMode, GrantWish } from '../../state/model/grant-entry.js';
+import type { GrantEntry, GrantMode, AcquireRequest } from '../../state/model/grant-entry.js';
 import type { GrantClock } from '../../state/model/result.js';
 import { wordAt } from './query-codec.js';
 
@@ -49,7 +49,7 @@ export function decodeGrant(payload: Buffer): GrantEntry {
 /** Where each word stands is its number on the wire. */
 const GRANT_MODES: readonly GrantMode[] = ['exclusive', 'shared'];
 
-export function wishToWire(wish: GrantWish): log.GrantWish {
+export function wishToWire(wish: AcquireRequest): log.GrantWish {
   const { attempt, owner, lease, weight, capacity, priority, lockDelayMs, tokens } = wish;
   return {
     attempt,
@@ -67,7 +67,7 @@ export function wishToWire(wish: GrantWish): log.GrantWish {
   };
 }
 
-export function wishFromWire(wish: log.GrantWish | undefined): GrantWish {
+export function wishFromWire(wish: log.GrantWish | undefined): AcquireRequest {
   if (wish === undefined) throw new RangeError('a grant without a wish');
   const { attempt, owner, lease, weight, capacity, priority, lockDelayMs } = wish;
   return {

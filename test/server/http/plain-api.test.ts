@@ -8,7 +8,7 @@ import { systemClock } from '../../../server/lib/clock.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import { NodeGrantMember } from '../../../server/member/grant-member.js';
 import { CLUSTER_TIME_PERIOD_MS } from '../../../server/state/session/session-limits.js';
-import { acquire } from '../state/grant-wishes.js';
+import { acquire } from '../state/grant-commands.js';
 import { type Answered, type ClientPort, openPort } from './client-port.js';
 
 let port: ClientPort;

@@ -6,7 +6,7 @@ import { type ClusterEvent, type Look, RENEWALS_MAX } from '../../../server/memb
 import { NOBODY } from '../../../server/state/model/caller.js';
 import { type ClusterOptions, NodeCluster, type RunningMember } from '../node/node-cluster.js';
 import { put } from '../node/requests.js';
-import { acquire } from '../state/grant-wishes.js';
+import { acquire } from '../state/grant-commands.js';
 
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));

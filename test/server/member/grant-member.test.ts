@@ -6,7 +6,7 @@ import type { DescribeAnswer } from '../../../server/member/grant-member.js';
 import { EVERY_NAME } from '../../../server/member/grant-member.js';
 import { rankedNames } from '../../../server/member/grant-ranking.js';
 import { GrantTable } from '../../../server/state/grant/grant-table.js';
-import { acquire, release } from '../state/grant-wishes.js';
+import { acquire, release } from '../state/grant-commands.js';
 import { NodeCluster, type RunningMember } from '../node/node-cluster.js';
 
 let cluster: NodeCluster;

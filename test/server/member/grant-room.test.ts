@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest';
 import { GRANT_ENTRIES_MAX } from '../../../server/member/grant-room.js';
 import { NodeCluster } from '../node/node-cluster.js';
-import { acquire, release } from '../state/grant-wishes.js';
+import { acquire, release } from '../state/grant-commands.js';
 
 it('refuses a new attempt at the limit of grant entries, but accepts a retry and a release', async () => {
   const cluster = new NodeCluster(1);

@@ -6,7 +6,7 @@ import type { Alarm, ChangeAlarmCommand, Command } from '../../../server/state/m
 import type { Applied } from '../../../server/state/model/result.js';
 import { StateMachine } from '../../../server/state/state-machine.js';
 import { compact, del, expire, grant, put, range, revoke, sessionOpen, txn, VOID } from './commands.js';
-import { acquire } from './grant-wishes.js';
+import { acquire } from './grant-commands.js';
 import { MachineOnDisk } from './machine-on-disk.js';
 
 const FULL: Alarm = { member: 1n, type: 'noSpace', isOwn: true };

@@ -5,8 +5,8 @@ import { LeasedKeys } from '../../../server/state/lease/leased-keys.js';
 it('lets a lease have as many keys as its end may delete, and no more', () => {
   const keys = new LeasedKeys();
   let hung = 0;
-  for (let number = 0; number < LEASE_KEYS_MAX; number += 1) if (keys.hang(`k${number}`, 5n)) hung += 1;
+  for (let number = 0; number < LEASE_KEYS_MAX; number += 1) if (keys.attach(`k${number}`, 5n)) hung += 1;
   expect(hung).toBe(LEASE_KEYS_MAX);
-  expect([keys.hang('one', 5n), keys.hang('k7', 5n)]).toEqual([false, true]);
-  expect([keys.hang('k7', 0n), keys.hang('one', 5n), keys.hang('k7', 5n)]).toEqual([true, true, false]);
+  expect([keys.attach('one', 5n), keys.attach('k7', 5n)]).toEqual([false, true]);
+  expect([keys.attach('k7', 0n), keys.attach('one', 5n), keys.attach('k7', 5n)]).toEqual([true, true, false]);
 });

@@ -91,12 +91,12 @@ describe('batches of one watcher that wait', () => {
       for (let count = 0; count < 7; count += 1) kit.apply(put('a', value));
       return brief(read(stream)).slice(1);
     };
-    expect(revisions(new HubKit({ joinedEventsMax: 3 }), '')).toEqual([
+    expect(revisions(new HubKit({ mergedEventsMax: 3 }), '')).toEqual([
       'events 0 @4 2,3,4',
       'events 0 @7 5,6,7',
       'events 0 @8 8',
     ]);
-    expect(revisions(new HubKit({ joinedBytesMax: 500 }), 'x'.repeat(100))).toEqual([
+    expect(revisions(new HubKit({ mergedBytesMax: 500 }), 'x'.repeat(100))).toEqual([
       'events 0 @3 2,3',
       'events 0 @5 4,5',
       'events 0 @7 6,7',

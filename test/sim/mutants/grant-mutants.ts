@@ -273,7 +273,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'node/propose/cluster-time.ts',
-        find: 'sessions.hasOverdue || grants.isTimeWanted(sessions.timeMs + Math.floor(passed));',
+        find: 'sessions.hasOverdue || grants.needsClusterTime(sessions.timeMs + Math.floor(passed));',
         replace: 'sessions.hasOverdue;',
       },
     ],

@@ -3,7 +3,7 @@
  * not answered it asks for again, under the same attempt id, wherever; and sometimes it asks twice at once.
  */
 import type { Random } from '../../../server/lib/random.js';
-import type { GrantWish } from '../../../server/state/model/grant-entry.js';
+import type { AcquireRequest } from '../../../server/state/model/grant-entry.js';
 import type { GrantAnswer, GrantCall, GrantOperation } from '../../checkers/grant-operation.js';
 import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import { between, chance, pick, pickWeighted } from './draw.js';
@@ -81,7 +81,7 @@ export class GrantClient implements GrantTurn {
     }
   }
 
-  async wish(want: Want): Promise<GrantWish | undefined> {
+  async wish(want: Want): Promise<AcquireRequest | undefined> {
     const { turn, leases } = this.#parts;
     const { random, mix, client } = this;
     if (this.#lease === undefined || !leases.has(this.#lease)) this.#lease = await grantLease(turn, '0');

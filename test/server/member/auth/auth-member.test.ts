@@ -7,7 +7,7 @@ import type { AuthChange } from '../../../../server/state/model/auth-change.js';
 import { keyQuery } from '../../../../server/state/key-query.js';
 import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
 import { put, txn } from '../../node/requests.js';
-import { acquire } from '../../state/grant-wishes.js';
+import { acquire } from '../../state/grant-commands.js';
 
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { QueueAnswer } from '../../../../server/member/grant-member.js';
 import { describeToWire } from '../../../../server/rpc/coordination/grant-answer.js';
 import type { GrantEntry } from '../../../../server/state/model/grant-entry.js';
-import { acquire } from '../../state/grant-wishes.js';
+import { acquire } from '../../state/grant-commands.js';
 
 const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };
 

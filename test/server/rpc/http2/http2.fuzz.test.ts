@@ -5,7 +5,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { systemClock } from '../../../../server/lib/clock.js';
-import { CallingConnection } from '../../../../server/rpc/http2/client-connection.js';
+import { ClientConnection } from '../../../../server/rpc/http2/client-connection.js';
 import { ConnectionError } from '../../../../server/rpc/http2/connection-error.js';
 import { Http2Connection } from '../../../../server/rpc/http2/server-connection.js';
 import { flag, FRAME_HEAD_BYTES } from '../../../../server/rpc/http2/frames.js';
@@ -126,7 +126,7 @@ describe.each([7, 65_536])('with reads of %i bytes', (readBytes) => {
         streamsMax: 5,
         windowBytes: WINDOW_BYTES,
         keepaliveMs: { interval: 60_000, timeout: 60_000 },
-        unusedMs: { patience: 60_000, notice: 60_000 },
+        unusedMs: { timeout: 60_000, grace: 60_000 },
         accept: (stream) => echoes[echoes.push(new Echo(stream)) - 1],
       });
       await deliver(socket, Buffer.concat([PREFACE, input]));
@@ -152,7 +152,7 @@ describe.each([7, 65_536])('with reads of %i bytes', (readBytes) => {
       const socket = new MemorySocket();
       let receivedBytes = 0;
       const ignore = (): void => undefined;
-      const connection = new CallingConnection(socket as Duplex as Socket, {
+      const connection = new ClientConnection(socket as Duplex as Socket, {
         data: (bytes) => void (receivedBytes += bytes.length),
         headers: ignore,
         pong: ignore,

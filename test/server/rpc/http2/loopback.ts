@@ -43,7 +43,7 @@ export async function serve(accept: Accept, options: Partial<ConnectionOptions> 
         windowBytes: WINDOW_BYTES,
         pace: new Pace(systemClock, () => 0),
         keepaliveMs: { interval: 60_000, timeout: 60_000 },
-        unusedMs: { patience: 60_000, notice: 60_000 },
+        unusedMs: { timeout: 60_000, grace: 60_000 },
         accept,
         ...options,
       }),

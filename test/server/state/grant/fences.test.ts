@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { Compare, TxnOp } from '../../../../server/state/model/command.js';
 import type { Applied } from '../../../../server/state/model/result.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
-import { acquire } from '../grant-wishes.js';
+import { acquire } from '../grant-commands.js';
 import { del, expire, grant, put, range, revoke, txn } from '../commands.js';
 
 const TERM = 3;

@@ -7,7 +7,7 @@ import { deepStrictEqual, ok } from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
 import { type Random, seededRandom } from '../../../../server/lib/random.js';
 import type { Command } from '../../../../server/state/model/command.js';
-import type { GrantEntry, GrantWish } from '../../../../server/state/model/grant-entry.js';
+import type { GrantEntry, AcquireRequest } from '../../../../server/state/model/grant-entry.js';
 import { GrantTable } from '../../../../server/state/grant/grant-table.js';
 import type { Applied, StateWrite } from '../../../../server/state/model/result.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
@@ -213,7 +213,7 @@ class Run {
     return table;
   }
 
-  #randomRequest(): GrantWish {
+  #randomRequest(): AcquireRequest {
     this.#attempts += 1;
     const random = this.#random;
     const first = this.#pick(NAMES) ?? 'm0';
@@ -236,7 +236,7 @@ class Run {
     };
   }
 
-  #mustBeRefused({ names, owner, mode }: GrantWish): string | undefined {
+  #mustBeRefused({ names, owner, mode }: AcquireRequest): string | undefined {
     const own = this.model.entries.filter(
       ({ wish: request, barsUntilMs }) =>
         request.owner === owner && barsUntilMs === 0 && request.names.some((name) => names.includes(name)),
@@ -255,7 +255,7 @@ class Run {
   }
 }
 
-function sameNames(a: GrantWish, b: GrantWish): boolean {
+function sameNames(a: AcquireRequest, b: AcquireRequest): boolean {
   return a.names.join() === b.names.join();
 }
 

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import type { GrantWish } from '../../../../server/state/model/grant-entry.js';
+import type { AcquireRequest } from '../../../../server/state/model/grant-entry.js';
 import { GrantQueue } from '../../../../server/state/grant/grant-queue.js';
 
-const request: GrantWish = {
+const request: AcquireRequest = {
   attempt: '',
   names: ['r'],
   owner: '',

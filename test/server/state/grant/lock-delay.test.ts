@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { StateMachine } from '../../../../server/state/state-machine.js';
 import { clusterTime, grant } from '../commands.js';
-import { acquire } from '../grant-wishes.js';
+import { acquire } from '../grant-commands.js';
 
 const TERM = 3;
 

@@ -2,11 +2,11 @@
  * Bounds the work of a log entry that frees many lock names at once. It counts queue checks instead of measuring time.
  */
 import { afterAll, expect, it } from 'vitest';
-import type { GrantEntry, GrantWish } from '../../../../server/state/model/grant-entry.js';
+import type { GrantEntry, AcquireRequest } from '../../../../server/state/model/grant-entry.js';
 import { ENTRIES_PER_LEASE_MAX, NAMES_PER_ENTRY_MAX } from '../../../../server/state/grant/grant-limits.js';
 import { GrantQueue } from '../../../../server/state/grant/grant-queue.js';
 import { GrantTable } from '../../../../server/state/grant/grant-table.js';
-import { acquire } from '../grant-wishes.js';
+import { acquire } from '../grant-commands.js';
 
 const HOLDER = 1n;
 const WAITER = 2n;
@@ -35,14 +35,14 @@ afterAll(() => {
   Object.defineProperties(GrantQueue.prototype, { first, hasRoom });
 });
 
-function tableOf(wishes: readonly GrantWish[]): GrantTable {
+function tableOf(wishes: readonly AcquireRequest[]): GrantTable {
   const table = new GrantTable();
   for (const one of wishes) table.acquire(one, true, 0);
   return table;
 }
 
 /** Ends the holder's lease, and returns the number of queue checks needed to grant all waiters. */
-function stepsOf(table: GrantTable, waiting: readonly GrantWish[]): number {
+function stepsOf(table: GrantTable, waiting: readonly AcquireRequest[]): number {
   checks = 0;
   table.endLeases([HOLDER], 'leaseRevoked', 1);
   const steps = checks;

@@ -6,7 +6,7 @@ import { seededRandom } from '../../../../server/lib/random.js';
 import { firstSeed, runs } from '../../../harness/seed.js';
 import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
 import { compact, del, getAll, put, txn } from '../../node/requests.js';
-import { acquire } from '../../state/grant-wishes.js';
+import { acquire } from '../../state/grant-commands.js';
 import { readerOf, restoredFrom } from './backup-kit.js';
 
 const HISTORIES = runs({ always: 10, exploring: 3_000 });
