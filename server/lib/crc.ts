@@ -1,15 +1,15 @@
 /**
- * Cyclic redundancy checks, bit-reversed as most formats want them. Node.js has one polynomial of them, and for a short piece the call into
- * its code takes longer than the whole sum here.
+ * Table-driven reflected CRCs (slicing-by-8). Node.js offers only one polynomial, and for short inputs the native call
+ * costs more than the whole computation here.
  */
 
-/** Bytes that one step takes. */
+/** Bytes processed per loop iteration. */
 const STEP = 8;
 
-/** Table n of 256 numbers: what a byte does to the checksum when n bytes follow it in the same step. */
+/** Eight tables of 256 entries. Table n holds a byte's effect on the CRC when n more bytes follow in the same step. */
 export type CrcTables = Int32Array;
 
-/** Before the first byte. The checksum is the complement of the state after the last one. */
+/** The initial CRC state. The checksum is the complement of the final state. */
 export const CRC_START = -1;
 
 export function crcTables(polynomial: number): CrcTables {
@@ -29,16 +29,17 @@ export function crcTables(polynomial: number): CrcTables {
 /** Tables for the CRC-32 of zlib and PNG. */
 export const CRC32 = crcTables(0xedb8_8320);
 
-/** The state after one more byte. */
+/** Returns the CRC state after one more byte. */
 export function crcWith(tables: CrcTables, state: number, byte: number): number {
   return (tables[(state ^ byte) & 0xff] ?? 0) ^ (state >>> 8);
 }
 
-/** The state after the bytes from `start` to `end`. */
+/** Returns the CRC state after the bytes in [start, end), continuing from the state `before`. */
 export function crcOver(tables: CrcTables, before: number, bytes: Uint8Array, start: number, end: number): number {
   let state = before;
   let at = start;
-  // First: V8 compiles the long loop while it runs, and gives that up at whatever comes behind it and has never run.
+  // The remainder goes first: V8 optimizes the main loop while it runs, and would deoptimize at unexecuted code after
+  // it.
   for (const steps = start + ((end - start) % STEP); at < steps; at += 1)
     state = crcWith(tables, state, byteAt(bytes, at));
   for (; at < end; at += STEP) {

@@ -1,18 +1,18 @@
 /**
- * Protobuf at the doors. Encoding reuses one writer, which makes a small message three times cheaper than a fresh one;
- * decoding refuses whatever is not exactly one message.
+ * Protobuf encoding and decoding for the RPC layer. Encoding reuses one writer, which is three times faster for small
+ * messages. Decoding rejects input that is not exactly one well-formed message.
  */
 import { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
 import { ReusedWriter } from '../../lib/reused-writer.js';
 import { FLAT, type MessageShape, wireFault } from './wire-check.js';
 
-/** What a generated message type offers. */
+/** The codec that ts-proto generates for a message type. */
 export interface MessageType<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader, length?: number): T;
 }
 
-/** Bytes that are no message of the expected type. The text is etcd's. */
+/** Thrown for bytes that are not a valid message of the expected type. The error text matches etcd's. */
 export class MalformedMessage extends Error {
   override readonly name = 'MalformedMessage';
 
@@ -21,24 +21,26 @@ export class MalformedMessage extends Error {
   }
 }
 
-/** For grpc-js, where encoding and decoding are ours. */
+/** An identity serializer for grpc-js methods whose messages Quorate encodes and decodes itself. */
 export function passBytes(bytes: Buffer): Buffer {
   return bytes;
 }
 
 const writer = new ReusedWriter(() => new BinaryWriter());
 
-/** The result belongs to the caller. */
+/** Encodes a message into a Buffer that the caller owns. */
 export function encodeMessage<T>(type: MessageType<T>, message: T): Buffer {
   return encodeWith((to) => type.encode(message, to));
 }
 
-/** For what is no single message. When `write` throws, nothing of it comes out, now or later. */
+/**
+ * Encodes whatever `write` writes. If `write` throws, its partial output is discarded and cannot leak into later calls.
+ */
 export function encodeWith(write: (to: BinaryWriter) => unknown): Buffer {
   return writer.encode(write);
 }
 
-/** Throws MalformedMessage. `shape`: which fields are messages, so that they are checked too. */
+/** Decodes a message or throws MalformedMessage. `shape` lists the nested messages, which are validated too. */
 export function decodeMessage<T>(type: MessageType<T>, bytes: Uint8Array, shape: MessageShape = FLAT): T {
   const message = decoded(type, new BinaryReader(bytes));
   const fault = wireFault(bytes, shape);

@@ -1,4 +1,4 @@
-/** What the headers of a stream of HTTP/2 say about the call that it carries. */
+/** The HTTP/2 request headers of a gRPC call. */
 
 export type CallHeaders = Readonly<Record<string, string | string[] | undefined>>;
 
@@ -6,7 +6,7 @@ export function hasGrpcContentType({ 'content-type': type }: CallHeaders): boole
   return typeof type === 'string' && type.startsWith('application/grpc');
 }
 
-/** A call of gRPC that is not compressed, with headers that make sense. */
+/** Returns whether the headers describe an uncompressed gRPC POST whose `hasleader` header is absent or "true". */
 export function isUncompressedGrpc(headers: CallHeaders): boolean {
   const { 'grpc-encoding': encoding, hasleader } = headers;
   return (

@@ -1,18 +1,18 @@
 /**
- * Several gRPC messages in one write of grpc-js. A stream that tells a thousand watchers of one event would spend most
- * of its time on what grpc-js and HTTP/2 do for each write, and little on the messages. Messages come in parts, most of
- * which many messages share: they are put together where the frames are written, and nowhere before.
+ * Packs several gRPC messages into one grpc-js write. A stream that sends one event to a thousand watchers would
+ * otherwise spend most of its time on per-write overhead. Messages consist of parts, mostly shared between messages,
+ * which are copied only once, into the final frames.
  *
- * grpc-js frames what its serializer returns by making room for five bytes more than its byteLength, writing the header of
- * one message there and then calling its copy(room, 5). A bundle answers to both, and writes the frames of all its
- * messages over all of that room. test/server/rpc/framing/message-bundle.test.ts holds this against the grpc-js that is installed.
+ * This relies on how grpc-js frames a serializer's result: it allocates `byteLength` + 5 bytes, writes one message
+ * header, and calls `copy(buffer, 5)`. A bundle implements both members, and overwrites the whole buffer with its own
+ * frames. message-bundle.test.ts checks this against the installed grpc-js.
  */
 import { FRAME_HEADER_BYTES, writeFrameHeader } from './message-frame.js';
 
 /** The parts of one encoded message, in order. */
 export type Message = readonly Uint8Array[];
 
-/** The last message counts whole. */
+/** A bundle is full at this size. The message that reaches the limit may exceed it. */
 const bytesMax = 64 * 1024;
 const messagesMax = 256;
 
@@ -26,11 +26,11 @@ export class MessageBundle {
   get isFull(): boolean {
     return this.#bytes >= bytesMax || this.#frames.length >= messagesMax;
   }
-  /** Of messages. */
+  /** The number of messages. */
   get size(): number {
     return this.#frames.length;
   }
-  /** Frames included. */
+  /** The total size, including the frame headers. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -42,12 +42,12 @@ export class MessageBundle {
     this.#bytes += FRAME_HEADER_BYTES + length;
   }
 
-  /** One by one, for whoever needs no frames. */
+  /** Returns each message as one Buffer without a frame header. */
   messages(): readonly Buffer[] {
     return this.#frames.map(({ message }) => Buffer.concat(message));
   }
 
-  // What grpc-js reads of it
+  // `byteLength` and `copy` are the parts of Buffer that grpc-js uses.
 
   get byteLength(): number {
     return this.#bytes - FRAME_HEADER_BYTES;
@@ -65,8 +65,8 @@ export class MessageBundle {
   }
 }
 
-/** For Server.register(), as the serializer of a method whose responses are bundles, never empty ones. */
+/** The serializer to pass to Server.register() for a method that responds with bundles. A bundle must not be empty. */
 export function serializeBundle(bundle: MessageBundle): Buffer {
-  // Not a Buffer, but all of one that is looked at.
+  // Not a Buffer, but it has every member of Buffer that grpc-js uses.
   return bundle as Pick<Buffer, 'byteLength'> as Buffer;
 }

@@ -1,14 +1,14 @@
-/** How gRPC frames a message on the wire: a byte that says whether it is compressed, its length in four, and the message. */
+/** The gRPC message header: a compression flag (1 byte) and the message length (4 bytes, big-endian). */
 
 import { writeUint32 } from '../../lib/wire-writer.js';
 
 export const FRAME_HEADER_BYTES = 5;
 export const NOT_COMPRESSED = 0;
 
-/** Up to here a message is copied to stand behind its header in one piece. */
+/** A message up to this size is copied into one buffer with its header. A larger one is written without copying. */
 const JOINED_BYTES_MAX = 64 * 1024;
 
-/** Returns where in `target` the message itself is to stand. */
+/** Writes a gRPC message header at `at`, and returns the offset at which the message starts. */
 export function writeFrameHeader(target: Buffer, at: number, length: number): number {
   target[at] = NOT_COMPRESSED;
   writeUint32(target, at + 1, length);
@@ -21,7 +21,7 @@ export function bytesOf(pieces: readonly Buffer[]): number {
   return bytes;
 }
 
-/** Copies the pieces into `target`, from `start` on. */
+/** Copies `pieces` into `target`, starting at offset `start`. */
 export function fill(target: Buffer, start: number, pieces: readonly Buffer[]): void {
   let at = start;
   for (const piece of pieces) {
@@ -30,7 +30,7 @@ export function fill(target: Buffer, start: number, pieces: readonly Buffer[]): 
   }
 }
 
-/** `message`: one, in pieces. False: `stream` wants no more before it has drained. */
+/** Writes one gRPC message, given in pieces. Returns false if `stream` signals backpressure. */
 export function writeFramed(stream: { write(bytes: Buffer): boolean }, ...message: readonly Buffer[]): boolean {
   const length = bytesOf(message);
   const isJoined = length <= JOINED_BYTES_MAX;

@@ -1,4 +1,4 @@
-/** Takes the messages of a stream out of the chunks in which they come, framed as gRPC frames them. */
+/** Splits the incoming bytes of a stream into length-prefixed gRPC messages. */
 import { append } from '../../lib/pieces.js';
 import { FRAME_HEADER_BYTES, NOT_COMPRESSED } from './message-frame.js';
 import { tooLargeText } from './message-size.js';
@@ -8,7 +8,7 @@ export class FramingError extends Error {
 
   constructor(
     message: string,
-    /** The message would be larger than it may be. */
+    /** True if the message exceeds the size limit; false if it is malformed. */
     readonly isTooLarge: boolean,
   ) {
     super(message);
@@ -19,31 +19,31 @@ const NOTHING = Buffer.alloc(0);
 
 export class MessageSplitter {
   readonly #bytesMax: number;
-  /** The message that is coming, with its header. */
+  /** The partially received message, including its header. */
   #framed: Buffer = NOTHING;
   #bytes = 0;
-  /** Of that, once its header is there. */
+  /** The size of that message including its header, once the header has arrived. */
   #expected: number | undefined;
 
-  /** `bytesMax`: of a message. */
+  /** `bytesMax` is the maximum size of one message. */
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
-  /** That wait for the rest of their message. */
+  /** The number of bytes buffered for an incomplete message. */
   get bytes(): number {
     return this.#bytes;
   }
 
   /**
-   * The messages that `chunk` completes: copies, since a chunk is a view of all that was read from the network. Throws
-   * FramingError when one is compressed or too large, before it is collected; nothing is to be added after that.
+   * Adds a chunk and returns the messages that it completes. They are copies, because a chunk is a view of a whole
+   * network read. Throws FramingError on the header of a compressed or oversized message; add nothing after that.
    */
   add(chunk: Buffer): readonly Buffer[] {
     const messages: Buffer[] = [];
     let rest = chunk;
     while (rest.length > 0) {
-      // As most of them come: then memory for all of it is taken at once.
+      // Common case: the chunk contains the whole header, so the buffer can be sized for the message right away.
       if (this.#bytes === 0 && rest.length >= FRAME_HEADER_BYTES) {
         this.#expected = FRAME_HEADER_BYTES + this.#lengthFrom(rest);
       }
@@ -58,7 +58,7 @@ export class MessageSplitter {
     if (this.#bytes > 0) throw new FramingError(`the stream ended after ${this.#bytes} bytes of a message`, false);
   }
 
-  /** Answers what is left: nothing as long as the message is not whole. */
+  /** Appends `bytes` to the current message, and returns the remainder that belongs after it. */
   #collect(bytes: Buffer): Buffer {
     const expected = this.#expected ?? FRAME_HEADER_BYTES;
     const missing = expected - this.#bytes;
@@ -78,7 +78,8 @@ export class MessageSplitter {
   }
 
   #lengthFrom(framed: Buffer): number {
-    if (framed[0] !== NOT_COMPRESSED) throw new FramingError('a message that is compressed, or no message', false);
+    if (framed[0] !== NOT_COMPRESSED)
+      throw new FramingError('the message is compressed or has an invalid header', false);
     const length = framed.readUInt32BE(1);
     if (length <= this.#bytesMax) return length;
     throw new FramingError(tooLargeText(length, this.#bytesMax), true);

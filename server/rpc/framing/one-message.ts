@@ -1,4 +1,4 @@
-/** Collects the one message that a unary request is, framed as gRPC frames it, and holds no more than that. */
+/** Collects the single length-prefixed gRPC message of a unary request, with a bound on the buffered size. */
 import { append } from '../../lib/pieces.js';
 import { FRAME_HEADER_BYTES, NOT_COMPRESSED } from './message-frame.js';
 
@@ -6,18 +6,18 @@ const NOTHING = Buffer.alloc(0);
 
 export class OneMessage {
   readonly #bytesMax: number;
-  /** A copy, also of a message that comes as a whole: a chunk is a view of all that was read from the network. */
+  /** Always a copy, even if the message arrives in one chunk, because a chunk is a view of a whole network read. */
   #framed: Buffer = NOTHING;
   #bytes = 0;
 
-  /** `bytesMax`: of a message. */
+  /** `bytesMax` is the maximum size of the message. */
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
-  /** Ends with the first chunk that makes it `tooLarge`: what comes after is not to be added. */
+  /** Appends a chunk. The caller must check `tooLarge` after each chunk, and stop adding once it is set. */
   add(chunk: Buffer): void {
-    this.#framed = append(this.#framed, this.#bytes, chunk, FRAME_HEADER_BYTES + (this.#saidLength ?? 0));
+    this.#framed = append(this.#framed, this.#bytes, chunk, FRAME_HEADER_BYTES + (this.#declaredLength ?? 0));
     this.#bytes += chunk.length;
   }
 
@@ -25,19 +25,20 @@ export class OneMessage {
     return this.#bytes;
   }
 
-  /** The length that it says it has, or has already, if that is more than it may be. */
+  /** The message's declared or received length if that exceeds the limit, and otherwise undefined. */
   get tooLarge(): number | undefined {
-    const length = Math.max(this.#saidLength ?? 0, this.#bytes - FRAME_HEADER_BYTES);
+    const length = Math.max(this.#declaredLength ?? 0, this.#bytes - FRAME_HEADER_BYTES);
     return length > this.#bytesMax ? length : undefined;
   }
 
-  /** The message, when it is just one, not compressed. */
+  /** Returns the message, or undefined unless exactly one complete, uncompressed message has arrived. */
   whole(): Buffer | undefined {
-    if (this.#saidLength !== this.#bytes - FRAME_HEADER_BYTES || this.#framed[0] !== NOT_COMPRESSED) return undefined;
+    if (this.#declaredLength !== this.#bytes - FRAME_HEADER_BYTES || this.#framed[0] !== NOT_COMPRESSED)
+      return undefined;
     return this.#framed.subarray(FRAME_HEADER_BYTES, this.#bytes);
   }
 
-  get #saidLength(): number | undefined {
+  get #declaredLength(): number | undefined {
     return this.#bytes < FRAME_HEADER_BYTES ? undefined : this.#framed.readUInt32BE(1);
   }
 }

@@ -1,18 +1,20 @@
 /**
- * Whether bytes are protobuf at all. The generated decoders are lenient: they take a stray end-group tag for the end of
- * a message, skip field number 0, and cut lengths to 32 bits. A request that is wrong in such a way is refused as a
- * whole, as etcd does; otherwise its readable part would be carried out.
+ * Validates the protobuf wire format. The generated decoders are lenient: they treat a stray end-group tag as the end
+ * of a message, skip field number 0, and truncate lengths to 32 bits. Like etcd, Quorate rejects such a request
+ * entirely. Otherwise its readable part would be executed.
  */
 
-/** Which fields of a message are messages themselves. */
+/** Maps the number of each field that holds a nested message to the shape of that message. */
 export interface MessageShape {
   readonly [field: number]: MessageShape;
 }
 
-/** A message without messages inside. */
+/** The shape of a message without nested messages. */
 export const FLAT: MessageShape = {};
 
-/** Undefined when `bytes` are well-formed. Call it after decoding, which has bounded the depth. */
+/**
+ * Returns why `bytes` are malformed, or undefined if they are valid. Call it after decoding, which limits the nesting.
+ */
 export function wireFault(bytes: Uint8Array, shape: MessageShape): string | undefined {
   try {
     new WireWalk(bytes).message(bytes.length, shape);
@@ -31,7 +33,7 @@ const LENGTH_DELIMITED = 2;
 const START_GROUP = 3;
 const END_GROUP = 4;
 const FIXED32 = 5;
-/** 64 bits, 7 in each byte; the last one holds a single bit. */
+/** A 64-bit varint has 7 bits per byte, so its tenth byte holds a single bit. */
 const VARINT_BYTES_MAX = 10;
 const FIELD_MAX = 2 ** 29 - 1;
 
@@ -92,7 +94,7 @@ class WireWalk {
     if (this.#position > end) throw new WireFault('unexpected EOF');
   }
 
-  /** Exact up to 2^53, and larger beyond: enough to tell that a tag or a length is out of range. */
+  /** Reads a varint. It is inexact above 2^53, which suffices to detect an out-of-range tag or length. */
   #varint(end: number): number {
     let value = 0;
     let scale = 1;

@@ -1,6 +1,6 @@
 /**
- * The calling end of a connection that speaks HTTP/2. It carries one request, which lasts as long as the connection. Node.js has the same,
- * but takes longer over a small message than everything else that a member does with it.
+ * A minimal HTTP/2 client for peer links. It carries one request, which lasts as long as the connection. node:http2 is
+ * not used because it spends more time on a small message than the rest of the member does.
  */
 import { constants, type OutgoingHttpHeaders } from 'node:http2';
 import type { Socket } from 'node:net';
@@ -19,46 +19,46 @@ import {
 } from './frames.js';
 import { HEADER_PARTS_MAX, HeaderDecoder, type RequestHeaders, tooManyHeaders } from './hpack-decoder.js';
 import { encodeHeaders } from './hpack-encoder.js';
-import { Outbox } from './write-buffer.js';
-import { type DataReader, FIRST_WINDOW_BYTES, Http2Stream, type StreamCarrier, windowFrame } from './stream.js';
+import { WriteBuffer } from './write-buffer.js';
+import { type DataReader, INITIAL_WINDOW_BYTES, Http2Stream, type StreamTransport, windowFrame } from './stream.js';
 
-/** Who takes what is answered. */
+/** Receives the response. */
 export interface ResponseReader extends DataReader {
-  /** Before the data, or behind them. */
+  /** Called for the response headers, and again for the trailers. */
   headers(headers: RequestHeaders): void;
-  /** The answer to a ping. */
+  /** Called when a PING is acknowledged. */
   pong(): void;
 }
 
-/** The first one that a caller opens. */
+/** The ID of the only stream: the first that a client may open. */
 const STREAM = 1;
 const NOTHING = Buffer.alloc(0);
 
-export class ClientConnection implements StreamCarrier {
-  readonly windowBytes = FIRST_WINDOW_BYTES;
+export class ClientConnection implements StreamTransport {
+  readonly windowBytes = INITIAL_WINDOW_BYTES;
   readonly stream: Http2Stream;
   readonly #socket: Socket;
   readonly #reader: ResponseReader;
   readonly #splitter = new FrameSplitter();
   readonly #decoder = new HeaderDecoder();
-  readonly #outbox: Outbox;
-  /** Of an answer, until all of them are there. */
+  readonly #writeBuffer: WriteBuffer;
+  /** The fragments of a header block that has not ended yet. */
   #headerParts: Buffer[] = [];
   #hasBegun = false;
-  #sendWindow = FIRST_WINDOW_BYTES;
-  #streamWindow = FIRST_WINDOW_BYTES;
-  #taken = 0;
+  #sendWindow = INITIAL_WINDOW_BYTES;
+  #streamWindow = INITIAL_WINDOW_BYTES;
+  #consumed = 0;
 
   constructor(socket: Socket, reader: ResponseReader) {
     this.#socket = socket;
     this.#reader = reader;
-    // Not at the end of the turn: the other end can begin while this one goes on.
-    this.#outbox = new Outbox(socket, () => this.#pump(), soon);
-    this.stream = new Http2Stream(STREAM, this, FIRST_WINDOW_BYTES);
-    this.stream.attend(reader);
+    // Flush in a microtask, not after this event loop iteration, so that the peer can work while this member continues.
+    this.#writeBuffer = new WriteBuffer(socket, () => this.#pump(), soon);
+    this.stream = new Http2Stream(STREAM, this, INITIAL_WINDOW_BYTES);
+    this.stream.setReader(reader);
   }
 
-  /** Once it is known who is there. `headers`: of the request. What was written to the stream until then follows. */
+  /** Sends the preface and the request headers, then any data written so far. Call it once the socket is connected. */
   begin(headers: OutgoingHttpHeaders): void {
     this.#hasBegun = true;
     this.#socket.write(PREFACE);
@@ -72,12 +72,12 @@ export class ClientConnection implements StreamCarrier {
   }
 
   get sendable(): number {
-    return this.#hasBegun && this.#outbox.takesData ? this.#sendWindow : 0;
+    return this.#hasBegun && this.#writeBuffer.takesData ? this.#sendWindow : 0;
   }
 
   send(frame: Frame): void {
     if (frame.type === frameType.data) this.#sendWindow -= frame.payload.length;
-    this.#outbox.add(frame);
+    this.#writeBuffer.add(frame);
   }
 
   sendHeaders(stream: number, headers: Buffer): void {
@@ -85,27 +85,30 @@ export class ClientConnection implements StreamCarrier {
   }
 
   wait(): void {
-    // There is no other one: it is asked whenever more may leave.
+    // Nothing to record: the only stream is pumped whenever more data can be sent.
   }
 
   taken(bytes: number): void {
-    this.#taken += bytes;
-    if (this.#taken < this.windowBytes / 2) return;
-    this.send(windowFrame(0, this.#taken));
-    this.#taken = 0;
+    this.#consumed += bytes;
+    if (this.#consumed < this.windowBytes / 2) return;
+    this.send(windowFrame(0, this.#consumed));
+    this.#consumed = 0;
   }
 
   forget(): void {
-    // The connection ends with it.
+    // Nothing to remove: the connection ends with its only stream.
   }
 
   ping(): void {
     this.send({ type: frameType.ping, flags: 0, stream: 0, payload: Buffer.alloc(8) });
   }
 
-  /** A frame for so much data that can leave now: it is to be filled behind its head, and given to `leave`. Undefined: it has to wait. */
+  /**
+   * Fast path: allocates a DATA frame with `bytes` of payload, for the caller to fill and pass to `writeFrame`. Returns
+   * undefined if the data cannot be sent immediately.
+   */
   frameFor(bytes: number): Buffer | undefined {
-    const canLeave = bytes <= FRAME_BYTES_MAX && bytes <= this.sendable && this.#outbox.isEmpty;
+    const canLeave = bytes <= FRAME_BYTES_MAX && bytes <= this.sendable && this.#writeBuffer.isEmpty;
     if (!canLeave || !this.stream.spend(bytes)) return undefined;
     this.#sendWindow -= bytes;
     const frame = Buffer.allocUnsafe(FRAME_HEAD_BYTES + bytes);
@@ -117,7 +120,10 @@ export class ClientConnection implements StreamCarrier {
     this.#socket.write(frame);
   }
 
-  /** What was read from the socket. Throws ConnectionError when that is not HTTP/2, and then the connection is of no use any more. */
+  /**
+   * Processes bytes from the socket. Throws ConnectionError on a protocol violation, after which the connection is
+   * unusable.
+   */
   read(chunk: Buffer): void {
     this.#splitter.add(chunk, this.#take);
   }
@@ -157,12 +163,12 @@ export class ClientConnection implements StreamCarrier {
   #headers(): void {
     const headers = this.#decoder.decode(Buffer.concat(this.#headerParts));
     this.#headerParts = [];
-    if (typeof headers === 'number') throw new ConnectionError(headers, 'an answer with malformed headers');
+    if (typeof headers === 'number') throw new ConnectionError(headers, 'malformed response headers');
     this.#reader.headers(headers);
   }
 
   #settings(payload: Buffer): void {
-    // First: until the other end hears that, it takes no more than before.
+    // Acknowledge first: the peer enforces its old window until it receives the ack.
     this.send({ type: frameType.settings, flags: flag.ack, stream: 0, payload: NOTHING });
     for (let at = 0; at + 6 <= payload.length; at += 6) {
       if (payload.readUInt16BE(at) !== constants.NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE) continue;

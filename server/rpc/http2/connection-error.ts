@@ -1,11 +1,13 @@
 import { constants } from 'node:http2';
 
-/** The other end does not speak HTTP/2 as it should, or asks too much: nothing on the connection makes sense any more. */
+/**
+ * An HTTP/2 connection error: the remote end violated the protocol or exceeded a limit. The connection must be closed.
+ */
 export class ConnectionError extends Error {
   override readonly name = 'ConnectionError';
 
   constructor(
-    /** Of HTTP/2: constants.NGHTTP2_... */
+    /** The HTTP/2 error code, one of `constants.NGHTTP2_*`. */
     readonly code: number,
     message: string,
   ) {

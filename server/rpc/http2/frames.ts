@@ -1,13 +1,13 @@
-/** How HTTP/2 cuts a connection into frames: RFC 9113, section 4. */
+/** HTTP/2 framing: RFC 9113, section 4. */
 import { constants } from 'node:http2';
 import { writeUint32 } from '../../lib/wire-writer.js';
 import { ConnectionError, frameSizeError, protocolError } from './connection-error.js';
 
-/** Whoever calls says it first. */
+/** The bytes with which a client opens a connection. */
 export const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 export const FRAME_HEAD_BYTES = 9;
 const NOTHING = Buffer.alloc(0);
-/** Of what a frame carries. Neither end is asked to take more. */
+/** Maximum frame payload: the protocol's default, which Quorate neither raises nor exceeds. */
 export const FRAME_BYTES_MAX = 16_384;
 
 /** Largest flow-control window. */
@@ -30,7 +30,7 @@ export const frameType = {
 
 export const flag = { endStream: 1, ack: 1, endHeaders: 4, padded: 8, priority: 32 } as const;
 
-/** A part of what was read: whoever keeps `payload` copies it. */
+/** An HTTP/2 frame. A received `payload` is a view of the read buffer, so copy it to keep it. */
 export interface Frame {
   readonly type: number;
   readonly flags: number;
@@ -38,7 +38,7 @@ export interface Frame {
   readonly payload: Buffer;
 }
 
-/** Returns where the payload begins. */
+/** Writes a frame header at `at`, and returns the offset at which the payload starts. */
 export function writeFrameHead(target: Buffer, at: number, frame: Omit<Frame, 'payload'>, length: number): number {
   target[at] = length >> 16;
   target[at + 1] = length >> 8;
@@ -49,13 +49,13 @@ export function writeFrameHead(target: Buffer, at: number, frame: Omit<Frame, 'p
   return at + FRAME_HEAD_BYTES;
 }
 
-/** Takes frames out of the chunks in which they come. */
+/** Splits incoming chunks of bytes into HTTP/2 frames. */
 export class FrameSplitter {
   #rest: Buffer | undefined;
 
   /**
-   * `take` returns false when it wants no more for now: what is left comes before the next chunk, which may be empty. Throws ConnectionError
-   * for a frame that is too large.
+   * Calls `take` for each complete frame until it returns false. The remaining bytes are processed by the next call,
+   * whose chunk may be empty. Throws ConnectionError for an oversized frame.
    */
   add(chunk: Buffer, take: (frame: Frame) => boolean): void {
     let coming = chunk;
@@ -64,7 +64,7 @@ export class FrameSplitter {
       const missing = bytesOfFrame(rest) - rest.length;
       if (missing > 0) {
         if (coming.length === 0) return;
-        // Only the frame that has begun is put together, not all that comes with its end.
+        // Copy only the bytes that complete the partial frame, not the whole chunk.
         this.#rest = Buffer.concat([rest, coming.subarray(0, missing)]);
         coming = coming.subarray(missing);
       } else if (!this.#split(rest, take)) {
@@ -75,7 +75,7 @@ export class FrameSplitter {
     this.#split(coming, take);
   }
 
-  /** Keeps what is left as the rest. Whether `take` wants more. */
+  /** Passes the complete frames to `take` and stores the remaining bytes. Returns false if `take` did. */
   #split(bytes: Buffer, take: (frame: Frame) => boolean): boolean {
     let at = 0;
     let isWanted = true;
@@ -85,7 +85,7 @@ export class FrameSplitter {
       const frame = {
         type: bytes.readUInt8(at + 3),
         flags: bytes.readUInt8(at + 4),
-        // The first bit means nothing.
+        // The top bit is reserved.
         stream: bytes.readUInt32BE(at + 5) & 0x7fffffff,
         payload: bytes.subarray(at + FRAME_HEAD_BYTES, end),
       };
@@ -97,12 +97,12 @@ export class FrameSplitter {
   }
 }
 
-/** Of its head alone, as long as that is not there. */
+/** Returns the total size of the frame at `at`, or the header size if the header is still incomplete. */
 function bytesOfFrame(bytes: Buffer, at = 0): number {
   if (bytes.length - at < FRAME_HEAD_BYTES) return FRAME_HEAD_BYTES;
   const length = bytes.readUIntBE(at, 3);
   if (length <= FRAME_BYTES_MAX) return FRAME_HEAD_BYTES + length;
-  const text = `a frame of ${length} bytes, at most ${FRAME_BYTES_MAX}`;
+  const text = `frame of ${length} bytes exceeds the limit of ${FRAME_BYTES_MAX}`;
   throw new ConnectionError(constants.NGHTTP2_FRAME_SIZE_ERROR, text);
 }
 
@@ -116,7 +116,7 @@ export function contentOf(frame: Frame): Buffer {
   if (begin > payload.length) throw frameSizeError(frame);
   if (hasPriority) checkDependency(frame, padLengthBytes);
   const end = payload.length - (padLengthBytes === 0 ? 0 : payload.readUInt8(0));
-  if (begin > end) throw protocolError('a frame with more padding than bytes');
+  if (begin > end) throw protocolError('padding exceeds the frame payload');
   return payload.subarray(begin, end);
 }
 

@@ -1,4 +1,4 @@
-/** The headers of requests, out of the form in which HTTP/2 compresses them: RFC 7541. */
+/** Decodes HPACK, the header compression of HTTP/2: RFC 7541. */
 import { constants } from 'node:http2';
 import { ConnectionError } from './connection-error.js';
 import { isValidField, type RequestHeaders } from './header-rules.js';
@@ -7,13 +7,16 @@ import { huffmanText } from './hpack-huffman.js';
 
 export type { RequestHeaders };
 
-/** Of all headers of a request, as the standard counts. */
+/** Maximum size of a request's header list, counted as in RFC 7541: names, values and 32 bytes per field. */
 export const headerBytesMax = 64 * 1024;
-/** Frames, of the headers of a request. So many hold more than is accepted: too much costs one call, not all of them. */
+/**
+ * Maximum frames per header block. They hold more than `headerBytesMax`, so oversized headers usually fail only their
+ * stream and not the connection.
+ */
 export const HEADER_PARTS_MAX = 16;
-/** Far above what clients have. */
+/** Maximum number of header fields, far above what real clients send. */
 const HEADERS_MAX = 128;
-/** What clients may use without being asked to use less. */
+/** The protocol's default size of the dynamic table. */
 const TABLE_BYTES_MAX = 4_096;
 
 export class HeaderDecoder {
@@ -21,7 +24,10 @@ export class HeaderDecoder {
   #block: Buffer = Buffer.alloc(0);
   #at = 0;
 
-  /** Or the code of HTTP/2 with which the request is refused: there are too many, or malformed ones. Throws ConnectionError when no later block can be read either. */
+  /**
+   * Returns the headers, or the HTTP/2 error code for resetting the stream if they are malformed or exceed a limit.
+   * Throws ConnectionError on a compression error, because later blocks cannot be decoded either.
+   */
   decode(block: Buffer): RequestHeaders | number {
     this.#block = block;
     this.#at = 0;
@@ -35,7 +41,7 @@ export class HeaderDecoder {
       if (field === undefined) continue;
       bytes += fieldBytes(field);
       count += 1;
-      // Also of headers that are refused each one is read: the next block may refer to it.
+      // Keep decoding a rejected block: later blocks may refer to the fields that it adds to the dynamic table.
       if (refusal !== undefined) continue;
       if (count > HEADERS_MAX || bytes > headerBytesMax) refusal = constants.NGHTTP2_ENHANCE_YOUR_CALM;
       else if (!add(headers, field, hasRegularField)) refusal = constants.NGHTTP2_PROTOCOL_ERROR;
@@ -44,10 +50,10 @@ export class HeaderDecoder {
     return refusal ?? headers;
   }
 
-  /** Undefined: it was no field, but what the client says of its table. */
+  /** Decodes the next field. Returns undefined for a dynamic table size update. */
   #next(isFirst: boolean): HeaderField | undefined {
     const first = this.#block[this.#at] ?? 0;
-    if (first >= 0x80) return this.#known(this.#integer(0x7f));
+    if (first >= 0x80) return this.#indexed(this.#integer(0x7f));
     if (first >= 0x40) {
       const field = this.#literal(0x3f);
       this.#table.add(field);
@@ -60,7 +66,7 @@ export class HeaderDecoder {
     return undefined;
   }
 
-  #known(number: number): HeaderField {
+  #indexed(number: number): HeaderField {
     const field = this.#table.at(number);
     if (field === undefined) throw corrupt();
     return field;
@@ -68,7 +74,7 @@ export class HeaderDecoder {
 
   #literal(mask: number): HeaderField {
     const number = this.#integer(mask);
-    const name = number === 0 ? this.#text() : this.#known(number).name;
+    const name = number === 0 ? this.#text() : this.#indexed(number).name;
     const value = this.#text();
     return { name, value, isMalformed: !isValidField(name, value) };
   }
@@ -84,7 +90,7 @@ export class HeaderDecoder {
     return text;
   }
 
-  /** `mask`: the bits of the first byte that belong to it. */
+  /** Decodes a prefixed integer. `mask` selects the bits of the first byte that belong to it. */
   #integer(mask: number): number {
     let value = this.#byte() & mask;
     if (value < mask) return value;
@@ -121,5 +127,5 @@ export function tooManyHeaders(): ConnectionError {
 }
 
 function corrupt(): ConnectionError {
-  return new ConnectionError(constants.NGHTTP2_COMPRESSION_ERROR, 'headers that cannot be decompressed');
+  return new ConnectionError(constants.NGHTTP2_COMPRESSION_ERROR, 'the header block cannot be decompressed');
 }

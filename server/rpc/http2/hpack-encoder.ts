@@ -1,7 +1,7 @@
-/** The headers of answers, each written out: they are few, and nothing has to be remembered. */
+/** Encodes headers as HPACK literals, without compression. They are few, and this needs no dynamic table. */
 import type { OutgoingHttpHeaders } from 'node:http2';
 
-/** A name and a value follow, and none of both is remembered. */
+/** The first byte of a "literal header field without indexing" with a new name: RFC 7541, section 6.2.2. */
 const LITERAL = 0;
 const LENGTH_MASK = 0x7f;
 

@@ -1,6 +1,6 @@
-/** The Huffman code of header fields: RFC 7541, appendix B. It is canonical, so the length of each code says what it is. */
+/** The HPACK Huffman code: RFC 7541, appendix B. The code is canonical, so the code lengths alone define it. */
 
-/** In bits, of the codes of all bytes and of the end of a text. */
+/** The code length in bits of each byte value, and last of the end-of-string symbol. */
 const CODE_LENGTHS: readonly number[] = [
   13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28, 28,
   28, 28, 28, 6, 10, 10, 12, 13, 6, 8, 11, 10, 10, 8, 11, 8, 6, 6, 6, 5, 5, 5, 6, 6, 6, 6, 6, 6, 6, 7, 8, 15, 6, 12, 10,
@@ -15,7 +15,7 @@ const CODE_LENGTHS: readonly number[] = [
 const LENGTH_MAX = 30;
 const END_OF_TEXT = 256;
 
-/** Codes of one length follow each other. */
+/** All codes of one length. They are consecutive numbers, starting at `first`. */
 interface CodeRange {
   readonly first: number;
   readonly symbols: readonly number[];
@@ -34,7 +34,7 @@ function rangesOf(lengths: readonly number[]): readonly CodeRange[] {
   return found;
 }
 
-/** The bytes as latin1. Undefined: they are no text in that code. */
+/** Decodes a Huffman-coded string to latin1. Returns undefined if the encoding is invalid. */
 export function huffmanText(bytes: Buffer): string | undefined {
   let text = '';
   let code = 0;
@@ -53,6 +53,6 @@ export function huffmanText(bytes: Buffer): string | undefined {
       length = 0;
     }
   }
-  // What is left of the last byte begins the code of the end, which is all ones.
+  // The padding must be a prefix of the end-of-string code, which is all ones.
   return length < 8 && code === 2 ** length - 1 ? text : undefined;
 }

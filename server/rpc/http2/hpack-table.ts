@@ -1,15 +1,15 @@
-/** The header fields that both ends know by number: RFC 7541, appendix A, and those that a connection has added. */
+/** The HPACK indexing tables: the static table (RFC 7541, appendix A) and a connection's dynamic table. */
 import { isValidField } from './header-rules.js';
 
 export interface HeaderField {
   readonly name: string;
   readonly value: string;
-  /** Found out once: most headers of a connection come again with each request. */
+  /** Validated once and cached, because most fields recur in every request of a connection. */
   readonly isMalformed: boolean;
 }
 
-/** Number 1 comes first. */
-const KNOWN: readonly HeaderField[] = [
+/** The static table. HPACK index 1 is element 0. */
+const STATIC_TABLE: readonly HeaderField[] = [
   ...fields(':authority', ''),
   ...fields(':method', 'GET', 'POST'),
   ...fields(':path', '/', '/index.html'),
@@ -32,7 +32,7 @@ function fields(name: string, ...values: readonly string[]): readonly HeaderFiel
   return values.map((value) => ({ name, value, isMalformed: !isValidField(name, value) }));
 }
 
-/** What a field takes besides its text, as the standard counts. */
+/** The bytes that RFC 7541 adds to the size of each field. */
 const FIELD_OVERHEAD = 32;
 
 export function fieldBytes({ name, value }: HeaderField): number {
@@ -40,8 +40,8 @@ export function fieldBytes({ name, value }: HeaderField): number {
 }
 
 export class HeaderTable {
-  /** The oldest first. */
-  readonly #added: HeaderField[] = [];
+  /** The dynamic table, oldest field first. */
+  readonly #dynamic: HeaderField[] = [];
   #bytes = 0;
   #bytesMax: number;
 
@@ -49,26 +49,26 @@ export class HeaderTable {
     this.#bytesMax = bytesMax;
   }
 
-  /** The latest that was added has the lowest number behind the known ones. */
+  /** Returns the field at an HPACK index. The dynamic table follows the static table, newest field first. */
   at(number: number): HeaderField | undefined {
-    return KNOWN[number - 1] ?? this.#added[this.#added.length - (number - KNOWN.length)];
+    return STATIC_TABLE[number - 1] ?? this.#dynamic[this.#dynamic.length - (number - STATIC_TABLE.length)];
   }
 
-  /** The oldest fields make room. */
+  /** Adds a field to the dynamic table, and evicts the oldest fields if it is over its size limit. */
   add(field: HeaderField): void {
-    this.#added.push(field);
+    this.#dynamic.push(field);
     this.#bytes += fieldBytes(field);
-    this.#makeRoom();
+    this.#evict();
   }
 
   resize(bytesMax: number): void {
     this.#bytesMax = bytesMax;
-    this.#makeRoom();
+    this.#evict();
   }
 
-  #makeRoom(): void {
+  #evict(): void {
     while (this.#bytes > this.#bytesMax) {
-      const oldest = this.#added.shift();
+      const oldest = this.#dynamic.shift();
       if (oldest === undefined) return;
       this.#bytes -= fieldBytes(oldest);
     }

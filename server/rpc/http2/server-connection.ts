@@ -1,6 +1,6 @@
 /**
- * The serving end of a connection that speaks HTTP/2 (RFC 9113): what clients send becomes streams, and what is written to those leaves
- * fairly. Node.js has the same, but makes so many objects for each request that they cost a member half of its time.
+ * The server side of an HTTP/2 connection (RFC 9113). It demultiplexes frames into streams, and sends the streams' data
+ * round-robin. node:http2 is not used because its allocations per request cost a member half of its CPU time.
  */
 import { constants } from 'node:http2';
 import type { Socket } from 'node:net';
@@ -23,77 +23,80 @@ import {
 import { HEADER_PARTS_MAX, HeaderDecoder, tooManyHeaders } from './hpack-decoder.js';
 import { hasPseudoHeader, hasRequestPseudoHeaders, type RequestHeaders } from './header-rules.js';
 import { Keepalive, type KeepaliveMs } from './keepalive.js';
-import { Outbox, UNREAD_BYTES_MAX } from './write-buffer.js';
+import { WriteBuffer, UNREAD_BYTES_MAX } from './write-buffer.js';
 import { ResetLimit } from './reset-limit.js';
 import { RoundTrips } from './round-trips.js';
 import { readSettings, serverSettings } from './settings.js';
-import { type DataReader, FIRST_WINDOW_BYTES, Http2Stream, type StreamCarrier, windowFrame } from './stream.js';
+import { type DataReader, INITIAL_WINDOW_BYTES, Http2Stream, type StreamTransport, windowFrame } from './stream.js';
 
 export interface ConnectionOptions {
   readonly clock: Clock;
-  /** At a time. */
+  /** Maximum number of concurrent streams. */
   readonly streamsMax: number;
-  /** How much may be on its way to this end before it says that it has read some: on a stream, and on the connection. */
+  /** The flow-control receive window, of each stream and of the connection. */
   readonly windowBytes: number;
-  /** Undefined: what this caller says must not wait for others. */
+  /** Throttles reading from a client that floods the member. Undefined disables throttling for this connection. */
   readonly pace?: Pace | undefined;
-  /** How often a silent caller is asked for a sign of life, and how long it has for that. */
+  /** When to ping a silent client, and how long it has to respond. */
   readonly keepaliveMs: KeepaliveMs;
-  /** For how long nobody may ask anything at first, and then for a call that was on its way when the caller was told to ask elsewhere. */
+  /** For a connection that sends no request: the time until GOAWAY, then the grace period for a request in flight. */
   readonly unusedMs: { readonly timeout: number; readonly grace: number };
-  /** Undefined: it was refused. */
+  /** Called for each new request. Returns the reader of its body, or undefined if the request was rejected. */
   readonly accept: (stream: Http2Stream, headers: RequestHeaders) => DataReader | undefined;
   /** Called when the server closes the connection because the client exceeded a limit or violated the protocol. */
   readonly onError?: (error: ConnectionError) => void;
 }
 
 const ANY_STREAM = 2 ** 31 - 1;
-/** Tells the caller that no header refers to an earlier one, which it may have asked for. */
+/**
+ * An HPACK table size update to 0. It precedes the first response, because the client may have required a smaller
+ * table.
+ */
 const NO_TABLE = Buffer.of(0x20);
 const NOTHING = Buffer.alloc(0);
-/** Whoever sends less at a time is not made to wait for those who send more. */
-const MUCH_BYTES = 4_096;
-/** Read in one go, whatever else there is to do. */
+/** Smaller reads are never throttled, so that light clients do not wait behind heavy ones. */
+const THROTTLED_READ_BYTES_MIN = 4_096;
+/** Number of frames processed between checks of whether the time slice is used up. */
 const FRAMES_AT_ONCE = 32;
-/** The last stream identifier and the error code. */
+/** The minimum GOAWAY payload: the last stream ID and the error code. */
 const GOAWAY_BYTES_MIN = 8;
-/** For a caller to hang up once everything is said. */
-const GOODBYE_MS = 2_000;
+/** How long the client has to close the socket after the server has ended its side. */
+const LINGER_MS = 2_000;
 
-/** Of a request, until all of them are there. */
+/** A header block whose CONTINUATION frames have not all arrived. */
 interface ArrivingHeaders {
   readonly stream: number;
-  readonly isAll: boolean;
+  readonly endsStream: boolean;
   readonly parts: Buffer[];
 }
 
-export class Http2Connection implements StreamCarrier {
+export class Http2Connection implements StreamTransport {
   readonly windowBytes: number;
   readonly roundTrips: RoundTrips;
   readonly #socket: Socket;
   readonly #options: ConnectionOptions;
   readonly #splitter = new FrameSplitter();
   readonly #decoder = new HeaderDecoder();
-  readonly #outbox: Outbox;
+  readonly #writeBuffer: WriteBuffer;
   readonly #resets: ResetLimit;
   readonly #keepalive: Keepalive;
   readonly #streams = new Map<number, Http2Stream>();
-  /** Those that have more to say than could leave. */
+  /** Streams with data that could not be sent yet, in round-robin order. */
   readonly #waiting = new Set<Http2Stream>();
-  /** Those whose request became whole since this caller last waited for the cluster, until they are answered. */
-  readonly #asked = new Set<Http2Stream>();
+  /** Unanswered streams whose request completed since this client was last throttled. */
+  readonly #unanswered = new Set<Http2Stream>();
   #preface: Buffer | undefined = NOTHING;
   #arriving: ArrivingHeaders | undefined;
   #lastStream = 0;
-  /** Later streams are refused. */
+  /** The highest stream ID accepted. `drain` lowers it, and later streams are refused. */
   #acceptedMax = ANY_STREAM;
-  #sendWindow = FIRST_WINDOW_BYTES;
-  #streamWindow = FIRST_WINDOW_BYTES;
+  #sendWindow = INITIAL_WINDOW_BYTES;
+  #streamWindow = INITIAL_WINDOW_BYTES;
   #receiveWindow: number;
-  #taken = 0;
+  #consumed = 0;
   #hasAnswered = false;
   #hasSettings = false;
-  #isOver = false;
+  #isClosed = false;
   #unusedTimer: Timer | undefined;
 
   constructor(socket: Socket, options: ConnectionOptions) {
@@ -103,7 +106,7 @@ export class Http2Connection implements StreamCarrier {
     this.windowBytes = windowBytes;
     this.#receiveWindow = windowBytes;
     this.#resets = new ResetLimit(clock);
-    this.#outbox = new Outbox(socket, () => this.#pumpWaiting());
+    this.#writeBuffer = new WriteBuffer(socket, () => this.#pumpWaiting());
     const ping = (payload: Buffer): void => this.send({ type: frameType.ping, flags: 0, stream: 0, payload });
     this.roundTrips = new RoundTrips(clock, ping);
     this.#keepalive = new Keepalive(clock, options.keepaliveMs, {
@@ -112,45 +115,45 @@ export class Http2Connection implements StreamCarrier {
     });
     this.#unusedTimer = clock.setTimer(() => this.#endUnused(), unusedMs.timeout);
     this.send(serverSettings(streamsMax, windowBytes));
-    this.send(windowFrame(0, windowBytes - FIRST_WINDOW_BYTES));
+    this.send(windowFrame(0, windowBytes - INITIAL_WINDOW_BYTES));
     socket.on('error', () => undefined);
-    socket.on('close', () => this.#over());
+    socket.on('close', () => this.#close());
     socket.on('data', (chunk: Buffer) => {
-      const pace = chunk.length < MUCH_BYTES ? undefined : options.pace;
+      const pace = chunk.length < THROTTLED_READ_BYTES_MIN ? undefined : options.pace;
       this.#read(chunk, pace);
-      if (pace !== undefined) this.#readOn(pace);
+      if (pace !== undefined) this.#resumeReading(pace);
     });
   }
 
-  /** Tells the caller to ask elsewhere. What it has asked is answered, and then the connection ends. */
+  /** Shuts down gracefully: sends GOAWAY, finishes the open streams, and then closes the connection. */
   drain(): void {
-    if (this.#acceptedMax !== ANY_STREAM || this.#isOver) return;
+    if (this.#acceptedMax !== ANY_STREAM || this.#isClosed) return;
     this.#acceptedMax = this.#lastStream;
-    this.#sayGoodbye(this.#lastStream, constants.NGHTTP2_NO_ERROR);
+    this.#sendGoAway(this.#lastStream, constants.NGHTTP2_NO_ERROR);
     this.#endIfIdle();
   }
 
-  // What its streams see of it
+  // StreamTransport: the methods that the streams call.
 
   get sendable(): number {
-    return this.#outbox.takesData ? this.#sendWindow : 0;
+    return this.#writeBuffer.takesData ? this.#sendWindow : 0;
   }
 
   send(frame: Frame): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     if (frame.type === frameType.data) this.#sendWindow -= frame.payload.length;
-    this.#outbox.add(frame);
-    if (!this.#outbox.isFull || this.#socket.destroyed) return;
+    this.#writeBuffer.add(frame);
+    if (!this.#writeBuffer.isFull || this.#socket.destroyed) return;
     const message = `the client has left more than ${UNREAD_BYTES_MAX} bytes unread`;
     this.#options.onError?.(new ConnectionError(constants.NGHTTP2_ENHANCE_YOUR_CALM, message));
     this.#socket.destroy();
   }
 
-  sendHeaders(stream: number, headers: Buffer, isAll: boolean): void {
+  sendHeaders(stream: number, headers: Buffer, endsStream: boolean): void {
     let rest = this.#hasAnswered ? headers : Buffer.concat([NO_TABLE, headers]);
     this.#hasAnswered = true;
     let type: number = frameType.headers;
-    let flags = isAll ? flag.endStream : 0;
+    let flags = endsStream ? flag.endStream : 0;
     for (; rest.length > FRAME_BYTES_MAX; rest = rest.subarray(FRAME_BYTES_MAX)) {
       this.send({ type, flags, stream, payload: rest.subarray(0, FRAME_BYTES_MAX) });
       type = frameType.continuation;
@@ -159,62 +162,66 @@ export class Http2Connection implements StreamCarrier {
     this.send({ type, flags: flags | flag.endHeaders, stream, payload: rest });
   }
 
-  /** Whoever waits already keeps its place. */
+  /** Queues a stream for sending. A stream that is already queued keeps its position. */
   wait(stream: Http2Stream): void {
     this.#waiting.add(stream);
   }
 
   taken(bytes: number): void {
-    this.#taken += bytes;
-    if (this.#taken < this.windowBytes / 2) return;
-    this.#receiveWindow += this.#taken;
-    this.send(windowFrame(0, this.#taken));
-    this.#taken = 0;
+    this.#consumed += bytes;
+    if (this.#consumed < this.windowBytes / 2) return;
+    this.#receiveWindow += this.#consumed;
+    this.send(windowFrame(0, this.#consumed));
+    this.#consumed = 0;
   }
 
   forget(stream: Http2Stream): void {
     this.#streams.delete(stream.id);
     this.#waiting.delete(stream);
-    this.#asked.delete(stream);
+    this.#unanswered.delete(stream);
     this.#endIfIdle();
   }
 
-  // What comes in
+  // Incoming frames.
 
-  /** With a `pace` it stops when others should have their turn. */
+  /**
+   * Processes a chunk. With `pace`, it stops when the time slice is used up and keeps the remaining frames for later.
+   */
   #read(chunk: Buffer, pace?: Pace): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     this.#keepalive.noteActivity();
     try {
       const frames = this.#preface === undefined ? chunk : this.#afterPreface(chunk);
-      this.#splitter.add(frames, pace === undefined ? this.#take : this.#takeInTurns());
+      this.#splitter.add(frames, pace === undefined ? this.#take : this.#takeInSlices());
     } catch (error) {
       if (!(error instanceof ConnectionError)) throw error;
       this.#fail(error);
     }
   }
 
-  /** Reads on once others have had their turn, and the cluster is no longer behind with the many requests that came from here. */
-  #readOn(pace: Pace): void {
-    const isBehind = pace.isBehind(this.#asked.size);
+  /** Resumes reading, after yielding if the time slice is used up or the cluster lags behind this client's requests. */
+  #resumeReading(pace: Pace): void {
+    const isBehind = pace.isBehind(this.#unanswered.size);
     if (!isBehind && !isTurnOver()) {
       this.#socket.resume();
       return;
     }
     this.#socket.pause();
-    const open = (): number => this.#asked.size;
+    const open = (): number => this.#unanswered.size;
     void pace.caughtUp(open).then(() => {
-      // What is still open may stay so for long, like a call for a lock. Nobody waits for it twice.
-      if (isBehind) this.#asked.clear();
+      // Requests that are still open, such as lock calls, may stay open for long. They must not throttle the client
+      // twice.
+      if (isBehind) this.#unanswered.clear();
       this.#read(NOTHING, pace);
-      this.#readOn(pace);
+      this.#resumeReading(pace);
     });
   }
 
   #afterPreface(chunk: Buffer): Buffer {
     const begun = Buffer.concat([this.#preface ?? NOTHING, chunk]);
     const length = Math.min(begun.length, PREFACE.length);
-    if (!begun.subarray(0, length).equals(PREFACE.subarray(0, length))) throw protocolError('no preface of HTTP/2');
+    if (!begun.subarray(0, length).equals(PREFACE.subarray(0, length)))
+      throw protocolError('invalid HTTP/2 connection preface');
     if (length < PREFACE.length) {
       this.#preface = begun;
       return NOTHING;
@@ -223,8 +230,8 @@ export class Http2Connection implements StreamCarrier {
     return begun.subarray(length);
   }
 
-  #takeInTurns(): (frame: Frame) => boolean {
-    // A turn counts from the first question.
+  #takeInSlices(): (frame: Frame) => boolean {
+    // The first call starts the time slice.
     isTurnOver();
     let count = 0;
     return (frame) => {
@@ -235,7 +242,7 @@ export class Http2Connection implements StreamCarrier {
 
   readonly #take = (frame: Frame): boolean => {
     if (this.#arriving !== undefined && frame.type !== frameType.continuation) {
-      throw protocolError('headers that do not end');
+      throw protocolError('expected a CONTINUATION frame');
     }
     if (!this.#hasSettings && (frame.type !== frameType.settings || (frame.flags & flag.ack) !== 0)) {
       throw protocolError('the connection preface must end with a SETTINGS frame');
@@ -261,10 +268,10 @@ export class Http2Connection implements StreamCarrier {
         this.#settings(frame);
         break;
       case frameType.promise:
-        throw protocolError('a promise of a client');
+        throw protocolError('PUSH_PROMISE from a client');
       case frameType.ping:
         expectBytes(frame, 8);
-        if (frame.stream !== 0) throw protocolError('a ping on a stream');
+        if (frame.stream !== 0) throw protocolError('PING on a stream other than 0');
         if ((frame.flags & flag.ack) === 0) this.send({ ...frame, flags: flag.ack });
         else this.roundTrips.acknowledge(frame.payload);
         break;
@@ -279,12 +286,12 @@ export class Http2Connection implements StreamCarrier {
       // Frames of unknown types are ignored.
       default:
     }
-    return !this.#isOver;
+    return !this.#isClosed;
   };
 
-  /** Undefined: it is over, and what comes for it is on its way since before. */
+  /** Returns the frame's stream, or undefined if it has closed and the frame was already in flight. */
   #streamOf({ stream }: Frame): Http2Stream | undefined {
-    if (stream % 2 === 0 || stream > this.#lastStream) throw protocolError('a frame for a stream that has not begun');
+    if (stream % 2 === 0 || stream > this.#lastStream) throw protocolError('frame on an idle stream');
     return this.#streams.get(stream);
   }
 
@@ -293,31 +300,34 @@ export class Http2Connection implements StreamCarrier {
     const { length } = frame.payload;
     this.#receiveWindow -= length;
     if (this.#receiveWindow < 0) {
-      throw new ConnectionError(constants.NGHTTP2_FLOW_CONTROL_ERROR, 'more data than the window of the connection');
+      throw new ConnectionError(
+        constants.NGHTTP2_FLOW_CONTROL_ERROR,
+        'DATA exceeds the connection flow-control window',
+      );
     }
     const bytes = contentOf(frame);
     const isLast = (frame.flags & flag.endStream) !== 0;
-    if (stream === undefined || stream.isHeard || !stream.admit(bytes.length, isLast)) {
+    if (stream === undefined || stream.hasReceivedEnd || !stream.admit(bytes.length, isLast)) {
       this.taken(length);
-      this.#blame(
+      this.#resetForError(
         stream,
-        stream?.isHeard === true ? constants.NGHTTP2_STREAM_CLOSED : constants.NGHTTP2_PROTOCOL_ERROR,
+        stream?.hasReceivedEnd === true ? constants.NGHTTP2_STREAM_CLOSED : constants.NGHTTP2_PROTOCOL_ERROR,
       );
       return;
     }
     stream.receive(bytes, length);
-    if (isLast) this.#hearEnd(stream);
+    if (isLast) this.#receiveEnd(stream);
   }
 
   #headers(frame: Frame): void {
     const { stream, flags } = frame;
-    if (stream % 2 === 0) throw protocolError('a stream of a client has an odd number');
-    this.#arriving = { stream, isAll: (flags & flag.endStream) !== 0, parts: [] };
+    if (stream % 2 === 0) throw protocolError('a client stream ID must be odd');
+    this.#arriving = { stream, endsStream: (flags & flag.endStream) !== 0, parts: [] };
     this.#addHeaders(contentOf(frame), flags);
   }
 
   #continuation(frame: Frame): void {
-    if (this.#arriving?.stream !== frame.stream) throw protocolError('headers that have not begun');
+    if (this.#arriving?.stream !== frame.stream) throw protocolError('unexpected CONTINUATION frame');
     this.#addHeaders(frame.payload, frame.flags);
   }
 
@@ -328,13 +338,13 @@ export class Http2Connection implements StreamCarrier {
     if (arriving.parts.length > HEADER_PARTS_MAX) throw tooManyHeaders();
     if ((flags & flag.endHeaders) === 0) return;
     this.#arriving = undefined;
-    const { parts, stream, isAll } = arriving;
+    const { parts, stream, endsStream } = arriving;
     const headers = this.#decoder.decode(parts.length === 1 ? part : Buffer.concat(parts));
-    if (stream > this.#lastStream) this.#open(stream, headers, isAll);
-    else this.#trailers(stream, headers, isAll);
+    if (stream > this.#lastStream) this.#open(stream, headers, endsStream);
+    else this.#trailers(stream, headers, endsStream);
   }
 
-  #open(id: number, headers: RequestHeaders | number, isAll: boolean): void {
+  #open(id: number, headers: RequestHeaders | number, endsStream: boolean): void {
     this.#lastStream = id;
     this.#unusedTimer?.cancel();
     this.#unusedTimer = undefined;
@@ -343,38 +353,40 @@ export class Http2Connection implements StreamCarrier {
     this.#streams.set(id, stream);
     if (isRefused) stream.reset(constants.NGHTTP2_REFUSED_STREAM);
     else if (typeof headers === 'number') stream.reset(headers);
-    else this.#accept(stream, headers, isAll);
-    if (isAll) this.#hearEnd(stream);
+    else this.#accept(stream, headers, endsStream);
+    if (endsStream) this.#receiveEnd(stream);
   }
 
-  #accept(stream: Http2Stream, headers: RequestHeaders, isAll: boolean): void {
+  #accept(stream: Http2Stream, headers: RequestHeaders, endsStream: boolean): void {
     const { 'content-length': contentLength } = headers;
     if (contentLength !== undefined) stream.expectBody(Number(contentLength));
-    if (hasRequestPseudoHeaders(headers) && stream.admit(0, isAll))
-      stream.attend(this.#options.accept(stream, headers));
+    if (hasRequestPseudoHeaders(headers) && stream.admit(0, endsStream))
+      stream.setReader(this.#options.accept(stream, headers));
     else stream.reset(constants.NGHTTP2_PROTOCOL_ERROR);
   }
 
   /** Handles a header block that opens no stream. Valid trailers end the request, and their fields are discarded. */
-  #trailers(id: number, fields: RequestHeaders | number, isAll: boolean): void {
+  #trailers(id: number, fields: RequestHeaders | number, endsStream: boolean): void {
     const stream = this.#streams.get(id);
     const isRequest = typeof fields !== 'number' && hasPseudoHeader(fields);
     if (stream === undefined) {
       // Trailers may have been in flight when the stream was reset, but a new request needs a new identifier.
       if (isRequest) throw protocolError(`a request on stream ${id} after stream ${this.#lastStream}`);
-    } else if (stream.isHeard) this.#blame(stream, constants.NGHTTP2_STREAM_CLOSED);
-    else if (typeof fields === 'number') this.#blame(stream, fields);
-    else if (isAll && !isRequest && stream.admit(0, true)) this.#hearEnd(stream);
-    else this.#blame(stream, constants.NGHTTP2_PROTOCOL_ERROR);
+    } else if (stream.hasReceivedEnd) this.#resetForError(stream, constants.NGHTTP2_STREAM_CLOSED);
+    else if (typeof fields === 'number') this.#resetForError(stream, fields);
+    else if (endsStream && !isRequest && stream.admit(0, true)) this.#receiveEnd(stream);
+    else this.#resetForError(stream, constants.NGHTTP2_PROTOCOL_ERROR);
   }
 
-  #hearEnd(stream: Http2Stream | undefined): void {
-    if (stream?.isClosed === false) this.#asked.add(stream);
+  #receiveEnd(stream: Http2Stream | undefined): void {
+    if (stream?.isClosed === false) this.#unanswered.add(stream);
     stream?.receiveEnd();
   }
 
-  /** Ends a stream for what the caller did: as good a way to take back a call as any other. */
-  #blame(stream: Http2Stream | undefined, code: number): void {
+  /**
+   * Resets a stream for a client error. It counts toward the reset limit, as provoked errors also allow rapid resets.
+   */
+  #resetForError(stream: Http2Stream | undefined, code: number): void {
     if (stream === undefined) return;
     this.#resets.chargeReset();
     stream.reset(code);
@@ -383,7 +395,7 @@ export class Http2Connection implements StreamCarrier {
   #settings(frame: Frame): void {
     const window = readSettings(frame) ?? this.#streamWindow;
     if ((frame.flags & flag.ack) !== 0) return;
-    // First: until the client hears that, it takes no more than before.
+    // Acknowledge first: the client enforces its old window until it receives the ack.
     this.send({ type: frameType.settings, flags: flag.ack, stream: 0, payload: NOTHING });
     const change = window - this.#streamWindow;
     if (change === 0) return;
@@ -397,7 +409,7 @@ export class Http2Connection implements StreamCarrier {
     if (frame.stream === 0) throw protocolError('PRIORITY on stream 0');
     const stream = this.#streams.get(frame.stream);
     if (frame.payload.length === PRIORITY_BYTES) checkDependency(frame, 0);
-    else if (stream !== undefined) this.#blame(stream, constants.NGHTTP2_FRAME_SIZE_ERROR);
+    else if (stream !== undefined) this.#resetForError(stream, constants.NGHTTP2_FRAME_SIZE_ERROR);
     // An idle or closed stream must not be reset.
     else throw frameSizeError(frame);
   }
@@ -414,17 +426,17 @@ export class Http2Connection implements StreamCarrier {
     const bytes = frame.payload.readUInt32BE(0) & WINDOW_MAX;
     if (frame.stream !== 0) {
       const stream = this.#streamOf(frame);
-      if (bytes === 0) this.#blame(stream, constants.NGHTTP2_PROTOCOL_ERROR);
-      else if (stream?.widen(bytes) === false) this.#blame(stream, constants.NGHTTP2_FLOW_CONTROL_ERROR);
+      if (bytes === 0) this.#resetForError(stream, constants.NGHTTP2_PROTOCOL_ERROR);
+      else if (stream?.widen(bytes) === false) this.#resetForError(stream, constants.NGHTTP2_FLOW_CONTROL_ERROR);
       return;
     }
-    if (bytes === 0) throw protocolError('a window that grows by nothing');
+    if (bytes === 0) throw protocolError('WINDOW_UPDATE with an increment of 0');
     this.#sendWindow += bytes;
     if (this.#sendWindow > WINDOW_MAX) throw windowOverflowError();
     this.#pumpWaiting();
   }
 
-  /** Whoever has more to say after its turn waits again, behind the others. */
+  /** Lets the queued streams send in order. A stream with more data afterward rejoins the end of the queue. */
   #pumpWaiting(): void {
     for (const stream of this.#waiting) {
       if (this.sendable <= 0) return;
@@ -433,16 +445,16 @@ export class Http2Connection implements StreamCarrier {
     }
   }
 
-  // How it ends
+  // Shutdown.
 
   #fail(error: ConnectionError): void {
     this.#options.onError?.(error);
     // The last stream identifier must not exceed that of an earlier GOAWAY.
-    this.#sayGoodbye(Math.min(this.#lastStream, this.#acceptedMax), error.code, error.message);
+    this.#sendGoAway(Math.min(this.#lastStream, this.#acceptedMax), error.code, error.message);
     this.#end();
   }
 
-  #sayGoodbye(lastStream: number, code: number, why = ''): void {
+  #sendGoAway(lastStream: number, code: number, why = ''): void {
     const payload = Buffer.alloc(8 + why.length);
     payload.writeUInt32BE(lastStream);
     payload.writeUInt32BE(code, 4);
@@ -455,18 +467,19 @@ export class Http2Connection implements StreamCarrier {
   }
 
   #end(): void {
-    if (this.#isOver) return;
-    this.#outbox.flush();
-    // Not closed at once: a caller that still sends something would lose what it has not read yet.
+    if (this.#isClosed) return;
+    this.#writeBuffer.flush();
+    // Half-close first: after a full close, more data from the client would cause a TCP reset and discard unread
+    // responses.
     this.#socket.end();
-    this.#over();
-    const timer = this.#options.clock.setTimer(() => this.#socket.destroy(), GOODBYE_MS);
+    this.#close();
+    const timer = this.#options.clock.setTimer(() => this.#socket.destroy(), LINGER_MS);
     this.#socket.once('close', () => timer.cancel());
   }
 
-  #over(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+  #close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#keepalive.stop();
     this.#unusedTimer?.cancel();
     for (const stream of this.#streams.values()) stream.close();
@@ -475,7 +488,7 @@ export class Http2Connection implements StreamCarrier {
   #endUnused(): void {
     const message = `no request within ${this.#options.unusedMs.timeout} ms`;
     this.#options.onError?.(new ConnectionError(constants.NGHTTP2_NO_ERROR, message));
-    this.#sayGoodbye(ANY_STREAM, constants.NGHTTP2_NO_ERROR);
+    this.#sendGoAway(ANY_STREAM, constants.NGHTTP2_NO_ERROR);
     this.#unusedTimer = this.#options.clock.setTimer(() => this.drain(), this.#options.unusedMs.grace);
   }
 }

@@ -1,79 +1,79 @@
-/** A request and its answer on a connection of HTTP/2: data both ways, each no faster than the other end takes it. */
+/** One HTTP/2 stream: a request and its response, with flow control in both directions. */
 import { constants } from 'node:http2';
 import { keepPiece } from '../../lib/pieces.js';
 import { ConnectionError } from './connection-error.js';
 import { flag, FRAME_BYTES_MAX, type Frame, frameType, WINDOW_MAX } from './frames.js';
 
-/** Who takes what the caller says. */
+/** Receives the incoming data and the events of a stream. */
 export interface DataReader {
-  /** Part of what was read from the network: whoever keeps it copies it. */
+  /** Called with received data. `bytes` is a view of the read buffer, so copy it to keep it. */
   data(bytes: Buffer): void;
-  /** The caller says no more. */
+  /** Called when the remote end has finished sending. */
   ended(): void;
-  /** The stream takes more, after a write that said it did not. */
+  /** Called when the stream accepts data again, after `write` returned false. */
   drained(): void;
-  /** Once, and the last thing, whatever ended it. */
+  /** Called exactly once, as the last event, however the stream ended. */
   closed(): void;
 }
 
-/** What a stream needs of its connection. */
-export interface StreamCarrier {
-  /** Of data that may leave now, on all streams together. */
+/** The interface of the connection that a stream uses. */
+export interface StreamTransport {
+  /** The bytes of data that the connection can send now, across all streams. */
   readonly sendable: number;
   readonly windowBytes: number;
   send(frame: Frame): void;
-  /** `isAll`: the answer ends with them. */
-  sendHeaders(stream: number, headers: Buffer, isAll: boolean): void;
-  /** `pump` is to be called when more may leave. */
+  /** Sends an encoded header block. `endsStream` sets END_STREAM. */
+  sendHeaders(stream: number, headers: Buffer, endsStream: boolean): void;
+  /** Queues the stream, so that its `pump` is called when the connection can send more. */
   wait(stream: Http2Stream): void;
-  /** The reader has taken so many bytes. */
+  /** Reports received bytes as consumed, which replenishes the connection's receive window. */
   taken(bytes: number): void;
   forget(stream: Http2Stream): void;
 }
 
-/** So much may wait to leave before whoever writes is asked to stop. */
+/** `write` signals backpressure once this many bytes are queued. */
 const FULL_BYTES = 64 * 1024;
-/** Then other streams have their turn. */
-const TURN_BYTES = 64 * 1024;
-/** Of each connection and each stream, until somebody says something else. */
-export const FIRST_WINDOW_BYTES = 65_535;
+/** Maximum bytes that a stream sends at once before it yields to other streams. */
+const BURST_BYTES = 64 * 1024;
+/** The protocol's initial flow-control window, for each connection and each stream. */
+export const INITIAL_WINDOW_BYTES = 65_535;
 const NOTHING = Buffer.alloc(0);
 
 export class Http2Stream {
   readonly id: number;
-  readonly #carrier: StreamCarrier;
+  readonly #transport: StreamTransport;
   #reader: DataReader | undefined;
-  /** How much the caller takes. */
+  /** The bytes that the remote end's flow-control window still allows. */
   #sendWindow: number;
   #toSend: Buffer[] = [];
   #bytesToSend = 0;
   #isFull = false;
-  /** What comes after the data; undefined while there may be more. */
+  /** The trailers to send after the queued data, possibly empty. Undefined until `end` is called. */
   #ending: Buffer | undefined;
-  /** How much the caller may send. */
+  /** The bytes that the remote end may still send. */
   #receiveWindow: number;
-  #taken = 0;
+  #consumed = 0;
   #isPaused = false;
-  /** The reader is told of a piece right now: others come behind it. */
-  #isTelling = false;
-  /** What came while nobody wanted it. */
+  /** True during a call of `reader.data`, so that a reentrant `resume` cannot deliver chunks out of order. */
+  #isDelivering = false;
+  /** Data received while the stream was paused. */
   readonly #held: Buffer[] = [];
-  /** The caller has said all, and the reader knows. */
-  #isHeard = false;
-  #isHeardOut = false;
+  /** END_STREAM has been processed; below, whether the reader has been notified of it. */
+  #hasReceivedEnd = false;
+  #hasReportedEnd = false;
   #isClosed = false;
   #isAnswered = false;
   /** Bytes that the request's content-length still announces. Undefined without that header. */
   #bodyBytesLeft: number | undefined;
-  /** END_STREAM has arrived. Unlike `#isHeard`, this is set before the reader sees the frame that carries the flag. */
+  /** END_STREAM has arrived. Unlike `#hasReceivedEnd`, this is set before the reader sees the frame with the flag. */
   #isRemoteClosed = false;
   #wasLastDataEmpty = false;
 
-  constructor(id: number, carrier: StreamCarrier, sendWindow: number) {
+  constructor(id: number, transport: StreamTransport, sendWindow: number) {
     this.id = id;
-    this.#carrier = carrier;
+    this.#transport = transport;
     this.#sendWindow = sendWindow;
-    this.#receiveWindow = carrier.windowBytes;
+    this.#receiveWindow = transport.windowBytes;
   }
 
   get isClosed(): boolean {
@@ -90,66 +90,68 @@ export class Http2Stream {
     return this.#wasLastDataEmpty;
   }
 
-  // What whoever answers sees of it
+  // The methods for the call handler.
 
-  /** Headers as `encodeHeaders` makes them. `isAll`: there is nothing else to say. */
-  respond(headers: Buffer, isAll = false): void {
+  /** Sends headers encoded by `encodeHeaders`. With `endsStream`, they are the end of the response. */
+  respond(headers: Buffer, endsStream = false): void {
     if (this.#isClosed) return;
-    this.#carrier.sendHeaders(this.id, headers, isAll);
-    if (isAll) this.#said();
+    this.#transport.sendHeaders(this.id, headers, endsStream);
+    if (endsStream) this.#finish();
   }
 
-  /** False: it wants no more before `drained`. */
+  /** Queues data for sending. Returns false on backpressure: the caller should wait for `drained`. */
   write(bytes: Buffer): boolean {
     if (this.#isClosed || this.#ending !== undefined || bytes.length === 0) return true;
     this.#isAnswered = true;
     this.#toSend.push(bytes);
     this.#bytesToSend += bytes.length;
-    // Not told from here that there is room again: what it would write then would overtake the rest of what it is writing.
-    if (this.#sendData() && this.#isFull) this.#carrier.wait(this);
-    // Whoever was told to wait is waiting, also if another write finds room.
+    // Do not call `drained` from here: the handler's next write would overtake the rest of the message that it is
+    // writing.
+    if (this.#sendData() && this.#isFull) this.#transport.wait(this);
+    // Stay full until `drained` is called, even if a later write finds room, because the handler is waiting for that
+    // call.
     if (this.#bytesToSend >= FULL_BYTES) this.#isFull = true;
     return !this.#isFull;
   }
 
-  /** For data that leave at once beside `write`. False: they have to wait. */
+  /** Reserves send window for data that bypasses `write`. Returns false if the data cannot be sent immediately. */
   spend(bytes: number): boolean {
     if (this.#bytesToSend > 0 || bytes > this.#sendWindow || this.#isClosed) return false;
     this.#sendWindow -= bytes;
     return true;
   }
 
-  /** `trailers`: as for `respond`. */
+  /** Ends the stream after the queued data, with optional trailers encoded by `encodeHeaders`. */
   end(trailers: Buffer = NOTHING): void {
     if (this.#isClosed || this.#ending !== undefined) return;
     this.#ending = trailers;
     this.pump();
   }
 
-  /** Ends it for both sides. `code`: constants.NGHTTP2_... */
+  /** Sends RST_STREAM with `code`, one of `constants.NGHTTP2_*`, and closes the stream. */
   reset(code: number): void {
     if (this.#isClosed) return;
     const payload = Buffer.alloc(4);
     payload.writeUInt32BE(code);
-    this.#carrier.send({ type: frameType.reset, flags: 0, stream: this.id, payload });
+    this.#transport.send({ type: frameType.reset, flags: 0, stream: this.id, payload });
     this.close();
   }
 
-  /** The reader wants no more for now. */
+  /** Buffers incoming data until `resume`. The window is not replenished meanwhile, which stops the sender. */
   pause(): void {
     this.#isPaused = true;
   }
 
   resume(): void {
     this.#isPaused = false;
-    if (this.#isTelling) return;
+    if (this.#isDelivering) return;
     while (!this.#isPaused && this.#held.length > 0) this.#deliver(this.#held.shift() ?? NOTHING);
-    this.#tellEnd();
+    this.#reportEnd();
   }
 
-  // What the connection sees of it
+  // The methods for the connection.
 
-  attend(reader: DataReader | undefined): void {
+  setReader(reader: DataReader | undefined): void {
     this.#reader = reader;
     if (this.#isClosed) reader?.closed();
   }
@@ -166,30 +168,30 @@ export class Http2Stream {
     return endsStream ? this.#bodyBytesLeft === 0 : this.#bodyBytesLeft >= 0;
   }
 
-  /** `frameBytes`: with what filled the frame up. Throws ConnectionError for more than was allowed. */
+  /** Handles a DATA frame. `frameBytes` includes padding. Throws ConnectionError if it exceeds the stream's window. */
   receive(bytes: Buffer, frameBytes: number): void {
     this.#receiveWindow -= frameBytes;
     if (this.#receiveWindow < 0) {
-      throw new ConnectionError(constants.NGHTTP2_FLOW_CONTROL_ERROR, 'more data than the window of a stream');
+      throw new ConnectionError(constants.NGHTTP2_FLOW_CONTROL_ERROR, 'DATA exceeds the stream flow-control window');
     }
-    this.#took(frameBytes - bytes.length);
+    this.#consume(frameBytes - bytes.length);
     this.#wasLastDataEmpty = bytes.length === 0;
-    // No window bounds how many of them come.
+    // Do not buffer empty frames: flow control does not limit their number.
     if (bytes.length === 0) return;
     if (this.#isPaused || this.#held.length > 0) keepPiece(this.#held, bytes);
     else this.#deliver(bytes);
   }
 
   receiveEnd(): void {
-    this.#isHeard = true;
-    this.#tellEnd();
+    this.#hasReceivedEnd = true;
+    this.#reportEnd();
   }
 
-  get isHeard(): boolean {
-    return this.#isHeard;
+  get hasReceivedEnd(): boolean {
+    return this.#hasReceivedEnd;
   }
 
-  /** False: that is more than a window may be. */
+  /** Adjusts the send window by `bytes` and sends what now fits. Returns false if the window overflows. */
   widen(bytes: number): boolean {
     this.#sendWindow += bytes;
     if (this.#sendWindow > WINDOW_MAX) return false;
@@ -197,7 +199,7 @@ export class Http2Stream {
     return true;
   }
 
-  /** Sends what may leave now. */
+  /** Sends the queued data and the trailers, as far as flow control allows. */
   pump(): void {
     if (!this.#sendData()) return;
     if (this.#ending !== undefined) this.#sendEnding(this.#ending);
@@ -207,13 +209,13 @@ export class Http2Stream {
     }
   }
 
-  /** False: some has to wait, or it was the last of all. */
+  /** Sends queued data. Returns false if some remains queued, or if the last frame ended the stream. */
   #sendData(): boolean {
-    let left = TURN_BYTES;
+    let left = BURST_BYTES;
     while (this.#bytesToSend > 0) {
       const [first = NOTHING] = this.#toSend;
-      const bytes = Math.min(first.length, FRAME_BYTES_MAX, this.#sendWindow, this.#carrier.sendable);
-      if (left <= 0 || (bytes <= 0 && this.#sendWindow > 0)) this.#carrier.wait(this);
+      const bytes = Math.min(first.length, FRAME_BYTES_MAX, this.#sendWindow, this.#transport.sendable);
+      if (left <= 0 || (bytes <= 0 && this.#sendWindow > 0)) this.#transport.wait(this);
       if (left <= 0 || bytes <= 0) return false;
       left -= bytes;
       this.#bytesToSend -= bytes;
@@ -223,63 +225,63 @@ export class Http2Stream {
       const isLast = this.#bytesToSend === 0 && this.#ending?.length === 0;
       this.#sendFrame(first.subarray(0, bytes), isLast);
       if (isLast) {
-        this.#said();
+        this.#finish();
         return false;
       }
     }
     return true;
   }
 
-  /** The caller has gone, or everything is said. Safe to call again. */
+  /** Closes the stream, drops its buffers and notifies the reader. Idempotent. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#toSend = [];
     this.#bytesToSend = 0;
-    for (const bytes of this.#held.splice(0)) this.#carrier.taken(bytes.length);
-    this.#carrier.forget(this);
+    for (const bytes of this.#held.splice(0)) this.#transport.taken(bytes.length);
+    this.#transport.forget(this);
     this.#reader?.closed();
   }
 
   #deliver(bytes: Buffer): void {
-    this.#took(bytes.length);
+    this.#consume(bytes.length);
     if (this.#isClosed) return;
-    this.#isTelling = true;
+    this.#isDelivering = true;
     this.#reader?.data(bytes);
-    this.#isTelling = false;
+    this.#isDelivering = false;
   }
 
-  #took(bytes: number): void {
+  #consume(bytes: number): void {
     if (bytes === 0) return;
-    this.#carrier.taken(bytes);
-    this.#taken += bytes;
-    const { windowBytes } = this.#carrier;
-    if (this.#isHeard || this.#isClosed || this.#taken < windowBytes / 2) return;
-    this.#receiveWindow += this.#taken;
-    this.#carrier.send(windowFrame(this.id, this.#taken));
-    this.#taken = 0;
+    this.#transport.taken(bytes);
+    this.#consumed += bytes;
+    const { windowBytes } = this.#transport;
+    if (this.#hasReceivedEnd || this.#isClosed || this.#consumed < windowBytes / 2) return;
+    this.#receiveWindow += this.#consumed;
+    this.#transport.send(windowFrame(this.id, this.#consumed));
+    this.#consumed = 0;
   }
 
-  #tellEnd(): void {
-    if (!this.#isHeard || this.#isHeardOut || this.#held.length > 0 || this.#isClosed) return;
-    this.#isHeardOut = true;
+  #reportEnd(): void {
+    if (!this.#hasReceivedEnd || this.#hasReportedEnd || this.#held.length > 0 || this.#isClosed) return;
+    this.#hasReportedEnd = true;
     this.#reader?.ended();
   }
 
   #sendFrame(payload: Buffer, isLast: boolean): void {
-    this.#carrier.send({ type: frameType.data, flags: isLast ? flag.endStream : 0, stream: this.id, payload });
+    this.#transport.send({ type: frameType.data, flags: isLast ? flag.endStream : 0, stream: this.id, payload });
   }
 
   #sendEnding(trailers: Buffer): void {
     if (trailers.length === 0) {
       this.#sendFrame(NOTHING, true);
-      this.#said();
+      this.#finish();
     } else this.respond(trailers, true);
   }
 
-  /** A caller that goes on sending is asked to stop: nobody listens any more. */
-  #said(): void {
-    if (this.#isHeard || this.#isRemoteClosed) this.close();
+  /** Closes the stream after its last frame. If the client is still sending, RST_STREAM(NO_ERROR) makes it stop. */
+  #finish(): void {
+    if (this.#hasReceivedEnd || this.#isRemoteClosed) this.close();
     else this.reset(constants.NGHTTP2_NO_ERROR);
   }
 }

@@ -1,36 +1,38 @@
-/** Frames on their way out: all that are written in one turn of the event loop leave in one write, or in one run of microtasks. */
+/** Coalesces outgoing frames into one socket write per event loop iteration, or per microtask if so configured. */
 import type { Socket } from 'node:net';
 import { FRAME_HEAD_BYTES, type Frame, writeFrameHead } from './frames.js';
 
-/** Small frames are put together in pieces: a small one first, since most connections say little at a time. */
+/** Small frames are copied into shared buffers. The first buffer is small, because most flushes carry little data. */
 const FIRST_PIECE_BYTES = 1024;
 const PIECE_BYTES = 16 * 1024;
-/** A payload beyond it is not copied. */
+/** A larger payload is written directly instead of being copied. */
 const COPIED_BYTES_MAX = 4 * 1024;
-/** More data wait until some have left: what must not wait for them, like the answer to a ping, comes behind them. */
+/**
+ * No DATA frames are added above this backlog, so that urgent frames such as PING acks do not queue behind much data.
+ */
 const DATA_BYTES_MAX = 256 * 1024;
-/** A caller that reads nothing, and still asks for answers that no window bounds. */
+/** Limits the backlog of a client that reads nothing but provokes frames that flow control does not cover. */
 export const UNREAD_BYTES_MAX = 16 * 1024 * 1024;
 
 const NOTHING = Buffer.alloc(0);
 
-export class Outbox {
+export class WriteBuffer {
   readonly #socket: Socket;
-  /** Called before each write: there may be more to add. */
-  readonly #onLeaving: () => void;
-  readonly #defer: (leave: () => void) => unknown;
+  /** Called before each scheduled flush, so that streams can add more frames. */
+  readonly #beforeFlush: () => void;
+  readonly #defer: (flush: () => void) => unknown;
   #piece: Buffer = NOTHING;
-  /** What is written of it already, and what is in it. */
+  /** The range of the current buffer that is filled but not yet in `#pieces`. */
   #begin = 0;
   #end = 0;
   #pieces: Buffer[] = [];
   #bytes = 0;
   #isScheduled = false;
 
-  /** `defer`: says when what was written leaves. */
-  constructor(socket: Socket, onLeaving: () => void, defer: (leave: () => void) => unknown = setImmediate) {
+  /** `defer` schedules the flush. The default flushes once per event loop iteration. */
+  constructor(socket: Socket, beforeFlush: () => void, defer: (flush: () => void) => unknown = setImmediate) {
     this.#socket = socket;
-    this.#onLeaving = onLeaving;
+    this.#beforeFlush = beforeFlush;
     this.#defer = defer;
     socket.on('drain', () => this.#schedule());
   }
@@ -72,16 +74,16 @@ export class Outbox {
     this.#schedule();
   }
 
-  /** Writes soon, also if nothing was added. */
+  /** Schedules a flush, even if the buffer is empty. */
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    this.#defer(this.#leave);
+    this.#defer(this.#scheduledFlush);
   }
 
-  readonly #leave = (): void => {
+  readonly #scheduledFlush = (): void => {
     this.#isScheduled = false;
-    this.#onLeaving();
+    this.#beforeFlush();
     this.flush();
   };
 

@@ -72,7 +72,7 @@ it('3.2, 9.2 and 9.2.2: negotiates h2 and never h2c, with SNI, TLS 1.2 and P-256
 it('3.4: an HTTP/1.1 request is an invalid preface once h2 is negotiated', async () => {
   const socket = await handshake();
   socket.write('GET /livez HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n');
-  expect(Buffer.concat(await socket.toArray()).toString()).toContain('no preface of HTTP/2');
+  expect(Buffer.concat(await socket.toArray()).toString()).toContain('invalid HTTP/2 connection preface');
 });
 
 it('9.2: refuses TLS 1.1', async () => {

@@ -1,11 +1,11 @@
 /** One stream between a reader and a connection that is only written down. */
 import { describe, expect, it } from 'vitest';
 import { frameType, type Frame } from '../../../../server/rpc/http2/frames.js';
-import { type DataReader, Http2Stream, type StreamCarrier } from '../../../../server/rpc/http2/stream.js';
+import { type DataReader, Http2Stream, type StreamTransport } from '../../../../server/rpc/http2/stream.js';
 
 const WINDOW = 100_000;
 
-class Notes implements StreamCarrier {
+class Notes implements StreamTransport {
   sendable = WINDOW;
   readonly windowBytes = WINDOW;
   readonly frames: Frame[] = [];
@@ -37,35 +37,35 @@ function reader(parts: Partial<DataReader>): DataReader {
 
 describe('whoever writes', () => {
   it('is told when there is room again, also if it has written more than it was to', () => {
-    const carrier = new Notes();
-    const stream = new Http2Stream(1, carrier, 10);
+    const transport = new Notes();
+    const stream = new Http2Stream(1, transport, 10);
     let drains = 0;
-    stream.attend(reader({ drained: () => (drains += 1) }));
+    stream.setReader(reader({ drained: () => (drains += 1) }));
     expect(stream.write(Buffer.alloc(70_000))).toBe(false);
     stream.widen(1);
-    carrier.sendable = 0;
+    transport.sendable = 0;
     // Some leaves in between, so that less than too much waits.
-    carrier.sendable = 20_000;
+    transport.sendable = 20_000;
     stream.widen(20_000);
     expect(stream.write(Buffer.alloc(1))).toBe(false);
     expect(drains).toBe(0);
-    carrier.sendable = WINDOW;
+    transport.sendable = WINDOW;
     stream.widen(WINDOW);
     expect(drains).toBe(1);
   });
 
   it('is not told so while it writes: what it wrote then would overtake the rest of what it is writing', () => {
-    const carrier = new Notes();
-    const stream = new Http2Stream(1, carrier, 2 * WINDOW);
+    const transport = new Notes();
+    const stream = new Http2Stream(1, transport, 2 * WINDOW);
     let drains = 0;
-    stream.attend(reader({ drained: () => (drains += 1) }));
-    carrier.sendable = 0;
+    stream.setReader(reader({ drained: () => (drains += 1) }));
+    transport.sendable = 0;
     expect(stream.write(Buffer.alloc(70_000))).toBe(false);
-    carrier.sendable = WINDOW;
+    transport.sendable = WINDOW;
     for (const _ of [1, 2]) expect(stream.write(Buffer.alloc(1))).toBe(false);
-    expect([carrier.sendable, drains]).toEqual([WINDOW - 70_002, 0]);
+    expect([transport.sendable, drains]).toEqual([WINDOW - 70_002, 0]);
     // The connection does so for whoever waits.
-    expect(carrier.waits).toBeGreaterThan(0);
+    expect(transport.waits).toBeGreaterThan(0);
     stream.pump();
     expect(drains).toBe(1);
   });
@@ -75,7 +75,7 @@ describe('whoever reads', () => {
   it('gets all in order, also if it pauses and goes on while it reads', () => {
     const stream = new Http2Stream(1, new Notes(), WINDOW);
     const heard: string[] = [];
-    stream.attend(
+    stream.setReader(
       reader({
         data(bytes) {
           heard.push(`${bytes.toString()} begins`);
@@ -100,22 +100,22 @@ describe('whoever reads', () => {
     const stream = new Http2Stream(1, new Notes(), WINDOW);
     stream.reset(0);
     let closes = 0;
-    stream.attend(reader({ closed: () => (closes += 1) }));
+    stream.setReader(reader({ closed: () => (closes += 1) }));
     expect(closes).toBe(1);
   });
 
   it('that pauses holds few pieces, however small those are that come', () => {
-    const carrier = new Notes();
-    const stream = new Http2Stream(1, carrier, WINDOW);
+    const transport = new Notes();
+    const stream = new Http2Stream(1, transport, WINDOW);
     const heard: Buffer[] = [];
-    stream.attend(reader({ data: (bytes) => heard.push(bytes) }));
+    stream.setReader(reader({ data: (bytes) => heard.push(bytes) }));
     stream.pause();
     for (let at = 0; at < 50_000; at += 1) stream.receive(Buffer.of(at % 256), 1);
     for (let at = 0; at < 50_000; at += 1) stream.receive(Buffer.alloc(0), 0);
-    expect(carrier.given).toBe(0);
+    expect(transport.given).toBe(0);
     stream.resume();
     expect(heard.length).toBeLessThan(100);
     expect(Buffer.concat(heard).equals(Buffer.from(Array.from({ length: 50_000 }, (_, at) => at % 256)))).toBe(true);
-    expect(carrier.given).toBe(50_000);
+    expect(transport.given).toBe(50_000);
   });
 });
