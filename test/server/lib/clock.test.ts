@@ -4,7 +4,7 @@ import type { Clock } from '../../../client/lib/clock.js';
 describe.each(['server', 'client'])('a timer of the %s', (side) => {
   let clock: Clock;
 
-  // Clocks keep the timers that were there when they were loaded.
+  // The clock captures the timer functions at load, so it must be loaded after the fake timers are installed.
   beforeEach(async () => {
     vi.useFakeTimers();
     vi.resetModules();

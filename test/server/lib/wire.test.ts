@@ -1,4 +1,7 @@
-/** What is written by hand is what protobuf writes, and comes back; what is no such thing leaves the reader lost. */
+/**
+ * WireWriter produces the same bytes as the protobuf library, WireReader reads them back, and it fails on invalid
+ * input.
+ */
 import { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -6,12 +9,12 @@ import { InvariantError } from '../../../server/lib/assert.js';
 import { WireReader } from '../../../server/lib/wire-reader.js';
 import { bytesFieldSize, varintFieldSize, varintSize, WireWriter } from '../../../server/lib/wire-writer.js';
 
-/** Around every power of two, where lengths change. */
+/** Safe integers, including those around each power of two, where the varint length changes. */
 const safe = fc.oneof(
   fc.maxSafeNat(),
   fc.tuple(fc.nat(52), fc.integer({ min: -2, max: 2 })).map(([bits, more]) => Math.max(0, 2 ** bits + more)),
 );
-/** Of every length, and around every power of two. */
+/** 64-bit integers of every varint length, and around each power of two. */
 const int64 = fc
   .tuple(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }), fc.integer({ min: 0, max: 63 }), fc.nat(2))
   .map(([value, shift, form]) =>

@@ -1,20 +1,18 @@
 /**
- * Time that moves only when a test says so. Deferred work and due timers run in a fixed order, with every promise in
- * between settled. A process on it can be paused, as by SIGSTOP, and can end: then nothing of it ever runs again.
+ * A virtual clock for deterministic tests. Deferred work and due timers run in a fixed order, and pending promises
+ * settle between them. A simulated process on this clock can be paused, as by SIGSTOP, or killed.
  */
 import type { Clock, Timer } from '../../../server/lib/clock.js';
 
 interface PendingTimer {
   readonly at: number;
-  readonly order: number;
   readonly callback: () => void;
 }
 
 export class VirtualClock implements Clock {
   #now = 0;
-  #order = 0;
   readonly #deferred: (() => void)[] = [];
-  /** By time, then by the order in which they were set. */
+  /** Sorted by due time, then by creation order. */
   readonly #timers: PendingTimer[] = [];
 
   now(): number {
@@ -29,8 +27,7 @@ export class VirtualClock implements Clock {
   }
 
   setTimer(callback: () => void, ms: number): Timer {
-    this.#order += 1;
-    const timer = { at: this.#now + ms, order: this.#order, callback };
+    const timer = { at: this.#now + ms, callback };
     const place = this.#timers.findIndex((other) => other.at > timer.at);
     this.#timers.splice(place === -1 ? this.#timers.length : place, 0, timer);
     return {
@@ -49,7 +46,7 @@ export class VirtualClock implements Clock {
     return new ClockProcess(this);
   }
 
-  /** Runs everything that is due now. */
+  /** Runs deferred work and pending promises until none is left. Fires no timers. */
   async settle(): Promise<void> {
     for (;;) {
       await microtasks();
@@ -59,12 +56,12 @@ export class VirtualClock implements Clock {
     }
   }
 
-  /** Moves on by `ms` as if the machine had slept: what came due meanwhile is late. */
+  /** Jumps ahead by `ms` without firing timers, as after a suspend. The timers that became due fire late. */
   skip(ms: number): void {
     this.#now += ms;
   }
 
-  /** Moves on by `ms`, stopping at every timer on the way. */
+  /** Advances by `ms`, and fires each timer at its due time. */
   async advance(ms: number): Promise<void> {
     const end = this.#now + ms;
     await this.settle();
@@ -78,11 +75,13 @@ export class VirtualClock implements Clock {
   }
 }
 
-/** The clock as one process sees it. */
+/**
+ * One simulated process's view of the clock. Its callbacks are held while it is paused, and dropped once it has ended.
+ */
 export class ClockProcess implements Clock {
   readonly #clock: VirtualClock;
   #isEnded = false;
-  /** What came due while the process stood still, in order; undefined while it runs. */
+  /** The callbacks held during a pause, in order. Undefined while the process runs. */
   #held: (() => void)[] | undefined;
 
   constructor(clock: VirtualClock) {
@@ -106,7 +105,7 @@ export class ClockProcess implements Clock {
     return this.#isEnded;
   }
 
-  /** Whatever the world does to the process passes through here. */
+  /** Runs a callback inside the process. Every external event must go through this method. */
   run(callback: () => void): void {
     if (this.#isEnded) return;
     if (this.#held === undefined) callback();
@@ -128,7 +127,7 @@ export class ClockProcess implements Clock {
   }
 }
 
-/** Everything that promises alone can bring about has happened when this resolves. */
+/** Resolves after all pending microtasks have run. */
 export function microtasks(): Promise<void> {
   return new Promise((resolve) => {
     setImmediate(resolve);

@@ -1,4 +1,4 @@
-/** A check that cannot fail proves nothing: every one of them is shown a violation here. */
+/** Feeds each cluster check a violation, to prove that the check can fail. */
 import { describe, expect, test } from 'vitest';
 import type { Entry, Message, Term } from '../../../server/raft/types.js';
 import { ClusterChecks } from './cluster-checks.js';
@@ -24,7 +24,7 @@ function logOf(terms: readonly Term[]): { termAt(index: number): Term | undefine
   return { termAt: (index) => (index === 0 ? 0 : terms[index - 1]) };
 }
 
-/** Members 1, 2, ... with these disks. */
+/** Returns the checks for members 1, 2, ... with these disks. */
 function checksOn(...disks: readonly DiskImage[]): ClusterChecks {
   return new ClusterChecks((id) => disks[Number(id) - 1]);
 }

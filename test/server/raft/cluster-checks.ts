@@ -1,7 +1,6 @@
 /**
- * What must hold between members, however the network and the disks behave: Raft's five safety properties, plus the
- * promises that a message makes when it leaves and a read when it is answered. Knows every member's memory and disk;
- * is asked after every single step.
+ * Cluster-wide safety checks: Raft's five safety properties, the durability that each sent message implies, and the
+ * linearizability of reads. They see every member's memory and disk, and run after every step.
  */
 import { assert } from '../../../server/lib/assert.js';
 import type { RaftStatus } from '../../../server/raft/raft.js';
@@ -10,10 +9,10 @@ import { quorumSize } from '../../../server/raft/quorum.js';
 import type { Entry, EntryId, LogIndex, Message, NodeId, SnapshotMeta, Term } from '../../../server/raft/types.js';
 import { type DiskImage, holdsEntry, lastIndexOf } from './fake-disk.js';
 
-/** Durable images by member, crashed members included. */
+/** Returns the durable disk image of a member, even a crashed one. */
 export type Disks = (id: NodeId) => DiskImage | undefined;
 
-/** What is asked of a member beside its status. */
+/** The access to a member's log that the checks need besides its status. */
 export interface LogTerms {
   termAt(index: LogIndex): Term | undefined;
 }
@@ -22,13 +21,13 @@ export class ClusterChecks {
   readonly #disks: Disks;
   readonly #leaders = new Map<Term, NodeId>();
   readonly #votes = new Map<string, NodeId>();
-  /** Terms of the committed entries: place i holds index i. */
+  /** The term of each committed entry, by log index. */
   readonly #committed: Term[] = [0];
-  /** The term of whoever committed them first. */
+  /** By log index, the term of the member that first committed the entry. */
   readonly #committedIn: Term[] = [0];
-  /** Every entry ever saved by anybody, by term and index. */
+  /** Every entry that any member has saved, keyed by term and index. */
   readonly #entries = new Map<string, Entry>();
-  /** Per member and outstanding read: what was committed anywhere when it was asked. */
+  /** By member and read token, the cluster's highest committed index when the read started. */
   readonly #reads = new Map<NodeId, Map<number, LogIndex>>();
 
   readsAnswered = 0;
@@ -42,12 +41,12 @@ export class ClusterChecks {
     return this.#committed.length - 1;
   }
 
-  /** How many terms had a leader. */
+  /** The number of terms that had a leader. */
   get elections(): number {
     return this.#leaders.size;
   }
 
-  /** A log that members start from counts as committed up to `index`. */
+  /** Treats an initial log as committed up to `index`. */
   assumeCommitted(image: DiskImage, index: LogIndex): void {
     for (const entry of image.entries) {
       this.#register(entry);
@@ -55,7 +54,7 @@ export class ClusterChecks {
     }
   }
 
-  /** After every step of a member. */
+  /** Checks a member's status. Call it after each step of that member. */
   observe(log: LogTerms, before: RaftStatus | undefined, now: RaftStatus): void {
     if (now.role === 'leader') this.#checkLeader(log, now);
     const known = before === undefined ? now.startIndex : before.commitIndex;
@@ -82,7 +81,7 @@ export class ClusterChecks {
     );
   }
 
-  /** A message leaves: what it promises must be durable. */
+  /** Checks that the state on which an outgoing message depends is durable. */
   sent(message: Message): void {
     if (message.type === 'voteResponse' && !message.pre && message.granted) this.#checkVote(message.from, message);
     if (message.type === 'voteRequest' && !message.pre) {
@@ -108,7 +107,7 @@ export class ClusterChecks {
   readAnswered(id: NodeId, read: ReadState): void {
     const { token, index } = read;
     const atLeast = this.#reads.get(id)?.get(token);
-    // Forgotten reads may still be answered.
+    // A read that was abandoned may still get a response.
     if (atLeast === undefined) return;
     assert(index >= atLeast, 'a stale read', { id, token, index, committed: atLeast });
     this.#reads.get(id)?.delete(token);
@@ -119,14 +118,14 @@ export class ClusterChecks {
     this.#reads.get(id)?.delete(token);
   }
 
-  /** Nobody waits for the reads of `id` any more; their tokens. */
+  /** Abandons the outstanding reads of member `id`, and returns their tokens. */
   forgetReads(id: NodeId): readonly number[] {
     const waiting = [...(this.#reads.get(id)?.keys() ?? [])];
     this.#reads.delete(id);
     return waiting;
   }
 
-  /** Log matching over whole durable logs: one equal entry means equal logs up to there. */
+  /** Checks Log Matching on the durable logs: if two logs share an entry, they are identical up to that entry. */
   checkLogsMatch(ids: readonly NodeId[]): void {
     for (const [place, one] of ids.entries()) {
       for (const other of ids.slice(place + 1)) {
@@ -142,7 +141,8 @@ export class ClusterChecks {
     if (known === now.id) return;
     assert(known === undefined, 'two leaders in one term', { term: now.term, one: known, other: now.id });
     this.#leaders.set(now.term, now.id);
-    // Committed in an earlier term: the votes for this leader may be older than what a later one committed since.
+    // Only entries committed in an earlier term are required: a later leader may have committed more since this
+    // election.
     for (let index = now.startIndex; index <= this.committedIndex; index += 1) {
       if ((this.#committedIn[index] ?? 0) >= now.term) continue;
       const term = log.termAt(index);
@@ -172,7 +172,7 @@ export class ClusterChecks {
     this.#committedIn[id.index] = inTerm;
   }
 
-  /** Whoever commits something first is a leader that counted: count again, on disks. */
+  /** Checks that a newly committed entry is durable on a quorum of disks. */
   #checkDurable(now: RaftStatus, id: EntryId): void {
     const { voters } = now.conf;
     const holders = voters.filter((voter) => {
@@ -203,7 +203,7 @@ export class ClusterChecks {
     assert(isDurable, 'a vote leaves before it is durable', { voter, term: vote.term, to: vote.to });
   }
 
-  /** False when another entry has the same term and index. */
+  /** Records a saved entry. Returns false if a different entry has the same term and index. */
   #register(entry: Entry): boolean {
     const key = `${entry.term}/${entry.index}`;
     const known = this.#entries.get(key);

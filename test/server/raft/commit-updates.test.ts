@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { Scene } from './scene.js';
 
-/** A leader that has committed entry 2 and need not say so yet; both followers have it. */
+/** Returns a cluster whose leader has committed entry 2 and has not yet notified the followers, which both have it. */
 function untold(): Scene {
   const scene = new Scene('cluster voters=(1 2 3)\nelect 1\nquiet stabilize');
   scene.cluster.deferCommitUpdates = true;

@@ -1,7 +1,7 @@
 /**
- * One seeded walk through what may happen to a cluster: first anything goes, with every safety check after every step,
- * then all faults end and the cluster must come to one leader and one log. The seed decides everything, also which
- * faults exist at all, so that a failing seed repeats exactly.
+ * One seeded random walk over a Raft cluster. It first injects random faults, with all safety checks after each step.
+ * Then the faults stop, and the cluster must converge on one leader and one log. The seed determines everything,
+ * including which faults are enabled, so a failure reproduces exactly.
  */
 import { assert } from '../../../server/lib/assert.js';
 import { type Random, seededRandom } from '../../../server/lib/random.js';
@@ -15,9 +15,9 @@ const STEPS = 1500;
 const NETWORK_MAX = 120;
 const HISTORY_MAX = 400;
 const MEMBERS_MAX = 7;
-/** Liveness is measured in election timeouts: this many must do to elect, catch up and commit. */
+/** The liveness bound: the election timeouts within which the healed cluster must elect, catch up and commit. */
 const HEAL_TIMEOUTS = 40;
-/** Far above what one tick of a healthy cluster needs. */
+/** Far more messages than a healthy cluster needs in one tick. */
 const HEAL_MESSAGES_MAX = 20_000;
 
 type Action =
@@ -47,10 +47,10 @@ type Action =
 interface Plan {
   readonly members: number;
   readonly settings: Partial<RaftConfig>;
-  /** Out of 100 deliveries. */
+  /** Percentage of deliveries that are dropped. */
   readonly dropPercent: number;
   readonly duplicatePercent: number;
-  /** How far from the head of the network a delivery may reach. */
+  /** Maximum number of older messages that a delivered message may overtake. */
   readonly reorderBy: number;
   readonly weights: ReadonlyMap<Action, number>;
 }
@@ -62,7 +62,7 @@ interface SnapshotEnd {
   readonly index: LogIndex | undefined;
 }
 
-/** What happened, so that a test can tell a rich walk from an idle one. */
+/** Event counts of one walk, so that a test can check that the walk was not trivial. */
 export interface ExplorationResult {
   readonly committed: LogIndex;
   readonly elections: number;
@@ -83,7 +83,7 @@ class Exploration {
   readonly #firstConf: ConfState;
   readonly #history: Message[] = [];
   readonly #trace: ((line: string) => void) | undefined;
-  /** Snapshot transfers that ended without their sender having been told. */
+  /** Finished snapshot transfers that have not been reported to their sender yet. */
   #snapshotEnds: SnapshotEnd[] = [];
   #nextId: bigint;
   #proposals = 0;
@@ -180,7 +180,7 @@ class Exploration {
     }
   }
 
-  /** Does something to a member, then what its Readys ask for. */
+  /** Runs `act` on a member, then processes the member's Readys. */
   #with(id: NodeId | undefined, act: (id: NodeId) => void): void {
     if (id === undefined) return;
     act(id);
@@ -247,7 +247,7 @@ class Exploration {
     }
   }
 
-  /** One member's time runs ahead of the others'. */
+  /** Advances one member's clock ahead of the others. */
   #timeOut(id: NodeId): void {
     for (let tick = 0; tick < 2 * (this.#plan.settings.electionTicks ?? 0); tick += 1) this.#cluster.tick(id);
   }
@@ -338,7 +338,7 @@ class Exploration {
     return this.#draw(membersOf(this.#cluster.raft(leader).conf)) ?? leader;
   }
 
-  /** Everything works again: no new writes are needed for all to agree, and new ones commit. */
+  /** Ends all faults. The members must then converge without new writes, and new writes must commit. */
   #heal(): void {
     const cluster = this.#cluster;
     this.#trace?.('-- all faults end');
@@ -355,7 +355,7 @@ class Exploration {
     const proposed = cluster.propose(leader, new Uint8Array([1]));
     assert(proposed.ok, 'a healthy leader refuses a proposal', { leader, reason: proposed.ok ? '' : proposed.reason });
     const { conf } = cluster.raft(this.#settleUntilEqual('a commit'));
-    // One heartbeat confirms whatever reads were left over.
+    // One heartbeat confirms any remaining reads.
     for (let tick = 0; tick < (this.#plan.settings.heartbeatTicks ?? 1); tick += 1) this.#tickAll();
     this.#settle();
     for (const id of membersOf(conf)) {
@@ -394,7 +394,7 @@ class Exploration {
     } while (cluster.network.length > 0);
   }
 
-  /** The one leader, when every member of its configuration follows it and has applied its whole log. */
+  /** Returns the leader if every member of its configuration follows it and has applied its whole log. */
   #agreedLeader(): NodeId | undefined {
     const cluster = this.#cluster;
     const leaders = cluster.ids.filter((id) => cluster.raft(id).role === 'leader');

@@ -1,13 +1,13 @@
 /**
- * The disk of one member in tests: what was written, and what of it a crash would leave. Writes take effect in order;
- * a synced one makes everything before it durable, an unsynced one may be lost together with all that follows.
+ * A simulated disk that tracks what was written and what would survive a crash. Writes take effect in order. A synced
+ * write makes all earlier writes durable. An unsynced write may be lost, along with all later writes.
  */
 import { assert } from '../../../server/lib/assert.js';
 import type { Entry, EntryId, HardState, LogIndex, SnapshotMeta } from '../../../server/raft/types.js';
 
 export interface DiskImage {
   readonly hardState: HardState;
-  /** The point before the first entry. */
+  /** The position just before the first entry. */
   readonly start: SnapshotMeta;
   readonly entries: readonly Entry[];
   readonly appliedIndex: LogIndex;
@@ -22,18 +22,18 @@ export interface DiskSave {
 
 export class FakeDisk {
   #durable: DiskImage;
-  /** The whole image after each write since the last synced one. */
+  /** The disk image after each write since the last sync. */
   #unsynced: DiskImage[] = [];
 
   constructor(image: DiskImage) {
     this.#durable = image;
   }
 
-  /** What survives a crash at this moment. */
+  /** The image that would survive a crash now. */
   get durable(): DiskImage {
     return this.#durable;
   }
-  /** What a reader of the running process sees. */
+  /** The image that the running process reads, including unsynced writes. */
   get written(): DiskImage {
     return this.#unsynced.at(-1) ?? this.#durable;
   }
@@ -50,12 +50,12 @@ export class FakeDisk {
     if (save.mustSync) this.sync();
   }
 
-  /** The state machine's own write: never synced by itself. */
+  /** Records the applied index, as the state machine does: without a sync. */
   markApplied(appliedIndex: LogIndex): void {
     this.#unsynced.push({ ...this.written, appliedIndex });
   }
 
-  /** Drops the log up to `start`, which durable state must cover. */
+  /** Compacts the log up to `start`, which the durable state must cover. */
   trim(start: SnapshotMeta): void {
     assert(start.index <= this.#durable.appliedIndex, 'trimming what no durable state covers', { index: start.index });
     const { written } = this;
@@ -67,7 +67,7 @@ export class FakeDisk {
     this.#unsynced = [];
   }
 
-  /** Power is cut: of the unsynced writes only the first `kept` survive. */
+  /** Simulates a power failure. Only the first `kept` unsynced writes survive. */
   crash(kept: number): void {
     this.#durable = this.#unsynced[Math.min(kept, this.#unsynced.length) - 1] ?? this.#durable;
     this.#unsynced = [];
@@ -78,7 +78,7 @@ export function lastIndexOf(image: DiskImage): LogIndex {
   return image.start.index + image.entries.length;
 }
 
-/** Whether `image` holds the entry `id`, or state that stands for it. */
+/** Returns whether `image` contains the entry `id`, or a compacted state that covers it. */
 export function holdsEntry(image: DiskImage, id: EntryId): boolean {
   if (id.index <= image.start.index) return true;
   return image.entries[id.index - image.start.index - 1]?.term === id.term;

@@ -7,7 +7,7 @@ test('a member that says it has no news has nothing ready, whatever a tick did',
   let silent = 0;
   let spoken = 0;
   for (let tick = 0; tick < 200; tick += 1) {
-    // One of the voters dies on the way: elections are news, too.
+    // Crash a voter midway, so that the test also covers elections.
     if (tick === 100) cluster.crash(1n);
     for (const id of cluster.running) {
       cluster.tick(id);

@@ -7,7 +7,7 @@ function entry(term: number, index: number, bytes = 0): Entry {
   return { kind: 'normal', term, index, data: new Uint8Array(bytes) };
 }
 
-/** A durable log with these terms behind `start`. */
+/** Returns a durable log whose entries after `start` have these terms. */
 function logOf(
   terms: readonly number[],
   options: { start?: number; startTerm?: number; commit?: number; applied?: number } = {},

@@ -398,8 +398,6 @@ describe('§5.6 timing', () => {
   });
 });
 
-/** Every configuration of up to `max` voters out of ids 1 to max. */
-/** Whether the two sets share a member that votes in either configuration. */
 describe('§7 log compaction', () => {
   const lagging = `${THREE}
     elect 1

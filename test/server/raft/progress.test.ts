@@ -8,7 +8,7 @@ function probing(next: number): Progress {
   return new Progress(next, LIMITS);
 }
 
-/** Everything up to `match` is confirmed and appends are pipelined. */
+/** Returns a Progress in replicate mode with this match index. */
 function replicating(match: number): Progress {
   const progress = probing(match + 1);
   progress.acknowledged(match);

@@ -18,7 +18,7 @@ function* assignments<T>(count: number, values: readonly T[]): Generator<readonl
   for (const rest of assignments(count - 1, values)) for (const value of values) yield [...rest, value];
 }
 
-/** The definition, word for word: an index is reached when more than half of the members have it. */
+/** The reference implementation: the highest index that more than half of the members have. */
 function naiveQuorumIndex(matches: readonly number[]): number {
   for (let index = MATCH_MAX; index > 0; index -= 1) {
     const count = matches.filter((match) => match >= index).length;

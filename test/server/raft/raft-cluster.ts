@@ -1,7 +1,7 @@
 /**
- * A whole cluster in memory around the real core: members with disks that lose what was not synced, and a network in
- * which every message is delivered, dropped, duplicated or held back only when a test says so. Each step of a member
- * is followed by every check of invariants.ts and cluster-checks.ts. Nothing here is random and nothing waits.
+ * A deterministic in-memory cluster of real Raft cores. Disks lose unsynced writes in a crash, and the test decides
+ * when each message is delivered, dropped or duplicated. The checks of invariants.ts and cluster-checks.ts run after
+ * every step of a member.
  */
 import { assert } from '../../../server/lib/assert.js';
 import type { Random } from '../../../server/lib/random.js';
@@ -15,7 +15,7 @@ import type { Entry, LogIndex, Message, NodeId, SnapshotMeta } from '../../../se
 import { ClusterChecks } from './cluster-checks.js';
 import { type DiskImage, FakeDisk } from './fake-disk.js';
 
-/** Small limits, so that few entries reach them. */
+/** Small limits, so that a test reaches them with few entries. */
 export const TEST_SETTINGS: Omit<RaftConfig, 'id' | 'boot'> = {
   electionTicks: 10,
   heartbeatTicks: 1,
@@ -30,9 +30,9 @@ export const TEST_SETTINGS: Omit<RaftConfig, 'id' | 'boot'> = {
 
 export interface ClusterOptions {
   readonly settings?: Partial<RaftConfig>;
-  /** A member's source of election timeouts, made anew for each of its lives. */
+  /** Creates the random source for a member's election timeouts, on each start of that member. */
   readonly random: (id: NodeId, boot: number) => Random;
-  /** Receives one line for everything that happens. */
+  /** Receives one line per event. */
   readonly trace?: (line: string) => void;
 }
 
@@ -40,27 +40,27 @@ interface Member {
   readonly id: NodeId;
   readonly disk: FakeDisk;
   boot: number;
-  /** Undefined while crashed. */
+  /** Undefined while the member is crashed. */
   raft: Raft | undefined;
   status: RaftStatus | undefined;
-  /** Readys whose save is under way, in order. */
+  /** Readys whose disk write is in progress, oldest first. */
   saving: Ready[];
   isSaveHeld: boolean;
   isApplyHeld: boolean;
-  /** A page given out but not applied yet. */
+  /** Committed entries that were handed out but are not applied yet. */
   applying: readonly Entry[];
-  /** Everything this member's state machine applied in this life. */
+  /** The entries that this member has applied since its last start. */
   applied: Entry[];
   reads: { readonly token: number; readonly index: LogIndex }[];
 }
 
 export class RaftCluster {
   readonly checks: ClusterChecks;
-  /** Under way, oldest first. */
+  /** Messages in flight, oldest first. */
   network: Message[] = [];
-  /** Leaders leave news of the commit index to the next append, as the driver has them do. */
+  /** If set, leaders leave commit index updates to the next append, as they do in production. */
   deferCommitUpdates = false;
-  /** Member pairs "from->to" whose messages vanish on delivery. */
+  /** Partitioned links, as "from->to". Their messages are dropped on delivery. */
   readonly cuts = new Set<string>();
   readonly #members = new Map<NodeId, Member>();
   readonly #options: ClusterOptions;
@@ -77,7 +77,7 @@ export class RaftCluster {
     return this.ids.filter((id) => this.isRunning(id));
   }
 
-  /** Puts a member with this disk into the cluster and starts it. */
+  /** Adds a member with the given disk image and starts it. */
   start(id: NodeId, image: DiskImage): void {
     this.checks.assumeCommitted(image, Math.max(image.hardState.commit, image.appliedIndex));
     const member: Member = {
@@ -101,7 +101,7 @@ export class RaftCluster {
     return this.#members.get(id)?.raft !== undefined;
   }
 
-  /** How often this member was started. */
+  /** Returns how many times the member has been started. */
   boot(id: NodeId): number {
     return this.#member(id).boot;
   }
@@ -120,7 +120,7 @@ export class RaftCluster {
     return this.#member(id).disk;
   }
 
-  /** What this member applied since it was started. */
+  /** Returns the entries that the member has applied since its last start. */
   applied(id: NodeId): readonly Entry[] {
     return this.#member(id).applied;
   }
@@ -162,7 +162,7 @@ export class RaftCluster {
     return token;
   }
 
-  /** Nobody waits for this member's reads any more. */
+  /** Abandons the member's outstanding reads. */
   forgetReads(id: NodeId): void {
     for (const token of this.checks.forgetReads(id)) this.#act(id, (raft) => raft.forgetRead(token));
   }
@@ -183,7 +183,7 @@ export class RaftCluster {
     this.#act(id, (raft) => raft.reportSnapshot(peer, index));
   }
 
-  /** Gives `message` to its receiver, unless that is down or cut off. True when it arrived. */
+  /** Delivers `message` unless its receiver is down or partitioned. Returns whether it was delivered. */
   deliver(message: Message): boolean {
     const receiver = this.#members.get(message.to);
     if (receiver?.raft === undefined || this.cuts.has(`${message.from}->${message.to}`)) return false;
@@ -191,7 +191,7 @@ export class RaftCluster {
     return true;
   }
 
-  /** Does what the member's Readys ask for, until there is nothing more to do. */
+  /** Processes the member's Readys until there are none. */
   pump(id: NodeId): void {
     const member = this.#member(id);
     while (member.raft !== undefined) {
@@ -206,7 +206,7 @@ export class RaftCluster {
     for (const id of this.running) this.pump(id);
   }
 
-  /** Finishes the oldest save under way; false when there is none. */
+  /** Completes the member's oldest pending disk write. Returns false if there is none. */
   completeSave(id: NodeId): boolean {
     const member = this.#member(id);
     const ready = member.saving.shift();
@@ -219,7 +219,7 @@ export class RaftCluster {
     return true;
   }
 
-  /** Finishes the page being applied. */
+  /** Finishes applying the member's current batch of committed entries. */
   completeApply(id: NodeId): void {
     const member = this.#member(id);
     const entries = member.applying;
@@ -228,7 +228,7 @@ export class RaftCluster {
     member.applying = [];
     const first = this.raft(id).appliedIndex + 1;
     for (const [place, entry] of entries.entries()) {
-      // A snapshot may have overtaken the page; the driver finishes it all the same.
+      // A snapshot may have superseded the batch. The real node still finishes applying it.
       const isOvertaken = last.index < first;
       assert(isOvertaken || entry.index === first + place, 'applied out of order', { id, index: entry.index, first });
       this.checks.applied(id, entry);
@@ -246,15 +246,15 @@ export class RaftCluster {
     this.#member(id).isApplyHeld = isHeld;
   }
 
-  /** Trims the log up to `index`, which must be durably applied. */
+  /** Compacts the log up to `index`, which must be durably applied. */
   trim(id: NodeId, index: LogIndex): void {
     const meta = this.#act(id, (raft) => raft.trimLog(index));
     this.#member(id).disk.trim(meta);
   }
 
   /**
-   * The process dies. Of the saves under way the first `keptSaves` reach the disk without anybody being told; if that
-   * is none, the first `keptWrites` of the unsynced writes survive.
+   * Crashes a member. The first `kept.saves` pending saves reach the disk unacknowledged. If that is 0, the first
+   * `kept.writes` unsynced writes survive.
    */
   crash(id: NodeId, kept: { readonly saves?: number; readonly writes?: number } = {}): void {
     const member = this.#member(id);
@@ -274,7 +274,7 @@ export class RaftCluster {
     this.checks.forgetReads(id);
   }
 
-  /** Starts a crashed member again from what its disk kept. */
+  /** Restarts a crashed member from its durable disk image. */
   restart(id: NodeId): void {
     this.#boot(this.#member(id));
   }
@@ -314,7 +314,7 @@ export class RaftCluster {
     );
   }
 
-  /** A consistent cut of the sender's state: what its state machine has applied. */
+  /** Returns the position of a snapshot of the member's applied state. */
   #openSnapshot(id: NodeId): SnapshotMeta {
     const raft = this.raft(id);
     const index = this.#member(id).disk.written.appliedIndex;
@@ -323,7 +323,7 @@ export class RaftCluster {
     return { index, term, conf: raft.confAt(index) };
   }
 
-  /** Every input of a member goes through here: whatever it does is checked at once. */
+  /** Runs one input on a member and then all checks. Every input goes through this method. */
   #act<T>(id: NodeId, action: (raft: Raft) => T): T {
     const member = this.#member(id);
     const raft = this.raft(id);
@@ -358,7 +358,7 @@ function isNothingToSave(ready: Ready): boolean {
   return ready.hardState === undefined && ready.entries.length === 0 && ready.snapshot === undefined;
 }
 
-/** Delivers everything under way, in order, and what follows from it, until the network is empty. */
+/** Delivers messages in order, including the ones that they cause, until the network is empty. */
 export function settle(cluster: RaftCluster, messagesMax: number): void {
   cluster.pumpAll();
   for (let delivered = 0; ; delivered += 1) {

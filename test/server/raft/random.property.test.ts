@@ -1,6 +1,6 @@
 /**
- * Seeded random walks (exploration.ts). QUORATE_RUNS sets how many, QUORATE_SEED where they begin; a failure names
- * its seed and shows the end of its trace.
+ * Seeded random walks (exploration.ts). QUORATE_RUNS sets their number and QUORATE_SEED the first seed. A failure
+ * prints its seed and the end of its trace.
  */
 import { describe, expect, test } from 'vitest';
 import { type ExplorationResult, explore } from './exploration.js';
@@ -8,7 +8,7 @@ import { firstSeed, runs } from '../../harness/seed.js';
 
 const SEEDS = runs({ always: 800, exploring: 8_000 });
 const FIRST_SEED = firstSeed();
-/** Seeds in one test: keeps each within the runner's patience. */
+/** Seeds per test, so that each test stays within the runner's timeout. */
 const BATCH = 400;
 const SHOWN_LINES = 80;
 
@@ -48,7 +48,7 @@ describe('random exploration', () => {
   });
 });
 
-/** Walks in which nothing happens prove nothing. */
+/** Asserts that the walks had enough activity to be meaningful. */
 function expectRich(results: readonly ExplorationResult[]): void {
   const mean = (of: (result: ExplorationResult) => number) =>
     results.reduce((sum, result) => sum + of(result), 0) / results.length;

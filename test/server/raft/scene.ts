@@ -1,4 +1,4 @@
-/** A cluster set up with the commands of the golden stories, for tests that then look at it themselves. */
+/** A cluster set up with the commands of the golden stories, for tests that make their own assertions on it. */
 import type { RaftStatus } from '../../../server/raft/raft.js';
 import type { Message, NodeId } from '../../../server/raft/types.js';
 import type { RaftCluster } from './raft-cluster.js';
@@ -7,7 +7,7 @@ import { Story } from './story.js';
 export class Scene {
   readonly #story = new Story();
 
-  /** `commands` holds one command a line. A broken invariant is an error. */
+  /** Runs `commands`, one per line. Throws if an invariant is violated. */
   constructor(commands: string) {
     this.run(commands);
   }
@@ -16,7 +16,7 @@ export class Scene {
     return this.#story.cluster;
   }
 
-  /** What the commands print. */
+  /** Runs more commands and returns their output. */
   run(commands: string): readonly string[] {
     const lines = commands
       .split('\n')
@@ -32,24 +32,24 @@ export class Scene {
     return this.cluster.status(id);
   }
 
-  /** `role/term` of every running member, in order of their ids. */
+  /** Returns `role/term` for every running member, sorted by ID. */
   roles(): readonly string[] {
     return this.cluster.running.map((id) => `${this.status(id).role}/${this.status(id).term}`);
   }
 
-  /** The terms of the log of `id` behind its start. */
+  /** Returns the terms of the entries in the log of member `id`. */
   terms(id: NodeId): readonly (number | undefined)[] {
     const { startIndex, lastIndex } = this.status(id);
     const raft = this.cluster.raft(id);
     return Array.from({ length: lastIndex - startIndex }, (_, place) => raft.termAt(startIndex + 1 + place));
   }
 
-  /** The terms of everything `id` applied in this life. */
+  /** Describes the entries that member `id` has applied since its last start. */
   applied(id: NodeId): readonly string[] {
     return this.cluster.applied(id).map((entry) => `${entry.term}/${entry.index}`);
   }
 
-  /** Messages of one type under way. */
+  /** Returns the messages of one type that are in flight. */
   underWay<T extends Message['type']>(type: T): readonly Extract<Message, { type: T }>[] {
     return this.cluster.network.filter((message): message is Extract<Message, { type: T }> => message.type === type);
   }

@@ -1,4 +1,4 @@
-/** The status of a follower that has nothing, with whatever a test wants otherwise. */
+/** Returns the status of a follower with an empty log, with the given fields overridden. */
 import type { RaftStatus } from '../../../server/raft/raft.js';
 
 export function statusWith(now: Partial<RaftStatus>): RaftStatus {

@@ -1,6 +1,6 @@
 /**
- * Golden stories: test/testdata/raft/*.txt run on the real core, and print what they always printed. With
- * QUORATE_REWRITE=1 the files are written anew instead; the diff is what a reviewer reads.
+ * Golden tests: runs test/testdata/raft/*.txt on the real core and compares the output. QUORATE_REWRITE=1 rewrites the
+ * expected output instead; review the diff.
  */
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';

@@ -1,11 +1,12 @@
 /**
- * The text form of a golden story: it opens with comment lines that say its purpose, then come blocks, divided by blank
- * lines. A block is commands, a line of four dashes, and what they print. Comments may stand before any command.
+ * Parses the file format of golden stories. A file opens with comment lines that state its purpose, followed by blocks
+ * separated by blank lines. A block has commands, a line of four dashes, and the expected output. A comment may precede
+ * any command.
  */
 export interface StoryBlock {
-  /** Line of the first command, counted from 1. */
+  /** The 1-based line number of the first command. */
   readonly line: number;
-  /** Commands and comments, in order, as they stand in the file. */
+  /** The block's commands and comments, as written in the file. */
   readonly source: readonly string[];
   readonly commands: readonly string[];
   readonly expected: readonly string[];
@@ -47,13 +48,13 @@ function parseBlock(rows: readonly string[], line: number): StoryBlock {
   return { line, source, commands, expected: divider === -1 ? [] : rows.slice(divider + 1) };
 }
 
-/** The file again, with `outputs` in place of what each block expected. */
+/** Renders the story file with `outputs` as the expected output of each block. */
 export function renderStory(story: StoryFile, outputs: readonly (readonly string[])[]): string {
   const blocks = story.blocks.map((block, place) => [...block.source, DIVIDER, ...(outputs[place] ?? [])].join('\n'));
   return `${[story.purpose.join('\n'), ...blocks].join('\n\n')}\n`;
 }
 
-/** The words of one command: plain words, flags and `key=value` pairs; a value in parentheses is a list. */
+/** A parsed command: positional words, flags and `key=value` pairs. A value in parentheses is a list. */
 export class Command {
   readonly name: string;
   readonly #words: string[] = [];
@@ -68,7 +69,7 @@ export class Command {
     this.name = this.#words.shift() ?? '';
   }
 
-  /** The next plain word. */
+  /** Consumes the next positional word. */
   word(): string {
     const word = this.#words.shift();
     if (word === undefined) throw new Error(`a word is missing in: ${this.text}`);
@@ -107,14 +108,14 @@ export class Command {
       .filter((item) => item !== '');
   }
 
-  /** Every `key=value` that nobody asked for yet, taken as numbers. */
+  /** Consumes all remaining `key=value` pairs as numbers. */
   otherNumbers(): Readonly<Record<string, number>> {
     const others = [...this.#values].filter(([key]) => !this.#used.has(key));
     for (const [key] of others) this.#used.add(key);
     return Object.fromEntries(others.map(([key, value]) => [key, toNumber(value)]));
   }
 
-  /** A misspelt word must not pass as a command that does less. */
+  /** Throws if an argument was not consumed, so that a misspelled argument is not silently ignored. */
   assertAllUsed(): void {
     const left = [...this.#words, ...[...this.#values.keys()].filter((key) => !this.#used.has(key))];
     if (left.length > 0) throw new Error(`not understood: ${left.join(' ')} in: ${this.text}`);

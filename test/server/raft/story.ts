@@ -1,6 +1,6 @@
 /**
- * Runs the commands of golden stories on a cluster. After each command the members it touched do what their Readys ask
- * for; messages stay in the network until a command delivers them, saves finish at once unless they are held.
+ * Runs the commands of golden stories on a cluster. After each command, the affected members process their Readys.
+ * Messages stay in flight until a command delivers them. Disk writes complete at once unless a command holds them.
  */
 import { InvariantError } from '../../../server/lib/assert.js';
 import { RAFT_DEFAULTS } from '../../../server/raft/config.js';
@@ -12,7 +12,7 @@ import type { DiskImage } from './fake-disk.js';
 import { RaftCluster, settle } from './raft-cluster.js';
 import { Command, toNumber } from './story-file.js';
 
-/** Above what any story needs to come to rest. */
+/** More messages than any story needs to stabilize. */
 const STABILIZE_MESSAGES_MAX = 2000;
 
 type Handler = (command: Command) => void;
@@ -21,15 +21,17 @@ export class Story {
   #cluster: RaftCluster = new RaftCluster({ random: () => ({ below: () => 0 }) });
   #firstConf: ConfState = { voters: [], learners: [] };
   #output: string[] = [];
-  /** Copies of messages kept under a name, to come again later. */
+  /** Named copies of messages, for redelivery later. */
   readonly #kept = new Map<string, readonly Message[]>();
 
-  /** For tests that ask more than commands print. */
+  /** The cluster, for tests that inspect more than the commands print. */
   get cluster(): RaftCluster {
     return this.#cluster;
   }
 
-  /** What the commands print. A broken invariant is printed too: it stops the member, not the story. */
+  /**
+   * Runs commands and returns their output. A violated invariant is printed, and stops the member but not the story.
+   */
   run(commands: readonly string[]): readonly string[] {
     this.#output = [];
     for (const text of commands) this.#runOne(new Command(text));
@@ -109,14 +111,14 @@ export class Story {
     this.#firstConf = conf;
     this.#cluster = new RaftCluster({
       settings,
-      // Member 1 times out first, then 2, and so on, unless the story says otherwise.
+      // By default, members time out in the order of their IDs.
       random: (id) => ({ below: (bound) => Math.min(spread[Number(id) - 1] ?? Number(id) - 1, bound - 1) }),
       trace: (line) => this.#print(line),
     });
     for (const id of [...conf.voters, ...conf.learners]) this.#startMember(id, {});
   }
 
-  /** `prior 1 terms=(1 1 2) [term=2] [vote=0] [commit=0] [applied=0]`: member 1 was started from this disk. */
+  /** `prior 1 terms=(1 1 2) [term=2] [vote=0] [commit=0] [applied=0]`: starts member 1 from this disk state. */
   #prior(command: Command): void {
     const id = idOf(command.word());
     const terms = command.list('terms').map(toNumber);
@@ -148,7 +150,7 @@ export class Story {
     }
   }
 
-  /** Time passes for all, and every message arrives. Nothing is printed. */
+  /** Ticks all members and delivers every message, without output. */
   #run(ticks: number): void {
     this.#silently(() => {
       for (let tick = 0; tick < ticks; tick += 1) {
@@ -158,7 +160,7 @@ export class Story {
     });
   }
 
-  /** `id` becomes leader, which must succeed, and everybody follows. Nothing is printed. */
+  /** Makes `id` the leader of all members, without output. The election must succeed. */
   #elect(id: NodeId): void {
     this.#silently(() => {
       this.#cluster.campaign(id);
@@ -184,7 +186,7 @@ export class Story {
     }
   }
 
-  /** `proposeOwn 1 text`: what the leader itself has to say. */
+  /** `proposeOwn 1 text`: proposes one of the leader's own commands. */
   #proposeOwn(command: Command): void {
     const id = idOf(command.word());
     this.#printRefusal(id, this.#cluster.proposeOwn(id, Buffer.from(command.word())));
@@ -222,13 +224,13 @@ export class Story {
     this.#cluster.reportSnapshot(id, peer, installed === undefined ? undefined : toNumber(installed));
   }
 
-  /** The state that stands for what goes must be durable first. */
+  /** Compacts a member's log, after making the state that covers the dropped entries durable. */
   #trim(id: NodeId, index: number): void {
     this.#cluster.disk(id).sync();
     this.#cluster.trim(id, index);
   }
 
-  /** The messages under way that match `[from=1] [to=2] [type=appendRequest] [newestFirst] [n=1]`. */
+  /** Returns the messages in flight that match `[from=1] [to=2] [type=appendRequest] [newestFirst] [n=1]`. */
   #find(command: Command): readonly Message[] {
     const from = command.value('from');
     const to = command.value('to');
@@ -283,7 +285,7 @@ export class Story {
     this.#cluster.holdApply(id, false);
   }
 
-  /** `crash 1 [saves=n] [writes=n]`: how many of the saves under way, or of the unsynced writes, survive. */
+  /** `crash 1 [saves=n] [writes=n]`: `n` is the number of pending saves, or of unsynced writes, that survive. */
   #crash(command: Command): void {
     const id = idOf(command.word());
     this.#cluster.crash(id, { saves: command.number('saves', 0), writes: command.number('writes', 0) });
@@ -318,7 +320,7 @@ export class Story {
     }
   }
 
-  /** `quiet <command>`: what it does is of no interest here. */
+  /** `quiet <command>`: runs the command and discards its output. */
   #quiet(command: Command): void {
     const shown = this.#output.length;
     this.#runOne(new Command(command.text.replace(/^quiet /, '')));
@@ -352,13 +354,13 @@ function normalEntry(term: number, index: number, text: string): Entry {
   return { kind: 'normal', term, index, data: Buffer.from(text) };
 }
 
-/** `term/index` */
+/** Parses `term/index`. */
 function entryIdOf(text: string): { readonly term: number; readonly index: number } {
   const [term = '', index = ''] = text.split('/');
   return { term: toNumber(term), index: toNumber(index) };
 }
 
-/** A message that no member sent: `inject appendRequest from=1 to=2 term=3 prev=1/2 commit=0 entries=(3/3 3/4)`, ... */
+/** Parses a forged message, such as `inject appendRequest from=1 to=2 term=3 prev=1/2 commit=0 entries=(3/3 3/4)`. */
 function parseMessage(command: Command): Message {
   const type = command.word();
   const from = BigInt(command.number('from', 0));

@@ -1,4 +1,4 @@
-/** Passwords, signatures and tokens as members really make them. */
+/** Tests the production implementations of password hashes, signatures and JWTs. */
 import { createHmac, generateKeyPairSync } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

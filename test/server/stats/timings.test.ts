@@ -72,7 +72,7 @@ describe('LoopDelays', () => {
     now = 50 + 50 + 300;
     timer?.();
     expect(delays.timings.lastMinute()).toMatchObject({ count: 2, maxMs: 300 });
-    // Work came all the time: of 400 ms, 300 were lost.
+    // The event loop was stalled for 300 of the 400 ms.
     const { lifetime: life } = delays.timings;
     expect([life.count, life.above(0.032)]).toEqual([7, 6]);
     delays.stop();

@@ -1,4 +1,4 @@
-/** The files of a port while a member runs: new ones are taken, bad ones are not, and none ends unnoticed. */
+/** Certificate reloading: valid new files are loaded, invalid ones are rejected, and expiry is logged. */
 import {
   copyFileSync,
   mkdirSync,
@@ -48,7 +48,7 @@ afterEach(() => {
   rmSync(folder, { recursive: true });
 });
 
-/** Looks at the files all the time, and can be days ahead. */
+/** A clock that polls every few milliseconds and can be set days ahead. */
 const clock: Clock = {
   ...systemClock,
   now: () => systemClock.now() + laterMs,

@@ -28,7 +28,7 @@ it('frames come whole, once and in order, wherever they are cut and whenever no 
         add(rest.subarray(0, cut));
         rest = rest.subarray(cut);
       }
-      // What was not wanted comes with the next chunks, which are empty.
+      // Adding empty chunks delivers the frames that were held back.
       for (const _ of lengths) add(NOTHING);
       expect(heard).toHaveLength(lengths.length);
       expect(Buffer.concat(heard).equals(wire)).toBe(true);

@@ -1,4 +1,7 @@
-/** What no client should say, and how much of its connection that costs it. Others go on. */
+/**
+ * Invalid frames from a client: whether each resets the stream or closes the connection, without affecting other
+ * clients.
+ */
 import { constants } from 'node:http2';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { flag, frameType } from '../../../../server/rpc/http2/frames.js';
@@ -63,7 +66,7 @@ describe('ends the stream alone', () => {
     ['too many headers', 'ENHANCE_YOUR_CALM', [headersFrame(1, 0, Buffer.alloc(200, 0x90))]],
   ])('%s: %s', async (_, code, said) => {
     const client = RawClient.greet(served.port);
-    // So that an answer of two bytes does not end first.
+    // A window of one byte keeps the two-byte response from completing first.
     client.say(frame('settings', 0, setting(WINDOW, 1)));
     client.say(...said);
     const before = echoes.length;

@@ -1,4 +1,4 @@
-/** The examples of RFC 7541, appendix C, and what is no header block. */
+/** Decodes the examples of RFC 7541, appendix C, and rejects invalid header blocks. */
 import { describe, expect, it } from 'vitest';
 import { HeaderDecoder } from '../../../../server/rpc/http2/hpack-decoder.js';
 import { encodeHeaders } from '../../../../server/rpc/http2/hpack-encoder.js';
@@ -22,7 +22,7 @@ const responses = [
     'set-cookie': 'foo=ASDJKHQKBZXOQWEOPIUAXQWEOIU; max-age=3600; version=1',
   },
 ];
-/** The examples of responses are for a table of 256 bytes. */
+/** A table size update to 256 bytes, which the RFC's response examples assume. */
 const SMALL_TABLE = '3fe101';
 
 describe('the examples of the standard', () => {

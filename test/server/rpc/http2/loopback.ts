@@ -1,4 +1,6 @@
-/** A connection as clients have it, on a loopback port, and a client that says exactly what a test wants. */
+/**
+ * Serves Http2Connection on a loopback port, and provides a raw client that sends exactly the frames a test gives it.
+ */
 import { once } from 'node:events';
 import { constants } from 'node:http2';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
@@ -24,7 +26,7 @@ type Accept = ConnectionOptions['accept'];
 
 export interface Served {
   readonly port: number;
-  /** In the order in which they came. */
+  /** In the order in which they were accepted. */
   readonly connections: readonly Http2Connection[];
   readonly sockets: readonly Socket[];
   close(): Promise<void>;
@@ -61,7 +63,7 @@ export async function serve(accept: Accept, options: Partial<ConnectionOptions> 
   };
 }
 
-/** Says what it hears. */
+/** Echoes the request body as the response. */
 export class Echo implements DataReader {
   readonly #stream: Http2Stream;
   closes = 0;
@@ -137,7 +139,7 @@ export class RawClient {
     void this.closed.then(() => this.#onFrame());
   }
 
-  /** Has said hello. */
+  /** Connects, and sends the preface and a SETTINGS frame. */
   static greet(port: number, ...settings: readonly Buffer[]): RawClient {
     const client = new RawClient(port);
     client.say(PREFACE, frame('settings', 0, Buffer.concat(settings)));
@@ -148,7 +150,10 @@ export class RawClient {
     this.socket.write(Buffer.concat(bytes));
   }
 
-  /** Resolves with the first that fits, also of those that came before; with undefined when the connection has ended without it. */
+  /**
+   * Resolves with the first matching frame, including frames received earlier, or undefined if the connection closes
+   * first.
+   */
   async heard(fits: (frame: Frame) => boolean): Promise<Frame | undefined> {
     for (;;) {
       const found = this.frames.find(fits);
@@ -159,14 +164,14 @@ export class RawClient {
     }
   }
 
-  /** All that was said before is read by then. */
+  /** Resolves when the server has processed every frame sent so far. */
   async settled(): Promise<void> {
     const before = this.frames.length;
     this.say(frame('ping', 0, PING));
     await this.heard((heard) => this.frames.indexOf(heard) >= before && heard.type === frameType.ping);
   }
 
-  /** The code with which the connection was ended, or a stream. */
+  /** Resolves with the error code of the GOAWAY, or of the RST_STREAM for `stream`. */
   async ended(stream = 0): Promise<string | undefined> {
     const type = stream === 0 ? frameType.goAway : frameType.reset;
     const last = await this.heard((heard) => heard.type === type && heard.stream === stream);

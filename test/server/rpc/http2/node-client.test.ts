@@ -1,4 +1,4 @@
-/** Node's own client: headers of every kind, windows of every size, and streams that stop and go on. */
+/** Interoperability with the node:http2 client: headers, window sizes, and streams that pause and resume. */
 import { once } from 'node:events';
 import {
   type ClientHttp2Session,
@@ -42,7 +42,7 @@ async function bytesOf(stream: ClientHttp2Stream): Promise<Buffer> {
 }
 
 describe('headers', () => {
-  /** Says in headers what it was asked in headers. */
+  /** Echoes the request headers as response headers. */
   class Mirror extends Echo {
     constructor(stream: Http2Stream, headers: RequestHeaders) {
       super(stream);
@@ -64,7 +64,7 @@ describe('headers', () => {
   }
 
   it('of every byte that a value may have', async () => {
-    // Node's client takes no control characters back.
+    // Node's client rejects control characters in a response.
     const codes = Array.from({ length: 256 }, (_, code) => code).filter((code) => code >= 32 && code !== 127);
     const headers = Object.fromEntries(codes.map((code) => [`x-${code % 100}`, '']));
     for (const code of codes) headers[`x-${code % 100}`] += `a${String.fromCharCode(code)}b`;

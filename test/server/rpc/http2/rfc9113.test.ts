@@ -1,6 +1,6 @@
 /**
  * The requirements of RFC 9113 for a server, by section. Rules for pushing, proxying and lowering a setting do not apply: this server
- * does none of those. See also rfc9113-tls.test.ts, windows.test.ts, and header-decoder.test.ts for RFC 7541.
+ * does none of those. See also rfc9113-tls.test.ts, windows.test.ts, and hpack-decoder.test.ts for RFC 7541.
  */
 import { constants } from 'node:http2';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-/** Whoever says nothing is asked for a sign of life, and is given up only when it owes that. */
+/** Keepalive: the server pings a silent client, and closes the connection only if the ping gets no response. */
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../../../server/lib/clock.js';
 import { flag, type Frame, frameType } from '../../../../server/rpc/http2/frames.js';
@@ -6,7 +6,7 @@ import { Echo, frame, RawClient, serve, type Served } from './loopback.js';
 
 const keepaliveMs = { interval: 30_000, timeout: 20_000 };
 
-/** By how long they wait. */
+/** The pending timers, keyed by their delay. */
 let timers: Map<number, () => void>;
 let aheadMs: number;
 let served: Served;
@@ -29,7 +29,7 @@ beforeEach(async () => {
 });
 afterEach(() => served.close());
 
-/** As after a standstill of this process: timers come before all that has arrived. */
+/** Simulates a stall of this process, after which timers fire before pending I/O is read. */
 function standStill(ms: number, timer: number, before = (): void => undefined): Promise<void> {
   return new Promise((resolve) => {
     setTimeout(() => {

@@ -1,4 +1,4 @@
-/** One stream between a reader and a connection that is only written down. */
+/** Tests one Http2Stream against a fake connection that records what the stream sends. */
 import { describe, expect, it } from 'vitest';
 import { frameType, type Frame } from '../../../../server/rpc/http2/frames.js';
 import { type DataReader, Http2Stream, type StreamTransport } from '../../../../server/rpc/http2/stream.js';
@@ -26,7 +26,7 @@ class Notes implements StreamTransport {
     this.given += bytes;
   }
   forget(): void {
-    // There is only one.
+    // There is only one stream.
   }
 }
 
@@ -44,7 +44,7 @@ describe('whoever writes', () => {
     expect(stream.write(Buffer.alloc(70_000))).toBe(false);
     stream.widen(1);
     transport.sendable = 0;
-    // Some leaves in between, so that less than too much waits.
+    // Send some data, so that the queue drops below the backpressure limit.
     transport.sendable = 20_000;
     stream.widen(20_000);
     expect(stream.write(Buffer.alloc(1))).toBe(false);
@@ -64,7 +64,7 @@ describe('whoever writes', () => {
     transport.sendable = WINDOW;
     for (const _ of [1, 2]) expect(stream.write(Buffer.alloc(1))).toBe(false);
     expect([transport.sendable, drains]).toEqual([WINDOW - 70_002, 0]);
-    // The connection does so for whoever waits.
+    // A real connection pumps every waiting stream.
     expect(transport.waits).toBeGreaterThan(0);
     stream.pump();
     expect(drains).toBe(1);

@@ -6,14 +6,14 @@ import { flag, frameType } from '../../../../server/rpc/http2/frames.js';
 import { Pace } from '../../../../server/rpc/call/read-throttle.js';
 import { frame, headersFrame, okHeaders, RawClient, serve } from './loopback.js';
 
-/** One that is to be ignored. */
+/** An unknown frame type, which the server ignores. */
 const MUCH_TYPE = 99;
 const MUCH = frame(MUCH_TYPE, 0, Buffer.alloc(8_000));
 const REQUESTS = 160;
 const MANY = 300;
 const nothing = (): undefined => undefined;
 const IDLE_READER = { data: nothing, ended: nothing, drained: nothing, closed: nothing };
-/** Of a cluster that decides nothing, for callers whose patience never ends. */
+/** Returns a throttle for a cluster that never catches up, with a frozen clock so that the wait never times out. */
 const stuckPace = (backlog = () => 1_000_000): Pace => new Pace({ ...systemClock, now: () => 0 }, backlog, () => 0);
 
 function requests(count: number): readonly Buffer[] {
@@ -43,7 +43,7 @@ it.each([
   const client = RawClient.greet(door.port);
   client.say(MUCH, ...requests(REQUESTS));
   await client.heard(({ stream }) => stream === 2 * REQUESTS - 1);
-  // What is sent at once may still come in two parts.
+  // One write may still arrive as two reads.
   if (isShared) expect(turns).toBeGreaterThanOrEqual(4);
   else expect(turns).toBeLessThanOrEqual(1);
   await door.close();
@@ -66,7 +66,7 @@ it('who asks much waits while many requests wait for the cluster, and goes on by
   client.say(headersFrame(last, flag.endStream));
   other.say(headersFrame(1, flag.endStream));
   await other.heard(({ stream }) => stream === 1);
-  // Time enough for a wrong answer to arrive.
+  // Long enough for an unexpected response to arrive.
   await delay(200);
   expect(client.frames.some(({ stream }) => stream === last)).toBe(false);
   backlog = 0;

@@ -1,4 +1,4 @@
-/** Large answers, small ones and slow readers on one connection. */
+/** Flow control and fairness between large responses, small responses and slow readers on one connection. */
 import { once } from 'node:events';
 import { type ClientHttp2Stream, connect, constants } from 'node:http2';
 import { afterEach, expect, it } from 'vitest';
@@ -30,7 +30,7 @@ it('a stream that writes again while it waits keeps its place', async () => {
   const [talker, ...large] = streams;
   const late = large.pop();
   for (const stream of streams) stream.respond(okHeaders);
-  // More than leaves at once.
+  // More than a stream may send in one burst.
   for (const stream of large) stream.write(Buffer.alloc(200_000));
   talker?.write(Buffer.of(1));
   late?.write(Buffer.alloc(200_000));
@@ -92,7 +92,7 @@ it('RFC 9113, 6.9.1 and 6.9.2: a stream sends exactly what its window allows, ev
   for (const [said, heard] of steps) {
     client.say(said);
     await client.settled();
-    // What waits leaves at the end of the turn, with the answer to the ping or behind it.
+    // Queued data is flushed after this event loop iteration, together with the PING ack or after it.
     await client.settled();
     const data = client.frames.filter(({ type }) => type === frameType.data);
     expect(data.reduce((sum, { payload }) => sum + payload.length, 0)).toBe(heard);
