@@ -50,7 +50,7 @@ export class AdminMember implements Admin {
   }
 
   members(linearizable: boolean, options?: RequestOptions): Promise<readonly ListedMember[]> {
-    return this.#requests.read({ kind: 'look' }, linearizable ? LINEARIZABLE : SERIALIZABLE, options, () =>
+    return this.#requests.read({ kind: 'anyUser' }, linearizable ? LINEARIZABLE : SERIALIZABLE, options, () =>
       this.#listed(),
     );
   }
@@ -64,7 +64,7 @@ export class AdminMember implements Admin {
   }
 
   alarms(options?: RequestOptions): Promise<AlarmsAnswer> {
-    return this.#requests.read({ kind: 'look' }, LINEARIZABLE, options, () => this.#alarms());
+    return this.#requests.read({ kind: 'anyUser' }, LINEARIZABLE, options, () => this.#alarms());
   }
 
   async changeAlarm(change: AlarmChange, options?: RequestOptions): Promise<AlarmsAnswer> {

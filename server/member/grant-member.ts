@@ -202,7 +202,7 @@ export class NodeGrantMember implements GrantMember {
     options?: RequestOptions,
     consistency = LINEARIZABLE,
   ): Promise<DescribeAnswer> {
-    return this.#requests.read({ kind: 'lookAtGrants', ...(range ?? EVERY_NAME) }, consistency, options, () => {
+    return this.#requests.read({ kind: 'readGrants', ...(range ?? EVERY_NAME) }, consistency, options, () => {
       const max = Math.min(limit, DESCRIBE_NAMES_MAX);
       // One more than is told says whether there are more.
       const names = namesIn(this.#node.machine.grants, range, max + 1);
@@ -213,7 +213,7 @@ export class NodeGrantMember implements GrantMember {
   }
 
   ranked(ranking: Ranking, limit: number, options?: RequestOptions, consistency = LINEARIZABLE): Promise<RankedAnswer> {
-    const action = { kind: 'lookAtGrants', ...ranking.range } as const;
+    const action = { kind: 'readGrants', ...ranking.range } as const;
     return this.#requests.read(action, consistency, options, async () => {
       const max = Math.min(limit, DESCRIBE_NAMES_MAX);
       const found = await rankedNames(() => this.#node.machine.grants, ranking, max + 1, this.#clock);
@@ -227,7 +227,7 @@ export class NodeGrantMember implements GrantMember {
   }
 
   async next(name: ByteString, change: number, options: RequestOptions): Promise<QueueAnswer> {
-    const action = { kind: 'lookAtGrants', key: name, rangeEnd: '' } as const;
+    const action = { kind: 'readGrants', key: name, rangeEnd: '' } as const;
     await this.#requests.allow(action, options);
     const look = (): QueueAnswer | undefined =>
       this.#isFresh(change + 1) ? this.#queueAnswer(name, options) : undefined;
@@ -302,7 +302,7 @@ export class NodeGrantMember implements GrantMember {
   }
 
   #maySee(key: ByteString, options: RequestOptions | undefined): boolean {
-    const action = { kind: 'lookAtGrants', key, rangeEnd: '' } as const;
+    const action = { kind: 'readGrants', key, rangeEnd: '' } as const;
     return this.#node.machine.authorize(options?.caller ?? NOBODY, action) === undefined;
   }
 }

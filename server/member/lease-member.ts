@@ -68,7 +68,7 @@ export interface LeaseMember {
  */
 export const LEASES_MAX = 1_000_000;
 
-const LOOK = { kind: 'look' } as const;
+const LOOK = { kind: 'anyUser' } as const;
 /** A chosen id that is taken is a strange chance; twice is a broken source of randomness. */
 const GRANT_ATTEMPTS = 3;
 const SECOND_MS = 1000;
@@ -153,7 +153,7 @@ export class NodeLeaseMember implements LeaseMember {
       const time = { id, ttl: seconds(leftMs), grantedTtl: seconds(ttlMs) };
       if (!keys) return { header: this.#headerNow(), ...time, keys: [] };
       // The keys are this member's own, as of now or later; by then the id may name another lease than the leader told of.
-      const answer = await this.#requests.read({ kind: 'lookAtLease', id }, LINEARIZABLE, within, () => {
+      const answer = await this.#requests.read({ kind: 'readLease', id }, LINEARIZABLE, within, () => {
         const grant = this.#grantOf(id);
         if (grant === undefined) return this.#noLease(id);
         if (grant !== before) return undefined;
@@ -173,7 +173,7 @@ export class NodeLeaseMember implements LeaseMember {
     const header = this.#headerNow();
     const { machine } = node;
     const leases = [...machine.leases.all()]
-      .filter(({ id }) => machine.authorize(caller, { kind: 'lookAtLease', id }) === undefined)
+      .filter(({ id }) => machine.authorize(caller, { kind: 'readLease', id }) === undefined)
       .map(({ id, ttlMs, remainingMs }) => ({ id, endsAt: node.timedLease(id)?.deadline ?? (remainingMs || ttlMs) }));
     const sort = new SlicedSort(leases, (a, b) => a.endsAt - b.endsAt || compareBigints(a.id, b.id), leases.length);
     for (;;) {

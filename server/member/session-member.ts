@@ -121,7 +121,7 @@ export class NodeSessionMember implements SessionMember {
   }
 
   find(id: number, options?: RequestOptions): Promise<SessionInfo | undefined> {
-    return this.#requests.read({ kind: 'look' }, LINEARIZABLE, options, () => {
+    return this.#requests.read({ kind: 'anyUser' }, LINEARIZABLE, options, () => {
       const { machine } = this.#parts.node;
       const session = machine.ownsSession(options?.caller ?? NOBODY, id) ? machine.sessions.get(id) : undefined;
       return session?.settled === SETTLED_WHEN_CLOSED ? undefined : session;

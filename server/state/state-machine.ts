@@ -418,7 +418,7 @@ export class StateMachine {
 
   /** Returns the error for a write to another user's session. It mimics an expired session, to disclose nothing. */
   #foreignSessionError(caller: Caller, { session }: Stamp): Refusal {
-    return this.authorize(caller, { kind: 'look' }) ?? refuse('SESSION_EXPIRED', `session ${session}`);
+    return this.authorize(caller, { kind: 'anyUser' }) ?? refuse('SESSION_EXPIRED', `session ${session}`);
   }
 
   #applyOfSession(command: Command, entryIndex: number, caller: Caller): Applied {

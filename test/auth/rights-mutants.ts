@@ -223,7 +223,7 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'member/lease-member.ts',
-        find: "machine.authorize(caller, { kind: 'lookAtLease', id }) === undefined",
+        find: "machine.authorize(caller, { kind: 'readLease', id }) === undefined",
         replace: 'id !== 0n || caller > 0',
       },
     ],

@@ -77,7 +77,7 @@ export interface AuthMemberParts {
 
 /** How long a leader has to say that somebody may do what this member has not heard of. */
 const SECOND_LOOK_MS = 500;
-const LOOK = { kind: 'look' } as const;
+const LOOK = { kind: 'anyUser' } as const;
 const ADMINISTER = { kind: 'administer' } as const;
 
 export class NodeAuthMember implements AuthMember {
@@ -194,7 +194,7 @@ export class NodeAuthMember implements AuthMember {
   }
 
   user(name: string, options?: RequestOptions): Promise<{ header: Header; user: UserRecord }> {
-    return this.#read({ kind: 'lookAtUser', name }, options, (auth) => {
+    return this.#read({ kind: 'readUser', name }, options, (auth) => {
       const user = auth.user(name);
       if (user === undefined) throw new QuorateError('USER_NOT_FOUND');
       return { header: this.#header(), user };
@@ -202,7 +202,7 @@ export class NodeAuthMember implements AuthMember {
   }
 
   role(name: string, options?: RequestOptions): Promise<{ header: Header; role: RoleRecord }> {
-    return this.#read({ kind: 'lookAtRole', name }, options, (auth) => {
+    return this.#read({ kind: 'readRole', name }, options, (auth) => {
       const role = auth.role(name);
       if (role === undefined) throw new QuorateError('ROLE_NOT_FOUND');
       return { header: this.#header(), role };

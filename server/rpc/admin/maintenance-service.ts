@@ -42,7 +42,7 @@ export function serveMaintenance(
   });
 
   calls.serve(MaintenanceDefinition, alarm, async (request, { options }) => {
-    await auth.allow({ kind: request.action === AlarmAction.GET ? 'look' : 'administer' }, options);
+    await auth.allow({ kind: request.action === AlarmAction.GET ? 'anyUser' : 'administer' }, options);
     const { header, alarms } = await answerAlarm(member, request, options);
     return { header: headerToWire(header), alarms: alarms.map(alarmToWire) };
   });

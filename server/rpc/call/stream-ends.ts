@@ -66,7 +66,7 @@ export class StreamEnds {
     try {
       const caller = this.#auth.callerOf(credentialsOf(call));
       // Who may not even look is told so; this member may have to ask first whether that is still so.
-      this.#auth.allow({ kind: 'look' }, { caller }).catch(end);
+      this.#auth.allow({ kind: 'anyUser' }, { caller }).catch(end);
       return this.#auth.attend(caller, end);
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;

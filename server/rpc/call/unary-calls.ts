@@ -183,10 +183,10 @@ export class UnaryCalls {
 const ACTIONS = {
   anybody: undefined,
   request: undefined,
-  user: { kind: 'look' },
+  user: { kind: 'anyUser' },
   root: { kind: 'administer' },
   change: { kind: 'administer' },
-  userHere: { kind: 'look' },
+  userHere: { kind: 'anyUser' },
   rootHere: { kind: 'administer' },
 } as const satisfies Readonly<Record<AccessRule, Action | undefined>>;
 

@@ -20,13 +20,13 @@ export type Action =
   | RangeQuery
   | ({ readonly kind: 'watch' } & KeyRange)
   /** Reads the holders and waiters of the lock names in this range. */
-  | ({ readonly kind: 'lookAtGrants' } & KeyRange)
+  | ({ readonly kind: 'readGrants' } & KeyRange)
   /** Waits for the outcome of an acquire attempt, or for another client to queue for the lock. */
   | { readonly kind: 'awaitGrant'; readonly attempt: string; readonly name: ByteString }
-  | { readonly kind: 'renewLease' | 'lookAtLease'; readonly id: bigint }
-  | { readonly kind: 'lookAtUser' | 'lookAtRole'; readonly name: string }
+  | { readonly kind: 'renewLease' | 'readLease'; readonly id: bigint }
+  | { readonly kind: 'readUser' | 'readRole'; readonly name: string }
   /** Any operation that every authenticated user may perform, such as listing the members. */
-  | { readonly kind: 'look' }
+  | { readonly kind: 'anyUser' }
   /** Any other operation on the whole cluster or all its data. It needs the root role. */
   | { readonly kind: 'administer' };
 
@@ -47,8 +47,8 @@ export function authorize(state: AuthState, caller: Caller, action: Action): Ref
   const rights = auth.rightsOf(user);
   if (rights.isRoot) return undefined;
   const isOwn =
-    (action.kind === 'lookAtUser' && action.name === user.name) ||
-    (action.kind === 'lookAtRole' && user.roles.includes(action.name));
+    (action.kind === 'readUser' && action.name === user.name) ||
+    (action.kind === 'readRole' && user.roles.includes(action.name));
   return isOwn || new PermissionCheck(state, rights).allows(action) ? undefined : refuse('PERMISSION_DENIED', '');
 }
 
@@ -82,7 +82,7 @@ class PermissionCheck {
       case 'leaseRevoke':
       case 'renewLease':
         return this.#ownsLease(action.id);
-      case 'lookAtLease':
+      case 'readLease':
         return this.#state.leases.everyKey(action.id, (key) => rights.mayRead(keyOf(key)));
       case 'grantAcquire':
         return this.#ownsNames(action.names) && this.#ownsLease(action.lease);
@@ -91,12 +91,12 @@ class PermissionCheck {
         return this.#ownsAttempt(action.attempt);
       case 'awaitGrant':
         return this.#ownsNames([action.name]) && this.#ownsAttempt(action.attempt);
-      case 'lookAtGrants':
+      case 'readGrants':
         return this.#mayReadGrants(action);
       case 'leaseGrant':
       case 'sessionOpen':
       case 'void':
-      case 'look':
+      case 'anyUser':
         return true;
       // These need the root role.
       case 'compact':
@@ -104,8 +104,8 @@ class PermissionCheck {
       case 'changeAuth':
       case 'changeAlarm':
       case 'grantForce':
-      case 'lookAtUser':
-      case 'lookAtRole':
+      case 'readUser':
+      case 'readRole':
       case 'administer':
         return false;
       // Only members propose these.

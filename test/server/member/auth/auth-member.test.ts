@@ -229,7 +229,7 @@ describe('wrong passwords', () => {
 });
 
 describe('without a leader', () => {
-  const LOOK = { kind: 'look' } as const;
+  const LOOK = { kind: 'anyUser' } as const;
   const ADMINISTER = { kind: 'administer' } as const;
 
   it('a member says by itself who may look at it, and lets in whom it knows', async () => {
