@@ -31,7 +31,10 @@ import {
   tlsSettings,
 } from './tls-options.js';
 
-/** A member's validated configuration. Build it with `createConfig`. Most fields mirror the flag of the same name. */
+/**
+ * A member's validated configuration. Build it with `createConfig`. Most fields mirror the flag of the same name.
+ * Lists are non-empty unless their comment says otherwise.
+ */
 export interface ServerConfig {
   readonly name: string;
   readonly dataDir: string;

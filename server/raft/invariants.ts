@@ -16,12 +16,12 @@ export function checkState(raft: Raft): RaftStatus {
   assert(now.conf.voters.length > 0 || isWaiting, 'a configuration has voters', { id, role });
   assert(
     now.conf.voters.every((voter) => !now.conf.learners.includes(voter)),
-    'nobody is voter and learner',
+    'no member is both voter and learner',
     { id },
   );
   switch (role) {
     case 'leader':
-      assert(leader === id, 'a leader knows who leads', { id, leader });
+      assert(leader === id, 'a leader records itself as leader', { id, leader });
       checkLeader(now);
       break;
     case 'candidate':
@@ -45,9 +45,9 @@ function checkLeader(now: RaftStatus): void {
   const matches = new Map(now.peers.map((peer) => [peer.id, peer.match]));
   for (const peer of now.peers) {
     assert(peer.match < peer.next, 'match < next', { id, peer: peer.id, match: peer.match, next: peer.next });
-    assert(peer.match <= lastIndex, 'nobody matches more than there is', { id, peer: peer.id, match: peer.match });
+    assert(peer.match <= lastIndex, 'match <= lastIndex', { id, peer: peer.id, match: peer.match });
   }
-  assert((matches.get(id) ?? 0) <= stableIndex, 'a leader counts its own disk, not its memory', { id, stableIndex });
+  assert((matches.get(id) ?? 0) <= stableIndex, 'the match index of a leader is durable', { id, stableIndex });
 }
 
 /** Checks a transition. `before` and `after` must come from the same member, with no restart between them. */
@@ -78,7 +78,7 @@ export function checkStep(before: RaftStatus, after: RaftStatus): void {
   if (before.role !== 'leader') return;
   assert(
     after.role === 'leader' || after.role === 'follower' || after.leader === 0n,
-    'a leader turns into nothing but a follower in its term',
+    'a leader only steps down within its term',
     { id, role: after.role },
   );
   if (after.role === 'leader') {

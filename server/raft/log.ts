@@ -205,7 +205,10 @@ export class RaftLog {
     // A snapshot was accepted while these entries were being applied, and it already covers them.
     if (index <= this.#start.index) return;
     assert(index >= this.#appliedIndex, 'applied goes back', { index, applied: this.#appliedIndex });
-    assert(index <= this.applicableIndex, 'applied beyond what may be', { index, applicable: this.applicableIndex });
+    assert(index <= this.applicableIndex, 'applied beyond the applicable index', {
+      index,
+      applicable: this.applicableIndex,
+    });
     this.#appliedIndex = index;
   }
 

@@ -22,7 +22,7 @@ describe('checkStep', () => {
     { wrong: 'a leader never truncates', before: leader, after: { ...leader, lastIndex: 4 } },
     { wrong: 'match never falls', before: leader, after: { ...leader, peers: [peer(2n, 2)] } },
     {
-      wrong: 'nothing but a follower in its term',
+      wrong: 'only steps down within its term',
       before: leader,
       after: { ...leader, role: 'candidate', leader: 2n, peers: [] },
     },
@@ -51,7 +51,7 @@ describe('checkState', () => {
     expect(() => new Scene('cluster voters=() learners=(1)')).toThrow('a configuration has voters');
   });
 
-  test('nobody is voter and learner', () => {
-    expect(() => new Scene('cluster voters=(1 2) learners=(2)')).toThrow('nobody is voter and learner');
+  test('no member is both voter and learner', () => {
+    expect(() => new Scene('cluster voters=(1 2) learners=(2)')).toThrow('no member is both voter and learner');
   });
 });

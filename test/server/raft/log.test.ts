@@ -248,7 +248,7 @@ describe('commit and apply', () => {
     log.handOut(1);
     log.commitTo(2);
     expect(log.nextToApply(1000, 10).map((each) => each.index)).toEqual([1]);
-    expect(() => log.appliedTo(2)).toThrow('applied beyond what may be');
+    expect(() => log.appliedTo(2)).toThrow('applied beyond the applicable index');
     log.saved(1);
     expect(log.nextToApply(1000, 10).map((each) => each.index)).toEqual([1, 2]);
   });

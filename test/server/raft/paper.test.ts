@@ -75,7 +75,7 @@ describe('§5.2 leader election', () => {
   test('§5.2 a candidate raises its term, votes for itself and asks all others', () => {
     const scene = new Scene(`${THREE}\ncampaign 1\nquiet deliver from=1\nquiet deliver to=1`);
     expect(scene.status(1n)).toMatchObject({ role: 'candidate', term: 1, vote: 1n });
-    expect(scene.underWay('voteRequest').map(({ to, term, pre }) => ({ to, term, pre }))).toEqual([
+    expect(scene.inFlight('voteRequest').map(({ to, term, pre }) => ({ to, term, pre }))).toEqual([
       { to: 2n, term: 1, pre: false },
       { to: 3n, term: 1, pre: false },
     ]);
@@ -85,7 +85,7 @@ describe('§5.2 leader election', () => {
     const scene = new Scene(`${THREE}
       inject voteRequest from=2 to=1 term=1 last=0/0
       inject voteRequest from=3 to=1 term=1 last=0/0`);
-    expect(scene.underWay('voteResponse').map(({ to, granted }) => ({ to, granted }))).toEqual([
+    expect(scene.inFlight('voteResponse').map(({ to, granted }) => ({ to, granted }))).toEqual([
       { to: 2n, granted: true },
       { to: 3n, granted: false },
     ]);
@@ -115,7 +115,7 @@ describe('§5.2 leader election', () => {
     const scene = new Scene(`${THREE}\ncampaign 1`);
     for (let round = 0; round < 2; round += 1) scene.run('quiet deliver from=1\nquiet deliver to=1');
     expect(scene.status(1n).role).toBe('leader');
-    expect(scene.underWay('appendRequest').map(({ to }) => to)).toEqual([2n, 3n]);
+    expect(scene.inFlight('appendRequest').map(({ to }) => to)).toEqual([2n, 3n]);
   });
 
   test('§5.2 a candidate that hears a leader of its own term follows it', () => {
@@ -179,7 +179,7 @@ describe('§5.2 leader election', () => {
     const spoken: number[] = [];
     for (let tick = 1; tick <= 9; tick += 1) {
       scene.run('quiet tick 1');
-      if (scene.underWay('heartbeat').length > 0) spoken.push(tick);
+      if (scene.inFlight('heartbeat').length > 0) spoken.push(tick);
       scene.run('quiet drop');
     }
     expect(spoken).toEqual([3, 6, 9]);
@@ -190,7 +190,7 @@ describe('§5.3 log replication', () => {
   test('§5.3 the leader appends a command and replicates it to everybody', () => {
     const scene = new Scene(`${THREE}\nelect 1\nquiet propose 1 a`);
     expect(scene.terms(1n)).toEqual([1, 1]);
-    expect(scene.underWay('appendRequest').map(({ to, entries }) => [to, entries.length])).toEqual([
+    expect(scene.inFlight('appendRequest').map(({ to, entries }) => [to, entries.length])).toEqual([
       [2n, 1],
       [3n, 1],
     ]);
@@ -235,7 +235,7 @@ describe('§5.3 log replication', () => {
     const scene = new Scene(`${THREE}\nprior 2 terms=(1 1)`);
     scene.run('inject appendRequest from=1 to=2 term=3 prev=1/3 entries=(3/4)');
     scene.run('inject appendRequest from=1 to=2 term=3 prev=2/2 entries=(3/3)');
-    expect(scene.underWay('appendResponse').map(({ accepted }) => accepted)).toEqual([false, false]);
+    expect(scene.inFlight('appendResponse').map(({ accepted }) => accepted)).toEqual([false, false]);
     expect(scene.terms(2n)).toEqual([1, 1]);
   });
 
@@ -243,7 +243,7 @@ describe('§5.3 log replication', () => {
     const scene = new Scene(`${THREE}\nprior 2 terms=(1 1)`);
     scene.run('inject appendRequest from=1 to=2 term=3 prev=1/2');
     scene.run('inject appendRequest from=1 to=2 term=3 prev=1/5');
-    expect(scene.underWay('appendResponse').map(({ accepted, index }) => [accepted, index])).toEqual([
+    expect(scene.inFlight('appendResponse').map(({ accepted, index }) => [accepted, index])).toEqual([
       [true, 2],
       [false, 5],
     ]);
@@ -285,7 +285,7 @@ describe('§5.3 log replication', () => {
     let refusals = 0;
     for (let step = 0; step < 40 && scene.cluster.network.length > 0; step += 1) {
       scene.run('quiet deliver n=1');
-      refusals += scene.underWay('appendResponse').filter(({ accepted, from }) => from === 2n && !accepted).length;
+      refusals += scene.inFlight('appendResponse').filter(({ accepted, from }) => from === 2n && !accepted).length;
     }
     expect(scene.terms(2n)).toEqual(scene.terms(1n));
     expect(refusals).toBeLessThanOrEqual(4);
@@ -319,7 +319,7 @@ describe('§5.4 safety', () => {
     ({ voter, candidate, granted }) => {
       const scene = new Scene(`${THREE}\nprior 2 terms=(${voter}) term=4`);
       scene.run(`inject voteRequest from=1 to=2 term=5 last=${candidate}`);
-      expect(scene.underWay('voteResponse').map((response) => response.granted)).toEqual([granted]);
+      expect(scene.inFlight('voteResponse').map((response) => response.granted)).toEqual([granted]);
     },
   );
 
@@ -373,7 +373,7 @@ describe('§5.5 crashes of followers and candidates', () => {
   test('§5.5 an append that comes twice changes nothing the second time', () => {
     const scene = new Scene(`${THREE}\nelect 1\nquiet propose 1 a\nduplicate to=2\nquiet deliver to=2`);
     expect(scene.terms(2n)).toEqual([1, 1]);
-    expect(scene.underWay('appendResponse').map(({ index }) => index)).toEqual([2, 2]);
+    expect(scene.inFlight('appendResponse').map(({ index }) => index)).toEqual([2, 2]);
   });
 
   test('§5.5 a crash after the save and before the answer: the repeated append is accepted', () => {

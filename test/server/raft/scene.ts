@@ -50,7 +50,7 @@ export class Scene {
   }
 
   /** Returns the messages of one type that are in flight. */
-  underWay<T extends Message['type']>(type: T): readonly Extract<Message, { type: T }>[] {
+  inFlight<T extends Message['type']>(type: T): readonly Extract<Message, { type: T }>[] {
     return this.cluster.network.filter((message): message is Extract<Message, { type: T }> => message.type === type);
   }
 }

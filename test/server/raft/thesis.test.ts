@@ -46,7 +46,7 @@ describe('Thesis §3.10 leadership transfer', () => {
 
   test('Thesis §3.10 the target has the whole log before it is told', () => {
     const scene = new Scene(`${THREE}\nelect 1\nquiet propose 1 a\ndrop to=3\nquiet stabilize\ntransfer 1 3`);
-    expect(scene.underWay('timeoutNow')).toEqual([]);
+    expect(scene.inFlight('timeoutNow')).toEqual([]);
     scene.run('run 1');
     expect(scene.status(3n)).toMatchObject({ role: 'leader', term: 2 });
   });
@@ -173,7 +173,7 @@ describe('Thesis §9.6 pre-vote', () => {
 
   test('Thesis §9.6 a pre-vote changes nothing at who is asked', () => {
     const scene = new Scene(`${THREE}\ninject voteRequest from=1 to=2 term=1 pre last=0/0`);
-    expect(scene.underWay('voteResponse')).toMatchObject([{ granted: true, term: 1, pre: true }]);
+    expect(scene.inFlight('voteResponse')).toMatchObject([{ granted: true, term: 1, pre: true }]);
     expect(scene.status(2n)).toMatchObject({ role: 'follower', term: 0, vote: 0n });
     expect(scene.cluster.disk(2n).written.hardState).toEqual({ term: 0, vote: 0n, commit: 0 });
   });
@@ -182,7 +182,7 @@ describe('Thesis §9.6 pre-vote', () => {
     const scene = new Scene(`${THREE}
       inject voteRequest from=1 to=2 term=1 pre last=0/0
       inject voteRequest from=3 to=2 term=1 pre last=0/0`);
-    expect(scene.underWay('voteResponse').map(({ granted }) => granted)).toEqual([true, true]);
+    expect(scene.inFlight('voteResponse').map(({ granted }) => granted)).toEqual([true, true]);
   });
 
   test('Thesis §9.6 it is refused while a leader is heard of, and granted after an election timeout of silence', () => {
@@ -190,14 +190,14 @@ describe('Thesis §9.6 pre-vote', () => {
       `${THREE}\nelect 1\nrun 1\nquiet tick 2 9\ninject voteRequest from=3 to=2 term=2 pre last=1/1`,
     );
     scene.run('quiet tick 2\ninject voteRequest from=3 to=2 term=2 pre last=1/1');
-    expect(scene.underWay('voteResponse').map(({ granted }) => granted)).toEqual([false, true]);
+    expect(scene.inFlight('voteResponse').map(({ granted }) => granted)).toEqual([false, true]);
   });
 });
 
 describe('Thesis §10.2 performance', () => {
   test('Thesis §10.2.1 the leader sends entries while it writes them, and counts itself only when they are written', () => {
     const scene = new Scene(`${THREE}\nelect 1\nholdSaves 1\nquiet propose 1 a`);
-    expect(scene.underWay('appendRequest')).toHaveLength(2);
+    expect(scene.inFlight('appendRequest')).toHaveLength(2);
     scene.run('quiet deliver to=2\nquiet deliver from=2');
     expect(scene.status(1n).commitIndex).toBe(1);
     scene.run('quiet releaseSaves 1');
@@ -212,12 +212,12 @@ describe('Thesis §10.2 performance', () => {
 
   test('Thesis §10.2.2 proposals that wait travel in one append', () => {
     const scene = new Scene(`${THREE}\nelect 1\nquiet propose 1 a times=10`);
-    expect(scene.underWay('appendRequest').map(({ entries }) => entries.length)).toEqual([10, 10]);
+    expect(scene.inFlight('appendRequest').map(({ entries }) => entries.length)).toEqual([10, 10]);
   });
 
   test('Thesis §10.2.2 appends are pipelined, and a lost one is noticed and repeated', () => {
     const scene = new Scene(`${THREE}\nelect 1\nquiet propose 1 a\nquiet propose 1 b\nquiet propose 1 c`);
-    expect(scene.underWay('appendRequest').filter(({ to }) => to === 2n)).toHaveLength(3);
+    expect(scene.inFlight('appendRequest').filter(({ to }) => to === 2n)).toHaveLength(3);
     scene.run('drop to=2 n=1\nquiet stabilize');
     expect(scene.terms(2n)).toEqual([1, 1, 1, 1]);
   });
@@ -238,7 +238,7 @@ describe('Thesis §6.4 reads', () => {
     for (let round = 0; round < 2; round += 1) scene.run('quiet deliver from=1\nquiet deliver to=1');
     scene.run('quiet drop\nquiet read 1');
     expect(scene.status(1n)).toMatchObject({ role: 'leader', commitIndex: 0, waitingReads: 1 });
-    expect(scene.underWay('heartbeat')).toEqual([]);
+    expect(scene.inFlight('heartbeat')).toEqual([]);
     scene.run('run 2');
     expect(scene.cluster.answeredReads(1n)).toMatchObject([{ index: 1 }]);
   });
@@ -256,7 +256,7 @@ describe('Thesis §6.4 reads', () => {
       `${THREE}\nelect 1\nquiet read 1\nquiet read 1\nquiet read 2\nquiet drop from=1\nquiet deliver to=1\nquiet drop`,
     );
     scene.run('quiet tick 1');
-    const { length } = scene.underWay('heartbeat');
+    const { length } = scene.inFlight('heartbeat');
     expect(length).toBe(2);
     scene.run('quiet stabilize');
     expect(scene.cluster.answeredReads(1n)).toHaveLength(2);
