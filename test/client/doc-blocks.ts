@@ -1,38 +1,47 @@
-/** The examples in the documents: every block of TypeScript is a whole program. */
+/** Extracts the TypeScript examples from the documentation. Each `ts` code block is a complete program. */
 import { readdir, readFile } from 'node:fs/promises';
 import { join, relative, resolve } from 'node:path';
 
 const root = resolve(import.meta.dirname, '../..');
+const generatedFolders = new Set(['node_modules', 'dist', 'api-docs', 'coverage']);
 
 export interface DocBlock {
-  /** Where it stands. */
+  /** The page's path and the block's position in it, such as `README.md 1`. */
   readonly name: string;
   readonly code: string;
-  /** It needs members that keep grants. */
+  /** The example uses locks, elections or schedules, so it cannot run against etcd. */
   readonly needsGrants: boolean;
 }
 
-export async function allDocuments(): Promise<readonly string[]> {
-  const pages = (await readdir(join(root, 'docs'), { recursive: true })).filter((page) => page.endsWith('.md'));
-  const files = [
-    ...['README.md', 'ARCHITECTURE.md', 'CONTRIBUTING.md', 'examples/README.md', 'client/README.md'],
-    ...pages.toSorted().map((page) => join('docs', page)),
-  ];
-  return files.map((file) => join(root, file));
+/** Returns the absolute paths of the Markdown files under a folder, without generated and hidden folders. */
+export async function markdownFiles(folder: string = root): Promise<readonly string[]> {
+  const files: string[] = [];
+  for (const entry of await readdir(folder, { withFileTypes: true })) {
+    if (entry.name.startsWith('.') || generatedFolders.has(entry.name)) continue;
+    const path = join(folder, entry.name);
+    if (entry.isDirectory()) files.push(...(await markdownFiles(path)));
+    else if (entry.name.endsWith('.md')) files.push(path);
+  }
+  return files.toSorted();
 }
 
 /**
- * A block that is no program of its own says so: `<!-- docs: shows -->` stands before it; `<!-- docs: grants -->` before one
- * that etcd's members do not run; `<!-- docs: databases -->` before one that needs databases beside a member: the suites of
- * the fence run it.
+ * Returns the examples that need only a member, or those that also need databases. A comment before a block classifies it:
+ *
+ * - no comment: runs against Quorate and against etcd
+ * - `<!-- docs: grants -->`: runs against Quorate only
+ * - `<!-- docs: databases -->`: needs PostgreSQL, MariaDB or Redis
+ * - `<!-- docs: shows -->`: is not run
  */
 export async function runnableBlocks(needs: 'nothing' | 'databases' = 'nothing'): Promise<readonly DocBlock[]> {
+  const readmes = ['README.md', 'ARCHITECTURE.md', 'CONTRIBUTING.md', 'examples/README.md', 'client/README.md'];
+  const documents = [...readmes.map((file) => join(root, file)), ...(await markdownFiles(join(root, 'docs')))];
   const blocks: DocBlock[] = [];
-  for (const document of await allDocuments()) {
+  for (const document of documents) {
     const text = await readFile(document, 'utf8');
     const found = [...text.matchAll(/(?:<!-- docs: (\w+) -->\n+)?```ts\n([\s\S]*?)```/g)];
-    for (const [place, [, mark, code = '']] of found.entries()) {
-      const name = `${relative(root, document)} ${place + 1}`;
+    for (const [index, [, mark, code = '']] of found.entries()) {
+      const name = `${relative(root, document)} ${index + 1}`;
       const isWanted = needs === 'databases' ? mark === 'databases' : mark === undefined || mark === 'grants';
       if (isWanted) blocks.push({ name, code, needsGrants: mark === 'grants' });
     }

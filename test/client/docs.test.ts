@@ -1,26 +1,87 @@
-import { access, readFile } from 'node:fs/promises';
-import { dirname, resolve } from 'node:path';
+/** Checks that the documentation is complete and that its links resolve. Runs no examples. */
+import { existsSync, readFileSync } from 'node:fs';
+import { dirname, join, relative, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import type { ConnectOptions, Credentials, TlsOptions } from '../../client/index.js';
 import { errorReference } from '../../scripts/error-reference.js';
-import { allDocuments, runnableBlocks } from './doc-blocks.js';
+import { markdownFiles, runnableBlocks } from './doc-blocks.js';
 
-describe('the documents', () => {
-  it('have every error code, as the code knows it (npm run docs:errors)', async () => {
-    const page = await readFile(resolve(import.meta.dirname, '../../docs/reference/errors.md'), 'utf8');
-    expect(page).toBe(errorReference());
+const root = resolve(import.meta.dirname, '../..');
+
+type OptionName = keyof ConnectOptions | `tls.${keyof TlsOptions}` | `auth.${keyof Credentials}`;
+
+/** The compiler rejects this object when an option is added or removed, so it cannot go out of date. */
+const connectOptions: Readonly<Record<OptionName, true>> = {
+  ...{ namespace: true, timeout: true, connectTimeout: true, signal: true, proxy: true, name: true, logger: true },
+  ...{ leaseRenewer: true, clock: true, random: true, transport: true },
+  ...{ tls: true, 'tls.ca': true, 'tls.cert': true, 'tls.key': true, 'tls.serverName': true },
+  ...{ 'tls.caFile': true, 'tls.certFile': true, 'tls.keyFile': true },
+  ...{ auth: true, 'auth.user': true, 'auth.password': true },
+};
+
+function read(file: string): string {
+  return readFileSync(resolve(root, file), 'utf8');
+}
+
+function withoutCodeBlocks(file: string): string {
+  return read(file).replaceAll(/^ *```[\s\S]*?^ *```/gm, '');
+}
+
+/** Returns the anchors that GitHub generates for the headings of a page. */
+function anchorsOf(file: string): ReadonlySet<string> {
+  const anchors = new Set<string>();
+  for (const [, heading = ''] of withoutCodeBlocks(file).matchAll(/^#+ (.+)$/gm)) {
+    const text = heading.replaceAll(/\]\([^)]*\)/g, '').toLowerCase();
+    const slug = text.replaceAll(/[^\p{L}\p{N}_ -]/gu, '').replaceAll(' ', '-');
+    let anchor = slug;
+    for (let repeats = 1; anchors.has(anchor); repeats += 1) anchor = `${slug}-${repeats}`;
+    anchors.add(anchor);
+  }
+  return anchors;
+}
+
+/** Returns the relative links of a page, each with the absolute path of its target. */
+function linksOf(file: string): readonly { link: string; target: string; anchor: string | undefined }[] {
+  const prose = withoutCodeBlocks(file).replaceAll(/`[^`\n]*`/g, '');
+  return [...prose.matchAll(/\]\(([^):]+)\)/g)].map(([, link = '']) => {
+    const [path = '', anchor] = link.split('#');
+    return { link, target: path === '' ? file : resolve(dirname(file), path), anchor };
+  });
+}
+
+describe('the documentation', () => {
+  it('has an up-to-date error reference (npm run docs:errors)', () => {
+    expect(read('docs/reference/errors.md')).toBe(errorReference());
   });
 
-  it('lead to pages that are there', async () => {
-    for (const document of await allDocuments()) {
-      const text = await readFile(document, 'utf8');
-      for (const [, target = ''] of text.matchAll(/\]\(([^)#:]+)\)/g)) {
-        await expect(access(resolve(dirname(document), target)), `${document}: ${target}`).resolves.toBeUndefined();
-      }
-    }
+  it('lists every option of connect with a type and a default', () => {
+    const [, section = ''] = /^## Options of `connect`$([\s\S]*?)^## /m.exec(read('docs/reference/client-options.md')) ?? [];
+    const rows = [...section.matchAll(/^\| (`.+?) +\| `.+?` +\| \S.*? \| \S.* \|$/gm)];
+    const listed = rows.flatMap(([, names = '']) => names.replaceAll('`', '').split(', '));
+    expect(listed.toSorted()).toEqual(Object.keys(connectOptions).toSorted());
   });
 
-  it('begin with a program of twenty lines', async () => {
-    const first = (await runnableBlocks()).find(({ name }) => name === 'client/README.md 1');
-    expect(first?.code.trim().split('\n').length).toBeLessThanOrEqual(22);
+  it('has no broken relative link or anchor in any Markdown file', async () => {
+    const links = (await markdownFiles()).flatMap((file) => linksOf(file).map((link) => ({ file, ...link })));
+    expect(links.length).toBeGreaterThan(100);
+    const broken = links.filter(({ target, anchor }) => {
+      if (!existsSync(target)) return true;
+      return anchor !== undefined && target.endsWith('.md') && !anchorsOf(target).has(anchor);
+    });
+    expect(broken.map(({ file, link }) => `${relative(root, file)}: ${link}`)).toEqual([]);
+  });
+
+  it('links to every page from the index', async () => {
+    const index = join(root, 'docs/README.md');
+    const linked = new Set([index, ...linksOf(index).map(({ target }) => target)]);
+    expect((await markdownFiles(join(root, 'docs'))).filter((page) => !linked.has(page))).toEqual([]);
+  });
+
+  it.each([
+    { name: 'README.md 1', linesMax: 10 },
+    { name: 'client/README.md 1', linesMax: 22 },
+  ])('keeps the example $name within $linesMax lines', async ({ name, linesMax }) => {
+    const example = (await runnableBlocks()).find((block) => block.name === name);
+    expect(example?.code.trim().split('\n').length).toBeLessThanOrEqual(linesMax);
   });
 });

@@ -1,6 +1,6 @@
 /**
- * `npm install` of the package `quorate` into an empty folder, from a packed tarball and from the git repository: the
- * command starts a member, and the README's programs talk to it. The repository is installed as it was last committed.
+ * Installs the `quorate` package into empty projects, from a packed tarball and from the last Git commit. Then runs the
+ * installed commands, the examples of the README and the tutorial in docs/getting-started.md.
  */
 import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
@@ -12,6 +12,7 @@ import { memberArguments, planMembers, untilServing } from '../harness/etcd.js';
 import { installNode } from '../harness/node-release.js';
 import { installPackage, pack } from '../harness/package.js';
 import { startProcess } from '../harness/process.js';
+import { followGettingStarted } from './getting-started.js';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../..');
@@ -19,9 +20,10 @@ const installTimeoutMs = 600_000;
 
 const scratch = await mkdtemp(join(tmpdir(), 'quorate-install-'));
 const [node20, node24] = await Promise.all([installNode('20', scratch), installNode('24', scratch)]);
-const ways = [
-  { from: 'a packed tarball', node: node20 ?? '', source: () => pack(scratch), folder: join(scratch, 'tarball') },
-  // A release for which RocksDB has no prebuilt binding: npm must not compile it.
+const tarballProject = join(scratch, 'tarball');
+const installations = [
+  { from: 'a packed tarball', node: node20 ?? '', source: () => pack(scratch), folder: tarballProject },
+  // RocksDB has no prebuilt binding for Node.js 24, and npm must not try to compile it.
   { from: 'git', node: node24 ?? '', source: async () => `git+file://${root}`, folder: join(scratch, 'git') },
 ];
 
@@ -31,7 +33,7 @@ function environment(node: string): Readonly<Record<string, string>> {
   return { PATH: `${node}${delimiter}${process.env['PATH']}` };
 }
 
-/** The one that has `word` in it. */
+/** Returns the first example in the README that contains `word`, changed to connect to `endpoint`. */
 async function readmeProgram(word: string, endpoint: string): Promise<string> {
   const readme = await readFile(join(root, 'README.md'), 'utf8');
   const programs = [...readme.matchAll(/```ts\n([\s\S]*?)```/g)].map(([, program = '']) => program);
@@ -40,16 +42,20 @@ async function readmeProgram(word: string, endpoint: string): Promise<string> {
   return program.replaceAll('127.0.0.1:2379', endpoint);
 }
 
-async function install({ node, source, folder }: (typeof ways)[number]): Promise<void> {
+async function install({ node, source, folder }: (typeof installations)[number]): Promise<void> {
   await installPackage(await source(), folder, environment(node));
 }
 
 describe.skipIf(node20 === undefined || node24 === undefined)('the package quorate', () => {
   beforeAll(async () => {
-    await Promise.all(ways.map(install));
+    await Promise.all(installations.map(install));
   }, installTimeoutMs);
 
-  describe.each(ways)('installed from $from', ({ folder }) => {
+  it('keeps a lock while the leader is killed, as docs/getting-started.md describes', async () => {
+    await followGettingStarted(tarballProject, { HOME: scratch, ...environment(node20 ?? '') });
+  });
+
+  describe.each(installations)('installed from $from', ({ folder }) => {
     it.each([
       { release: 20, node: node20 ?? '' },
       { release: 24, node: node24 ?? '' },
@@ -62,7 +68,7 @@ describe.skipIf(node20 === undefined || node24 === undefined)('the package quora
       const member = await startProcess({ command, args: memberArguments(spec), logFile, env: environment(node) });
       try {
         await untilServing(member, spec.endpoint);
-        // The 16 of libuv's pool, beside those of V8.
+        // libuv's thread pool has 16 threads, and V8 adds more.
         expect((await readdir(`/proc/${member.pid}/task`)).length).toBeGreaterThan(16);
         const output = async (word: string): Promise<string> => {
           await writeFile(join(folder, 'readme.js'), await readmeProgram(word, spec.endpoint));
@@ -71,13 +77,13 @@ describe.skipIf(node20 === undefined || node24 === undefined)('the package quora
         };
         expect(await output('greeting')).toBe('hello\n');
         const ctl = join(folder, 'node_modules/.bin/quoratectl');
-        const looked = await run(ctl, ['get', 'greeting', '--endpoints', spec.endpoint], { env: environment(node) });
-        expect(looked.stdout).toBe('hello\n');
+        const printed = await run(ctl, ['get', 'greeting', '--endpoints', spec.endpoint], { env: environment(node) });
+        expect(printed.stdout).toBe('hello\n');
         const nodeCron = join(folder, 'node_modules/node-cron');
         await rename(nodeCron, `${nodeCron}-away`);
         await expect(output('client.cron')).rejects.toThrow('npm install node-cron@4');
         await rename(`${nodeCron}-away`, nodeCron);
-        expect(await output('client.cron')).toMatch(/^the report of \S+Z\n$/);
+        expect(await output('client.cron')).toMatch(/^report for \S+Z\n$/);
       } finally {
         await member.stop();
       }

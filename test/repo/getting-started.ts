@@ -1,0 +1,86 @@
+/** Follows docs/getting-started.md step by step in one Bash session, and checks what the page promises. */
+import { spawn } from 'node:child_process';
+import { readFile, writeFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { createInterface } from 'node:readline';
+import { expect } from 'vitest';
+import { freePort } from '../harness/ports.js';
+
+interface Shell {
+  /** Runs a script and returns its output. Fails the test if any command in the script fails. */
+  run(script: string): Promise<string>;
+  /** Kills the shell and all processes that it has started. */
+  kill(): void;
+}
+
+function startShell(cwd: string, env: NodeJS.ProcessEnv): Shell {
+  const bash = spawn('bash', [], { cwd, env, detached: true, stdio: ['pipe', 'pipe', 'ignore'] });
+  const lines = createInterface({ input: bash.stdout })[Symbol.asyncIterator]();
+  bash.stdin.write(`set -E; trap 'echo "COMMAND FAILED: $BASH_COMMAND"' ERR\n`);
+  return {
+    async run(script) {
+      bash.stdin.write(`{\n${script}\n} < /dev/null 2>&1; echo 'END OF SCRIPT'\n`);
+      let output = '';
+      for (let line = await lines.next(); line.value !== 'END OF SCRIPT'; line = await lines.next()) {
+        if (line.done === true) throw new Error(`bash exited during:\n${script}\n${output}`);
+        output += `${line.value}\n`;
+      }
+      expect(output).not.toContain('COMMAND FAILED');
+      return output;
+    },
+    kill() {
+      if (bash.pid !== undefined && bash.exitCode === null) process.kill(-bash.pid, 'SIGKILL');
+    },
+  };
+}
+
+/** Returns the page's worker program and its shell blocks after the installation, with free ports substituted. */
+async function readTutorial(): Promise<{ readonly worker: string; readonly scripts: readonly string[] }> {
+  let page = await readFile(resolve(import.meta.dirname, '../../docs/getting-started.md'), 'utf8');
+  const portPattern = /\b\d?23(?:79|80)\b/g;
+  const ports = new Map<string, number>();
+  for (const port of new Set(page.match(portPattern))) ports.set(port, await freePort());
+  page = page.replaceAll(portPattern, (port) => String(ports.get(port)));
+  const scripts = [...page.matchAll(/(?<!<!-- docs: mentions -->\n)```sh\n([\s\S]*?)```/g)].map(([, script = '']) => script);
+  return { worker: /```js\n([\s\S]*?)```/.exec(page)?.[1] ?? '', scripts };
+}
+
+/** `project` is a folder in which the package is installed. Where the page says to wait, this function polls the logs. */
+export async function followGettingStarted(project: string, env: NodeJS.ProcessEnv): Promise<void> {
+  const { worker, scripts } = await readTutorial();
+  expect(scripts).toHaveLength(8);
+  const [start = '', status = '', startWorker = '', showLock = '', kill = '', check = '', restart = '', cleanUp = ''] = scripts;
+  const logOf = (name: string): Promise<string> => readFile(join(project, `${name}.log`), 'utf8');
+  const workerLines = async (): Promise<readonly string[]> => (await logOf('worker')).split('\n').slice(0, -1);
+  const shell = startShell(project, env);
+  try {
+    await shell.run(start);
+    for (const name of ['m1', 'm2', 'm3']) await expect.poll(() => logOf(name)).toContain('leader known');
+    expect((await shell.run(status)).match(/(?<=^m\d +)\w+/gm)?.toSorted()).toEqual(['follower', 'follower', 'leader']);
+
+    await writeFile(join(project, 'worker.mjs'), worker);
+    await shell.run(startWorker);
+    await expect.poll(() => logOf('worker')).toMatch(/^step 1, token \d+\n/);
+    const token = /token (\d+)/.exec(await logOf('worker'))?.[1];
+    const sameToken = new RegExp(`^token: +${token}$`, 'm');
+    expect(await shell.run(showLock)).toMatch(sameToken);
+
+    await shell.run(kill);
+    // One write may have committed just before the kill, so only the second new line proves the failover.
+    const stepsAtKill = (await workerLines()).length;
+    await expect.poll(async () => (await workerLines()).length).toBeGreaterThanOrEqual(stepsAtKill + 2);
+    const report = await shell.run(check);
+    expect(report).toMatch(/^m[23] +leader/m);
+    expect(report).not.toMatch(/^m1 +(leader|follower)/m);
+    expect(report).toMatch(sameToken);
+
+    const logLength = (await logOf('m1')).length;
+    await shell.run(restart);
+    await expect.poll(async () => (await logOf('m1')).slice(logLength)).toContain('leader known');
+    const lines = await workerLines();
+    expect(lines).toEqual(lines.map((_, index) => `step ${index + 1}, token ${token}`));
+    await shell.run(cleanUp);
+  } finally {
+    shell.kill();
+  }
+}
