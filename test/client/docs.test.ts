@@ -55,7 +55,8 @@ describe('the documentation', () => {
   });
 
   it('lists every option of connect with a type and a default', () => {
-    const [, section = ''] = /^## Options of `connect`$([\s\S]*?)^## /m.exec(read('docs/reference/client-options.md')) ?? [];
+    const [, section = ''] =
+      /^## Options of `connect`$([\s\S]*?)^## /m.exec(read('docs/reference/client-options.md')) ?? [];
     const rows = [...section.matchAll(/^\| (`.+?) +\| `.+?` +\| \S.*? \| \S.* \|$/gm)];
     const listed = rows.flatMap(([, names = '']) => names.replaceAll('`', '').split(', '));
     expect(listed.toSorted()).toEqual(Object.keys(connectOptions).toSorted());

@@ -41,7 +41,9 @@ async function readTutorial(): Promise<{ readonly worker: string; readonly scrip
   const ports = new Map<string, number>();
   for (const port of new Set(page.match(portPattern))) ports.set(port, await freePort());
   page = page.replaceAll(portPattern, (port) => String(ports.get(port)));
-  const scripts = [...page.matchAll(/(?<!<!-- docs: mentions -->\n)```sh\n([\s\S]*?)```/g)].map(([, script = '']) => script);
+  const scripts = [...page.matchAll(/(?<!<!-- docs: mentions -->\n)```sh\n([\s\S]*?)```/g)].map(
+    ([, script = '']) => script,
+  );
   return { worker: /```js\n([\s\S]*?)```/.exec(page)?.[1] ?? '', scripts };
 }
 
@@ -49,7 +51,8 @@ async function readTutorial(): Promise<{ readonly worker: string; readonly scrip
 export async function followGettingStarted(project: string, env: NodeJS.ProcessEnv): Promise<void> {
   const { worker, scripts } = await readTutorial();
   expect(scripts).toHaveLength(8);
-  const [start = '', status = '', startWorker = '', showLock = '', kill = '', check = '', restart = '', cleanUp = ''] = scripts;
+  const [start = '', status = '', startWorker = '', showLock = '', kill = '', check = '', restart = '', cleanUp = ''] =
+    scripts;
   const logOf = (name: string): Promise<string> => readFile(join(project, `${name}.log`), 'utf8');
   const workerLines = async (): Promise<readonly string[]> => (await logOf('worker')).split('\n').slice(0, -1);
   const shell = startShell(project, env);
