@@ -1,14 +1,9 @@
-/**
- * The value of `--auth-token`, in etcd's syntax: `simple`, or
- * `jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=5m`.
- */
+/** A parsed `--auth-token`: `simple`, or etcd's `jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=5m`. */
 export type TokenKind = 'simple' | JwtOptions;
 
 export interface JwtOptions {
   readonly algorithm: JwtAlgorithm;
-  /**
-   * Paths of PEM files or, for HMAC, of the file with the secret. Without a private key, the member issues no tokens.
-   */
+  /** Paths of PEM files, or of the HMAC secret. Without a private key, the member issues no tokens. */
   readonly publicKey: string | undefined;
   readonly privateKey: string | undefined;
   readonly ttlMs: number;
@@ -34,9 +29,7 @@ export type JwtAlgorithm = (typeof JWT_ALGORITHMS)[number];
 const OPTIONS: ReadonlySet<string> = new Set(['sign-method', 'pub-key', 'priv-key', 'ttl']);
 const TTL_MS = 5 * 60_000;
 
-/**
- * Parses `--auth-token`, or throws an Error with the reason. `durationMs` converts text such as "5m" to milliseconds.
- */
+/** Parses `--auth-token`, or throws an Error with the reason. `durationMs` converts "5m" to milliseconds. */
 export function parseTokenKind(text: string, durationMs: (text: string) => number | undefined): TokenKind {
   const [kind, ...parts] = text.split(',').map((part) => part.trim());
   if (kind === 'simple' && parts.length === 0) return 'simple';

@@ -1,7 +1,4 @@
-/**
- * Reads a YAML or JSON config file in UTF-8 or UTF-16. Values are kept as the text that was written, so that a name
- * such as 1.10 does not become a number.
- */
+/** Reads a YAML or JSON config file in UTF-8 or UTF-16. Values stay text, so the name 1.10 is not a number. */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import stripJsonComments from 'strip-json-comments';

@@ -1,7 +1,4 @@
-/**
- * The table of a member's options: type, allowed values, default and help text. Flags, QUORATE_* environment variables
- * and config file keys all derive from it.
- */
+/** The table of a member's options. Flags, QUORATE_* variables, config file keys and help all derive from it. */
 import { isIP } from 'node:net';
 import { z } from 'zod';
 import { parseTokenKind } from './auth-token.js';
@@ -239,9 +236,7 @@ function matching(pattern: RegExp, allowed: string) {
   return z.string(`must be ${allowed}`).regex(pattern, `must be ${allowed}`);
 }
 
-/**
- * An integer, as a number or as decimal digits with an optional ".0". Rejects "1e3", "0x10" and "", unlike Number().
- */
+/** An integer, as a number or as digits with an optional ".0". Unlike Number(), rejects "1e3", "0x10" and "". */
 function integer(min: number, max: number) {
   return wholeNumber(min, max, `must be an integer from ${min} to ${max}`);
 }

@@ -144,10 +144,7 @@ const CTL_VARIABLES = ['CONTEXT', 'ENDPOINTS', 'OUTPUT', 'PASSWORD', 'PASSWORD_F
   (name) => `QUORATE_${name}`,
 );
 
-/**
- * Returns warnings for unknown QUORATE_* variables. They are not errors, because Kubernetes sets variables such as
- * QUORATE_SERVICE_HOST for a Service named "quorate".
- */
+/** Warns of unknown QUORATE_* variables. They are not errors, because Kubernetes sets some for its Services. */
 function unknownVariables(environment: Environment): string[] {
   const known = [...optionNames, 'config-file'].map(environmentName);
   return Object.keys(environment)

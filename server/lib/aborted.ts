@@ -6,9 +6,7 @@ export function abortError({ reason }: AbortSignal): QuorateError {
   return reason instanceof QuorateError ? reason : new QuorateError('CANCELED');
 }
 
-/**
- * Waits for `work`, or rejects with `abortError` if `signal` aborts first. `work` keeps running; its result is ignored.
- */
+/** Waits for `work`, or rejects with `abortError` if `signal` aborts first. The abort does not stop `work`. */
 export async function orAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return work;
   const aborted = createDeferred<never>();

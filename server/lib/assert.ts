@@ -14,9 +14,7 @@ export class InvariantError extends Error {
   }
 }
 
-/**
- * Throws InvariantError unless `condition` holds, also in production. `details` is always evaluated, so keep it cheap.
- */
+/** Throws InvariantError unless `condition` holds, also in production. Keep `details` cheap to evaluate. */
 export function assert(
   condition: boolean,
   message: string,

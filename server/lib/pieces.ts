@@ -1,8 +1,6 @@
 /** Buffers data that arrives in chunks, with bounded memory overhead. */
 
-/**
- * Small chunks are merged up to this size, so that a client that sends single bytes does not cost a Buffer for each.
- */
+/** Chunks are merged up to this size, so that a client that sends single bytes does not cost a Buffer each. */
 const JOINED_BYTES_MAX = 4 * 1024;
 
 /** Appends a copy of `bytes` to `pieces`. Keeping the view itself could retain a much larger buffer. */

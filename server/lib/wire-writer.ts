@@ -47,9 +47,7 @@ export class WireWriter {
     this.#limit = this.#start + bytesMax;
   }
 
-  /**
-   * Like `begin`, for a message read with `takePieces`. `large` lists the byte arrays that may be too large to copy.
-   */
+  /** Like `begin`, for use with `takePieces`. `large` lists the byte arrays that may be too large to copy. */
   beginPieces(bytesMax: number, large: readonly Uint8Array[]): void {
     this.begin(large.reduce((left, { length }) => (length < ZERO_COPY_BYTES_MIN ? left : left - length), bytesMax));
     this.#pieces = [];

@@ -1,7 +1,4 @@
-/**
- * Exports certificate expiry, even before the member has started: it may be waiting for peers that reject its
- * certificate.
- */
+/** Exports certificate expiry even during startup, when peers may be rejecting this member's certificate. */
 import type { MetricSet } from './metric-set.js';
 
 const ports = ['client', 'peer'] as const;

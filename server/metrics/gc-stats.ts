@@ -11,10 +11,7 @@ const KINDS: ReadonlyMap<unknown, string> = new Map([
   [constants.NODE_PERFORMANCE_GC_INCREMENTAL, 'incremental'],
   [constants.NODE_PERFORMANCE_GC_WEAKCB, 'weakcb'],
 ]);
-/**
- * The young generation counts toward the heap limit, but holds no long-lived data. --max-semi-space-size can enlarge
- * it.
- */
+/** The young generation's part of the heap limit, unusable for long-lived data. --max-semi-space-size raises it. */
 const YOUNG_BYTES_MIN = 48 * 1024 * 1024;
 /** The young generation has three equal parts, of which the `new_space` statistic covers two. */
 const YOUNG_PARTS = 3 / 2;

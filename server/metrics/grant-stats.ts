@@ -9,9 +9,7 @@ import type { GrantEntry } from '../state/model/grant-entry.js';
 import type { StateWrite } from '../state/model/result.js';
 import type { StateMachine } from '../state/state-machine.js';
 
-/**
- * The `kind` label of grant metrics. Elections are separate from locks, because a candidate may normally wait forever.
- */
+/** The `kind` label of grant metrics. Elections are separate, because a candidate may normally wait forever. */
 export type GrantKind = 'mutex' | 'rw_lock' | 'semaphore' | 'election';
 
 /** Maps the prefix that the Quorate client puts before a name (after any namespace) to the grant kind. */

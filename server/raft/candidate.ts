@@ -4,9 +4,7 @@ import { startLeading } from './leader.js';
 import { voteResult } from './quorum.js';
 import type { NodeId, VoteRequest, VoteResponse } from './types.js';
 
-/**
- * Starts an election. For a leadership transfer, it skips the pre-vote, and voters ignore that they have a live leader.
- */
+/** Starts an election. A leadership transfer skips the pre-vote and the voters' check for a live leader. */
 export function campaign(core: Core, transfer = false): void {
   if (!core.mayLead) return;
   if (transfer) {

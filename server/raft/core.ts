@@ -39,9 +39,7 @@ export class Core {
   role: Role = 'follower';
   leader: NodeId = NO_NODE;
 
-  /**
-   * Ticks since the last message from the leader (follower), the election's start (candidate) or CheckQuorum (leader).
-   */
+  /** Ticks since the leader's last message (follower), the election's start (candidate) or CheckQuorum (leader). */
   electionElapsed = 0;
   heartbeatElapsed = 0;
   /** In ticks, randomized again for every election, so that split votes do not repeat forever (Raft §5.2). */
@@ -90,9 +88,7 @@ export class Core {
   get conf(): ConfState {
     return this.membership.current;
   }
-  /**
-   * Leader only: whether all configuration changes are applied. An applied entry of this term covers earlier leaders'.
-   */
+  /** Leader only: whether all configuration changes are applied, including those of earlier leaders. */
   get isConfKnown(): boolean {
     const { appliedIndex } = this.log;
     return this.membership.currentIndex <= appliedIndex && this.log.termAt(appliedIndex) === this.term;
@@ -119,9 +115,7 @@ export class Core {
     this.leader = leader;
   }
 
-  /**
-   * Starts a pre-vote. Term and vote stay unchanged, so a partitioned member cannot disrupt the cluster (Thesis §9.6).
-   */
+  /** Starts a pre-vote. The term stays unchanged, so a partitioned member disrupts nothing (Thesis §9.6). */
   becomePreCandidate(): void {
     assert(this.role !== 'leader', 'a leader does not campaign');
     this.#reset(this.term);

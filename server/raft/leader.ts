@@ -126,9 +126,7 @@ export function replicate(core: Core, deferCommitUpdates = false): void {
   });
 }
 
-/**
- * Sends one append request. If the needed entries have been compacted, requests a snapshot instead and returns false.
- */
+/** Sends one append request. If the entries have been compacted, requests a snapshot and returns false. */
 function sendAppend(core: Core, to: NodeId, progress: Progress, isEmpty = false): boolean {
   const prevIndex = progress.next - 1;
   const prevTerm = core.log.termAt(prevIndex);

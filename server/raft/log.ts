@@ -31,9 +31,7 @@ export interface LogInit {
   readonly appliedIndex: LogIndex;
 }
 
-/**
- * The leader's commit index shows that this member acknowledged entries that it lacks: its disk lost them, or a bug.
- */
+/** The leader's commit index shows that this member lost entries that it had acknowledged (disk fault or bug). */
 export class LostEntriesError extends InvariantError {
   constructor(
     readonly confirmed: LogIndex,

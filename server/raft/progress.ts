@@ -46,9 +46,7 @@ export class Progress {
   recentActive = false;
   /** Number of heartbeats that the peer has responded to in this term. */
   answers = 0;
-  /**
-   * The value of `recentActive` before the last CheckQuorum reset it. Right after a check, only this shows activity.
-   */
+  /** The value of `recentActive` before the last CheckQuorum reset it to false. */
   wasActive = false;
   /** The commit index last sent to this peer. */
   sentCommit: LogIndex = 0;
@@ -119,9 +117,7 @@ export class Progress {
     this.#setMode('snapshot');
   }
 
-  /**
-   * Ends snapshot mode. `index` is that of the installed snapshot. Undefined means failure: retry after a heartbeat.
-   */
+  /** Ends snapshot mode. `index` is the installed snapshot's; undefined means failure, retried after a heartbeat. */
   snapshotEnded(index: LogIndex | undefined): void {
     if (this.#mode !== 'snapshot') return;
     this.becomeProbe();

@@ -144,17 +144,12 @@ export class Raft {
     else tickElection(this.#core);
   }
 
-  /**
-   * Starts an election now, as if the election timeout had expired. No effect on a leader or a member that may not
-   * lead.
-   */
+  /** Starts an election now, as on a timeout. Has no effect on a leader or on a member that may not lead. */
   campaign(): void {
     if (this.#core.role !== 'leader') campaign(this.#core);
   }
 
-  /**
-   * Appends `data` to the leader's log. Success means appended, not committed: `id` identifies the entry to wait for.
-   */
+  /** Appends `data` to the leader's log. Success means appended, not committed: wait for the entry `id`. */
   propose(data: Uint8Array): ProposeResult {
     const refusal = this.#refusal();
     if (refusal !== undefined) return { ok: false, reason: refusal };
@@ -217,9 +212,7 @@ export class Raft {
     return token;
   }
 
-  /**
-   * Abandons a read started with `requestRead`, so that it no longer counts against `pendingReadsMax` on a follower.
-   */
+  /** Abandons a forwarded read, so that it no longer counts against `pendingReadsMax`. */
   forgetRead(token: number): void {
     this.#core.forwardedReads.delete(token);
   }

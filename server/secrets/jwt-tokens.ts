@@ -1,6 +1,4 @@
-/**
- * Issues and verifies JSON Web Tokens with etcd's claims, for setups where other programs also issue or verify them.
- */
+/** JSON Web Tokens with etcd's claims, for setups in which other programs also issue or verify tokens. */
 import { createPublicKey } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { type Algorithm, createSigner, createVerifier } from 'fast-jwt';
@@ -14,9 +12,7 @@ export interface JwtParts {
   readonly ttlMs: number;
 }
 
-/**
- * Loads the keys; as in etcd, the private key alone suffices. Rejects with an Error that names the file and the reason.
- */
+/** Loads the keys; as in etcd, a private key suffices. Rejects with an Error that names the file and the reason. */
 export async function jwtTokens({ algorithm, publicKey, privateKey, ttlMs }: JwtParts): Promise<TokenScheme> {
   const isHmac = algorithm.startsWith('HS');
   const verifyKeyFile = isHmac ? (privateKey ?? publicKey) : (publicKey ?? privateKey);

@@ -5,9 +5,7 @@ import { type ByteString, byteStringFrom, bytesFrom } from '../lib/bytes.js';
 import type { Secrets } from '../member/auth/secrets.js';
 import { matchesBcrypt } from './bcrypt.js';
 
-/**
- * scrypt parameters: about 60 ms and 32 MiB per password. Each hash stores its parameters, so they can be raised later.
- */
+/** scrypt parameters: about 60 ms and 32 MiB per password. Each hash stores them, so they can be raised later. */
 const COST = { log2: 15, blockSize: 8, parallelization: 1 } as const;
 const SALT_BYTES = 16;
 const HASH_BYTES = 32;

@@ -20,9 +20,7 @@ export class Histogram {
     this.counts = this.#counts;
   }
 
-  /**
-   * Returns the sum of `parts` as a new histogram, possibly with wider buckets. Every part must have each of `bounds`.
-   */
+  /** Returns the sum of `parts` as a new histogram. `bounds` must be a subset of every part's bounds. */
   static merge(parts: readonly Histogram[], bounds: readonly number[]): Histogram {
     const whole = new Histogram(bounds);
     for (const part of parts) {

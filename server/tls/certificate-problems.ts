@@ -52,9 +52,7 @@ export function revocationProblem(chain: () => PeerCertificate, revoked: Readonl
   return serialsOf(chain()).some((serial) => revoked.has(serial)) ? 'was revoked' : undefined;
 }
 
-/**
- * Checks a certificate against the allowed common names and host names. As in etcd, both ends of a connection check.
- */
+/** Checks a certificate against the allowed common names and host names. As in etcd, both ends do this. */
 export function nameProblem(
   certificate: X509Certificate,
   { allowedCns, allowedHostnames }: TlsSettings,

@@ -141,10 +141,7 @@ export class Certificates {
     for (const listener of this.#onChange) listener();
   }
 
-  /**
-   * Reads the files. Throws CertificateError, also if the new certificate is outside its validity and the old one is
-   * not.
-   */
+  /** Reads the files. Throws CertificateError, also rather than replace a valid certificate with an invalid one. */
   #nextCredentials(): Credentials {
     const next = this.#read();
     const now = this.#parts.clock.wallTime();
@@ -184,10 +181,7 @@ function dateProblem(certificate: X509Certificate | undefined, wallTime: number)
   return wallTime < Date.parse(validFrom) ? `is not valid yet: it is valid from ${validFrom}` : undefined;
 }
 
-/**
- * Returns a fingerprint that changes when the file is replaced or modified. Never throws: reading the file reports
- * errors.
- */
+/** Returns a fingerprint that changes when the file is replaced or modified. Never throws. */
 function fileFingerprintSync(path: string): string {
   if (path === '') return '';
   try {

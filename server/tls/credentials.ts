@@ -11,9 +11,7 @@ export interface Credentials {
   readonly context: SecureContext;
   /** This member's own certificate. */
   readonly certificate: X509Certificate | undefined;
-  /**
-   * The certificate that expires first, among `certificate` and its CAs in the files. The whole chain expires with it.
-   */
+  /** The first to expire among `certificate` and its CAs in the files. The whole chain expires with it. */
   readonly firstToExpire: X509Certificate | undefined;
   readonly revoked: ReadonlySet<string>;
   /** Set if this Node.js cannot trust every certificate of the CA file. */
@@ -84,9 +82,7 @@ export function expiryOf({ validTo }: X509Certificate): number {
   return Date.parse(validTo);
 }
 
-/**
- * Returns the certificate and its issuers. Of several renewals of a CA with the same key, it picks the last to expire.
- */
+/** Returns the certificate and its issuers. Among renewals of one CA, it picks the last to expire. */
 function chainOf(certificate: X509Certificate, known: readonly X509Certificate[]): readonly X509Certificate[] {
   if (isIssuedBy(certificate, certificate)) return [certificate];
   const authorities = known.filter((one) => isIssuedBy(certificate, one));

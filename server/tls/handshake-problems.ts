@@ -10,9 +10,7 @@ const problems: readonly (readonly [code: RegExp, problem: string])[] = [
   [/WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|HTTP_REQUEST/, 'the other side speaks plain text, not TLS'],
 ];
 
-/**
- * Returns why the TLS handshake failed, or undefined if `error` is not a TLS error (a broken connection, for example).
- */
+/** Returns why the TLS handshake failed, or undefined for a non-TLS error such as a broken connection. */
 export function handshakeProblem(error: Error): string | undefined {
   const { code = '', message } = error as NodeJS.ErrnoException;
   if (!/^ERR_(SSL|TLS)_/.test(code)) return undefined;

@@ -15,9 +15,7 @@ interface Field {
   readonly end: number;
 }
 
-/**
- * Returns the revoked serial numbers in `list`, which holds PEM blocks or one DER list. Throws on any other content.
- */
+/** Returns the revoked serial numbers in `list` (PEM blocks or DER). Throws on any other content. */
 export function revokedSerials(list: Buffer): ReadonlySet<string> {
   const pems = pemBlocks(list, /^X509 CRL$/).map(({ der }) => der);
   return new Set((pems.length > 0 ? pems : [list]).flatMap(serialsIn));

@@ -33,9 +33,7 @@ export function encodeMessage<T>(type: MessageType<T>, message: T): Buffer {
   return encodeWith((to) => type.encode(message, to));
 }
 
-/**
- * Encodes whatever `write` writes. If `write` throws, its partial output is discarded and cannot leak into later calls.
- */
+/** Encodes whatever `write` writes. If `write` throws, its partial output is discarded. */
 export function encodeWith(write: (to: BinaryWriter) => unknown): Buffer {
   return writer.encode(write);
 }

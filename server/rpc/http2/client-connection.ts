@@ -120,10 +120,7 @@ export class ClientConnection implements StreamTransport {
     this.#socket.write(frame);
   }
 
-  /**
-   * Processes bytes from the socket. Throws ConnectionError on a protocol violation, after which the connection is
-   * unusable.
-   */
+  /** Processes bytes from the socket. Throws ConnectionError on a protocol violation, which is fatal. */
   read(chunk: Buffer): void {
     this.#splitter.add(chunk, this.#take);
   }

@@ -1,8 +1,6 @@
 import { constants } from 'node:http2';
 
-/**
- * An HTTP/2 connection error: the remote end violated the protocol or exceeded a limit. The connection must be closed.
- */
+/** An error that closes the HTTP/2 connection: the remote end violated the protocol or exceeded a limit. */
 export class ConnectionError extends Error {
   override readonly name = 'ConnectionError';
 

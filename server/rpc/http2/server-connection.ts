@@ -48,10 +48,7 @@ export interface ConnectionOptions {
 }
 
 const ANY_STREAM = 2 ** 31 - 1;
-/**
- * An HPACK table size update to 0. It precedes the first response, because the client may have required a smaller
- * table.
- */
+/** An HPACK table size update to 0, sent before the first response in case the client lowered the limit. */
 const NO_TABLE = Buffer.of(0x20);
 const NOTHING = Buffer.alloc(0);
 /** Smaller reads are never throttled, so that light clients do not wait behind heavy ones. */
@@ -184,9 +181,7 @@ export class Http2Connection implements StreamTransport {
 
   // Incoming frames.
 
-  /**
-   * Processes a chunk. With `pace`, it stops when the time slice is used up and keeps the remaining frames for later.
-   */
+  /** Processes a chunk. With `pace`, it stops after one time slice and keeps the remaining frames for later. */
   #read(chunk: Buffer, pace?: Pace): void {
     if (this.#isClosed) return;
     this.#keepalive.noteActivity();
@@ -383,9 +378,7 @@ export class Http2Connection implements StreamTransport {
     stream?.receiveEnd();
   }
 
-  /**
-   * Resets a stream for a client error. It counts toward the reset limit, as provoked errors also allow rapid resets.
-   */
+  /** Resets a stream for a client error. This counts toward the reset limit, or it would allow rapid resets. */
   #resetForError(stream: Http2Stream | undefined, code: number): void {
     if (stream === undefined) return;
     this.#resets.chargeReset();

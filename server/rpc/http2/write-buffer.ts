@@ -7,9 +7,7 @@ const FIRST_PIECE_BYTES = 1024;
 const PIECE_BYTES = 16 * 1024;
 /** A larger payload is written directly instead of being copied. */
 const COPIED_BYTES_MAX = 4 * 1024;
-/**
- * No DATA frames are added above this backlog, so that urgent frames such as PING acks do not queue behind much data.
- */
+/** No DATA frames are added above this backlog, so that urgent frames such as PING acks are not delayed. */
 const DATA_BYTES_MAX = 256 * 1024;
 /** Limits the backlog of a client that reads nothing but provokes frames that flow control does not cover. */
 export const UNREAD_BYTES_MAX = 16 * 1024 * 1024;
