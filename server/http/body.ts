@@ -34,9 +34,17 @@ export function bodyOf(request: IncomingMessage, bytesMax: number, clock: Pick<C
       chunks.push(chunk);
       if (bytes > bytesMax) refuse(413, `the request has more than ${bytesMax} bytes, which is the most`);
     });
-    request.on('end', () => {
+    const complete = (): void => {
       timer.cancel();
       resolve(Buffer.concat(chunks));
+    };
+    request.on('end', () => {
+      if (!(request instanceof Http2ServerRequest) || 'content-length' in request.headers) return complete();
+      // A Node.js client that cancels with close() sends END_STREAM and only then RST_STREAM. Without a content-length,
+      // only a round trip tells such a truncated body from a complete one.
+      const { stream } = request;
+      if (stream.session?.destroyed !== false) return;
+      stream.session.ping(() => setImmediate(() => stream.closed || complete()));
     });
     const onClose = (): void => refuse(408, 'the client has gone');
     request.on('close', onClose);

@@ -1,10 +1,10 @@
 /** Who asks over HTTP, for the services that are asked for it. */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
-import type { LocalDoor } from '../rpc/call/in-process.js';
+import type { InProcessTransport } from '../rpc/call/in-process.js';
 
 export interface Caller {
-  readonly door: Pick<LocalDoor, 'unary' | 'stream'>;
+  readonly door: InProcessTransport;
   readonly metadata: Readonly<Record<string, string>>;
   readonly from: Socket;
 }

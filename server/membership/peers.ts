@@ -46,6 +46,7 @@ export class Peers {
     this.transport = new GrpcPeerTransport({
       identity: { clusterId, memberId, peerUrls: config.initialAdvertisePeerUrls.map(({ url }) => url) },
       listen: config.listenPeerUrls,
+      grpcServer: config.grpcServer,
       certificates,
       peers: this.#urls(machine.members()),
       describe: () => encodeDescription({ clusterId, members: this.#machine().memberRecords(), founders }),

@@ -13,7 +13,7 @@ import { WatchDefinition } from '@quorate/proto/etcd/watch.js';
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
 import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
 import { SessionDefinition } from '@quorate/proto/quorate/v1/session.js';
-import type { AccessRule } from './call/access-rule.js';
+import type { AccessRule } from './call/unary-calls.js';
 
 interface Service {
   readonly fullName: string;

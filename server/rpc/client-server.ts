@@ -4,27 +4,27 @@
  * somebody else, on the same port.
  */
 import type { Socket } from 'node:net';
-import type { Duplex } from 'node:stream';
-import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { HealthDefinition } from '@quorate/proto/grpc/health.js';
 import { systemClock } from '../lib/clock.js';
 import type { EndpointUrl } from '../lib/endpoint-url.js';
-import { CallStats } from '../stats/call-stats.js';
 import type { Traffic } from '../stats/traffic.js';
 import type { LeaseMember } from '../member/lease-member.js';
 import type { Certificates } from '../tls/certificates.js';
-import { type ClientServicesOptions, receiveOverheadBytes, serveClients, servedServices } from './client-services.js';
-import { lookAtRequests, type StreamListener } from './grpc-js/stream-hook.js';
+import {
+  type ClientServicesOptions,
+  receiveOverheadBytes,
+  registerClientServices,
+  servedServices,
+} from './client-services.js';
+import type { StreamListener } from './grpc-js/stream-hook.js';
 import { RequestGate } from './call/request-limiter.js';
-import { GrpcConnections, streamsPerConnectionMax } from './grpc/connections.js';
-import { relayTo } from './grpc-js/relay.js';
+import { createGrpcServer, type GrpcServerKind } from './grpc/connections.js';
 import { Health } from './admin/health-service.js';
 import { Listeners } from './listener/listeners.js';
-import { LocalDoor } from './call/in-process.js';
+import { type InProcessTransport, LocalDoor } from './call/in-process.js';
 import { Pace } from './call/read-throttle.js';
 import type { SessionSource } from './session/session-port.js';
-import { serveSessionsDirectly } from './session/session-service.js';
-import { refuseOtherMethods } from './call/unimplemented.js';
+import { MethodRegistry } from './call/registry.js';
 
 /** Serves those who speak HTTP and not gRPC. */
 export interface PlainHttp {
@@ -38,10 +38,12 @@ export interface PlainHttp {
 
 export interface ClientServerOptions extends ClientServicesOptions {
   /** Default: gRPC is all that is spoken. Given the services, for what they are asked in another way, and the leases of the member. */
-  readonly plainHttp?: ((door: LocalDoor, leases: LeaseMember) => PlainHttp) | undefined;
+  readonly plainHttp?: ((inProcess: InProcessTransport, leases: LeaseMember) => PlainHttp) | undefined;
   readonly listen: readonly EndpointUrl[];
   /** For those of them that begin with https. */
   readonly certificates?: Certificates | undefined;
+  /** The gRPC implementation that serves the port. Default: `builtin`. */
+  readonly grpcServer?: GrpcServerKind | undefined;
   readonly enableReflection: boolean;
   /** How many requests wait for the cluster. Default: none ever does. */
   readonly backlog?: () => number;
@@ -53,7 +55,7 @@ export interface ClientServer {
   /** What clients of sessions reach over gRPC, for whoever reaches this member without it. */
   readonly sessions: SessionSource;
   /** All services, for clients in this process. */
-  readonly door: LocalDoor;
+  readonly door: InProcessTransport;
   /** In the order of `listen`, with the ports that were really taken. */
   readonly addresses: readonly EndpointUrl[];
   /** Refuses new requests with STOPPED, lets those in flight finish for `graceMs`, then cuts what is left. Idempotent. */
@@ -70,86 +72,57 @@ const lingerMs = 250;
 
 /** Rejects with ListenError when an address cannot be taken; then nothing is left behind. */
 export async function startClientServer(options: ClientServerOptions): Promise<ClientServer> {
-  const { member, clock, logger, certificates, measures = new CallStats() } = options;
-  const receiveBytesMax = options.maxRequestBytes + receiveOverheadBytes;
-  const door = new LocalDoor(clock);
-  const plainHttp = options.plainHttp?.(door, options.leases);
+  const { member, clock, logger, certificates } = options;
+  const methods = new MethodRegistry();
   const gate = new RequestGate();
-  const { server, injector, relay } = libraryServer(receiveBytesMax, plainHttp?.takeStream);
-  // On real time, as what it waits for: a test that has stopped the member's lets none pass.
-  const pace = new Pace(systemClock, options.backlog ?? (() => 0));
-  const parts = { clock, logger, receiveBytesMax, room: gate, windowBytes: WINDOW_BYTES, pace, door, relay };
-  const connections = new GrpcConnections(parts);
-  const services = serveClients(
-    {
-      register(...method) {
-        door.register(...method);
-        return server.register(...method);
-      },
-    },
-    {
-      serve(path, serve) {
-        door.serve(path, serve);
-        connections.serve(path, serve);
-      },
-    },
-    gate,
-    { ...options, measures },
-  );
-  for (const service of servedServices) refuseOtherMethods(server, service);
+  const services = registerClientServices(methods, gate, options);
   const names = servedServices.map(({ fullName }) => fullName);
-  const health = new Health(server, member, names);
-  if (options.enableReflection) {
-    (await import('./admin/reflection.js')).serveReflection(server, [...names, HealthDefinition.fullName]);
-  }
+  const health = new Health(methods, member, names);
+  const reflection = options.enableReflection ? await import('./admin/reflection.js') : undefined;
 
-  serveSessionsDirectly(connections, services.sessions, options.auth, measures);
+  const inProcess = new LocalDoor(clock, methods);
+  const plainHttp = options.plainHttp?.(inProcess, options.leases);
+  const server = createGrpcServer(options.grpcServer, {
+    methods,
+    clock,
+    logger,
+    receiveBytesMax: options.maxRequestBytes + receiveOverheadBytes,
+    room: gate,
+    windowBytes: WINDOW_BYTES,
+    // The throttle waits for real I/O, so it uses the system clock even if a test has frozen the member's clock.
+    pace: new Pace(systemClock, options.backlog ?? (() => 0)),
+    onHttpRequest: plainHttp?.takeStream,
+    addServices: (library) => reflection?.serveReflection(library, [...names, HealthDefinition.fullName]),
+  });
   const onConnection = (socket: Socket): void => {
     options.traffic?.track(socket);
-    connections.take(socket);
+    server.accept(socket);
   };
   const listeners = new Listeners({ clock, logger, certificates, onConnection, onHttp1: plainHttp?.takeConnection });
   try {
     const addresses = await listeners.listen(options.listen);
     let stopped: Promise<void> | undefined;
-    return { addresses, sessions: services.sessions, door, stop: (graceMs) => (stopped ??= stop(graceMs)) };
+    return { addresses, sessions: services.sessions, door: inProcess, stop: (graceMs) => (stopped ??= stop(graceMs)) };
   } catch (error) {
     plainHttp?.drain();
-    server.forceShutdown();
+    server.close();
     throw error;
   }
 
   async function stop(graceMs: number): Promise<void> {
     listeners.stopListening();
     health.stop();
-    door.refuse();
+    inProcess.drain();
     plainHttp?.drain();
     const idle = services.stop();
-    // Tells every client to go elsewhere; a connection ends by itself when its last stream has ended. Not drain(),
-    // which ends what is left with CANCELLED: to the client it must look like a lost connection.
-    connections.drain();
-    injector.destroy();
+    server.drain();
     await before(graceMs, idle);
     // What is left then are clients that do not hang up.
     await before(lingerMs, listeners.allClosed());
     listeners.destroyConnections();
-    door.close();
-    server.forceShutdown();
+    inProcess.close();
+    server.close();
   }
-}
-
-/** Listens nowhere: see relay.ts. */
-function libraryServer(receiveBytesMax: number, onOther: StreamListener | undefined) {
-  const server = new Server({
-    'grpc.max_receive_message_length': receiveBytesMax,
-    'grpc.max_send_message_length': -1,
-    'grpc.max_concurrent_streams': streamsPerConnectionMax,
-    'grpc.enable_channelz': 0,
-  });
-  const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
-  lookAtRequests(server, onOther);
-  const relay = (connection: Duplex, caller: Socket): void => relayTo(server, injector, connection, caller);
-  return { server, injector, relay };
 }
 
 /** Waits for `event`, but not longer than `ms`, whatever time is for the member: a test that has stopped it does not let any pass. */

@@ -20,7 +20,11 @@ import type { GrantMember } from '../member/grant-member.js';
 import type { LeaseMember } from '../member/lease-member.js';
 import type { Member, WatchSource } from '../member/member.js';
 import type { SessionMember } from '../member/session-member.js';
-import type { Carrier, UnaryCarrier } from './call/registry.js';
+import { QuorateError } from '../lib/quorate-error.js';
+import { wireStatusOf } from './call/errors.js';
+import type { LocalDoor } from './call/in-process.js';
+import { IGNORING_READER } from './call/message-stream.js';
+import { type MethodRegistry, methodPath, StreamCalls } from './call/registry.js';
 import { accessRuleOf } from './access-rules.js';
 import { serveAuth } from './admin/auth-service.js';
 import { serveBackups } from './admin/backup-service.js';
@@ -33,7 +37,6 @@ import { LeaderLoss } from './call/leader-loss.js';
 import { serveLeases } from './lease/lease-service.js';
 import { serveLocks } from './coordination/lock-service.js';
 import { LongCalls } from './call/long-calls.js';
-import { measuredCarrier } from './call/stream-stats.js';
 import { serveMaintenance } from './admin/maintenance-service.js';
 import type { RequestGate } from './call/request-limiter.js';
 import type { SessionSource } from './session/session-port.js';
@@ -89,21 +92,24 @@ export const servedServices = [
   DiagnosisDefinition,
 ];
 
-export function serveClients(
-  carrier: Carrier,
-  direct: UnaryCarrier,
+export function serveClients(_: unknown, door: LocalDoor, gate: RequestGate, options: ClientServicesOptions): void {
+  registerClientServices(door.methods, gate, options);
+}
+
+/** Registers every method of the client API, whichever transport will carry its calls. */
+export function registerClientServices(
+  methods: MethodRegistry,
   gate: RequestGate,
   options: ClientServicesOptions,
 ): ClientServices {
   const { member, leases, watches, clock, logger, measures = new CallStats() } = options;
-  const server = measuredCarrier(carrier, measures);
+  const streams = new StreamCalls(methods, measures);
   const longCalls = new LongCalls();
   const leaderLoss = new LeaderLoss(member, clock, options.electionMs);
   const { auth } = options;
   const ends = new StreamEnds({ member, longCalls, leaderLoss, auth });
   const calls = new UnaryCalls({
-    server,
-    direct,
+    methods,
     gate,
     longCalls,
     member,
@@ -114,12 +120,12 @@ export function serveClients(
     measures,
   });
   serveKv(calls, member, options);
-  serveLeases(calls, leases, { server, gate, ends, logger });
+  serveLeases(calls, leases, { streams, gate, ends, logger });
   const recipe = { kv: member, watches, leases };
   serveLocks(calls, recipe, options);
   const header = (revision: number) => watches.header(revision);
-  serveElections(calls, { ...recipe, server, ends, logger, header }, options);
-  serveCoordination(calls, { grants: options.grants, server, ends, logger }, options);
+  serveElections(calls, { ...recipe, streams, ends, logger, header }, options);
+  serveCoordination(calls, { grants: options.grants, streams, ends, logger }, options);
   serveCluster(calls, member.admin);
   serveMaintenance(calls, member.admin, {
     auth,
@@ -127,11 +133,11 @@ export function serveClients(
     quotaBytes: options.quotaBytes ?? 0,
     logger,
   });
-  serveBackups({ server, member: member.admin, auth, ends, clock, logger });
+  serveBackups({ streams, member: member.admin, auth, ends, clock, logger });
   serveAuth(calls, auth);
   serveDiagnosis(calls, options.diagnosis);
   serveWatches({
-    server,
+    streams,
     source: watches,
     clock,
     random: options.random,
@@ -141,7 +147,13 @@ export function serveClients(
     fragmentBytes: options.maxRequestBytes + receiveOverheadBytes,
   });
   const sessions = new MemberSessions({ ...options, gate, longCalls, limits: options, measures });
-  serveSessions(server, sessions, auth);
+  serveSessions(streams, sessions, auth);
+  // RangeStream is part of etcd's API but not implemented. The error names the method.
+  const rangeStream = methodPath(KVDefinition, KVDefinition.methods.rangeStream);
+  methods.streams.set(rangeStream, (stream) => {
+    stream.end(wireStatusOf(new QuorateError('UNIMPLEMENTED', rangeStream)));
+    return IGNORING_READER;
+  });
   return {
     sessions,
     stop() {

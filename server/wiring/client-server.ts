@@ -47,6 +47,7 @@ export function openClientDoor(parts: ClientDoorParts, config: ServerConfig): Pr
     random,
     logger,
     listen: config.listenClientUrls,
+    grpcServer: config.grpcServer,
     certificates: parts.certificates.client,
     plainHttp: (door) => plainHttpOf(config, { routes: parts.probes.routes, door, leases, clock, logger }),
     maxRequestBytes: config.maxRequestBytes,

@@ -1,9 +1,6 @@
 /** Three members in memory whose users are those of a cast, each logged in as far as it may be. */
-import type { ServerDuplexStream, ServerWritableStream } from '@grpc/grpc-js';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import type { Connection } from '../../client/transport/transport.js';
-import type { Carrier } from '../../server/rpc/call/registry.js';
-import type { LocalDoor } from '../../server/rpc/call/in-process.js';
 import { SdkCluster } from '../client/sdk-cluster.js';
 import type { Caller } from './call-rules.js';
 import type { Cast } from './cast.js';
@@ -40,20 +37,6 @@ export class Stage extends SdkCluster {
     for (const { name, roles } of new Set(users)) {
       for (const role of roles) await this.#manage(authCall(methods.userRevokeRole, { name, role }));
     }
-  }
-
-  /** Members here serve every stream, also those of one direction. */
-  protected override carrierOf(door: LocalDoor): Carrier {
-    return {
-      register: (path, handler, serialize, deserialize, type) => {
-        if (type !== 'serverStream') return door.register(path, handler, serialize, deserialize, type);
-        const serve = handler as unknown as (call: ServerWritableStream<unknown, unknown>) => void;
-        const serveFirst = (stream: ServerDuplexStream<unknown, unknown>): void => {
-          stream.once('data', (request) => serve(Object.assign(stream, { request }) as never));
-        };
-        return door.register(path, serveFirst as never, serialize, deserialize, 'bidi');
-      },
-    };
   }
 
   /** By the leader; as root once users count. */

@@ -1,26 +1,40 @@
 /** A member with an empty disk never takes an id under which somebody may have voted, whatever it is told first. */
-import { Server, ServerCredentials } from '@grpc/grpc-js';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { expect, it, onTestFinished } from 'vitest';
 import { createConfig } from '../../server/config/config.js';
 import { joinCluster } from '../../server/bootstrap/join.js';
 import { silentLogger } from '../../server/lib/logger.js';
+import { systemClock } from '../../server/lib/clock.js';
+import { UNLIMITED } from '../../server/rpc/call/partial-message.js';
+import { MethodRegistry } from '../../server/rpc/call/registry.js';
+import { GrpcJsServer } from '../../server/rpc/grpc-js/server.js';
 import { serveAdmission, serveDescription } from '../../server/rpc/peer/describe.js';
 import { encodeDescription } from '../../server/storage/codec/description.js';
 import { freePort } from '../harness/ports.js';
 
-let server: Server;
-beforeEach(() => {
-  server = new Server();
-});
-afterEach(() => server.forceShutdown());
+async function listen(methods: MethodRegistry, port: number): Promise<void> {
+  const server = new GrpcJsServer({
+    methods,
+    clock: systemClock,
+    receiveBytesMax: 4_096,
+    room: UNLIMITED,
+    streamsMax: 8,
+  });
+  const listener = createServer((socket) => server.accept(socket));
+  await once(listener.listen(port, '127.0.0.1'), 'listening');
+  onTestFinished(() => {
+    listener.close();
+    server.close();
+  });
+}
 
 it('says where the member that was added is awaited, if that is elsewhere', async () => {
   const [ownPort, otherPort] = [await freePort(), await freePort()];
   const awaited = { id: 5n, name: '', peerUrls: ['http://10.0.0.4:2380'], clientUrls: [] };
-  serveDescription(server, () => encodeDescription({ clusterId: 1n, members: [awaited], founders: new Map() }));
-  await new Promise((resolve) =>
-    server.bindAsync(`127.0.0.1:${otherPort}`, ServerCredentials.createInsecure(), resolve),
-  );
+  const methods = new MethodRegistry();
+  serveDescription(methods, () => encodeDescription({ clusterId: 1n, members: [awaited], founders: new Map() }));
+  await listen(methods, otherPort);
   const config = createConfig({
     name: 'b',
     'initial-cluster-state': 'existing',
@@ -32,7 +46,7 @@ it('says where the member that was added is awaited, if that is elsewhere', asyn
     const logger = { ...silentLogger, warn: (_: string, facts?: object) => resolve(JSON.stringify(facts)) };
     joinCluster(config, { certificates: undefined, logger, signal: asked.signal }).catch(() => undefined);
   });
-  expect(await said).toContain('it awaits one at http://10.0.0.4:2380');
+  expect(await said).toContain('it expects a new member at http://10.0.0.4:2380');
   asked.abort();
 });
 
@@ -42,11 +56,10 @@ it('asks a member that may be behind only once that one has asked its leader', a
   const recordOf = (id: bigint) => ({ id, name: '', peerUrls: [own], clientUrls: [] });
   // It has missed that member 5 has started, and lost its disk.
   let known = [recordOf(5n)];
-  serveDescription(server, () => encodeDescription({ clusterId: 1n, members: known, founders: new Map() }));
-  serveAdmission(server, async () => void (known = [recordOf(6n)]));
-  await new Promise((resolve) =>
-    server.bindAsync(`127.0.0.1:${otherPort}`, ServerCredentials.createInsecure(), resolve),
-  );
+  const methods = new MethodRegistry();
+  serveDescription(methods, () => encodeDescription({ clusterId: 1n, members: known, founders: new Map() }));
+  serveAdmission(methods, async () => void (known = [recordOf(6n)]));
+  await listen(methods, otherPort);
   const config = createConfig({
     name: 'b',
     'initial-cluster-state': 'existing',

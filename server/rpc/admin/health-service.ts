@@ -1,68 +1,89 @@
 /**
- * grpc.health.v1: whether this member serves. Follows the member's readiness, so that a client leaves a member without
- * a leader or about to stop before it has sent a request. Served here, because the library for it reads a .proto file at
- * each start, which takes a tenth of that.
+ * The gRPC service grpc.health.v1.Health. It follows the member's readiness, so that a client can leave a member that
+ * has no leader or is shutting down before it sends a request. The grpc-health-check package is not used because it
+ * parses a .proto file on every start, which would add a tenth to the startup time.
  */
-import { type Server, type ServerWritableStream, status as codes } from '@grpc/grpc-js';
+import { status as codes } from '@grpc/grpc-js';
 import {
-  type HealthCheckRequest,
-  type HealthCheckResponse,
+  HealthCheckRequest,
+  HealthCheckResponse,
+  HealthDefinition,
+  HealthListResponse,
   HealthCheckResponse_ServingStatus as ServingStatus,
-  type HealthServer,
-  HealthService,
 } from '@quorate/proto/grpc/health.js';
 import type { Member } from '../../member/member.js';
+import { type GrpcStatus, wireStatusOf } from '../call/errors.js';
+import { IGNORING_READER, type MessageStream, type StreamReader, withRequest } from '../call/message-stream.js';
+import { type MethodRegistry, methodPath } from '../call/registry.js';
+import type { UnaryCall } from '../call/unary-call.js';
+import { decodeMessage, encodeMessage } from '../framing/codec.js';
 
-type Watch = ServerWritableStream<HealthCheckRequest, HealthCheckResponse>;
-
+/** Health calls bypass authentication, the request limits and the metrics. */
 export class Health {
   readonly #services: ReadonlySet<string>;
-  readonly #watches = new Set<Watch>();
+  readonly #watchers = new Set<MessageStream>();
   #status: ServingStatus;
   #isStopped = false;
 
-  /** `services` are full names; the empty name, which means the whole member, is added. */
-  constructor(server: Server, member: Pick<Member, 'isReady' | 'onReadyChange'>, services: readonly string[]) {
+  /** `services` are full service names. The empty name, which stands for the whole member, is added to them. */
+  constructor(methods: MethodRegistry, member: Pick<Member, 'isReady' | 'onReadyChange'>, services: readonly string[]) {
     this.#services = new Set(['', ...services]);
     this.#status = statusOf(member.isReady);
-    const calls: HealthServer = {
-      check: ({ request: { service } }, answer) => {
-        if (this.#services.has(service)) answer(null, { status: this.#status });
-        else answer({ code: codes.NOT_FOUND, details: `${service} is not served` });
-      },
-      watch: (watch) => this.#watch(watch),
-      list: (_, answer) => {
-        const statuses = [...this.#services].map((service) => [service, { status: this.#status }] as const);
-        answer(null, { statuses: Object.fromEntries(statuses) });
-      },
-    };
-    server.addService(HealthService, calls);
+    const { check, list, watch } = HealthDefinition.methods;
+    methods.unary.set(methodPath(HealthDefinition, check), (call) => this.#check(call));
+    methods.unary.set(methodPath(HealthDefinition, list), (call) => {
+      const statuses = [...this.#services].map((service) => [service, { status: this.#status }] as const);
+      call.respond(encodeMessage(HealthListResponse, { statuses: Object.fromEntries(statuses) }));
+    });
+    const serveWatch = withRequest((stream, request) => this.#watch(stream, request));
+    methods.streams.set(methodPath(HealthDefinition, watch), serveWatch);
     member.onReadyChange((isReady) => {
       if (!this.#isStopped) this.#set(statusOf(isReady));
     });
   }
 
-  /** NOT_SERVING from now on, whatever the member says. */
+  /** Reports NOT_SERVING from now on, regardless of the member's readiness. */
   stop(): void {
     this.#isStopped = true;
     this.#set(ServingStatus.NOT_SERVING);
   }
 
-  /** Of an unknown service the watch stays open as well: it could come. Here none does. */
-  #watch(watch: Watch): void {
-    if (!this.#services.has(watch.request.service)) {
-      watch.write({ status: ServingStatus.SERVICE_UNKNOWN });
-      return;
+  #check(call: UnaryCall): void {
+    const service = serviceIn(call.request);
+    if (typeof service !== 'string') call.fail(service);
+    else if (this.#services.has(service)) call.respond(encodeStatus(this.#status));
+    else call.fail({ code: codes.NOT_FOUND, details: `${service} is not served` });
+  }
+
+  /** The protocol keeps the watch of an unknown service open, because the service could be added later. */
+  #watch(stream: MessageStream, request: Buffer): StreamReader {
+    const service = serviceIn(request);
+    if (typeof service !== 'string') stream.end(service);
+    else if (!this.#services.has(service)) stream.write(encodeStatus(ServingStatus.SERVICE_UNKNOWN));
+    else {
+      this.#watchers.add(stream);
+      stream.write(encodeStatus(this.#status));
     }
-    this.#watches.add(watch);
-    watch.on('cancelled', () => this.#watches.delete(watch));
-    watch.write({ status: this.#status });
+    return { ...IGNORING_READER, closed: () => this.#watchers.delete(stream) };
   }
 
   #set(status: ServingStatus): void {
     this.#status = status;
-    for (const watch of this.#watches) watch.write({ status });
+    for (const watcher of this.#watchers) watcher.write(encodeStatus(status));
   }
+}
+
+/** Returns the service that a request names, or the error status for a malformed request. */
+function serviceIn(request: Buffer): string | GrpcStatus {
+  try {
+    return decodeMessage(HealthCheckRequest, request).service;
+  } catch (error) {
+    return wireStatusOf(error);
+  }
+}
+
+function encodeStatus(status: ServingStatus): Buffer {
+  return encodeMessage(HealthCheckResponse, { status });
 }
 
 function statusOf(isReady: boolean): ServingStatus {

@@ -3,7 +3,7 @@
  * text, so those texts never change by a byte. Programs of ours read the code itself, from the trailer quorate-code;
  * what exactly was wrong (limit and value) is in quorate-detail, percent-encoded.
  */
-import { Metadata, status, type StatusObject } from '@grpc/grpc-js';
+import { status } from '@grpc/grpc-js';
 import { InvariantError } from '../../lib/assert.js';
 import { QuorateError, type ErrorCode } from '../../lib/quorate-error.js';
 import { MalformedMessage } from '../framing/codec.js';
@@ -169,10 +169,28 @@ export function wireStatusOf(error: unknown): WireStatus {
   if (error instanceof InvariantError) throw error;
   const isMalformed = error instanceof MalformedMessage;
   const details = isMalformed ? error.message : 'quorate: internal error';
-  return { code: status.INTERNAL, details, metadata: new Metadata(), isUnforeseen: !isMalformed };
+  return { code: status.INTERNAL, details, isUnforeseen: !isMalformed };
 }
 
-export interface WireStatus extends StatusObject {
+/** The status that a failed call ends with, on any transport. */
+export interface GrpcStatus {
+  readonly code: status;
+  readonly details: string;
+  /** Sent in the `quorate-code` trailer. */
+  readonly quorateCode?: ErrorCode;
+  /** Sent percent-encoded in the `quorate-detail` trailer. */
+  readonly quorateDetail?: string;
+}
+
+/** Returns the trailers that Quorate adds to `grpc-status` and `grpc-message`. */
+export function errorTrailers({ quorateCode, quorateDetail }: GrpcStatus): Readonly<Record<string, string>> {
+  return {
+    ...(quorateCode !== undefined && { [codeTrailer]: quorateCode }),
+    ...(quorateDetail !== undefined && { [detailTrailer]: encodeURIComponent(quorateDetail) }),
+  };
+}
+
+export interface WireStatus extends GrpcStatus {
   readonly isUnforeseen: boolean;
 }
 
@@ -197,15 +215,13 @@ export function toldDetail({ code, detail }: QuorateError): string {
 function knownStatus(error: QuorateError): WireStatus {
   const { code } = error;
   const { status, text } = wireErrors[code];
-  const metadata = new Metadata();
-  metadata.set(codeTrailer, code);
-  const said = briefly(toldDetail(error));
-  if (said !== '') metadata.set(detailTrailer, encodeURIComponent(said));
+  const detail = briefly(toldDetail(error));
   const isOurs = text.startsWith('quorate: ');
   return {
     code: status,
-    details: isOurs && said !== '' ? `${text}: ${said}` : text,
-    metadata,
+    details: isOurs && detail !== '' ? `${text}: ${detail}` : text,
+    quorateCode: code,
+    ...(detail !== '' && { quorateDetail: detail }),
     isUnforeseen: false,
   };
 }

@@ -1,209 +1,162 @@
 /**
- * The client door for clients in the same process: the same services, in bytes, without a connection. What a client of
- * the network is told by gRPC's status, this one is told by the same names. Other doors of this member use it as well, for
- * callers on connections of their own.
+ * The in-process transport: calls the registered services with encoded messages and no connection. Embedded clients,
+ * the JSON gateway and the REST API use it. Statuses and limits are the same as over the network.
  */
 import type { Socket } from 'node:net';
-import { Duplex } from 'node:stream';
-import { Metadata, type Server, type ServerDuplexStream, status } from '@grpc/grpc-js';
+import { status } from '@grpc/grpc-js';
 import type { Clock } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Credentials } from '../../member/auth/auth-member.js';
-import { credentialsOf, credentialsOn, type NamedCall } from './credentials.js';
-import { codeTrailer, detailTrailer, type WireStatus, wireErrors, wireStatusOf } from './errors.js';
-import { requiresLeader } from './leader-loss.js';
 import { MessageBundle } from '../framing/message-bundle.js';
-import type { ServeUnary, UnaryCall } from './unary-call.js';
+import { addressOn, credentialsIn, HERE, requiresLeader } from './credentials.js';
+import { type GrpcStatus, wireErrors, wireStatusOf } from './errors.js';
+import type { MessageStream, ServeStream, StreamReader } from './message-stream.js';
+import { MethodRegistry } from './registry.js';
+import type { CallInfo, UnaryCall } from './unary-call.js';
 
-/** How a call ended. */
+/** The final status of an in-process call. */
 export interface LocalStatus {
-  /** As gRPC names it. */
+  /** The name of the gRPC status code, such as `OK` or `UNAVAILABLE`. */
   readonly name: keyof typeof status;
+  /** The gRPC status message. */
   readonly text: string;
-  /** Whatever ended it, the member knew of the call. */
+  /** Always true: an in-process call always reaches the member. */
   readonly wasSent: true;
+  /** Quorate's error code, as in the `quorate-code` trailer. */
   readonly quorateCode?: string | undefined;
+  /** The offending value and the limit, as in the `quorate-detail` trailer. */
   readonly quorateDetail?: string | undefined;
 }
 
+/** Receives the responses of an in-process stream. */
 export interface LocalStreamHandler {
   onMessage(bytes: Uint8Array): void;
-  /** Once, and the last thing. */
+  /** Called once, after the last message. */
   onEnd(status: LocalStatus): void;
 }
 
+/** The client side of an in-process stream. */
 export interface LocalStream {
-  /** `done` is called when the member takes more. */
+  /** Sends an encoded request. `done` is called when the service has read it. */
   send(bytes: Uint8Array, done?: () => void): void;
+  /** Stops the delivery of responses until `resume`. */
   pause(): void;
   resume(): void;
-  /** The client says no more, and still listens. */
+  /** Half-closes the stream: the client sends no more requests, but still receives responses. */
   end(): void;
+  /** Ends the stream with CANCELLED and discards the responses that were not delivered yet. */
   cancel(): void;
 }
 
 export interface LocalCallOptions {
-  /** Default: the caller waits for as long as it takes. */
+  /** The timeout of the call. Default: none. */
   readonly timeoutMs?: number | undefined;
   readonly metadata?: LocalMetadata | undefined;
-  /** The connection on which somebody asked this process. Default: nobody did, the client is in here. */
+  /** For a call made on behalf of an HTTP client: its socket, which supplies the address and client certificate. */
   readonly from?: Socket | undefined;
 }
 
-/** What clients in this process see of a member. */
-export type ClientDoor = Pick<LocalDoor, 'unary' | 'stream'>;
+/** Calls the gRPC services of a member in the same process. `method` is a path such as `/etcdserverpb.KV/Put`. */
+export interface InProcessTransport {
+  /**
+   * Starts a unary call and returns a function that cancels it. `done` is called once, asynchronously. With
+   * `options.from`, always call that function afterwards: the response counts against the memory limit until then.
+   */
+  unary(method: string, request: Uint8Array, options: LocalCallOptions, done: LocalDone): () => void;
+  /** Opens a streaming call. `from` has the same meaning as in LocalCallOptions. */
+  stream(method: string, metadata: LocalMetadata, handler: LocalStreamHandler, from?: Socket): LocalStream;
+}
+
+/** @deprecated Use {@link InProcessTransport}. */
+export type ClientDoor = InProcessTransport;
 
 type LocalMetadata = Readonly<Record<string, string>>;
-type LocalDone = (status: LocalStatus, answer: Uint8Array | undefined) => void;
-type ServeStream = (call: ServerDuplexStream<Buffer, MessageBundle | Buffer>) => void;
-
-/** What ends a call; undefined: it went well. */
-export type Refusal = Pick<WireStatus, 'code' | 'details' | 'metadata'> | undefined;
-
-/** Whoever carries a stream to a client, and need not take its messages apart. */
-export interface ChunkHandler {
-  onChunk(chunk: MessageBundle | Buffer): void;
-  /** Once, and the last thing. */
-  onEnd(refusal: Refusal): void;
-}
-
-interface ServedStream {
-  readonly serve: ServeStream;
-  /** They count what is said. */
-  readonly serialize: (message: MessageBundle | Buffer) => unknown;
-  readonly deserialize: (bytes: Buffer) => Buffer;
-  /** The service wants the one request there is before anything else. */
-  readonly hasOneRequest: boolean;
-}
+type LocalDone = (status: LocalStatus, response: Uint8Array | undefined) => void;
 
 const OK: LocalStatus = { name: 'OK', text: '', wasSent: true };
-const CANCELED = { code: status.CANCELLED, details: 'the client gave up', metadata: new Metadata() };
-/** As grpc-js says it. */
-const NO_REQUEST = { code: status.UNIMPLEMENTED, details: 'Received no request message', metadata: new Metadata() };
+const CANCELED: GrpcStatus = { code: status.CANCELLED, details: 'the client canceled the call' };
+/** `write` reports backpressure when this many writes wait for the client. */
+const QUEUED_WRITES_MAX = 16;
+/** `write` also reports backpressure when this many bytes wait for the client. */
+const QUEUED_BYTES_MAX = 256 * 1024;
 
-export class LocalDoor {
+export class LocalDoor implements InProcessTransport {
+  readonly methods: MethodRegistry;
   readonly #clock: Clock;
-  readonly #unary = new Map<string, ServeUnary>();
-  readonly #streams = new Map<string, ServedStream>();
-  readonly #open = new Set<LocalDuplex>();
-  #isClosed = false;
+  readonly #open = new Set<InProcessStream>();
+  #isDraining = false;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, methods = new MethodRegistry()) {
     this.#clock = clock;
+    this.methods = methods;
   }
 
-  // What services see of it
-
-  serve(path: string, serve: ServeUnary): void {
-    this.#unary.set(path, serve);
-  }
-
-  /** As Server.register of grpc-js. Unary methods come through `serve`. */
-  readonly register: Server['register'] = (path, handler, serialize, deserialize, type) => {
-    const served = {
-      serve: handler as unknown as ServeStream,
-      serialize: serialize as unknown as ServedStream['serialize'],
-      deserialize: deserialize as unknown as ServedStream['deserialize'],
-      hasOneRequest: type === 'serverStream',
-    };
-    if (type !== 'unary') this.#streams.set(path, served);
-    return true;
-  };
-
-  /** Whoever comes from now on is refused. */
-  refuse(): void {
-    this.#isClosed = true;
-  }
-
-  /** Ends what is left. */
-  close(): void {
-    this.#isClosed = true;
-    for (const stream of this.#open) stream.close(wireStatusOf(new QuorateError('STOPPED')));
-  }
-
-  // What clients see of it
-
-  /**
-   * `done` is called once, never before this returns. Returns what gives the call up. With `from` it must be called in any case: an answer
-   * counts as held until it was sent there.
-   */
   unary(method: string, request: Uint8Array, options: LocalCallOptions, done: LocalDone): () => void {
     const { timeoutMs } = options;
     const deadline = timeoutMs === undefined ? undefined : this.#clock.now() + timeoutMs;
-    const call = new LocalCall(bufferOf(request), options, deadline, (end, answer) => {
-      this.#clock.defer(() => done(end, answer));
+    const call = new InProcessCall(bufferOf(request), options, deadline, (end, response) => {
+      this.#clock.defer(() => done(end, response));
     });
-    const serve = this.#unary.get(method);
     this.#clock.defer(() => {
-      if (this.#isClosed) call.refuse(wireStatusOf(new QuorateError('STOPPED')));
-      else if (serve === undefined) call.refuse(wireStatusOf(new QuorateError('UNIMPLEMENTED', method)));
+      const serve = this.methods.unary.get(method);
+      if (serve === undefined || this.#isDraining) call.fail(this.#unavailable(method));
       else serve(call);
     });
-    return () => call.cancel();
+    return () => call.fail(CANCELED);
   }
 
-  /** `from`: as in LocalCallOptions. */
   stream(method: string, metadata: LocalMetadata, handler: LocalStreamHandler, from?: Socket): LocalStream {
-    const named = grpcMetadata(metadata);
-    const credentials = from === undefined ? undefined : credentialsOn(from, named);
-    return this.open(method, named, credentials, {
-      onChunk: (chunk) => {
-        for (const bytes of chunk instanceof MessageBundle ? chunk.messages() : [chunk]) handler.onMessage(bytes);
-      },
-      onEnd: (refusal) => handler.onEnd(refusal === undefined ? OK : localStatus(refusal)),
-    });
-  }
-
-  hasStream(method: string): boolean {
-    return this.#streams.has(method);
-  }
-
-  /** `credentials`: of whoever asks; default: a client in this process, as `metadata` says. */
-  open(method: string, metadata: Metadata, credentials: Credentials | undefined, handler: ChunkHandler): LocalStream {
-    const served = this.#streams.get(method);
-    const call: LocalDuplex = new LocalDuplex({ metadata, credentials }, served, this.#clock, {
-      onChunk: (chunk) => handler.onChunk(chunk),
-      onEnd: (refusal) => {
-        this.#open.delete(call);
-        handler.onEnd(refusal);
+    const stream: InProcessStream = new InProcessStream(callInfoOf(metadata, from), this.#clock, {
+      onMessage: (bytes) => handler.onMessage(bytes),
+      onEnd: (end) => {
+        this.#open.delete(stream);
+        handler.onEnd(end);
       },
     });
-    this.#open.add(call);
-    const serve = (): void => served?.serve(call as unknown as ServerDuplexStream<Buffer, MessageBundle | Buffer>);
+    this.#open.add(stream);
     this.#clock.defer(() => {
-      if (this.#isClosed) call.emit('error', wireStatusOf(new QuorateError('STOPPED')));
-      else if (served === undefined) call.emit('error', wireStatusOf(new QuorateError('UNIMPLEMENTED', method)));
-      else if (served.hasOneRequest) call.takeRequest(serve);
-      else serve();
+      const serve = this.methods.streams.get(method);
+      if (serve === undefined || this.#isDraining) stream.close(this.#unavailable(method));
+      else stream.start(serve);
     });
-    return call.client;
+    return stream.client;
+  }
+
+  /** Fails new calls with STOPPED. Calls in flight continue. */
+  drain(): void {
+    this.#isDraining = true;
+  }
+
+  /** Fails new calls and all open streams with STOPPED. */
+  close(): void {
+    this.#isDraining = true;
+    for (const stream of this.#open) stream.close(wireStatusOf(new QuorateError('STOPPED')));
+  }
+
+  #unavailable(method: string): GrpcStatus {
+    return wireStatusOf(this.#isDraining ? new QuorateError('STOPPED') : new QuorateError('UNIMPLEMENTED', method));
   }
 }
 
-class LocalCall implements UnaryCall {
+class InProcessCall implements UnaryCall {
   readonly request: Buffer;
   readonly credentials: Credentials;
   readonly requiresLeader: boolean;
   readonly deadline: number | undefined;
-  readonly #done: LocalDone;
   readonly #onClosed: (() => void)[] = [];
-  /** It is answered, and the answer is on its way to a connection. */
-  #isSending = false;
-  readonly #isSentOn: boolean;
+  /** True if the caller forwards the response to a socket. The call then stays open until the caller cancels it. */
+  readonly #isForwarded: boolean;
+  /** Undefined once the result has been reported. */
+  #done: LocalDone | undefined;
   isClosed = false;
 
-  constructor(
-    request: Buffer,
-    { metadata: named = {}, from }: LocalCallOptions,
-    deadline: number | undefined,
-    done: LocalDone,
-  ) {
+  constructor(request: Buffer, options: LocalCallOptions, deadline: number | undefined, done: LocalDone) {
+    const info = callInfoOf(options.metadata ?? {}, options.from);
     this.request = request;
-    const metadata = grpcMetadata(named);
-    this.credentials = from === undefined ? credentialsOf({ metadata }) : credentialsOn(from, metadata);
-    this.requiresLeader = requiresLeader(metadata);
+    this.credentials = info.credentials;
+    this.requiresLeader = info.requiresLeader;
     this.deadline = deadline;
-    this.#isSentOn = from !== undefined;
+    this.#isForwarded = options.from !== undefined;
     this.#done = done;
   }
 
@@ -211,172 +164,165 @@ class LocalCall implements UnaryCall {
     this.#onClosed.push(listener);
   }
 
-  answer(message: Buffer): void {
-    if (!this.#isSentOn) {
-      this.#close(OK, message);
-      return;
-    }
-    if (this.isClosed || this.#isSending) return;
-    this.#isSending = true;
-    this.#done(OK, message);
+  respond(message: Buffer): void {
+    this.#report(OK, message);
+    if (!this.#isForwarded) this.#close();
   }
 
-  refuse(refusal: WireStatus): void {
-    this.#close(localStatus(refusal), undefined);
+  fail(failure: GrpcStatus): void {
+    this.#report(localStatus(failure), undefined);
+    this.#close();
   }
 
-  cancel(): void {
-    this.#close(localStatus(CANCELED), undefined);
+  #report(end: LocalStatus, response: Buffer | undefined): void {
+    this.#done?.(end, response);
+    this.#done = undefined;
   }
 
-  #close(end: LocalStatus, answer: Buffer | undefined): void {
+  #close(): void {
     if (this.isClosed) return;
     this.isClosed = true;
     for (const listener of this.#onClosed) listener();
-    if (!this.#isSending) this.#done(end, answer);
   }
 }
 
-/** A stream as services know it from grpc-js: they read and write it, end it, or emit the error that ends it. */
-class LocalDuplex extends Duplex {
-  readonly metadata: Metadata;
-  readonly credentials: Credentials | undefined;
-  /** Where there is only one. */
-  request: Buffer | undefined;
+/** A queue in each direction. Every delivery is deferred, so the client and the service never run inside each other. */
+class InProcessStream implements MessageStream {
+  readonly credentials: Credentials;
+  readonly requiresLeader: boolean;
   readonly client: LocalStream;
-  readonly #served: ServedStream | undefined;
   readonly #clock: Clock;
-  readonly #handler: ChunkHandler;
-  /** Calls of `send` whose bytes wait to be read. */
-  #waiting: (() => void)[] = [];
+  readonly #handler: LocalStreamHandler;
+  /** Deliveries to the service that wait while it is paused. */
+  readonly #requests: ((reader: StreamReader) => void)[] = [];
+  readonly #responses: (Buffer | MessageBundle)[] = [];
+  #reader: StreamReader | undefined;
+  #queuedBytes = 0;
   #isPaused = false;
-  /** What was written while the client reads nothing. */
-  #held: (() => void) | undefined;
-  /** What ends it, behind what was written before. */
-  #refusal: Refusal;
-  #isOver = false;
+  #isClientPaused = false;
+  #isBlocked = false;
+  #isFlushScheduled = false;
+  /** Set by `end`. The stream closes with this status once the client has received the queued responses. */
+  #ending: { readonly failure: GrpcStatus | undefined } | undefined;
+  #isClosed = false;
 
-  constructor(
-    { metadata, credentials }: NamedCall,
-    served: ServedStream | undefined,
-    clock: Clock,
-    handler: ChunkHandler,
-  ) {
-    super({ objectMode: true });
-    this.metadata = metadata;
-    this.credentials = credentials;
-    this.#served = served;
+  constructor(info: CallInfo, clock: Clock, handler: LocalStreamHandler) {
+    this.credentials = info.credentials;
+    this.requiresLeader = info.requiresLeader;
     this.#clock = clock;
     this.#handler = handler;
-    this.on('error', (refusal: WireStatus) => {
-      this.#refusal ??= refusal;
-      this.#refuseOnceWritten();
-    });
-    this.on('finish', () => this.close(undefined));
     this.client = {
-      send: (bytes, done) => this.#received(bytes, done),
+      send: (bytes, done) =>
+        this.#enqueue((reader) => {
+          reader.message(bufferOf(bytes));
+          done?.();
+        }),
+      end: () => this.#enqueue((reader) => reader.halfClosed()),
       pause: () => {
-        this.#isPaused = true;
+        this.#isClientPaused = true;
       },
       resume: () => {
-        this.#isPaused = false;
-        this.#held?.();
-      },
-      end: () => {
-        this.#clock.defer(() => {
-          if (!this.#isOver) this.push(null);
-        });
+        this.#isClientPaused = false;
+        this.#scheduleFlush();
       },
       cancel: () => this.close(CANCELED),
     };
   }
 
-  /** Calls `serve` once it is there. */
-  takeRequest(serve: () => void): void {
-    this.once('data', (bytes: Buffer) => {
-      this.request = bytes;
-      serve();
-    });
-    this.once('end', () => {
-      if (this.request === undefined) this.close(NO_REQUEST);
-    });
+  start(serve: ServeStream): void {
+    if (!this.#isClosed) this.#reader = serve(this);
   }
 
-  /** Ends it for both sides. */
-  close(refusal: Refusal): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+  write(message: Buffer | MessageBundle): boolean {
+    if (!this.#isOpen) return true;
+    this.#responses.push(message);
+    this.#queuedBytes += message.byteLength;
+    this.#isBlocked ||= this.#responses.length >= QUEUED_WRITES_MAX || this.#queuedBytes >= QUEUED_BYTES_MAX;
+    this.#scheduleFlush();
+    return !this.#isBlocked;
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+    if (this.#requests.length > 0) this.#clock.defer(() => this.#deliverRequests());
+  }
+
+  end(failure?: GrpcStatus): void {
+    this.#ending ??= { failure };
+    this.#scheduleFlush();
+  }
+
+  /** Closes both sides at once, without delivering queued messages. */
+  close(failure: GrpcStatus | undefined): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#clock.defer(() => {
-      this.emit('cancelled');
-      this.#handler.onEnd(refusal);
+      this.#reader?.closed();
+      this.#handler.onEnd(failure === undefined ? OK : localStatus(failure));
     });
   }
 
-  #received(bytes: Uint8Array, done: (() => void) | undefined): void {
+  get #isOpen(): boolean {
+    return !this.#isClosed && this.#ending === undefined;
+  }
+
+  #enqueue(deliver: (reader: StreamReader) => void): void {
     this.#clock.defer(() => {
-      if (this.#isOver) return;
-      const received = bufferOf(bytes);
-      const wantsMore = this.push(this.#served?.deserialize(received) ?? received);
-      if (done === undefined) return;
-      if (wantsMore) done();
-      else this.#waiting.push(done);
+      if (this.#isOpen) this.#requests.push(deliver);
+      this.#deliverRequests();
     });
   }
 
-  #refuseOnceWritten(): void {
-    if (this.#refusal !== undefined && this.writableLength === 0) this.close(this.#refusal);
+  #deliverRequests(): void {
+    while (this.#reader !== undefined && this.#isOpen && !this.#isPaused && this.#requests.length > 0)
+      this.#requests.shift()?.(this.#reader);
   }
 
-  override _read(): void {
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const done of waiting) done();
+  #scheduleFlush(): void {
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
+    this.#clock.defer(() => {
+      this.#isFlushScheduled = false;
+      this.#flush();
+    });
   }
 
-  override _write(chunk: MessageBundle | Buffer, _encoding: string, callback: () => void): void {
-    const deliver = (): void => {
-      this.#held = undefined;
-      this.#clock.defer(() => {
-        if (!this.#isOver) {
-          this.#served?.serialize(chunk);
-          this.#handler.onChunk(chunk);
-        }
-        callback();
-        this.#refuseOnceWritten();
-      });
-    };
-    if (this.#isPaused) this.#held = deliver;
-    else deliver();
+  #flush(): void {
+    while (!this.#isClosed && !this.#isClientPaused) {
+      const next = this.#responses.shift();
+      if (next === undefined) break;
+      this.#queuedBytes -= next.byteLength;
+      for (const bytes of next instanceof MessageBundle ? next.messages() : [next]) this.#handler.onMessage(bytes);
+    }
+    if (this.#isClosed || this.#responses.length > 0) return;
+    if (this.#ending !== undefined) this.close(this.#ending.failure);
+    else if (this.#isBlocked) {
+      this.#isBlocked = false;
+      this.#reader?.drained();
+    }
   }
 }
 
-function localStatus({ code, details, metadata }: NonNullable<Refusal>): LocalStatus {
-  const detail = textOf(metadata, detailTrailer);
-  return {
-    name: (status[code] ?? 'UNKNOWN') as keyof typeof status,
-    text: details,
-    wasSent: true,
-    quorateCode: textOf(metadata, codeTrailer),
-    quorateDetail: detail === undefined ? undefined : decodeURIComponent(detail),
-  };
+/** Converts a gRPC status to the form that in-process clients receive. */
+export function localStatus({ code, details, quorateCode, quorateDetail }: GrpcStatus): LocalStatus {
+  return { name: status[code] as LocalStatus['name'], text: details, wasSent: true, quorateCode, quorateDetail };
 }
 
-/** A watch that ends is told why in words alone, some of them as Go writes an error of gRPC. */
-export function statusInWords(words: string): Pick<LocalStatus, 'name' | 'text' | 'quorateCode'> {
-  const text = words.replace(/^rpc error: code = \w+ desc = /, '');
+/** Recovers the status from a watch's `cancel_reason`, which is only text, sometimes in Go's `rpc error:` format. */
+export function statusInWords(reason: string): Pick<LocalStatus, 'name' | 'text' | 'quorateCode'> {
+  const text = reason.replace(/^rpc error: code = \w+ desc = /, '');
   const [quorateCode, error] = Object.entries(wireErrors).find(([, known]) => known.text === text) ?? [];
   return { name: status[error?.status ?? status.UNKNOWN] as LocalStatus['name'], text, quorateCode };
 }
 
-function textOf(metadata: Metadata, name: string): string | undefined {
-  const [value] = metadata.get(name);
-  return typeof value === 'string' ? value : undefined;
-}
-
-function grpcMetadata(values: LocalMetadata): Metadata {
-  const metadata = new Metadata();
-  for (const [name, value] of Object.entries(values)) metadata.set(name, value);
-  return metadata;
+function callInfoOf(given: LocalMetadata, from: Socket | undefined): CallInfo {
+  const metadata = Object.fromEntries(Object.entries(given).map(([name, value]) => [name.toLowerCase(), value]));
+  const credentials = credentialsIn(metadata, from, from === undefined ? HERE : addressOn(from));
+  return { credentials, requiresLeader: requiresLeader(metadata) };
 }
 
 function bufferOf(bytes: Uint8Array): Buffer {

@@ -2,7 +2,6 @@
  * Streams that were opened with `hasleader: true` end when this member has known no leader for three election timeouts,
  * so that their clients go to another member. One timer serves all of them.
  */
-import type { Metadata } from '@grpc/grpc-js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Member } from '../../member/member.js';
@@ -11,10 +10,6 @@ import type { Member } from '../../member/member.js';
 const ELECTIONS = 3;
 
 const nothing = (): void => undefined;
-
-export function requiresLeader(metadata: Metadata): boolean {
-  return metadata.get('hasleader')[0] === 'true';
-}
 
 export class LeaderLoss {
   readonly #member: Pick<Member, 'isReady'>;
@@ -34,8 +29,8 @@ export class LeaderLoss {
    * `lost` is called at most once: at once where there is no leader now, never for a stream that does not require one.
    * Returns how to stop listening.
    */
-  attend(metadata: Metadata, lost: (error: QuorateError) => void): () => void {
-    if (!requiresLeader(metadata)) return nothing;
+  attend(requiresLeader: boolean, lost: (error: QuorateError) => void): () => void {
+    if (!requiresLeader) return nothing;
     const tell = (): void => lost(new QuorateError('NO_LEADER'));
     if (!this.#member.isReady) {
       tell();

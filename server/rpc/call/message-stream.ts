@@ -1,40 +1,65 @@
-/** A call that streams both ways, as whoever answers it sees it: messages in and out, and back-pressure both ways. */
+/** The transport-independent view of a streaming call: encoded messages in and out, with backpressure both ways. */
 import { status } from '@grpc/grpc-js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { Credentials } from '../../member/auth/auth-member.js';
-import { FramingError } from '../framing/message-splitter.js';
+import type { MessageBundle } from '../framing/message-bundle.js';
+import type { GrpcStatus } from './errors.js';
+import type { CallInfo } from './unary-call.js';
 
-/** Who takes what comes. */
+/** The server side of a streaming call. Each transport implements it. */
+export interface MessageStream extends CallInfo {
+  /** Queues one message or a bundle. Returns false if the service should wait for `StreamReader.drained`. */
+  write(message: Buffer | MessageBundle): boolean;
+  /** Stops the delivery of request messages until `resume`. */
+  pause(): void;
+  /** Restarts the delivery of request messages. It may deliver buffered messages before it returns. */
+  resume(): void;
+  /** Sends `failure`, or OK, after the queued messages. Later requests, writes and calls of `end` are ignored. */
+  end(failure?: GrpcStatus): void;
+}
+
+/** The callbacks through which a transport reports the events of one stream to a service. */
 export interface StreamReader {
   message(bytes: Buffer): void;
-  /** The caller says no more. */
+  /** The client has sent its last message. It can still receive responses. */
   halfClosed(): void;
-  /** The stream takes more, after a write that said it did not. */
+  /** The stream accepts writes again after `write` returned false. */
   drained(): void;
-  /** Whatever ended it; may be told again. */
-  closed(): void;
+  /** Called once, as the last event. `failure` is set if the transport itself rejected a request message. */
+  closed(failure?: GrpcStatus): void;
 }
 
-export interface StreamStatus {
-  readonly code: number;
-  readonly details: string;
-}
+/** Starts serving one stream. The transport calls the returned reader only after this function has returned. */
+export type ServeStream = (stream: MessageStream) => StreamReader;
 
-export interface MessageStream {
-  /** Who opened it, as it says. */
-  readonly credentials: Credentials;
-  /** False: it wants no more before `drained`. */
-  write(message: Buffer): boolean;
-  pause(): void;
-  resume(): void;
-  /** After what was written. Nothing that comes is read any more. */
-  end(why?: StreamStatus): void;
-}
+const ignore = (): void => undefined;
 
-/** Throws what has another cause than the caller. */
-export function refusalOf(error: unknown): StreamStatus {
-  const isTooMuch = error instanceof QuorateError && error.code === 'TOO_MANY_REQUESTS';
-  if (!isTooMuch && !(error instanceof FramingError)) throw error;
-  const isTooLarge = isTooMuch || (error instanceof FramingError && error.isTooLarge);
-  return { code: isTooLarge ? status.RESOURCE_EXHAUSTED : status.INTERNAL, details: error.message };
+/** A reader that ignores every event. Spread it to implement only some callbacks. */
+export const IGNORING_READER: StreamReader = { message: ignore, halfClosed: ignore, drained: ignore, closed: ignore };
+
+/** The status that grpc-js sends in the same case. */
+const NO_REQUEST: GrpcStatus = { code: status.UNIMPLEMENTED, details: 'Received no request message' };
+
+/** Adapts a server-streaming method: calls `serve` when the request arrives, and ignores any further messages. */
+export function withRequest(
+  serve: (stream: MessageStream, request: Buffer) => Pick<StreamReader, 'drained' | 'closed'>,
+): ServeStream {
+  return (stream) => {
+    let reader: ReturnType<typeof serve> | undefined;
+    let isClosed = false;
+    return {
+      message(request) {
+        if (reader !== undefined) return;
+        reader = serve(stream, request);
+        // `serve` may have ended the stream, and the transport may have reported that already.
+        if (isClosed) reader.closed();
+      },
+      halfClosed() {
+        if (reader === undefined) stream.end(NO_REQUEST);
+      },
+      drained: () => reader?.drained(),
+      closed() {
+        isClosed = true;
+        reader?.closed();
+      },
+    };
+  };
 }

@@ -1,46 +1,85 @@
-/**
- * Runs what a stream is told by, until the client, this member or the work itself ends it. However that is, nobody
- * attends to the stream any more then, and its client learns why.
- */
-import type { ServerDuplexStream, ServerWritableStream } from '@grpc/grpc-js';
+/** Lets a streaming method be written as an async function that sends responses in a loop. */
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Caller } from '../../state/model/caller.js';
 import { wireStatusOf } from './errors.js';
+import type { MessageStream, StreamReader } from './message-stream.js';
+import type { StreamCalls } from './registry.js';
 import type { StreamEnds } from './stream-ends.js';
 
+/** What a service needs to register and run its streaming methods. */
 export interface StreamPorts {
+  readonly streams: StreamCalls;
   readonly ends: StreamEnds;
   readonly logger: Logger;
 }
 
-/** For the member. */
+/** The request options of a stream, to pass on to the member. `signal` is aborted when the stream must end. */
 export interface StreamOptions {
   readonly signal: AbortSignal;
   readonly caller: Caller;
 }
 
-export type OpenedStream = ServerWritableStream<Buffer, Buffer> | ServerDuplexStream<Buffer, Buffer>;
+/** Turns the backpressure and close events of a stream into a promise and an AbortSignal. */
+export class ResponseWriter implements Pick<StreamReader, 'drained' | 'closed'> {
+  readonly #stream: MessageStream;
+  readonly #aborter = new AbortController();
+  #wake: (() => void) | undefined;
+
+  constructor(stream: MessageStream) {
+    this.#stream = stream;
+  }
+
+  /** Aborted by `abort`, or with CANCELED when the stream closes. */
+  get signal(): AbortSignal {
+    return this.#aborter.signal;
+  }
+
+  /** Writes a message and waits until the stream accepts more. Rejects with the reason if `signal` is aborted. */
+  async send(message: Buffer): Promise<void> {
+    this.signal.throwIfAborted();
+    if (this.#stream.write(message)) return;
+    await new Promise<void>((resolve) => {
+      this.#wake = resolve;
+    });
+    this.signal.throwIfAborted();
+  }
+
+  abort(reason: Error): void {
+    this.#aborter.abort(reason);
+    this.#wake?.();
+  }
+
+  drained(): void {
+    this.#wake?.();
+  }
+
+  closed(): void {
+    this.abort(new QuorateError('CANCELED'));
+  }
+}
 
 /**
- * `work` rejects with what the signal was aborted with, by `end` or from outside, or with what went wrong. `method`: for the
- * log.
+ * Runs `work` for a client's stream, and ends the stream with OK or with the error that `work` rejects with. The signal
+ * is aborted when the client cancels or StreamEnds ends the stream. `method` names the call in the error log.
  */
 export function openStream(
-  call: OpenedStream,
+  stream: MessageStream,
   { ends, logger }: StreamPorts,
   method: string,
-  work: (options: StreamOptions, end: (error: QuorateError) => void) => Promise<void>,
-): void {
-  const aborter = new AbortController();
-  const end = (error: QuorateError): void => aborter.abort(error);
-  call.on('cancelled', () => end(new QuorateError('CANCELED')));
-  const forget = ends.attend(call, end);
-  work({ signal: aborter.signal, caller: ends.callerOf(call) }, end)
-    .catch((error: unknown) => {
-      const status = wireStatusOf(error);
-      if (status.isUnforeseen) logger.error('a request failed for no foreseen reason', { method, error });
-      if (!call.cancelled) call.emit('error', status);
-    })
-    .finally(forget);
+  work: (writer: ResponseWriter, options: StreamOptions) => Promise<void>,
+): ResponseWriter {
+  const writer = new ResponseWriter(stream);
+  const unsubscribe = ends.attend(stream, (error) => writer.abort(error));
+  work(writer, { signal: writer.signal, caller: ends.callerOf(stream) })
+    .then(
+      () => stream.end(),
+      (error: unknown) => {
+        const status = wireStatusOf(error);
+        if (status.isUnforeseen) logger.error('a request failed for no foreseen reason', { method, error });
+        stream.end(status);
+      },
+    )
+    .finally(unsubscribe);
+  return writer;
 }

@@ -3,6 +3,9 @@ import { countedBytesMin, type RequestGate } from './request-limiter.js';
 
 export type RequestRoom = Pick<RequestGate, 'reserve' | 'release'>;
 
+/** A budget without a limit, for the peer port: each peer bounds its own send queues. */
+export const UNLIMITED: RequestRoom = { reserve: () => undefined, release: () => undefined };
+
 export class ArrivingBytes {
   readonly #room: RequestRoom;
   #counted = 0;

@@ -6,9 +6,9 @@ import { QuorateError } from '../../lib/quorate-error.js';
 import type { AuthMember } from '../../member/auth/auth-member.js';
 import type { Member } from '../../member/member.js';
 import { type Caller, NOBODY } from '../../state/model/caller.js';
-import { credentialsOf, type NamedCall } from './credentials.js';
 import type { LeaderLoss } from './leader-loss.js';
 import type { LongCalls } from './long-calls.js';
+import type { CallInfo } from './unary-call.js';
 
 type StreamAuth = Pick<AuthMember, 'callerOf' | 'allow' | 'attend'>;
 
@@ -33,9 +33,9 @@ export class StreamEnds {
   }
 
   /** Who opened the stream. NOBODY also for one with a token that is no good: attend() ends it. */
-  callerOf(call: NamedCall): Caller {
+  callerOf(call: CallInfo): Caller {
     try {
-      return this.#auth.callerOf(credentialsOf(call));
+      return this.#auth.callerOf(call.credentials);
     } catch (error) {
       if (error instanceof QuorateError) return NOBODY;
       throw error;
@@ -43,7 +43,7 @@ export class StreamEnds {
   }
 
   /** `end` is called once at most, perhaps before this returns. Returns how to tell that the stream is over. */
-  attend(call: NamedCall, end: (error: QuorateError) => void): () => void {
+  attend(call: CallInfo, end: (error: QuorateError) => void): () => void {
     const forgets: (() => void)[] = [];
     let isOver = false;
     const over = (): void => {
@@ -57,14 +57,14 @@ export class StreamEnds {
     };
     if (this.#member.isLearner) endOnce(new QuorateError('NOT_ON_LEARNER'));
     if (!isOver) forgets.push(this.#longCalls.attend(endOnce));
-    if (!isOver) forgets.push(this.#leaderLoss.attend(call.metadata, endOnce));
+    if (!isOver) forgets.push(this.#leaderLoss.attend(call.requiresLeader, endOnce));
     if (!isOver) forgets.push(this.#attendUser(call, endOnce));
     return over;
   }
 
-  #attendUser(call: NamedCall, end: (error: QuorateError) => void): () => void {
+  #attendUser(call: CallInfo, end: (error: QuorateError) => void): () => void {
     try {
-      const caller = this.#auth.callerOf(credentialsOf(call));
+      const caller = this.#auth.callerOf(call.credentials);
       // Who may not even look is told so; this member may have to ask first whether that is still so.
       this.#auth.allow({ kind: 'anyUser' }, { caller }).catch(end);
       return this.#auth.attend(caller, end);

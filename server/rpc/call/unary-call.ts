@@ -1,22 +1,26 @@
-/** One call of a unary method, whatever carries it: grpc-js (library-call.ts) or a stream of HTTP/2 (../grpc/unary-stream.ts). */
+/** The transport-independent view of a unary call. Each transport implements it, and services use nothing else. */
 import type { Credentials } from '../../member/auth/auth-member.js';
-import type { WireStatus } from './errors.js';
+import type { GrpcStatus } from './errors.js';
 
-export interface UnaryCall {
-  readonly request: Buffer;
-  /** Who makes it, as it says. */
+/** The request metadata of a unary or streaming call. */
+export interface CallInfo {
+  /** The token, certificate and address that the client presented. They are not verified yet. */
   readonly credentials: Credentials;
-  /** The caller wants an error at once where there is no leader. */
+  /** True if the client sent `hasleader: true`: the call must fail instead of waiting when there is no leader. */
   readonly requiresLeader: boolean;
-  /** In monotonic ms. */
+}
+
+export interface UnaryCall extends CallInfo {
+  readonly request: Buffer;
+  /** The client's deadline in milliseconds on the monotonic clock, or undefined if it set none. */
   readonly deadline: number | undefined;
-  /** The caller is gone, or has all of its answer. */
+  /** True once the client has canceled, disconnected, or been sent the whole response. */
   readonly isClosed: boolean;
-  /** `listener` runs once, when the call's stream closes; never when it is closed already. */
+  /** Runs `listener` once when the call closes. A listener added after that never runs. */
   onClosed(listener: () => void): void;
-  /** Exactly one of answer() and refuse() is called, once; neither has an effect on a closed call. */
-  answer(message: Buffer): void;
-  refuse(status: WireStatus): void;
+  /** Sends the response. A handler calls either `respond` or `fail`, once. Both do nothing on a closed call. */
+  respond(message: Buffer): void;
+  fail(status: GrpcStatus): void;
 }
 
 export type ServeUnary = (call: UnaryCall) => void;

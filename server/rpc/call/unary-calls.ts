@@ -12,16 +12,24 @@ import type { AuthMember, Credentials } from '../../member/auth/auth-member.js';
 import type { Member, RequestOptions } from '../../member/member.js';
 import type { Action } from '../../state/auth/authorize.js';
 import { type Caller, NOBODY } from '../../state/model/caller.js';
-import type { AccessRule } from './access-rule.js';
 import { audit } from './audit.js';
-import type { Carrier, UnaryCarrier } from './registry.js';
-import { decodeMessage, encodeMessage, type MessageType, passBytes } from '../framing/codec.js';
-import { codeTrailer, wireStatusOf, type WireStatus } from './errors.js';
-import { throughLibrary } from './grpc-js-call.js';
+import { type MethodRegistry, methodPath } from './registry.js';
+import { decodeMessage, encodeMessage, type MessageType } from '../framing/codec.js';
+import { wireStatusOf, type WireStatus } from './errors.js';
 import type { LongCalls } from './long-calls.js';
 import { countedBytesMin, type RequestGate } from './request-limiter.js';
 import type { UnaryCall } from './unary-call.js';
 import { FLAT, type MessageShape } from '../framing/wire-check.js';
+
+/**
+ * The permission that a method requires before its handler runs.
+ * - `anybody`: none, not even a token.
+ * - `request`: the member checks the permissions for the keys or objects that the request names.
+ * - `user`: any authenticated user. `root`: the root role. `change`: the root role, and the call is audited.
+ * - `userHere`, `rootHere`: like `user` and `root`, but checked against local state when there is no leader, so that
+ *   operators can diagnose a cluster without a leader.
+ */
+export type AccessRule = 'anybody' | 'request' | 'user' | 'root' | 'change' | 'userHere' | 'rootHere';
 
 /** A unary method of a generated service definition. */
 export interface UnaryMethod<Request, Response> {
@@ -73,8 +81,7 @@ interface ServedMethod<Request, Response> extends Required<MethodTraits<Request>
 }
 
 export interface CallsPorts {
-  readonly server: Carrier;
-  readonly direct: UnaryCarrier;
+  readonly methods: MethodRegistry;
   readonly gate: RequestGate;
   readonly longCalls: LongCalls;
   readonly member: Pick<Member, 'isReady' | 'isLearner'>;
@@ -99,15 +106,11 @@ export class UnaryCalls {
     handler: UnaryHandler<Request, Response>,
     { shape = FLAT, read = unread, isForLearners = never }: MethodTraits<Request> = {},
   ): void {
-    const { server, direct, clock, ruleOf, measures } = this.#ports;
-    const path = `/${service.fullName}/${method.name}`;
+    const { methods, ruleOf, measures } = this.#ports;
+    const path = methodPath(service, method);
     const measure = measures.method(path, 'unary');
     const served = { path, rule: ruleOf(path), method, handler, shape, read, isForLearners, measure };
-    const serve = (call: UnaryCall): void => {
-      void this.#serve(call, served);
-    };
-    direct.serve(path, serve);
-    server.register(path, throughLibrary(serve, clock), passBytes, passBytes, 'unary');
+    methods.unary.set(path, (call) => void this.#serve(call, served));
   }
 
   /** Rejects with an InvariantError only: nobody may catch that. */
@@ -119,12 +122,12 @@ export class UnaryCalls {
     measure.started += 1;
     let context: Context | undefined;
     const refuse = (status: WireStatus): void => {
-      this.#ports.measures.refused(String(status.metadata.get(codeTrailer)[0] ?? ''));
+      this.#ports.measures.refused(status.quorateCode ?? '');
       const isPatient = context?.hasWaited === true;
       // Whoever waits for a lock as long as it likes and leaves has met no failure: alerts on failed calls count deadlines.
       const code = isPatient && status.code === codes.DEADLINE_EXCEEDED ? codes.CANCELLED : status.code;
       measure.end(code, clock.now() - begunAt, isPatient, 0, call.credentials);
-      call.refuse(status);
+      call.fail(status);
     };
     try {
       gate.enter(bytes);
@@ -158,7 +161,7 @@ export class UnaryCalls {
     if (answer.length < countedBytesMin || call.isClosed) gate.leave(held);
     else leaveOnceSent(gate, call, held, context.reserved === 0 ? answer.length : 0);
     measure.end(0, clock.now() - begunAt, context.hasWaited, answer.length, call.credentials);
-    call.answer(answer);
+    call.respond(answer);
   }
 
   /** Rejects unless the caller may call this at all. */

@@ -1,19 +1,16 @@
 /** quorate.v1.Coordination: converts, and passes on to the member. */
-import type { ServerDuplexStream } from '@grpc/grpc-js';
 import {
   CoordinationDefinition,
   GrantObserveRequest,
   GrantObserveResponse,
 } from '@quorate/proto/quorate/v1/coordination.js';
 import { byteStringFrom } from '../../lib/bytes.js';
-import type { Logger } from '../../lib/logger.js';
+import { createDeferred } from '../../lib/deferred.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { traceFields } from '../../lib/trace-context.js';
 import { DESCRIBE_NAMES_MAX, EVERY_NAME, FORCE_REASON_MAX, type GrantMember } from '../../member/grant-member.js';
 import { LINEARIZABLE, SERIALIZABLE } from '../../member/consistency.js';
-import type { Carrier } from '../call/registry.js';
-import { decodeMessage, encodeMessage, passBytes } from '../framing/codec.js';
-import { drained } from '../call/drained.js';
+import { decodeMessage, encodeMessage } from '../framing/codec.js';
 import { acquireToWire, describeToWire, pageToWire, queueToWire } from './grant-answer.js';
 import {
   acquireFrom,
@@ -27,15 +24,11 @@ import {
 } from './grant-request.js';
 import { headerToWire } from '../kv/kv-answer.js';
 import { assertFits, type KvLimits } from '../kv/kv-service.js';
-import { openStream, type StreamOptions } from '../call/open-stream.js';
-import type { StreamEnds } from '../call/stream-ends.js';
+import { openStream, type ResponseWriter, type StreamOptions, type StreamPorts } from '../call/open-stream.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
 
-export interface CoordinationPorts {
+export interface CoordinationPorts extends StreamPorts {
   readonly grants: GrantMember;
-  readonly server: Carrier;
-  readonly ends: StreamEnds;
-  readonly logger: Logger;
 }
 
 export function serveCoordination(calls: UnaryCalls, ports: CoordinationPorts, limits: KvLimits): void {
@@ -104,23 +97,38 @@ export function serveCoordination(calls: UnaryCalls, ports: CoordinationPorts, l
   serveObserve(ports);
 }
 
-type ObserveCall = ServerDuplexStream<Buffer, Buffer>;
-
-function serveObserve({ grants, server, ends, logger }: CoordinationPorts): void {
-  const { name } = CoordinationDefinition.methods.observe;
-  const serve = (call: ObserveCall): void =>
-    openStream(call, { ends, logger }, name, async (options, end) => {
-      call.on('error', () => end(new QuorateError('CANCELED')));
-      call.on('end', () => end(new QuorateError('CANCELED')));
-      const request = await onlyRequest(call, options.signal);
-      call.on('data', () => end(new QuorateError('INVALID_FRAME', 'one stream observes one name')));
-      await observe(call, request, grants, options);
+/** Observe takes exactly one request. It is bidirectional so that a client can end it by half-closing. */
+function serveObserve(ports: CoordinationPorts): void {
+  const { observe: method } = CoordinationDefinition.methods;
+  ports.streams.serve(CoordinationDefinition, method, (stream) => {
+    const request = createDeferred<Buffer>();
+    let hasRequest = false;
+    const writer = openStream(stream, ports, method.name, async (responses, options) => {
+      const { signal } = options;
+      signal.throwIfAborted();
+      signal.addEventListener('abort', () => request.reject(signal.reason), { once: true });
+      await observe(responses, await request.promise, ports.grants, options);
     });
-  server.register(`/${CoordinationDefinition.fullName}/${name}`, serve, passBytes, passBytes, 'bidi');
+    return {
+      message(bytes) {
+        if (hasRequest) writer.abort(new QuorateError('INVALID_FRAME', 'one stream observes one name'));
+        hasRequest = true;
+        request.resolve(bytes);
+      },
+      halfClosed: () => writer.abort(new QuorateError('CANCELED')),
+      drained: () => writer.drained(),
+      closed: () => writer.closed(),
+    };
+  });
 }
 
 /** Ends by throwing. A client that does not read is told nothing more until it does, and then the state of that moment. */
-async function observe(call: ObserveCall, request: Buffer, grants: GrantMember, options: StreamOptions): Promise<void> {
+async function observe(
+  writer: ResponseWriter,
+  request: Buffer,
+  grants: GrantMember,
+  options: StreamOptions,
+): Promise<void> {
   const { name: bytes, change } = decodeMessage(GrantObserveRequest, request);
   const name = nameFrom(bytes);
   // A client that has seen nothing is told how things stand, also where nothing has happened yet.
@@ -129,15 +137,6 @@ async function observe(call: ObserveCall, request: Buffer, grants: GrantMember, 
     const queue = await grants.next(name, last, options);
     last = queue.change;
     const answer = { header: headerToWire(grants.header()), queue: queueToWire(queue, grants.timeMs) };
-    if (!call.write(encodeMessage(GrantObserveResponse, answer))) await drained(call, options.signal);
+    await writer.send(encodeMessage(GrantObserveResponse, answer));
   }
-}
-
-function onlyRequest(call: ObserveCall, signal: AbortSignal): Promise<Buffer> {
-  return new Promise((resolve, reject) => {
-    const over = (): void => reject(signal.reason);
-    if (signal.aborted) over();
-    signal.addEventListener('abort', over, { once: true });
-    call.once('data', resolve);
-  });
 }

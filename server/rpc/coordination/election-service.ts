@@ -1,30 +1,23 @@
 /** v3electionpb.Election: converts, and passes on to elections. */
-import type { ServerWritableStream } from '@grpc/grpc-js';
 import { ElectionDefinition, LeaderRequest, LeaderResponse, type LeaderKey } from '@quorate/proto/etcd/election.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { clampedInteger } from '../../lib/integers.js';
-import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { Election, type Leadership } from '../../member/concurrency/election.js';
 import type { Header } from '../../member/member.js';
 import { placeBytes } from '../../member/concurrency/key-queue.js';
-import type { Carrier } from '../call/registry.js';
-import { decodeMessage, encodeMessage, passBytes } from '../framing/codec.js';
-import { drained } from '../call/drained.js';
+import { decodeMessage, encodeMessage } from '../framing/codec.js';
+import { withRequest } from '../call/message-stream.js';
 import { headerToWire, keyValueToWire } from '../kv/kv-answer.js';
 import { assertFits, type KvLimits } from '../kv/kv-service.js';
 import type { LockPorts } from './lock-service.js';
-import { openStream, type StreamOptions } from '../call/open-stream.js';
+import { openStream, type StreamPorts } from '../call/open-stream.js';
 import { withLease } from '../lease/own-lease.js';
-import type { StreamEnds } from '../call/stream-ends.js';
 import { untyped } from './untyped-refusal.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
 import { FLAT } from '../framing/wire-check.js';
 
-export interface ElectionPorts extends LockPorts {
-  readonly server: Carrier;
-  readonly ends: StreamEnds;
-  readonly logger: Logger;
+export interface ElectionPorts extends LockPorts, StreamPorts {
   /** What an answer is headed with that speaks of `revision`. */
   readonly header: (revision: number) => Header;
 }
@@ -94,25 +87,17 @@ function leadershipFrom(proof: LeaderKey | undefined): Leadership {
   return { key: byteStringFrom(proof.key), createRevision: clampedInteger(proof.rev), lease: proof.lease };
 }
 
-type ObserveCall = ServerWritableStream<Buffer, Buffer>;
-
-function serveObserve(election: Election, { server, ends, header, logger }: ElectionPorts): void {
-  const { name } = ElectionDefinition.methods.observe;
-  const serve = (call: ObserveCall): void =>
-    openStream(call, { ends, logger }, name, (options) => observe(call, election, header, options));
-  server.register(`/${ElectionDefinition.fullName}/${name}`, serve, passBytes, passBytes, 'serverStream');
-}
-
-/** Ends by throwing: whatever the signal was aborted with, or what went wrong. A client that does not read is told nothing more until it does. */
-async function observe(
-  call: ObserveCall,
-  election: Election,
-  header: ElectionPorts['header'],
-  options: StreamOptions,
-): Promise<void> {
-  const { name } = decodeMessage(LeaderRequest, call.request);
-  for await (const { revision, kv } of election.observe(byteStringFrom(name), options)) {
-    const answer = { header: headerToWire(header(revision)), kv: keyValueToWire(kv) };
-    if (!call.write(encodeMessage(LeaderResponse, answer))) await drained(call, options.signal);
-  }
+/** Streams the leader of an election until the call is aborted. Sends nothing further while the client does not read. */
+function serveObserve(election: Election, ports: ElectionPorts): void {
+  const { observe } = ElectionDefinition.methods;
+  const serve = withRequest((stream, request) =>
+    openStream(stream, ports, observe.name, async (writer, options) => {
+      const { name } = decodeMessage(LeaderRequest, request);
+      for await (const { revision, kv } of election.observe(byteStringFrom(name), options)) {
+        const response = { header: headerToWire(ports.header(revision)), kv: keyValueToWire(kv) };
+        await writer.send(encodeMessage(LeaderResponse, response));
+      }
+    }),
+  );
+  ports.streams.serve(ElectionDefinition, observe, serve);
 }

@@ -6,12 +6,16 @@ import { CallCredentials, ChannelCredentials, type experimental } from '@grpc/gr
 import { dialProblem } from '../../tls/dial-problems.js';
 
 type Connector = experimental.SecureConnector;
+/** Receives the reason when a handshake fails because of the TLS configuration, and not because of the network. */
+export type OnProblem = (problem: string) => void;
 
 export class DialCredentials extends ChannelCredentials {
   readonly #options: ConnectionOptions;
+  readonly #onProblem: OnProblem | undefined;
 
-  constructor(host: string, options: ConnectionOptions) {
+  constructor(host: string, options: ConnectionOptions, onProblem?: OnProblem) {
     super();
+    this.#onProblem = onProblem;
     this.#options = { ...options, host, ...(isIP(host) === 0 && { servername: host }), ALPNProtocols: ['h2'] };
   }
 
@@ -27,7 +31,7 @@ export class DialCredentials extends ChannelCredentials {
     ...[, , callCredentials = CallCredentials.createEmpty()]: Parameters<ChannelCredentials['_createSecureConnector']>
   ): Connector {
     return {
-      connect: (socket) => secured(socket, this.#options),
+      connect: (socket) => secured(socket, this.#options, this.#onProblem),
       waitForReady: () => Promise.resolve(),
       getCallCredentials: () => callCredentials,
       destroy: () => undefined,
@@ -35,9 +39,13 @@ export class DialCredentials extends ChannelCredentials {
   }
 }
 
-function secured(socket: Socket, options: ConnectionOptions): ReturnType<Connector['connect']> {
+function secured(socket: Socket, options: ConnectionOptions, onProblem?: OnProblem): ReturnType<Connector['connect']> {
   return new Promise((resolve, reject) => {
     const secure = connect({ ...options, socket }, () => resolve({ socket: secure, secure: true }));
-    secure.on('error', (error) => reject(new Error(dialProblem(error) ?? error.message, { cause: error })));
+    secure.on('error', (error) => {
+      const problem = dialProblem(error);
+      if (problem !== undefined) onProblem?.(problem);
+      reject(new Error(problem ?? error.message, { cause: error }));
+    });
   });
 }

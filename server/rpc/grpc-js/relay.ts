@@ -8,18 +8,14 @@ import {
   connect,
   constants,
   type IncomingHttpHeaders,
-  type ServerHttp2Stream,
 } from 'node:http2';
-import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { ConnectionInjector, Server } from '@grpc/grpc-js';
 import type { Timer } from '../../lib/clock.js';
 import { encodeHeaders } from '../http2/hpack-encoder.js';
 import type { RequestHeaders } from '../http2/hpack-decoder.js';
 import { joinedEnds } from './duplex-pair.js';
 import type { RoundTrips } from '../http2/round-trips.js';
 import type { DataReader, Http2Stream } from '../http2/stream.js';
-import { http2ServersOf } from './http2-servers.js';
 import { hasGrpcContentType } from '../framing/headers.js';
 
 /**
@@ -178,20 +174,4 @@ class RelayedStream implements DataReader {
     if (this.#request.closed) this.#request.destroy();
     else this.#cancellation.abort();
   }
-}
-
-/** Has `server` take a connection within this process, and know it for that of `caller`. */
-export function relayTo(server: Server, injector: ConnectionInjector, connection: Duplex, caller: Socket): void {
-  for (const http2Server of http2ServersOf(server)) {
-    http2Server.once('session', (session) => {
-      Object.defineProperty(session, 'socket', { value: caller });
-      session.on('stream', suppressEndAfterAbort);
-    });
-  }
-  injector.injectConnection(connection);
-}
-
-/** Node.js emits 'end' on a stream that was reset or lost its connection, and grpc-js would then execute the unfinished call. */
-function suppressEndAfterAbort(stream: ServerHttp2Stream): void {
-  stream.once('aborted', () => stream.removeAllListeners('end'));
 }

@@ -1,32 +1,31 @@
-/** What the HTTP/2 server within grpc-js is asked, looked at before grpc-js sees it: not all of it speaks gRPC, and some would harm the process. */
-import type { Http2Server, IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
-import type { Server } from '@grpc/grpc-js';
+/** Inspects each HTTP/2 request before grpc-js does: some are not gRPC, and some would crash or exhaust the process. */
+import { constants, type Http2Server, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import { assert } from '../../lib/assert.js';
-import { http2ServersOf } from './http2-servers.js';
+import { QuorateError } from '../../lib/quorate-error.js';
+import { ArrivingBytes, type RequestRoom } from '../call/partial-message.js';
 import { hasGrpcContentType } from '../framing/headers.js';
+import { FRAME_HEADER_BYTES } from '../framing/message-frame.js';
 import { timeoutMsFrom } from '../framing/timeout-header.js';
 
 export type StreamListener = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders, ...rest: unknown[]) => void;
 
 const LIBRARY_TIMEOUT_MS_MAX = 2 ** 31 - 1;
 
-/** `onOther`: takes the requests that do not speak gRPC. Default: grpc-js refuses them. */
-export function lookAtRequests(server: Server, onOther?: StreamListener): void {
-  for (const http2Server of http2ServersOf(server)) lookAtRequestsOf(http2Server, onOther);
-}
-
-function lookAtRequestsOf(http2Server: Http2Server, onOther?: StreamListener): void {
-  const [library, ...others] = http2Server.listeners('stream');
-  assert(isStreamListener(library) && others.length === 0, 'grpc-js serves streams in another way than it used to');
-  http2Server.removeAllListeners('stream');
-  http2Server.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders, ...rest: unknown[]) => {
-    // Taken back already: to answer it would throw, also within grpc-js, and end the process.
+/** Wraps the 'stream' listener of grpc-js. Requests that are not gRPC go to `onHttpRequest`, if it is given. */
+export function interceptStreams(server: Http2Server, room: RequestRoom, onHttpRequest?: StreamListener): void {
+  const [library, ...others] = server.listeners('stream') as StreamListener[];
+  assert(library !== undefined && others.length === 0, 'grpc-js does not have exactly one stream listener');
+  server.removeAllListeners('stream');
+  server.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders, ...rest: unknown[]) => {
+    // Responding to a stream that is already reset throws, also inside grpc-js, and would end the process.
     if (stream.closed) {
       stream.on('error', () => undefined).destroy();
       return;
     }
-    if (onOther !== undefined && !hasGrpcContentType(headers)) {
-      onOther(stream, headers, ...rest);
+    // Node.js emits 'end' on a stream that was reset or lost its connection, which would execute the unfinished request.
+    stream.once('aborted', () => stream.removeAllListeners('end'));
+    if (onHttpRequest !== undefined && !hasGrpcContentType(headers)) {
+      onHttpRequest(stream, headers, ...rest);
       return;
     }
     // grpc-js ignores the method, and Node.js does not report that a HEAD request was aborted.
@@ -34,12 +33,41 @@ function lookAtRequestsOf(http2Server: Http2Server, onOther?: StreamListener): v
       stream.on('error', () => undefined).respond({ ':status': 405, allow: 'POST' });
       return;
     }
-    // grpc-js counts in 32 bits, and would end such a call at once. Its client ends it in time.
+    // grpc-js truncates the timeout to 32 bits and would fail the call at once. The client still enforces its deadline.
     if ((timeoutMsFrom(headers['grpc-timeout']) ?? 0) > LIBRARY_TIMEOUT_MS_MAX) delete headers['grpc-timeout'];
-    library.call(http2Server, stream, headers, ...rest);
+    library.call(server, stream, headers, ...rest);
+    // Without a listener, grpc-js has rejected the call and buffers nothing.
+    if (stream.listenerCount('data') > 0) limitPartialMessages(stream, room);
   });
 }
 
-function isStreamListener(listener: unknown): listener is StreamListener {
-  return typeof listener === 'function';
+/**
+ * Counts the incomplete message that grpc-js buffers against the memory limit. Over the limit, the stream is reset with
+ * ENHANCE_YOUR_CALM, which gRPC clients report as RESOURCE_EXHAUSTED.
+ */
+function limitPartialMessages(stream: ServerHttp2Stream, room: RequestRoom): void {
+  const partial = new ArrivingBytes(room);
+  /** The bytes of the current message that have arrived, including its prefix. */
+  let received = 0;
+  let length = 0;
+  const count = (chunk: Buffer): void => {
+    for (let at = 0; at < chunk.length; ) {
+      const isPrefix = received < FRAME_HEADER_BYTES;
+      if (isPrefix && received > 0) length = length * 256 + chunk.readUInt8(at);
+      const step = isPrefix ? 1 : Math.min(chunk.length - at, FRAME_HEADER_BYTES + length - received);
+      at += step;
+      received += step;
+      if (received === FRAME_HEADER_BYTES + length) [received, length] = [0, 0];
+    }
+    try {
+      partial.are(received);
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+    }
+  };
+  stream.on('data', count).once('close', () => {
+    stream.off('data', count);
+    partial.over();
+  });
 }

@@ -1,89 +1,101 @@
 /**
- * Connections of clients and of other members, and who answers what is asked on them: what is asked often is served where it comes in, other
- * streams of clients by the services as well, and what is left (compressed calls, health, plain HTTP) by an HTTP/2 server of Node.js.
+ * The built-in gRPC server. It serves uncompressed calls of registered methods on our own HTTP/2, and relays every other
+ * request (compressed calls, reflection, unknown methods, plain HTTP/2) to a grpc-js server in this process.
  */
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
-import type { MethodStats } from '../../stats/call-stats.js';
 import type { Credentials } from '../../member/auth/auth-member.js';
-import { Http2Connection } from '../http2/server-connection.js';
-import type { RequestHeaders } from '../http2/hpack-decoder.js';
-import type { DataReader, Http2Stream } from '../http2/stream.js';
+import { addressOn, credentialsIn, requiresLeader } from '../call/credentials.js';
 import type { RequestRoom } from '../call/partial-message.js';
-import { addressOn, credentialsIn } from '../call/credentials.js';
-import type { MessageStream, StreamReader } from '../call/message-stream.js';
-import type { LocalDoor } from '../call/in-process.js';
-import { CloseLog } from '../listener/close-log.js';
 import type { Pace } from '../call/read-throttle.js';
+import type { MethodRegistry } from '../call/registry.js';
 import { isUncompressedGrpc } from '../framing/headers.js';
 import { timeoutMsFrom } from '../framing/timeout-header.js';
-import type { ServeUnary } from '../call/unary-call.js';
-import { Http2MessageStream } from './message-stream.js';
 import { Relay } from '../grpc-js/relay.js';
-import { ServiceStream } from './service-stream.js';
+import { GrpcJsServer, type GrpcJsServerOptions } from '../grpc-js/server.js';
+import type { RequestHeaders } from '../http2/hpack-decoder.js';
+import { Http2Connection } from '../http2/server-connection.js';
+import type { DataReader, Http2Stream } from '../http2/stream.js';
+import { CloseLog } from '../listener/close-log.js';
+import { Http2MessageStream } from './message-stream.js';
 import { UnaryStream } from './unary-stream.js';
 
-type OpenStream = (stream: MessageStream) => StreamReader;
+/** The values of `--grpc-server`. */
+export type GrpcServerKind = 'builtin' | 'grpc-js';
 
-export interface ConnectionsParts {
+/** Serves gRPC on sockets that Listeners has accepted. */
+export interface GrpcServer {
+  accept(socket: Socket): void;
+  /** Sends GOAWAY on every connection. Each connection closes when its last call has ended. */
+  drain(): void;
+  /** Releases the server. The caller destroys the sockets. */
+  close(): void;
+}
+
+export interface GrpcServerOptions extends Pick<GrpcJsServerOptions, 'onHttpRequest' | 'addServices'> {
+  /** Every method must be registered before the server is created. */
+  readonly methods: MethodRegistry;
   readonly clock: Clock;
   /** Receives a warning when a connection is closed for a limit or a protocol error. Default: nothing is logged. */
   readonly logger?: Logger;
-  /** Of a message; a larger one is refused with RESOURCE_EXHAUSTED. */
+  /** The maximum size of a request message. A larger message fails with RESOURCE_EXHAUSTED. */
   readonly receiveBytesMax: number;
-  /** For what is there of requests that are not whole yet. */
+  /** The memory budget that partly received messages count against. */
   readonly room: RequestRoom;
-  /** How much may be on its way to this member before it says that it has read some. */
+  /** The HTTP/2 flow-control window for receiving, per stream and per connection. */
   readonly windowBytes: number;
-  /** See ConnectionOptions of HTTP/2. */
+  /** Slows down reading from a client that floods the member. Only the built-in server uses it. Default: no throttle. */
   readonly pace?: Pace | undefined;
-  /** Where the other streams are served. Default: behind the relay. */
-  readonly door?: LocalDoor;
-  /** Takes a connection within this process, for what `caller` asks. */
-  readonly relay: (connection: Duplex, caller: Socket) => void;
 }
 
-/** On one connection. Watches are streams too, and some clients open one for each: far above what they need. */
+/** Maximum concurrent streams on one connection. It is generous because some clients open a stream for each watch. */
 export const streamsPerConnectionMax = 16_384;
 /**
- * A connection on which nobody has ever asked anything ends: whoever keeps many of them takes the room of others. gRPC's clients connect when
- * they have something to ask; one that comes later connects again by itself.
+ * A connection that has not made any request after this long is closed, so that unused connections cannot exhaust the
+ * connection limit. gRPC clients reconnect by themselves when they have a call to make.
  */
 export const unusedMs = 300_000;
-/** For a first call that is on its way when the client is told to ask elsewhere. */
+/** Grace period after the GOAWAY on an unused connection, for a first call that is already in transit. */
 export const noticeMs = 5_000;
-/** A connection that answers no ping for so long is dead: its streams and memory are freed. */
+/** A silent client is pinged after `interval`, and its connection is closed if it stays silent for `timeout`. */
 const KEEPALIVE_MS = { interval: 30_000, timeout: 20_000 } as const;
 
+/** Creates the server that `--grpc-server` selects. Default: the built-in server. */
+export function createGrpcServer(kind: GrpcServerKind | undefined, options: GrpcServerOptions): GrpcServer {
+  const streamsMax = streamsPerConnectionMax;
+  if (kind === 'grpc-js') {
+    const connectionLimits = { windowBytes: options.windowBytes, keepaliveMs: KEEPALIVE_MS, unusedMs };
+    return new GrpcJsServer({ ...options, streamsMax, connectionLimits });
+  }
+  const fallback = new GrpcJsServer({ ...options, streamsMax });
+  const connections = new GrpcConnections(options, (connection, client) => fallback.acceptRelayed(connection, client));
+  return {
+    accept: (socket) => connections.accept(socket),
+    drain: () => connections.drain(),
+    close: () => fallback.close(),
+  };
+}
+
 export class GrpcConnections {
-  readonly #parts: ConnectionsParts;
-  readonly #unary = new Map<string, ServeUnary>();
-  readonly #streams = new Map<string, { readonly open: OpenStream; readonly measure: MethodStats }>();
+  readonly #options: GrpcServerOptions;
+  readonly #relay: (connection: Duplex, client: Socket) => void;
   readonly #open = new Set<Http2Connection>();
   readonly #log: CloseLog;
   #isDraining = false;
 
-  constructor(parts: ConnectionsParts) {
-    this.#parts = parts;
-    this.#log = new CloseLog(parts.clock, parts.logger);
+  /** `relay` hands the fallback server an in-memory connection that carries the relayed requests of `client`. */
+  constructor(options: GrpcServerOptions, relay: (connection: Duplex, client: Socket) => void) {
+    this.#options = options;
+    this.#relay = relay;
+    this.#log = new CloseLog(options.clock, options.logger);
   }
 
-  /** `path`: /package.Service/Method. */
-  serve(path: string, serve: ServeUnary): void {
-    this.#unary.set(path, serve);
-  }
-
-  /** The same for a method that streams both ways. */
-  serveStream(path: string, open: OpenStream, measure: MethodStats): void {
-    this.#streams.set(path, { open, measure });
-  }
-
-  take(socket: Socket): void {
-    const { clock, windowBytes, pace, relay } = this.#parts;
+  accept(socket: Socket): void {
+    const { clock, windowBytes, pace } = this.#options;
     const address = addressOn(socket);
-    const relayed = new Relay((connection) => relay(connection, socket));
+    const relayed = new Relay((connection) => this.#relay(connection, socket));
     const connection: Http2Connection = new Http2Connection(socket, {
       clock,
       streamsMax: streamsPerConnectionMax,
@@ -92,7 +104,7 @@ export class GrpcConnections {
       keepaliveMs: KEEPALIVE_MS,
       unusedMs: { timeout: unusedMs, grace: noticeMs },
       accept: (stream, headers) =>
-        this.#served(stream, headers, credentialsIn(headers, socket, address)) ??
+        this.#serve(stream, headers, credentialsIn(headers, socket, address)) ??
         relayed.take(stream, headers, connection.roundTrips),
       onError: ({ code, message }) => this.#log.warn(socket, code, message),
     });
@@ -101,31 +113,31 @@ export class GrpcConnections {
       this.#open.delete(connection);
       relayed.close();
     });
-    // It was about to speak when the others were told.
+    // This client was still in its handshake when `drain` was called.
     if (this.#isDraining) connection.drain();
   }
 
-  /** Tells every client to ask elsewhere. A connection ends when its last call has ended. */
   drain(): void {
     this.#isDraining = true;
     for (const connection of this.#open) connection.drain();
   }
 
-  #served(stream: Http2Stream, headers: RequestHeaders, credentials: Credentials): DataReader | undefined {
+  /** Starts the call, or returns undefined if the request must be relayed. */
+  #serve(stream: Http2Stream, headers: RequestHeaders, credentials: Credentials): DataReader | undefined {
     const timeoutMs = timeoutMsFrom(headers['grpc-timeout']);
     if (!isUncompressedGrpc(headers) || timeoutMs === undefined) return undefined;
-    const { clock, receiveBytesMax, room, door } = this.#parts;
+    const { methods, clock, receiveBytesMax, room } = this.#options;
     const path = headers[':path'] ?? '';
-    const serve = this.#unary.get(path);
-    if (serve !== undefined) {
+    const needsLeader = requiresLeader(headers);
+    const unary = methods.unary.get(path);
+    if (unary !== undefined) {
       const deadline = timeoutMs === Infinity ? undefined : clock.now() + timeoutMs;
-      const requiresLeader = headers['hasleader'] === 'true';
-      return new UnaryStream(stream, { credentials, deadline, requiresLeader, receiveBytesMax, room, serve });
+      const options = { credentials, requiresLeader: needsLeader, deadline, receiveBytesMax, room, serve: unary };
+      return new UnaryStream(stream, options);
     }
-    const streaming = this.#streams.get(path);
-    if (streaming !== undefined && timeoutMs === Infinity)
-      return new Http2MessageStream(stream, { credentials, receiveBytesMax, room, ...streaming });
-    if (door?.hasStream(path) !== true) return undefined;
-    return new ServiceStream(stream, { path, headers, credentials, timeoutMs, receiveBytesMax, room, door, clock });
+    const serve = methods.streams.get(path);
+    if (serve === undefined) return undefined;
+    const options = { credentials, requiresLeader: needsLeader, timeoutMs, receiveBytesMax, room, clock, serve };
+    return new Http2MessageStream(stream, options);
   }
 }

@@ -1,104 +1,152 @@
-/** A call that streams both ways on a stream of HTTP/2: messages in and out, and back-pressure both ways. */
+/** Implements MessageStream on a stream of the built-in HTTP/2 server. */
 import { status } from '@grpc/grpc-js';
-import type { MethodStats } from '../../stats/call-stats.js';
+import type { Clock, Timer } from '../../lib/clock.js';
+import { QuorateError } from '../../lib/quorate-error.js';
 import type { Credentials } from '../../member/auth/auth-member.js';
-import type { DataReader, Http2Stream } from '../http2/stream.js';
+import { type GrpcStatus, wireStatusOf } from '../call/errors.js';
+import type { MessageStream, ServeStream, StreamReader } from '../call/message-stream.js';
 import { ArrivingBytes, type RequestRoom } from '../call/partial-message.js';
-import { type MessageStream, refusalOf, type StreamReader, type StreamStatus } from '../call/message-stream.js';
+import type { CallInfo } from '../call/unary-call.js';
+import { MessageBundle } from '../framing/message-bundle.js';
 import { writeFramed } from '../framing/message-frame.js';
-import { MessageSplitter } from '../framing/message-splitter.js';
-import { answerHeaders, noMetadata, okTrailers, trailersOf } from './trailers.js';
+import { FramingError, MessageSplitter } from '../framing/message-splitter.js';
+import type { DataReader, Http2Stream } from '../http2/stream.js';
+import { responseHeaders, trailersOf } from './trailers.js';
 
-export interface MessageStreamOptions {
-  readonly credentials: Credentials;
+export interface MessageStreamOptions extends CallInfo {
+  /** The client's `grpc-timeout`, or Infinity if it sent none. */
+  readonly timeoutMs: number;
   readonly receiveBytesMax: number;
   readonly room: RequestRoom;
-  readonly measure: MethodStats;
-  readonly open: (stream: MessageStream) => StreamReader;
+  readonly clock: Clock;
+  readonly serve: ServeStream;
 }
 
 export class Http2MessageStream implements MessageStream, DataReader {
   readonly credentials: Credentials;
+  readonly requiresLeader: boolean;
   readonly #stream: Http2Stream;
   readonly #splitter: MessageSplitter;
-  readonly #arriving: ArrivingBytes;
-  readonly #measure: MethodStats;
-  readonly #reader: StreamReader;
-  /** Undefined until this end has ended it. */
-  #code: number | undefined;
+  readonly #partial: ArrivingBytes;
+  readonly #deadline: Timer | undefined;
+  /** Messages from the current DATA frame that the service has not received yet because it paused the stream. */
+  readonly #pending: Buffer[] = [];
+  /** Undefined until `serve` has returned, and again once the reader has been told that the stream closed. */
+  #reader: StreamReader | undefined;
+  #isPaused = false;
+  #isDelivering = false;
+  #isHalfClosePending = false;
+  #isEnded = false;
 
-  constructor(stream: Http2Stream, { credentials, receiveBytesMax, room, measure, open }: MessageStreamOptions) {
+  constructor(stream: Http2Stream, options: MessageStreamOptions) {
+    const { timeoutMs, clock } = options;
     this.#stream = stream;
-    this.credentials = credentials;
-    this.#splitter = new MessageSplitter(receiveBytesMax);
-    this.#arriving = new ArrivingBytes(room);
-    this.#measure = measure;
-    measure.started += 1;
-    stream.respond(answerHeaders);
-    this.#reader = open(this);
+    this.credentials = options.credentials;
+    this.requiresLeader = options.requiresLeader;
+    this.#splitter = new MessageSplitter(options.receiveBytesMax);
+    this.#partial = new ArrivingBytes(options.room);
+    this.#deadline = timeoutMs === Infinity ? undefined : clock.setTimer(() => this.#expire(), timeoutMs);
+    stream.respond(responseHeaders);
+    this.#reader = options.serve(this);
   }
 
-  // What whoever answers sees of it
+  // MessageStream: called by the service
 
-  write(message: Buffer): boolean {
-    this.#measure.sent += 1;
-    return writeFramed(this.#stream, message);
+  write(message: Buffer | MessageBundle): boolean {
+    if (!(message instanceof MessageBundle)) return writeFramed(this.#stream, message);
+    const frames = Buffer.allocUnsafe(message.bytes);
+    message.copy(frames);
+    return this.#stream.write(frames);
   }
 
   pause(): void {
+    if (this.#isEnded) return;
+    this.#isPaused = true;
     this.#stream.pause();
   }
 
   resume(): void {
+    if (!this.#isPaused) return;
+    this.#isPaused = false;
+    this.#deliver();
+    if (!this.#isPaused) this.#stream.resume();
+  }
+
+  end(failure?: GrpcStatus): void {
+    if (this.#isEnded) return;
+    this.#isEnded = true;
+    this.#stream.end(trailersOf(failure));
+    // Discard unread requests, so that they do not use up the connection's flow-control window.
     this.#stream.resume();
   }
 
-  end(why?: StreamStatus): void {
-    if (this.#code !== undefined) return;
-    this.#code = why?.code ?? status.OK;
-    this.#stream.end(why === undefined ? okTrailers : trailersOf({ ...why, metadata: noMetadata }));
-    // What was not read yet is of no interest.
-    this.#stream.resume();
-  }
-
-  // What the stream tells
+  // DataReader: called by the HTTP/2 stream
 
   data(bytes: Buffer): void {
-    if (this.#code !== undefined) return;
+    if (this.#isEnded) return;
     try {
-      for (const message of this.#splitter.add(bytes)) {
-        this.#measure.received += 1;
-        this.#reader.message(message);
-      }
-      this.#arriving.are(this.#splitter.bytes);
+      for (const message of this.#splitter.add(bytes)) this.#pending.push(message);
+      this.#partial.are(this.#splitter.bytes);
     } catch (error) {
-      this.#fail(error);
+      this.#reject(error);
     }
+    this.#deliver();
   }
 
   ended(): void {
+    if (this.#isEnded) return;
     try {
       this.#splitter.end();
     } catch (error) {
-      this.#fail(error);
-      return;
+      this.#reject(error);
     }
-    this.#reader.halfClosed();
+    this.#isHalfClosePending = true;
+    this.#deliver();
   }
 
   drained(): void {
-    this.#reader.drained();
+    this.#reader?.drained();
   }
 
   closed(): void {
-    this.#arriving.over();
-    // Whoever hangs up has cancelled: that is no failure of this member.
-    this.#measure.endStream(this.#code ?? status.CANCELLED);
-    this.#reader.closed();
+    this.#isEnded = true;
+    this.#partial.over();
+    this.#deadline?.cancel();
+    this.#closeReader();
   }
 
-  #fail(error: unknown): void {
-    this.end(refusalOf(error));
-    this.#reader.closed();
+  #deliver(): void {
+    if (this.#isDelivering) return;
+    this.#isDelivering = true;
+    while (!this.#isPaused && !this.#isEnded) {
+      const message = this.#pending.shift();
+      if (message === undefined) break;
+      this.#reader?.message(message);
+    }
+    this.#isDelivering = false;
+    if (!this.#isHalfClosePending || this.#isEnded || this.#pending.length > 0) return;
+    this.#isHalfClosePending = false;
+    this.#reader?.halfClosed();
+  }
+
+  /** Ends the stream because a request is malformed, too large or exceeds the memory limit. Rethrows other errors. */
+  #reject(error: unknown): void {
+    const isOverLimit = error instanceof QuorateError && error.code === 'TOO_MANY_REQUESTS';
+    if (!isOverLimit && !(error instanceof FramingError)) throw error;
+    const isExhausted = !(error instanceof FramingError) || error.isTooLarge;
+    const failure = { code: isExhausted ? status.RESOURCE_EXHAUSTED : status.INTERNAL, details: error.message };
+    this.#closeReader(failure);
+    this.end(failure);
+  }
+
+  #expire(): void {
+    this.end(wireStatusOf(new QuorateError('DEADLINE_EXCEEDED')));
+    this.#closeReader();
+  }
+
+  #closeReader(failure?: GrpcStatus): void {
+    const reader = this.#reader;
+    this.#reader = undefined;
+    reader?.closed(failure);
   }
 }

@@ -1,26 +1,23 @@
-/** What gRPC says around its messages: the headers before them, and the status behind them. */
+/** The HPACK-encoded response headers and trailers of a gRPC call. */
 import type { OutgoingHttpHeaders } from 'node:http2';
-import { Metadata, status } from '@grpc/grpc-js';
+import { status } from '@grpc/grpc-js';
+import { errorTrailers, type GrpcStatus } from '../call/errors.js';
 import { encodeHeaders } from '../http2/hpack-encoder.js';
-import type { Refusal } from '../call/in-process.js';
 
 const HEADERS = { ':status': 200, 'content-type': 'application/grpc+proto' };
 
-/** Of a refusal that says nothing more. */
-export const noMetadata = new Metadata();
-
-export const answerHeaders = encodeHeaders(HEADERS);
+export const responseHeaders = encodeHeaders(HEADERS);
 export const okTrailers = encodeHeaders({ 'grpc-status': status.OK });
 
-export function trailersOf(refusal: Refusal): Buffer {
-  return refusal === undefined ? okTrailers : encodeHeaders(statusOf(refusal));
+export function trailersOf(failure: GrpcStatus | undefined): Buffer {
+  return failure === undefined ? okTrailers : encodeHeaders(statusFields(failure));
 }
 
-/** Where there is no message. */
-export function refusalHeaders(refusal: NonNullable<Refusal>): Buffer {
-  return encodeHeaders({ ...HEADERS, ...statusOf(refusal) });
+/** Returns gRPC's "Trailers-Only" response: headers and status in one block, for a call that fails without a message. */
+export function trailersOnly(failure: GrpcStatus): Buffer {
+  return encodeHeaders({ ...HEADERS, ...statusFields(failure) });
 }
 
-function statusOf({ code, details, metadata }: NonNullable<Refusal>): OutgoingHttpHeaders {
-  return { 'grpc-status': code, 'grpc-message': encodeURI(details), ...metadata.toHttp2Headers() };
+function statusFields(failure: GrpcStatus): OutgoingHttpHeaders {
+  return { 'grpc-status': failure.code, 'grpc-message': encodeURI(failure.details), ...errorTrailers(failure) };
 }

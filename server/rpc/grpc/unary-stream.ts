@@ -3,14 +3,13 @@ import { status } from '@grpc/grpc-js';
 import type { Credentials } from '../../member/auth/auth-member.js';
 import type { Http2Stream, DataReader } from '../http2/stream.js';
 import { ArrivingBytes, type RequestRoom } from '../call/partial-message.js';
-import { wireStatusOf } from '../call/errors.js';
-import type { Refusal } from '../call/in-process.js';
+import { type GrpcStatus, wireStatusOf } from '../call/errors.js';
 import { writeFramed } from '../framing/message-frame.js';
 import { tooLargeText } from '../framing/message-size.js';
 import { OneMessage } from '../framing/one-message.js';
 import { countedBytesMin } from '../call/request-limiter.js';
 import type { ServeUnary, UnaryCall } from '../call/unary-call.js';
-import { answerHeaders, noMetadata, okTrailers, refusalHeaders } from './trailers.js';
+import { okTrailers, responseHeaders, trailersOnly } from './trailers.js';
 
 export interface UnaryStreamOptions {
   readonly credentials: Credentials;
@@ -22,10 +21,9 @@ export interface UnaryStreamOptions {
   readonly serve: ServeUnary;
 }
 
-const NOT_ONE_MESSAGE: NonNullable<Refusal> = {
+const NOT_ONE_MESSAGE: GrpcStatus = {
   code: status.INTERNAL,
   details: 'a request is one message that is not compressed, and nothing else',
-  metadata: noMetadata,
 };
 const NOTHING = Buffer.alloc(0);
 
@@ -57,7 +55,7 @@ export class UnaryStream implements UnaryCall, DataReader {
     const { tooLarge } = this.#received;
     if (tooLarge !== undefined) {
       const details = tooLargeText(tooLarge, receiveBytesMax);
-      this.refuse({ code: status.RESOURCE_EXHAUSTED, details, metadata: noMetadata });
+      this.fail({ code: status.RESOURCE_EXHAUSTED, details });
       return;
     }
     if (this.#received.bytes < countedBytesMin) return;
@@ -65,7 +63,7 @@ export class UnaryStream implements UnaryCall, DataReader {
     try {
       this.#arriving.are(this.#received.bytes);
     } catch (error) {
-      this.refuse(wireStatusOf(error));
+      this.fail(wireStatusOf(error));
     }
   }
 
@@ -73,7 +71,7 @@ export class UnaryStream implements UnaryCall, DataReader {
     const message = this.#received.whole();
     this.#arriving?.over();
     if (message === undefined) {
-      this.refuse(NOT_ONE_MESSAGE);
+      this.fail(NOT_ONE_MESSAGE);
       return;
     }
     this.request = message;
@@ -100,13 +98,13 @@ export class UnaryStream implements UnaryCall, DataReader {
     else this.#onClosed.push(listener);
   }
 
-  answer(message: Buffer): void {
-    this.#stream.respond(answerHeaders);
+  respond(message: Buffer): void {
+    this.#stream.respond(responseHeaders);
     writeFramed(this.#stream, message);
     this.#stream.end(okTrailers);
   }
 
-  refuse(refusal: NonNullable<Refusal>): void {
-    this.#stream.respond(refusalHeaders(refusal), true);
+  fail(failure: GrpcStatus): void {
+    this.#stream.respond(trailersOnly(failure), true);
   }
 }

@@ -3,18 +3,16 @@
  * answer, or while the client does not take the answers: what a stream can make this member hold is bounded. Answers that
  * come together, as those to requests of one moment do, are written together.
  */
-import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { soon } from '../../lib/soon.js';
 import type { LeaseKeepAliveAnswer, LeaseMember } from '../../member/lease-member.js';
 import type { Caller } from '../../state/model/caller.js';
 import { wireStatusOf, type WireStatus } from '../call/errors.js';
+import type { MessageStream, StreamReader } from '../call/message-stream.js';
 import { MessageBundle } from '../framing/message-bundle.js';
 import { decodeRenewal, RenewalAnswers } from './renewal-codec.js';
 import type { RequestGate } from '../call/request-limiter.js';
 
 export const renewalsPerStreamMax = 1_024;
-
-export type Call = ServerDuplexStream<Buffer, MessageBundle>;
 
 interface Renewal {
   readonly bytes: number;
@@ -26,15 +24,13 @@ interface Renewal {
 export interface KeepAliveParts {
   readonly leases: Pick<LeaseMember, 'keepAlive'>;
   readonly caller: Caller;
-  /** Of the client. */
-  readonly address: string;
   readonly gate: RequestGate;
   /** The stream ends: it was answered, broken, or refused by `status`. Called once. */
   readonly ended: (status: WireStatus | undefined) => void;
 }
 
-export class KeepAliveStream {
-  readonly #call: Call;
+export class KeepAliveStream implements StreamReader {
+  readonly #stream: MessageStream;
   readonly #parts: KeepAliveParts;
   readonly #answers = new RenewalAnswers();
   /** In the order of the requests. */
@@ -44,20 +40,23 @@ export class KeepAliveStream {
   #isBlocked = false;
   #isOver = false;
 
-  constructor(call: Call, parts: KeepAliveParts) {
-    this.#call = call;
+  constructor(stream: MessageStream, parts: KeepAliveParts) {
+    this.#stream = stream;
     this.#parts = parts;
-    call.on('data', (bytes: Buffer) => this.#take(bytes));
-    call.on('end', () => {
-      this.#isHalfClosed = true;
-      this.#flush();
-    });
-    call.on('drain', () => {
-      this.#isBlocked = false;
-      this.#flush();
-    });
-    call.on('cancelled', () => this.#over(undefined));
-    call.on('error', () => this.#over(undefined));
+  }
+
+  halfClosed(): void {
+    this.#isHalfClosed = true;
+    this.#flush();
+  }
+
+  drained(): void {
+    this.#isBlocked = false;
+    this.#flush();
+  }
+
+  closed(): void {
+    this.#over(undefined);
   }
 
   /** Ends the stream with an error, whatever waits. */
@@ -65,12 +64,13 @@ export class KeepAliveStream {
     if (this.#isOver) return;
     const status = wireStatusOf(error);
     this.#over(status);
-    this.#call.emit('error', status);
+    this.#stream.end(status);
   }
 
-  #take(bytes: Buffer): void {
+  message(bytes: Buffer): void {
     if (this.#isOver) return;
-    const { gate, leases, caller, address } = this.#parts;
+    const { gate, leases, caller } = this.#parts;
+    const address = this.#stream.credentials.address();
     try {
       gate.enter(bytes.length);
     } catch (error) {
@@ -79,7 +79,7 @@ export class KeepAliveStream {
     }
     const renewal: Renewal = { bytes: bytes.length, answer: undefined, error: undefined };
     this.#waiting.push(renewal);
-    if (this.#waiting.length >= renewalsPerStreamMax) this.#call.pause();
+    if (this.#waiting.length >= renewalsPerStreamMax) this.#stream.pause();
     const failed = (error: unknown): void => {
       renewal.error = error;
       this.#flushSoon();
@@ -119,12 +119,12 @@ export class KeepAliveStream {
       decided += 1;
     }
     this.#waiting.splice(0, decided);
-    if (decided > 0) this.#isBlocked = !this.#call.write(bundle);
+    if (decided > 0) this.#isBlocked = !this.#stream.write(bundle);
     if (failure !== undefined) this.refuse(failure);
     else if (this.#isHalfClosed && this.#waiting.length === 0) {
       this.#over(undefined);
-      this.#call.end();
-    } else if (!this.#isBlocked && this.#waiting.length < renewalsPerStreamMax / 2) this.#call.resume();
+      this.#stream.end();
+    } else if (!this.#isBlocked && this.#waiting.length < renewalsPerStreamMax / 2) this.#stream.resume();
   }
 
   #over(status: WireStatus | undefined): void {

@@ -1,23 +1,15 @@
 /** etcdserverpb.Lease. Converts and passes on; what time is left of a lease is the leader's business. */
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { bytesFrom } from '../../lib/bytes.js';
-import type { Logger } from '../../lib/logger.js';
 import type { LeaseMember } from '../../member/lease-member.js';
-import type { Carrier } from '../call/registry.js';
-import { passBytes } from '../framing/codec.js';
-import { credentialsOf } from '../call/credentials.js';
 import { headerToWire } from '../kv/kv-answer.js';
-import { type Call, KeepAliveStream } from './keep-alive-stream.js';
+import { KeepAliveStream } from './keep-alive-stream.js';
 import type { RequestGate } from '../call/request-limiter.js';
-import { serializeBundle } from '../framing/message-bundle.js';
-import type { StreamEnds } from '../call/stream-ends.js';
+import type { StreamPorts } from '../call/open-stream.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
 
-export interface LeasePorts {
-  readonly server: Carrier;
+export interface LeasePorts extends StreamPorts {
   readonly gate: RequestGate;
-  readonly ends: StreamEnds;
-  readonly logger: Logger;
 }
 
 export function serveLeases(calls: UnaryCalls, leases: LeaseMember, ports: LeasePorts): void {
@@ -49,21 +41,21 @@ export function serveLeases(calls: UnaryCalls, leases: LeaseMember, ports: Lease
   serveKeepAlive(leases, ports);
 }
 
-function serveKeepAlive(leases: LeaseMember, { server, gate, ends, logger }: LeasePorts): void {
-  const { name } = LeaseDefinition.methods.leaseKeepAlive;
-  const serve = (call: Call): void => {
-    let forget = (): void => undefined;
-    const stream = new KeepAliveStream(call, {
+function serveKeepAlive(leases: LeaseMember, { streams, gate, ends, logger }: LeasePorts): void {
+  const { leaseKeepAlive } = LeaseDefinition.methods;
+  streams.serve(LeaseDefinition, leaseKeepAlive, (stream) => {
+    let unsubscribe = (): void => undefined;
+    const keepAlive = new KeepAliveStream(stream, {
       leases,
-      caller: ends.callerOf(call),
-      address: credentialsOf(call).address(),
+      caller: ends.callerOf(stream),
       gate,
       ended: (status) => {
-        forget();
-        if (status?.isUnforeseen === true) logger.error('a request failed for no foreseen reason', { method: name });
+        unsubscribe();
+        if (status?.isUnforeseen === true)
+          logger.error('a request failed for no foreseen reason', { method: leaseKeepAlive.name });
       },
     });
-    forget = ends.attend(call, (error) => stream.refuse(error));
-  };
-  server.register(`/${LeaseDefinition.fullName}/${name}`, serve, serializeBundle, passBytes, 'bidi');
+    unsubscribe = ends.attend(stream, (error) => keepAlive.refuse(error));
+    return keepAlive;
+  });
 }

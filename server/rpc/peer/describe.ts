@@ -1,44 +1,36 @@
 /** What a process asks that is about to be a member, before it has an identity to say hello with. */
-import {
-  type sendUnaryData,
-  Server,
-  type ServerDuplexStream,
-  type ServerUnaryCall,
-  type ServiceError,
-  status,
-} from '@grpc/grpc-js';
+import { status } from '@grpc/grpc-js';
 import { AdmitReply, AdmitRequest, type Hello, PeerDefinition } from '@quorate/proto/quorate/internal/peer.js';
 import type { EndpointUrl } from '../../lib/endpoint-url.js';
 import type { Certificates } from '../../tls/certificates.js';
-import { decodeMessage, encodeMessage } from '../framing/codec.js';
-import { listenersOf, type ServedBy } from '../grpc-js/server-listeners.js';
-import type { Listeners } from '../listener/listeners.js';
-import { peerClient } from './peer-client.js';
+import { IGNORING_READER } from '../call/message-stream.js';
+import { UNLIMITED } from '../call/partial-message.js';
+import { MethodRegistry, methodPath } from '../call/registry.js';
+import { decodeMessage, encodeMessage, passBytes } from '../framing/codec.js';
+import { GrpcJsServer } from '../grpc-js/server.js';
+import { innerConnectionsMax } from '../listener/connection-limits.js';
+import { Listeners, type ListenersPorts } from '../listener/listeners.js';
+import { DESCRIBE_PATH, EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX, peerClient } from './peer-client.js';
 import { decodeFrame } from './peer-frames.js';
-import { EXCHANGE_PATH, PEER_CHANNEL_OPTIONS, passThrough } from './peer-link.js';
 
-const DESCRIBE_PATH = `/${PeerDefinition.fullName}/${PeerDefinition.methods.describe.name}`;
-const ADMIT_PATH = `/${PeerDefinition.fullName}/${PeerDefinition.methods.admit.name}`;
+const ADMIT_PATH = methodPath(PeerDefinition, PeerDefinition.methods.admit);
 const TIMEOUT_MS = 2_000;
 /** A change of the members goes through the log. */
 const ADMIT_TIMEOUT_MS = 10_000;
 const NOTHING = Buffer.alloc(0);
 
 /** `describe`: a DescribeReply. */
-export function serveDescription(server: Server, describe: () => Buffer): void {
-  const answer = (_: unknown, reply: sendUnaryData<Buffer>): void => reply(null, describe());
-  server.register(DESCRIBE_PATH, answer, passThrough, passThrough, 'unary');
+export function serveDescription(methods: MethodRegistry, describe: () => Buffer): void {
+  methods.unary.set(DESCRIBE_PATH, (call) => call.respond(describe()));
 }
 
-export function serveAdmission(server: Server, admit: (request: AdmitRequest) => Promise<void>): void {
-  const answer = ({ request }: ServerUnaryCall<Buffer, Buffer>, reply: sendUnaryData<Buffer>): void => {
-    const admitted = (async () => admit(decodeMessage(AdmitRequest, request)))();
-    admitted.then(
-      () => reply(null, encodeMessage(AdmitReply, {})),
-      (error: unknown) => reply({ code: status.FAILED_PRECONDITION, details: String(error) }),
+export function serveAdmission(methods: MethodRegistry, admit: (request: AdmitRequest) => Promise<void>): void {
+  methods.unary.set(ADMIT_PATH, (call) => {
+    (async () => admit(decodeMessage(AdmitRequest, call.request)))().then(
+      () => call.respond(encodeMessage(AdmitReply, {})),
+      (error: unknown) => call.fail({ code: status.FAILED_PRECONDITION, details: String(error) }),
     );
-  };
-  server.register(ADMIT_PATH, answer, passThrough, passThrough, 'unary');
+  });
 }
 
 /** Where a member listens for the others, and the certificates to call it with. */
@@ -62,7 +54,7 @@ async function ask({ url, certificates }: Asked, path: string, request: Buffer, 
   try {
     return await new Promise((resolve, reject) => {
       const options = { deadline: Date.now() + timeoutMs };
-      client.makeUnaryRequest(path, passThrough, passThrough, request, options, (error, bytes?: Buffer) => {
+      client.makeUnaryRequest(path, passBytes, passBytes, request, options, (error, bytes?: Buffer) => {
         if (error !== null || bytes === undefined) reject(error ?? new Error('no reply'));
         else resolve(bytes);
       });
@@ -72,25 +64,36 @@ async function ask({ url, certificates }: Asked, path: string, request: Buffer, 
   }
 }
 
-const NO_MEMBER_YET: Partial<ServiceError> = { code: status.UNAVAILABLE, details: 'no member yet' };
+const NO_MEMBER_YET = { code: status.UNAVAILABLE, details: 'no member yet' };
 
 /** Where a member without data answers, before it is a member. */
 export class DescriptionDoor {
-  readonly #server = new Server(PEER_CHANNEL_OPTIONS);
+  readonly #server: GrpcJsServer;
   readonly #listeners: Listeners;
 
   /** `called`: a member wants to speak to this one as to a member of its cluster. It is refused. */
-  constructor(describe: () => Buffer, parts: ServedBy, called: (hello: Hello) => void = () => undefined) {
-    serveDescription(this.#server, describe);
-    const refuse = (call: ServerDuplexStream<Buffer, Buffer>): void => {
-      call.once('data', (bytes: Buffer) => {
+  constructor(
+    describe: () => Buffer,
+    parts: Pick<ListenersPorts, 'certificates' | 'clock' | 'logger'>,
+    onHello?: (hello: Hello) => void,
+  ) {
+    const methods = new MethodRegistry();
+    serveDescription(methods, describe);
+    methods.streams.set(EXCHANGE_PATH, (stream) => ({
+      ...IGNORING_READER,
+      message(bytes) {
         const hello = helloIn(bytes);
-        if (hello !== undefined) called(hello);
-        call.emit('error', NO_MEMBER_YET);
-      });
-    };
-    this.#server.register(EXCHANGE_PATH, refuse, passThrough, passThrough, 'bidi');
-    this.#listeners = listenersOf(this.#server, parts);
+        if (hello !== undefined) onHello?.(hello);
+        stream.end(NO_MEMBER_YET);
+      },
+    }));
+    const limits = { receiveBytesMax: PEER_MESSAGE_BYTES_MAX, room: UNLIMITED, streamsMax: 1_000 };
+    this.#server = new GrpcJsServer({ methods, clock: parts.clock, ...limits });
+    this.#listeners = new Listeners({
+      ...parts,
+      onConnection: (socket) => this.#server.accept(socket),
+      connectionsMax: innerConnectionsMax(),
+    });
   }
 
   /** Rejects with ListenError when an address is taken. */
@@ -101,7 +104,7 @@ export class DescriptionDoor {
   close(): void {
     this.#listeners.stopListening();
     this.#listeners.destroyConnections();
-    this.#server.forceShutdown();
+    this.#server.close();
   }
 }
 

@@ -1,10 +1,33 @@
 /** A connection of grpc-js to another member, for what is said only now and then. */
 import { type ChannelCredentials, Client, credentials, InterceptingCall, type Interceptor } from '@grpc/grpc-js';
+import { PeerDefinition } from '@quorate/proto/quorate/internal/peer.js';
 import { addressOf, isSecure, parseEndpointUrl } from '../../lib/endpoint-url.js';
 import type { Certificates } from '../../tls/certificates.js';
-import { DialCredentials } from '../grpc-js/dial-credentials.js';
-import { abortableTarget } from './abortable-target.js';
-import { PEER_CHANNEL_OPTIONS } from './peer-link.js';
+import { methodPath } from '../call/registry.js';
+import { DialCredentials, type OnProblem } from '../grpc-js/dial-credentials.js';
+import { abortableTarget } from '../grpc-js/abortable-target.js';
+
+export const EXCHANGE_PATH = methodPath(PeerDefinition, PeerDefinition.methods.exchange);
+export const DESCRIBE_PATH = methodPath(PeerDefinition, PeerDefinition.methods.describe);
+
+/** Largest message a peer may send: a full frame plus one oversized entry. */
+export const PEER_MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
+
+const PEER_CHANNEL_OPTIONS = {
+  'grpc.use_local_subchannel_pool': 1,
+  'grpc.max_receive_message_length': PEER_MESSAGE_BYTES_MAX,
+  'grpc.max_send_message_length': PEER_MESSAGE_BYTES_MAX,
+  'grpc.keepalive_time_ms': 2_000,
+  // An answer waits behind the entries or the snapshot on the way, which a slow line takes its time for.
+  'grpc.keepalive_timeout_ms': 20_000,
+  'grpc.keepalive_permit_without_calls': 1,
+  'grpc.initial_reconnect_backoff_ms': 100,
+  'grpc.min_reconnect_backoff_ms': 100,
+  'grpc.max_reconnect_backoff_ms': 500,
+  'grpc.enable_retries': 0,
+  // Members reach each other directly, whatever proxy for web pages the environment names.
+  'grpc.enable_http_proxy': 0,
+} as const;
 
 /** Deadline for name resolution, the TCP connection, and the TLS and HTTP/2 handshakes together. */
 const PEER_CONNECT_TIMEOUT_MS = 5_000;
@@ -42,10 +65,10 @@ class PeerClient extends Client {
 }
 
 /** `url`: where the member listens for the others. */
-export function peerClient(url: string, certificates: Certificates | undefined): Client {
+export function peerClient(url: string, certificates: Certificates | undefined, onTlsProblem?: OnProblem): Client {
   const endpoint = parseEndpointUrl(url);
-  const means = isSecure(endpoint)
-    ? new DialCredentials(endpoint.host, certificates?.dialOptions ?? {})
+  const channelCredentials = isSecure(endpoint)
+    ? new DialCredentials(endpoint.host, certificates?.dialOptions ?? {}, onTlsProblem)
     : credentials.createInsecure();
-  return new PeerClient(addressOf(endpoint), means);
+  return new PeerClient(addressOf(endpoint), channelCredentials);
 }

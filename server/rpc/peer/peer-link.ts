@@ -3,7 +3,7 @@
  * long as the member runs. Its queue is bounded: what does not fit is dropped and reported, as if the network had lost
  * it. Small messages have a lane of their own, so that heartbeats never wait behind bulk data.
  */
-import { type PeerFrame, PeerDefinition } from '@quorate/proto/quorate/internal/peer.js';
+import type { PeerFrame } from '@quorate/proto/quorate/internal/peer.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
@@ -11,10 +11,11 @@ import { soon } from '../../lib/soon.js';
 import type { PeerStats } from '../../stats/peer-stats.js';
 import type { PeerMessage } from '../../node/ports.js';
 import type { Certificates } from '../../tls/certificates.js';
-import { DialledStream } from '../grpc/client-stream.js';
+import { type DialHandler, DialledStream } from '../grpc/client-stream.js';
+import type { GrpcServerKind } from '../grpc/connections.js';
+import { GrpcJsPeerStream } from './grpc-js-stream.js';
+import { EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX } from './peer-client.js';
 import { decodeFrame, encodeFrames, helloFrame, type PeerIdentity, type PeerLane, sizeOf } from './peer-frames.js';
-
-export const EXCHANGE_PATH = `/${PeerDefinition.fullName}/${PeerDefinition.methods.exchange.name}`;
 
 /** Everything that bounds one lane. */
 const LINK_LIMITS = {
@@ -28,25 +29,6 @@ const LINK_LIMITS = {
   refusalLogMs: 60_000,
 } as const;
 
-/** Largest message a peer may send: a full frame plus one oversized entry. */
-export const PEER_MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
-
-export const PEER_CHANNEL_OPTIONS = {
-  'grpc.use_local_subchannel_pool': 1,
-  'grpc.max_receive_message_length': PEER_MESSAGE_BYTES_MAX,
-  'grpc.max_send_message_length': PEER_MESSAGE_BYTES_MAX,
-  'grpc.keepalive_time_ms': 2_000,
-  // An answer waits behind the entries or the snapshot on the way, which a slow line takes its time for.
-  'grpc.keepalive_timeout_ms': 20_000,
-  'grpc.keepalive_permit_without_calls': 1,
-  'grpc.initial_reconnect_backoff_ms': 100,
-  'grpc.min_reconnect_backoff_ms': 100,
-  'grpc.max_reconnect_backoff_ms': 500,
-  'grpc.enable_retries': 0,
-  // Members reach each other directly, whatever proxy for web pages the environment names.
-  'grpc.enable_http_proxy': 0,
-} as const;
-
 export interface PeerLinkParts {
   readonly identity: PeerIdentity;
   readonly peer: bigint;
@@ -54,12 +36,15 @@ export interface PeerLinkParts {
   /** Where the peer listens now: URLs, tried in turn. */
   readonly urls: () => readonly string[];
   readonly certificates: Certificates | undefined;
+  readonly grpcServer: GrpcServerKind | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   /** What was sent last is probably lost. `reason`: what the peer said, if it did. */
   readonly broken: (reason: string) => void;
   readonly measure: PeerStats;
 }
+
+type OutgoingStream = Pick<DialledStream, 'write' | 'close'>;
 
 interface QueuedMessage {
   readonly message: PeerMessage;
@@ -68,7 +53,7 @@ interface QueuedMessage {
 
 export class PeerLink {
   readonly #parts: PeerLinkParts;
-  #stream: DialledStream | undefined;
+  #stream: OutgoingStream | undefined;
   /** The peer has said who it is, and it is the one we want. */
   #isOpen = false;
   #problem: string | undefined;
@@ -166,35 +151,36 @@ export class PeerLink {
   }
 
   #connect(): void {
-    const { identity, peer, lane, certificates, clock, measure } = this.#parts;
+    const { identity, peer, lane, clock, measure } = this.#parts;
     const urls = this.#parts.urls();
     const url = urls[this.#attempt % urls.length];
     // It has said where it is reached, and does so no more.
     if (url === undefined) return this.#reconnect();
     this.#url = url;
-    const stream = new DialledStream(
-      {
-        url: this.#url,
-        tls: certificates?.dialOptions,
-        path: EXCHANGE_PATH,
-        receiveBytesMax: PEER_MESSAGE_BYTES_MAX,
-        clock,
-        keepaliveMs: LINK_LIMITS.keepaliveMs,
+    const stream: OutgoingStream = this.#dial(url, {
+      message: (bytes) => this.#answered(decodeFrame(bytes)),
+      drained: () => {
+        this.#isBlocked = false;
+        this.#flush();
       },
-      {
-        message: (bytes) => this.#answered(decodeFrame(bytes)),
-        drained: () => {
-          this.#isBlocked = false;
-          this.#flush();
-        },
-        // The other lane's answers may wait behind entries.
-        ...(lane === 'control' && { answered: (ms: number) => measure.roundTrips.add(ms) }),
-        ended: (reason, isRefusal) => this.#broke(stream, reason, isRefusal),
-      },
-    );
+      // The other lane's answers may wait behind entries.
+      ...(lane === 'control' && { answered: (ms: number) => measure.roundTrips.add(ms) }),
+      ended: (reason, isRefusal) => this.#broke(stream, reason, isRefusal),
+    });
     this.#stream = stream;
     this.#handshake = clock.setTimer(() => this.#broke(stream, 'no answer'), LINK_LIMITS.handshakeMs);
     stream.write(helloFrame(identity, peer, lane));
+  }
+
+  #dial(url: string, handler: DialHandler): OutgoingStream {
+    const { certificates, clock, grpcServer } = this.#parts;
+    const options = { url, clock, keepaliveMs: LINK_LIMITS.keepaliveMs };
+    if (grpcServer === 'grpc-js') return new GrpcJsPeerStream({ ...options, certificates }, handler);
+    const tls = certificates?.dialOptions;
+    return new DialledStream(
+      { ...options, tls, path: EXCHANGE_PATH, receiveBytesMax: PEER_MESSAGE_BYTES_MAX },
+      handler,
+    );
   }
 
   /** The peer's one frame: its own hello. */
@@ -217,7 +203,7 @@ export class PeerLink {
     if (lane === 'control') logger.info('peer connected', { peer, featureLevel: hello.level });
   }
 
-  #broke(stream: DialledStream, reason: string, isRefusal = false): void {
+  #broke(stream: OutgoingStream, reason: string, isRefusal = false): void {
     if (this.#stream !== stream) return;
     const wasOpen = this.#isOpen;
     this.#close();
@@ -247,8 +233,4 @@ export class PeerLink {
     this.#clearQueue();
     stream?.close();
   }
-}
-
-export function passThrough(bytes: Buffer): Buffer {
-  return bytes;
 }

@@ -3,22 +3,21 @@
  * messages and one for entries, and a stream of its own for a snapshot. Both sides check cluster and member id before
  * anything else is said.
  */
+import { once } from 'node:events';
 import type { Socket } from 'node:net';
-import { type Client, type ClientWritableStream, Server, ServerCredentials, status } from '@grpc/grpc-js';
+import { type Client, type ClientWritableStream, status } from '@grpc/grpc-js';
 import { type Hello, PeerDefinition, SnapshotChunk, SnapshotReply } from '@quorate/proto/quorate/internal/peer.js';
 import { type EndpointUrl, parseEndpointUrl } from '../../lib/endpoint-url.js';
 import type { Clock } from '../../lib/clock.js';
 import { safeInteger } from '../../lib/integers.js';
 import type { Logger } from '../../lib/logger.js';
-import { CallStats } from '../../stats/call-stats.js';
 import { PeerStatsTable } from '../../stats/peer-stats.js';
 import type { OutgoingSnapshot, PeerMessage, PeerReceiver, PeerTransport } from '../../node/ports.js';
 import type { Certificates } from '../../tls/certificates.js';
-import { GrpcConnections } from '../grpc/connections.js';
-import { relayTo } from '../grpc-js/relay.js';
-import type { RequestRoom } from '../call/partial-message.js';
-import { decodeMessage, encodeMessage } from '../framing/codec.js';
-import { drained } from '../call/drained.js';
+import { createGrpcServer, type GrpcServer, type GrpcServerKind } from '../grpc/connections.js';
+import { UNLIMITED } from '../call/partial-message.js';
+import { MethodRegistry, methodPath } from '../call/registry.js';
+import { decodeMessage, encodeMessage, passBytes } from '../framing/codec.js';
 import { innerConnectionsMax } from '../listener/connection-limits.js';
 import { IncomingMessages } from '../call/incoming-messages.js';
 import type { MessageStream, StreamReader } from '../call/message-stream.js';
@@ -36,14 +35,11 @@ import {
 } from './peer-frames.js';
 import { Listeners } from '../listener/listeners.js';
 import { serveAdmission, serveDescription } from './describe.js';
-import { peerClient } from './peer-client.js';
-import { EXCHANGE_PATH, PEER_CHANNEL_OPTIONS, PEER_MESSAGE_BYTES_MAX, passThrough, PeerLink } from './peer-link.js';
+import { EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX, peerClient } from './peer-client.js';
+import { PeerLink } from './peer-link.js';
 import { serveState, type StateSource } from './state-fetch.js';
 
-const SNAPSHOT_PATH = `/${PeerDefinition.fullName}/${PeerDefinition.methods.installSnapshot.name}`;
-const nothing = (): void => undefined;
-/** What members send is bounded where they send it. */
-const UNLIMITED: RequestRoom = { reserve: nothing, release: nothing };
+const SNAPSHOT_PATH = methodPath(PeerDefinition, PeerDefinition.methods.installSnapshot);
 const LANES: readonly PeerLane[] = ['control', 'bulk'];
 /** 1.6 Gbit/s at a round trip of 40 ms. */
 const WINDOW_BYTES = 8 * 1024 * 1024;
@@ -68,6 +64,8 @@ export interface PeerTransportParts {
   readonly openState?: () => Promise<StateSource>;
   /** Another member has said that this one was removed. */
   readonly onRemoved?: () => void;
+  /** The gRPC implementation for incoming calls and outgoing streams. Default: `builtin`. */
+  readonly grpcServer?: GrpcServerKind | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Default: for nobody. */
@@ -76,9 +74,7 @@ export interface PeerTransportParts {
 
 export class GrpcPeerTransport implements PeerTransport {
   readonly #parts: PeerTransportParts;
-  readonly #server = new Server({ ...PEER_CHANNEL_OPTIONS, 'grpc.max_concurrent_streams': 1_000 });
-  readonly #injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
-  readonly #connections: GrpcConnections;
+  readonly #server: GrpcServer;
   readonly #links = new Map<bigint, Readonly<Record<PeerLane, PeerLink>>>();
   /** Where peers say that they are reached. */
   readonly #told = new Map<bigint, readonly string[]>();
@@ -95,23 +91,16 @@ export class GrpcPeerTransport implements PeerTransport {
     this.#parts = parts;
     this.#peers = parts.peers;
     this.#measures = parts.measures ?? new PeerStatsTable(parts.clock);
-    this.#connections = new GrpcConnections({
-      clock: parts.clock,
-      logger: parts.logger,
-      receiveBytesMax: PEER_MESSAGE_BYTES_MAX,
-      room: UNLIMITED,
-      windowBytes: WINDOW_BYTES,
-      // No pace: what a leader says to its followers must not wait for the clients of this member.
-      relay: (connection, caller) => relayTo(this.#server, this.#injector, connection, caller),
-    });
-    const uncounted = new CallStats().method(EXCHANGE_PATH, 'bidi_stream');
-    this.#connections.serveStream(EXCHANGE_PATH, (stream) => this.#exchange(stream), uncounted);
-    this.#connections.serveStream(SNAPSHOT_PATH, (stream) => this.#install(stream), uncounted);
-    if (parts.describe !== undefined) serveDescription(this.#server, parts.describe);
-    if (parts.admit !== undefined) serveAdmission(this.#server, parts.admit);
-    const { openState, clock } = parts;
-    const refusalOf = (greeting: Hello | undefined): string | undefined => this.#refusalOf(greeting);
-    if (openState !== undefined) serveState(this.#server, { openState, refusalOf, clock });
+    const { describe, admit, openState, clock, logger } = parts;
+    const methods = new MethodRegistry();
+    methods.streams.set(EXCHANGE_PATH, (stream) => this.#exchange(stream));
+    methods.streams.set(SNAPSHOT_PATH, (stream) => this.#install(stream));
+    if (describe !== undefined) serveDescription(methods, describe);
+    if (admit !== undefined) serveAdmission(methods, admit);
+    if (openState !== undefined) serveState(methods, { openState, refusalOf: (sent) => this.#refusalOf(sent), clock });
+    // No read throttle: a leader's messages to this follower must not wait behind this member's clients.
+    const limits = { receiveBytesMax: PEER_MESSAGE_BYTES_MAX, room: UNLIMITED, windowBytes: WINDOW_BYTES };
+    this.#server = createGrpcServer(parts.grpcServer, { methods, clock, logger, ...limits });
   }
 
   /** In the order of `listen`, with the ports that were really taken. */
@@ -121,7 +110,7 @@ export class GrpcPeerTransport implements PeerTransport {
 
   /** Binds before anything is dialled. Rejects with ListenError when an address is taken. */
   async listen(): Promise<void> {
-    const onConnection = (socket: Socket): void => this.#connections.take(socket);
+    const onConnection = (socket: Socket): void => this.#server.accept(socket);
     this.#listeners = new Listeners({ ...this.#parts, onConnection, connectionsMax: innerConnectionsMax() });
     this.#listening = await this.#listeners.listen(this.#parts.listen);
   }
@@ -146,14 +135,14 @@ export class GrpcPeerTransport implements PeerTransport {
       ...new Set([...(this.#peers.get(peer) ?? []), ...(this.#told.get(peer) ?? [])]),
     ];
     if (receiver === undefined || this.#links.has(peer) || urls().length === 0) return;
-    const { identity, certificates, clock, logger, onRemoved } = this.#parts;
+    const { identity, certificates, grpcServer, clock, logger, onRemoved } = this.#parts;
     const measure = this.#measures.of(peer);
     const broken = (reason: string): void => {
       measure.sendFailures += 1;
       receiver.unreachable(peer);
       if (reason.includes(REMOVED)) onRemoved?.();
     };
-    const parts = { identity, peer, urls, certificates, clock, logger, broken, measure };
+    const parts = { identity, peer, urls, certificates, grpcServer, clock, logger, broken, measure };
     const link = (lane: PeerLane): PeerLink => new PeerLink({ ...parts, lane });
     const links = { control: link('control'), bulk: link('bulk') };
     this.#links.set(peer, links);
@@ -203,13 +192,13 @@ export class GrpcPeerTransport implements PeerTransport {
     for (const peer of [...this.#links.keys()]) this.#unlink(peer);
     this.#listeners?.stopListening();
     this.#listeners?.destroyConnections();
-    this.#server.forceShutdown();
+    this.#server.close();
   }
 
   #stream(client: Client, to: bigint, snapshot: OutgoingSnapshot): Promise<number> {
     const { identity, clock } = this.#parts;
     return new Promise<number>((resolve, reject) => {
-      const call = client.makeClientStreamRequest(SNAPSHOT_PATH, passThrough, passThrough, (error, reply?: Buffer) => {
+      const call = client.makeClientStreamRequest(SNAPSHOT_PATH, passBytes, passBytes, (error, reply?: Buffer) => {
         stall.cancel();
         if (error !== null || reply === undefined) reject(error ?? new Error('no reply'));
         else resolve(safeInteger(decodeMessage(SnapshotReply, reply).index));
@@ -240,7 +229,8 @@ export class GrpcPeerTransport implements PeerTransport {
       const data = await snapshot.nextChunk();
       if (data === undefined) return;
       const hasRoom = call.write(encodeMessage(SnapshotChunk, { chunk: { $case: 'data', value: data } }));
-      if (!hasRoom) await drained(call, over.signal);
+      // The call's callback reports a failure. Here it only ends the wait.
+      if (!hasRoom) await once(call, 'drain', { signal: over.signal }).catch(() => undefined);
       progress();
     }
   }
@@ -262,7 +252,7 @@ export class GrpcPeerTransport implements PeerTransport {
       },
       halfClosed: () => stream.end(),
       // The hello is all that is ever said this way.
-      drained: nothing,
+      drained: () => undefined,
       closed: () => this.#left(stream),
     };
   }

@@ -1,15 +1,15 @@
 /** How a member whose state was refuted gets the leader's: it asks for it before it takes part again, and so before it listens. */
-import type { Server, ServerWritableStream } from '@grpc/grpc-js';
 import { status } from '@grpc/grpc-js';
 import { FetchStateRequest, type Hello, PeerDefinition, SnapshotChunk } from '@quorate/proto/quorate/internal/peer.js';
 import type { Clock } from '../../lib/clock.js';
-import { decodeMessage, encodeMessage } from '../framing/codec.js';
-import { drained } from '../call/drained.js';
+import { decodeMessage, encodeMessage, passBytes } from '../framing/codec.js';
+import { withRequest } from '../call/message-stream.js';
+import { ResponseWriter } from '../call/open-stream.js';
+import { type MethodRegistry, methodPath } from '../call/registry.js';
 import type { Asked } from './describe.js';
 import { peerClient } from './peer-client.js';
-import { passThrough } from './peer-link.js';
 
-const FETCH_PATH = `/${PeerDefinition.fullName}/${PeerDefinition.methods.fetchState.name}`;
+const FETCH_PATH = methodPath(PeerDefinition, PeerDefinition.methods.fetchState);
 /** A side that hears nothing of the other one for so long gives up. */
 const STALLED_MS = 30_000;
 
@@ -28,31 +28,27 @@ export interface FetchPorts {
   readonly clock: Clock;
 }
 
-type FetchCall = ServerWritableStream<Buffer, Buffer>;
-
-export function serveState(server: Server, ports: FetchPorts): void {
-  const serve = (call: FetchCall): void => {
-    give(call, ports).then(
-      () => call.end(),
-      (error: unknown) => call.emit('error', { code: status.FAILED_PRECONDITION, details: String(error) }),
+export function serveState(methods: MethodRegistry, ports: FetchPorts): void {
+  const serve = withRequest((stream, request) => {
+    const writer = new ResponseWriter(stream);
+    sendState(writer, request, ports).then(
+      () => stream.end(),
+      (error: unknown) => stream.end({ code: status.FAILED_PRECONDITION, details: String(error) }),
     );
-  };
-  server.register(FETCH_PATH, serve, passThrough, passThrough, 'serverStream');
+    return writer;
+  });
+  methods.streams.set(FETCH_PATH, serve);
 }
 
-async function give(call: FetchCall, { refusalOf, openState, clock }: FetchPorts): Promise<void> {
-  const refusal = refusalOf(decodeMessage(FetchStateRequest, call.request).hello);
+async function sendState(writer: ResponseWriter, request: Buffer, ports: FetchPorts): Promise<void> {
+  const refusal = ports.refusalOf(decodeMessage(FetchStateRequest, request).hello);
   if (refusal !== undefined) throw new Error(refusal);
-  const over = new AbortController();
-  call.once('cancelled', () => over.abort());
-  const state = await openState();
+  const state = await ports.openState();
   try {
     for (let data = await state.nextChunk(); data !== undefined; data = await state.nextChunk()) {
-      const hasRoom = call.write(encodeMessage(SnapshotChunk, { chunk: { $case: 'data', value: data } }));
-      const stall = clock.setTimer(() => over.abort(), STALLED_MS);
-      if (!hasRoom) await drained(call, over.signal);
-      stall.cancel();
-      if (over.signal.aborted) throw new Error('nobody takes the state');
+      const message = encodeMessage(SnapshotChunk, { chunk: { $case: 'data', value: data } });
+      const stall = ports.clock.setTimer(() => writer.abort(new Error('the receiver stopped reading')), STALLED_MS);
+      await writer.send(message).finally(() => stall.cancel());
     }
   } finally {
     await state.close();
@@ -68,7 +64,7 @@ export async function fetchState(
 ): Promise<void> {
   const client = peerClient(url, certificates);
   const request = encodeMessage(FetchStateRequest, { hello });
-  const call = client.makeServerStreamRequest(FETCH_PATH, passThrough, passThrough, request);
+  const call = client.makeServerStreamRequest(FETCH_PATH, passBytes, passBytes, request);
   // The loop hears of it; what comes after its end concerns nobody.
   call.on('error', () => undefined);
   const giveUp = (): void => call.cancel();

@@ -2,22 +2,19 @@
  * One watch stream of one client: requests in, answers out, and never more of them in memory than a few. While the
  * client does not read, nothing is taken from the stream's buffer; while it does not read answers, no requests are read.
  */
-import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { WatchRequest } from '@quorate/proto/etcd/watch.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Random } from '../../lib/random.js';
 import type { CallStats } from '../../stats/call-stats.js';
-import type { StreamReader, WatchOutput, WatchSource, WatchStream } from '../../member/member.js';
+import type { WatchOutput, WatchSource, WatchStream } from '../../member/member.js';
 import type { Caller } from '../../state/model/caller.js';
 import { decodeMessage } from '../framing/codec.js';
 import { wireStatusOf } from '../call/errors.js';
+import type { MessageStream, StreamReader } from '../call/message-stream.js';
 import { type Message, MessageBundle } from '../framing/message-bundle.js';
 import { eventBytes, type WatchEncoder } from './watch-answer.js';
 import { handleRequest, watchRequestShape } from './watch-request.js';
-
-/** Responses are messages that are written together. */
-export type Call = ServerDuplexStream<Buffer, MessageBundle>;
 
 export interface WatchCallParts {
   readonly source: WatchSource;
@@ -31,30 +28,30 @@ export interface WatchCallParts {
   readonly over: () => void;
 }
 
-/** Handed to gRPC and not yet taken by the connection. The last message counts whole. */
-const unsentBytesMax = 256 * 1024;
 /** Outputs that wait, answers included: beyond it no more requests are read. */
 const outputsMax = 8_192;
 /** Events encoded in one go. */
 const sliceEvents = 512;
 
 export class WatchCall implements StreamReader {
-  readonly #call: Call;
+  readonly #call: MessageStream;
   readonly #parts: WatchCallParts;
   readonly #stream: WatchStream;
   #timer: Timer | undefined;
-  #unsentBytes = 0;
+  /** True from a `write` that returned false until `drained`. */
+  #isFull = false;
+  #isPaused = false;
   #isEncoding = false;
   #isOver = false;
 
-  constructor(call: Call, parts: WatchCallParts) {
+  constructor(call: MessageStream, parts: WatchCallParts) {
     this.#call = call;
     this.#parts = parts;
-    this.#stream = parts.source.watch(this, parts.caller);
-    call.on('data', (bytes: Buffer) => this.#take(bytes));
-    call.on('drain', () => this.#pump());
-    // Emitted whenever the stream closes. Not on 'end': who says that no more requests come still listens.
-    call.on('cancelled', () => this.#finish());
+    const reader = {
+      readable: () => this.#pump(),
+      ended: () => this.end(new QuorateError('STOPPED', 'this member cannot read its history')),
+    };
+    this.#stream = parts.source.watch(reader, parts.caller);
     this.#armTimer();
   }
 
@@ -62,18 +59,23 @@ export class WatchCall implements StreamReader {
   end(error: unknown): void {
     if (this.#isOver) return;
     this.#finish();
-    this.#call.emit('error', wireStatusOf(error));
+    this.#call.end(wireStatusOf(error));
   }
 
-  readable(): void {
+  halfClosed(): void {
+    // A client that has sent its last request still receives events.
+  }
+
+  drained(): void {
+    this.#isFull = false;
     this.#pump();
   }
 
-  ended(): void {
-    this.end(new QuorateError('STOPPED', 'this member cannot read its history'));
+  closed(): void {
+    this.#finish();
   }
 
-  #take(bytes: Buffer): void {
+  message(bytes: Buffer): void {
     if (this.#isOver) return;
     try {
       handleRequest(this.#stream, decodeMessage(WatchRequest, bytes, watchRequestShape));
@@ -81,16 +83,17 @@ export class WatchCall implements StreamReader {
       this.end(error);
       return;
     }
-    if (this.#stream.queued.outputs >= outputsMax) this.#call.pause();
+    if (this.#stream.queued.outputs < outputsMax) return;
+    this.#isPaused = true;
+    this.#call.pause();
   }
 
   #pump(): void {
-    while (!this.#isOver && !this.#isBlocked && this.#writeSome());
-    if (!this.#isOver && this.#call.isPaused() && this.#stream.queued.outputs < outputsMax) this.#call.resume();
-  }
-
-  get #isBlocked(): boolean {
-    return this.#isEncoding || this.#call.writableNeedDrain || this.#unsentBytes >= unsentBytesMax;
+    while (!this.#isOver && !this.#isEncoding && !this.#isFull && this.#writeSome());
+    if (this.#isOver || !this.#isPaused || this.#stream.queued.outputs >= outputsMax) return;
+    this.#isPaused = false;
+    // Deferred because `resume` may deliver requests at once, and this may run while the member notifies its watchers.
+    this.#parts.clock.defer(() => this.#isPaused || this.#call.resume());
   }
 
   /** Writes together what fits one write. False when there is nothing. */
@@ -142,16 +145,7 @@ export class WatchCall implements StreamReader {
   }
 
   #write(bundle: MessageBundle): void {
-    if (bundle.isEmpty) return;
-    const { bytes } = bundle;
-    this.#unsentBytes += bytes;
-    this.#call.write(bundle, () => this.#sent(bytes));
-  }
-
-  #sent(bytes: number): void {
-    const wasFull = this.#unsentBytes >= unsentBytesMax;
-    this.#unsentBytes -= bytes;
-    if (wasFull && this.#unsentBytes < unsentBytesMax) this.#pump();
+    if (!bundle.isEmpty && !this.#call.write(bundle)) this.#isFull = true;
   }
 
   #armTimer(): void {

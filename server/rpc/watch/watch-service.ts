@@ -4,15 +4,13 @@ import type { Clock } from '../../lib/clock.js';
 import type { Random } from '../../lib/random.js';
 import type { CallStats } from '../../stats/call-stats.js';
 import type { WatchSource } from '../../member/member.js';
-import type { Carrier } from '../call/registry.js';
-import { passBytes } from '../framing/codec.js';
-import { serializeBundle } from '../framing/message-bundle.js';
+import type { StreamCalls } from '../call/registry.js';
 import type { StreamEnds } from '../call/stream-ends.js';
 import { WatchEncoder } from './watch-answer.js';
-import { type Call, WatchCall } from './watch-call.js';
+import { WatchCall } from './watch-call.js';
 
 export interface WatchServiceOptions {
-  readonly server: Carrier;
+  readonly streams: StreamCalls;
   readonly source: WatchSource;
   readonly clock: Clock;
   readonly random: Random;
@@ -24,13 +22,12 @@ export interface WatchServiceOptions {
   readonly fragmentBytes: number;
 }
 
-export function serveWatches({ server, ends, fragmentBytes, ...parts }: WatchServiceOptions): void {
+export function serveWatches({ streams, ends, fragmentBytes, ...parts }: WatchServiceOptions): void {
   const encoder = new WatchEncoder({ headerAt: (revision) => parts.source.header(revision), fragmentBytes });
-  const serve = (call: Call): void => {
-    let forget = (): void => undefined;
-    const watchCall = new WatchCall(call, { ...parts, encoder, caller: ends.callerOf(call), over: () => forget() });
-    forget = ends.attend(call, (error) => watchCall.end(error));
-  };
-  const path = `/${WatchDefinition.fullName}/${WatchDefinition.methods.watch.name}`;
-  server.register(path, serve, serializeBundle, passBytes, 'bidi');
+  streams.serve(WatchDefinition, WatchDefinition.methods.watch, (stream) => {
+    let unsubscribe = (): void => undefined;
+    const call = new WatchCall(stream, { ...parts, encoder, caller: ends.callerOf(stream), over: () => unsubscribe() });
+    unsubscribe = ends.attend(stream, (error) => call.end(error));
+    return call;
+  });
 }

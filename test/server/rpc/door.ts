@@ -15,6 +15,7 @@ import { NO_DIAGNOSIS } from './fake-diagnosis.js';
 import { NO_GRANTS } from './fake-grants.js';
 import { FakeSessions } from './fake-sessions.js';
 import { openAuth } from './open-auth.js';
+import { grpcServer } from './server-under-test.js';
 
 export interface CallOptions {
   readonly metadata?: Readonly<Record<string, string>>;
@@ -69,6 +70,7 @@ export class Door {
       logger,
       listen: [endpointUrl('127.0.0.1', 0)],
       maxRequestBytes: 1_572_864,
+      grpcServer,
       maxTxnOps: 128,
       enableReflection: false,
       electionMs: 1_000,

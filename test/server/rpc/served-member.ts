@@ -23,6 +23,7 @@ import { TEST_OPTIONS } from '../node/node-cluster.js';
 import { plainDiagnosis } from '../node/plain-diagnosis.js';
 import { plainSecrets } from '../node/plain-secrets.js';
 import { openAuth } from './open-auth.js';
+import { grpcServer } from './server-under-test.js';
 
 export interface ServedMember {
   readonly kv: KvMember;
@@ -117,6 +118,7 @@ export async function serveMember({
     listen: [endpointUrl('127.0.0.1', 0)],
     maxRequestBytes: 1_572_864,
     maxTxnOps: 128,
+    grpcServer,
     enableReflection: false,
     electionMs,
     watchProgressIntervalMs: 600_000,

@@ -2,8 +2,6 @@
  * The grants of a member through its coordination service: the real one, from the bytes of requests to those of answers. Who
  * waits for a grant waits in the service, and whoever observes a name does so on a stream, of which the first word is taken.
  */
-import { EventEmitter } from 'node:events';
-import { Metadata, type StatusObject } from '@grpc/grpc-js';
 import {
   CoordinationDefinition,
   GrantAcquireRequest,
@@ -24,18 +22,19 @@ import {
 } from '@quorate/proto/quorate/v1/coordination.js';
 import { byteStringFrom, bytesFrom } from '../../../server/lib/bytes.js';
 import { silentLogger } from '../../../server/lib/logger.js';
-import { type ErrorCode, QuorateError } from '../../../server/lib/quorate-error.js';
+import { QuorateError } from '../../../server/lib/quorate-error.js';
 import type { AcquireAnswer, DescribeAnswer, GrantMember, QueueAnswer } from '../../../server/member/grant-member.js';
 import type { KvMember } from '../../../server/member/kv-member.js';
 import type { Header, RequestOptions } from '../../../server/member/member.js';
-import type { Carrier } from '../../../server/rpc/call/registry.js';
+import { MethodRegistry, StreamCalls } from '../../../server/rpc/call/registry.js';
 import { serveCoordination } from '../../../server/rpc/coordination/coordination-service.js';
-import { codeTrailer } from '../../../server/rpc/call/errors.js';
+import type { GrpcStatus } from '../../../server/rpc/call/errors.js';
 import { LeaderLoss } from '../../../server/rpc/call/leader-loss.js';
+import { IGNORING_READER, type MessageStream } from '../../../server/rpc/call/message-stream.js';
 import { LongCalls } from '../../../server/rpc/call/long-calls.js';
 import { RequestGate } from '../../../server/rpc/call/request-limiter.js';
 import { StreamEnds } from '../../../server/rpc/call/stream-ends.js';
-import type { ServeUnary, UnaryCall } from '../../../server/rpc/call/unary-call.js';
+import type { UnaryCall } from '../../../server/rpc/call/unary-call.js';
 import { UnaryCalls } from '../../../server/rpc/call/unary-calls.js';
 import type {
   GrantAcquireCommand,
@@ -60,23 +59,12 @@ export interface ServedGrantsParts {
 export class ServedGrants {
   readonly #process: MemberProcess;
   readonly #longCalls = new LongCalls();
-  readonly #unary = new Map<string, ServeUnary>();
-  #observe: (call: ObserverCall) => void = () => undefined;
+  readonly #methods = new MethodRegistry();
 
   constructor({ kv, grants, process, electionMs }: ServedGrantsParts) {
     this.#process = process;
-    const register = (path: string, serve: unknown): boolean => {
-      if (path.endsWith(`/${CoordinationDefinition.methods.observe.name}`)) {
-        this.#observe = serve as (call: ObserverCall) => void;
-      }
-      return true;
-    };
-    // Of a server the services use only what a carrier has.
-    const server = { register } as unknown as Carrier;
-    const direct = {
-      serve: (path: string, serve: ServeUnary): void =>
-        void this.#unary.set(path.slice(path.lastIndexOf('/') + 1), serve),
-    };
+    const methods = this.#methods;
+    const streams = new StreamCalls(methods, memberDoor.measures);
     const [longCalls, logger, gate] = [this.#longCalls, silentLogger, new RequestGate()];
     const ends = new StreamEnds({
       member: kv,
@@ -85,8 +73,7 @@ export class ServedGrants {
       auth: memberAuth,
     });
     const calls = new UnaryCalls({
-      server,
-      direct,
+      methods,
       gate,
       longCalls,
       member: kv,
@@ -94,7 +81,7 @@ export class ServedGrants {
       clock: process,
       logger,
     });
-    serveCoordination(calls, { grants, server, ends, logger }, LIMITS);
+    serveCoordination(calls, { grants, streams, ends, logger }, LIMITS);
   }
 
   /** Answers when it is granted, where it may wait. */
@@ -149,8 +136,10 @@ export class ServedGrants {
         (status) => reject(errorOf(status)),
       );
       signal?.addEventListener('abort', () => call.cancel(), { once: true });
-      this.#observe(call);
-      this.#process.defer(() => call.emit('data', Buffer.from(request)));
+      const serve = this.#methods.streams.get(`/${CoordinationDefinition.fullName}/Observe`);
+      if (serve === undefined) throw new Error('Observe is not registered');
+      call.reader = serve(call);
+      this.#process.defer(() => call.reader.message(Buffer.from(request)));
     });
   }
 
@@ -160,7 +149,7 @@ export class ServedGrants {
   }
 
   #call(method: string, request: Uint8Array, { deadline, signal }: RequestOptions): Promise<Buffer> {
-    const serve = this.#unary.get(method);
+    const serve = this.#methods.unary.get(`/${CoordinationDefinition.fullName}/${method}`);
     if (serve === undefined) throw new Error(`nobody serves ${method}`);
     return new Promise((resolve, reject) => {
       const call = new ServedCall(Buffer.from(request), deadline, resolve, (status) => reject(errorOf(status)));
@@ -181,17 +170,17 @@ class ServedCall implements UnaryCall {
     readonly request: Buffer,
     readonly deadline: number | undefined,
     readonly answered: (message: Buffer) => void,
-    readonly refused: (status: StatusObject) => void,
+    readonly refused: (status: GrpcStatus) => void,
   ) {}
 
   onClosed(listener: () => void): void {
     if (!this.isClosed) this.#listeners.push(listener);
   }
-  answer(message: Buffer): void {
+  respond(message: Buffer): void {
     this.answered(message);
     this.close();
   }
-  refuse(status: StatusObject): void {
+  fail(status: GrpcStatus): void {
     this.refused(status);
     this.close();
   }
@@ -203,26 +192,34 @@ class ServedCall implements UnaryCall {
   }
 }
 
-/** A duplex call of grpc-js as far as an observer needs one. */
-class ObserverCall extends EventEmitter {
-  readonly metadata = new Metadata();
-  cancelled = false;
-  readonly #told: (message: GrantObserveResponse) => void;
+/** An Observe stream that passes each response to a callback. */
+class ObserverCall implements MessageStream {
+  readonly credentials = noCredentials;
+  readonly requiresLeader = false;
+  reader = IGNORING_READER;
+  #isClosed = false;
 
-  constructor(told: (message: GrantObserveResponse) => void, ended: (status: StatusObject) => void) {
-    super();
-    this.#told = told;
-    this.on('error', ended);
-  }
+  constructor(
+    readonly onResponse: (message: GrantObserveResponse) => void,
+    readonly onFailure: (status: GrpcStatus) => void,
+  ) {}
 
   write(message: Buffer): boolean {
-    if (!this.cancelled) this.#told(GrantObserveResponse.decode(message));
+    if (!this.#isClosed) this.onResponse(GrantObserveResponse.decode(message));
     return true;
   }
 
+  pause(): void {}
+  resume(): void {}
+
+  end(failure?: GrpcStatus): void {
+    if (!this.#isClosed && failure !== undefined) this.onFailure(failure);
+  }
+
   cancel(): void {
-    this.cancelled = true;
-    this.emit('cancelled');
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.reader.closed();
   }
 }
 
@@ -270,7 +267,6 @@ function headerFrom(wire: GrantAcquireResponse['header']): Header {
 }
 
 /** By the code that programs read. */
-function errorOf({ details, metadata }: StatusObject): Error {
-  const [code] = metadata.get(codeTrailer);
-  return typeof code === 'string' ? new QuorateError(code as ErrorCode, details) : new Error(details);
+function errorOf({ details, quorateCode }: GrpcStatus): Error {
+  return quorateCode === undefined ? new Error(details) : new QuorateError(quorateCode, details);
 }

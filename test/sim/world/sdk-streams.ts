@@ -2,17 +2,18 @@
  * The streams of clients of the SDK besides those of sessions: renewals, observations and watches, through the real services
  * from the bytes of requests to the bytes of answers.
  */
-import { EventEmitter } from 'node:events';
-import { Metadata, status } from '@grpc/grpc-js';
-import type { CallStatus, Metadata as ClientMetadata, StatusName } from '../../../client/transport/transport.js';
+import type { CallStatus, Metadata as ClientMetadata } from '../../../client/transport/transport.js';
 import { silentLogger } from '../../../server/lib/logger.js';
 import type { GrantMember } from '../../../server/member/grant-member.js';
 import type { Random } from '../../../server/lib/random.js';
 import type { KvMember } from '../../../server/member/kv-member.js';
 import type { LeaseMember } from '../../../server/member/lease-member.js';
-import type { Carrier } from '../../../server/rpc/call/registry.js';
+import { requiresLeader } from '../../../server/rpc/call/credentials.js';
+import { localStatus } from '../../../server/rpc/call/in-process.js';
+import type { MessageStream, ServeStream, StreamReader } from '../../../server/rpc/call/message-stream.js';
+import { MethodRegistry, StreamCalls } from '../../../server/rpc/call/registry.js';
 import { serveCoordination } from '../../../server/rpc/coordination/coordination-service.js';
-import { codeTrailer, detailTrailer, type WireStatus } from '../../../server/rpc/call/errors.js';
+import type { GrpcStatus } from '../../../server/rpc/call/errors.js';
 import { LeaderLoss } from '../../../server/rpc/call/leader-loss.js';
 import { serveLeases } from '../../../server/rpc/lease/lease-service.js';
 import type { LongCalls } from '../../../server/rpc/call/long-calls.js';
@@ -23,7 +24,7 @@ import { UnaryCalls } from '../../../server/rpc/call/unary-calls.js';
 import { serveWatches } from '../../../server/rpc/watch/watch-service.js';
 import type { ServedStream, StreamOutlet } from './client-line.js';
 import type { MemberProcess } from './member-clock.js';
-import { memberAuth, memberDoor } from '../../server/rpc/open-auth.js';
+import { memberAuth, memberDoor, noCredentials } from '../../server/rpc/open-auth.js';
 
 const OK: CallStatus = { name: 'OK', text: '', wasSent: true };
 const LIMITS = { maxRequestBytes: 1_572_864, maxTxnOps: 128 };
@@ -46,47 +47,30 @@ export interface SdkStreamsParts extends SdkStreamsOptions {
   readonly longCalls: LongCalls;
 }
 
-type Serve = (call: HeldCall) => void;
-
 export class SdkStreams {
-  readonly #served = new Map<string, Serve>();
+  readonly #methods = new MethodRegistry();
   readonly #leaderLoss: LeaderLoss;
-  readonly #process: MemberProcess;
 
   constructor(parts: SdkStreamsParts) {
     const { member, leases, grants, process: clock, gate, longCalls, renewing, electionMs, random } = parts;
-    this.#process = clock;
     this.#leaderLoss = new LeaderLoss(member, clock, electionMs);
     const ends = new StreamEnds({ member, longCalls, leaderLoss: this.#leaderLoss, auth: memberAuth });
-    const server: Carrier = {
-      register: (path, handler) => {
-        // Of a call the services use only what a HeldCall has.
-        this.#served.set(path, handler as unknown as Serve);
-        return true;
-      },
-    };
-    const direct = { serve: () => undefined };
+    const methods = this.#methods;
+    const streams = new StreamCalls(methods, memberDoor.measures);
     const logger = silentLogger;
-    const calls = new UnaryCalls({ server, direct, gate, longCalls, member, ...memberDoor, clock, logger });
-    serveLeases(calls, watched(leases, renewing), { server, gate, ends, logger });
-    serveCoordination(calls, { grants, server, ends, logger }, LIMITS);
+    const calls = new UnaryCalls({ methods, gate, longCalls, member, ...memberDoor, clock, logger });
+    serveLeases(calls, watched(leases, renewing), { streams, gate, ends, logger });
+    serveCoordination(calls, { grants, streams, ends, logger }, LIMITS);
     const { maxRequestBytes: fragmentBytes } = LIMITS;
     const { measures } = memberDoor;
     const progressIntervalMs = PROGRESS_MS;
-    serveWatches({ server, source: member, clock, random, measures, progressIntervalMs, ends, fragmentBytes });
+    serveWatches({ streams, source: member, clock, random, measures, progressIntervalMs, ends, fragmentBytes });
   }
 
   /** Undefined: there is no such stream. */
   open(method: string, metadata: ClientMetadata, outlet: StreamOutlet): ServedStream | undefined {
-    const serve = this.#served.get(method);
-    if (serve === undefined) return undefined;
-    const call = new HeldCall(metadata, outlet, this.#process);
-    serve(call);
-    return {
-      receive: (frame) => call.receive(frame),
-      drained: () => call.drained(),
-      gone: () => call.gone(),
-    };
+    const serve = this.#methods.streams.get(method);
+    return serve === undefined ? undefined : new SimulatedStream(serve, metadata, outlet);
   }
 
   stop(): void {
@@ -111,22 +95,20 @@ function watched(leases: LeaseMember, renewing: SdkStreamsOptions['renewing']): 
   };
 }
 
-/** A duplex call of grpc-js as far as these services need one. */
-class HeldCall extends EventEmitter {
-  readonly metadata = new Metadata();
+/** Connects a service's stream to the simulated network. */
+class SimulatedStream implements MessageStream, ServedStream {
+  readonly credentials = noCredentials;
+  readonly requiresLeader: boolean;
   readonly #outlet: StreamOutlet;
-  readonly #process: MemberProcess;
+  readonly #reader: StreamReader;
   readonly #requests: Buffer[] = [];
   #isPaused = false;
-  cancelled = false;
-  writableNeedDrain = false;
+  #isClosed = false;
 
-  constructor(metadata: ClientMetadata, outlet: StreamOutlet, process: MemberProcess) {
-    super();
+  constructor(serve: ServeStream, metadata: ClientMetadata, outlet: StreamOutlet) {
+    this.requiresLeader = requiresLeader(metadata);
     this.#outlet = outlet;
-    this.#process = process;
-    for (const [name, value] of Object.entries(metadata)) this.metadata.set(name, value);
-    this.on('error', (refusal: WireStatus) => outlet.end(callStatus(refusal)));
+    this.#reader = serve(this);
   }
 
   receive(request: Buffer): void {
@@ -135,20 +117,13 @@ class HeldCall extends EventEmitter {
   }
 
   gone(): void {
-    if (this.cancelled) return;
-    this.cancelled = true;
-    this.emit('cancelled');
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#reader.closed();
   }
 
   drained(): void {
-    this.writableNeedDrain = false;
-    this.emit('drain');
-  }
-
-  // What services do with it
-
-  isPaused(): boolean {
-    return this.#isPaused;
+    this.#reader.drained();
   }
 
   pause(): void {
@@ -160,40 +135,22 @@ class HeldCall extends EventEmitter {
     this.#flow();
   }
 
-  write(chunk: MessageBundle | Buffer, sent?: () => void): boolean {
-    const messages = chunk instanceof MessageBundle ? chunk.messages() : [chunk];
+  write(chunk: MessageBundle | Buffer): boolean {
     let hasRoom = true;
-    for (const message of messages) hasRoom = this.#outlet.write(message);
-    this.writableNeedDrain = !hasRoom;
-    if (sent !== undefined) this.#process.defer(sent);
+    for (const message of chunk instanceof MessageBundle ? chunk.messages() : [chunk])
+      hasRoom = this.#outlet.write(message);
     return hasRoom;
   }
 
-  end(): void {
-    this.#outlet.end(OK);
+  end(failure?: GrpcStatus): void {
+    this.#outlet.end(failure === undefined ? OK : localStatus(failure));
   }
 
   #flow(): void {
     while (!this.#isPaused) {
       const request = this.#requests.shift();
       if (request === undefined) return;
-      this.emit('data', request);
+      this.#reader.message(request);
     }
   }
-}
-
-function callStatus({ code, details, metadata }: WireStatus): CallStatus {
-  const detail = textOf(metadata, detailTrailer);
-  return {
-    name: (status[code] ?? 'UNKNOWN') as StatusName,
-    text: details,
-    wasSent: true,
-    quorateCode: textOf(metadata, codeTrailer),
-    quorateDetail: detail === undefined ? undefined : decodeURIComponent(detail),
-  };
-}
-
-function textOf(metadata: Metadata, name: string): string | undefined {
-  const [value] = metadata.get(name);
-  return typeof value === 'string' ? value : undefined;
 }

@@ -2,8 +2,6 @@
  * A watch stream through the gRPC door: the real code from the bytes of requests to the bytes of responses, above a call
  * that holds back what the client does not take, as HTTP/2 would.
  */
-import { EventEmitter } from 'node:events';
-import type { StatusObject } from '@grpc/grpc-js';
 import {
   type Event as WireEvent,
   Event_DeleteCause,
@@ -15,11 +13,14 @@ import { byteStringFrom, bytesFrom } from '../../../server/lib/bytes.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import type { Random } from '../../../server/lib/random.js';
 import type { WatchRefusal, WatchSource, WatchSpec } from '../../../server/member/member.js';
+import type { GrpcStatus } from '../../../server/rpc/call/errors.js';
+import { IGNORING_READER, type MessageStream } from '../../../server/rpc/call/message-stream.js';
 import type { MessageBundle } from '../../../server/rpc/framing/message-bundle.js';
 import { FRAME_HEADER_BYTES } from '../../../server/rpc/framing/message-frame.js';
 import { WatchEncoder } from '../../../server/rpc/watch/watch-answer.js';
-import { type Call, WatchCall } from '../../../server/rpc/watch/watch-call.js';
+import { WatchCall } from '../../../server/rpc/watch/watch-call.js';
 import type { DeleteCause, Event, KeyValue } from '../../../server/state/model/result.js';
+import { noCredentials } from '../../server/rpc/open-auth.js';
 import type { MemberProcess } from './member-clock.js';
 import type { Outlet, ServedWatch } from './watch-line.js';
 import { UNKNOWN_SUB, type WatchAsk, type WatchTold, type WatchWish } from './watch-ports.js';
@@ -40,10 +41,8 @@ export class WireWatch implements ServedWatch {
     this.#call = new HeldCall(process, outlet, wish.writesMax);
     const { progressIntervalMs, fragmentBytes } = wish;
     const over = (): void => undefined;
-    // Of a call the door uses only what a HeldCall has.
-    const call = this.#call as unknown as Call;
     const encoder = new WatchEncoder({ headerAt: (revision) => source.header(revision), fragmentBytes });
-    this.#watchCall = new WatchCall(call, {
+    this.#watchCall = new WatchCall(this.#call, {
       source,
       caller: 0,
       clock: process,
@@ -53,6 +52,7 @@ export class WireWatch implements ServedWatch {
       encoder,
       over,
     });
+    this.#call.reader = this.#watchCall;
   }
 
   ask(ask: WatchAsk): void {
@@ -64,7 +64,7 @@ export class WireWatch implements ServedWatch {
   }
 
   gone(): void {
-    this.#call.emit('cancelled');
+    this.#watchCall.closed();
   }
 
   stopped(): void {
@@ -72,27 +72,23 @@ export class WireWatch implements ServedWatch {
   }
 }
 
-interface Write {
-  readonly bundle: MessageBundle;
-  readonly sent: () => void;
-}
-
-/** A duplex call of grpc-js as far as watches need one. */
-class HeldCall extends EventEmitter {
-  writableNeedDrain = false;
+/** A stream that holds back what the simulated client has no room for. */
+class HeldCall implements MessageStream {
+  readonly credentials = noCredentials;
+  readonly requiresLeader = false;
+  reader = IGNORING_READER;
+  #isBlocked = false;
   readonly #process: MemberProcess;
   readonly #outlet: Outlet;
   readonly #writesMax: number;
-  readonly #writes: Write[] = [];
+  readonly #writes: MessageBundle[] = [];
   readonly #requests: Buffer[] = [];
   #isPaused = false;
 
   constructor(process: MemberProcess, outlet: Outlet, writesMax: number) {
-    super();
     this.#process = process;
     this.#outlet = outlet;
     this.#writesMax = writesMax;
-    this.on('error', ({ details }: StatusObject) => outlet.end(details));
   }
 
   receive(request: Buffer): void {
@@ -100,9 +96,10 @@ class HeldCall extends EventEmitter {
     this.#flow();
   }
 
-  isPaused(): boolean {
-    return this.#isPaused;
+  end(failure?: GrpcStatus): void {
+    this.#outlet.end(failure?.details ?? '');
   }
+
   pause(): void {
     this.#isPaused = true;
   }
@@ -111,10 +108,11 @@ class HeldCall extends EventEmitter {
     this.#process.defer(() => this.#flow());
   }
 
-  write(bundle: MessageBundle, sent: () => void): void {
-    this.#writes.push({ bundle, sent });
-    if (this.#writes.length >= this.#writesMax) this.writableNeedDrain = true;
+  write(bundle: MessageBundle): boolean {
+    this.#writes.push(bundle);
+    if (this.#writes.length >= this.#writesMax) this.#isBlocked = true;
     this.transmit();
+    return !this.#isBlocked;
   }
 
   /** What the client has room for. */
@@ -122,14 +120,13 @@ class HeldCall extends EventEmitter {
     while (this.#outlet.hasRoom) {
       const write = this.#writes.shift();
       if (write === undefined) break;
-      for (const message of messagesOf(write.bundle)) this.#outlet.say(toldBy(WatchResponse.decode(message)));
-      this.#process.defer(write.sent);
+      for (const message of messagesOf(write)) this.#outlet.say(toldBy(WatchResponse.decode(message)));
     }
-    if (!this.writableNeedDrain || this.#writes.length > 0) return;
+    if (!this.#isBlocked || this.#writes.length > 0) return;
     this.#process.defer(() => {
-      if (!this.writableNeedDrain || this.#writes.length > 0) return;
-      this.writableNeedDrain = false;
-      this.emit('drain');
+      if (!this.#isBlocked || this.#writes.length > 0) return;
+      this.#isBlocked = false;
+      this.reader.drained();
     });
   }
 
@@ -137,12 +134,12 @@ class HeldCall extends EventEmitter {
     while (!this.#isPaused) {
       const request = this.#requests.shift();
       if (request === undefined) return;
-      this.emit('data', request);
+      this.reader.message(request);
     }
   }
 }
 
-/** As they stand in the frames that grpc-js sends. */
+/** As they stand in the frames on the wire. */
 function messagesOf(bundle: MessageBundle): readonly Buffer[] {
   const frames = Buffer.alloc(FRAME_HEADER_BYTES + bundle.byteLength);
   bundle.copy(frames);

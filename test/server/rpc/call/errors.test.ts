@@ -4,7 +4,13 @@ import { InvariantError } from '../../../../server/lib/assert.js';
 import { type ErrorCode, QuorateError } from '../../../../server/lib/quorate-error.js';
 import { failureOf } from '../../../../server/rpc/session/session-failure.js';
 import { MalformedMessage } from '../../../../server/rpc/framing/codec.js';
-import { codeTrailer, detailTrailer, wireErrors, wireStatusOf } from '../../../../server/rpc/call/errors.js';
+import {
+  codeTrailer,
+  detailTrailer,
+  errorTrailers,
+  wireErrors,
+  wireStatusOf,
+} from '../../../../server/rpc/call/errors.js';
 
 /** Status and text of every code, as clients know them: changing one breaks somebody's program. */
 const promised: Readonly<Record<ErrorCode, readonly [code: number, text: string]>> = {
@@ -109,8 +115,7 @@ describe('the table of errors', () => {
     const [number, text] = promised[code];
     const wire = wireStatusOf(new QuorateError(code));
     expect(wire).toMatchObject({ code: number, details: text, isUnforeseen: false });
-    expect(wire.metadata.get(codeTrailer)).toEqual([code]);
-    expect(wire.metadata.get(detailTrailer)).toEqual([]);
+    expect(errorTrailers(wire)).toEqual({ [codeTrailer]: code });
   });
 
   it('puts what was wrong into a text of ours, and never into one of etcd', () => {
@@ -118,7 +123,7 @@ describe('the table of errors', () => {
     expect(ours.details).toBe('quorate: response is too large: 9 bytes, at most 8');
     const etcds = wireStatusOf(new QuorateError('TOO_MANY_OPS', '129 in one list, at most 128'));
     expect(etcds.details).toBe('etcdserver: too many operations in txn request');
-    expect(decodeURIComponent(String(etcds.metadata.get(detailTrailer)[0]))).toBe('129 in one list, at most 128');
+    expect(decodeURIComponent(String(errorTrailers(etcds)[detailTrailer]))).toBe('129 in one list, at most 128');
   });
 
   it.each<[ErrorCode, string, string]>([
@@ -128,13 +133,13 @@ describe('the table of errors', () => {
     ['INVALID_GRANT', 'a name "lease 26"', 'a name "lease 26"'],
   ])('%s names a lease as etcdctl does', (code, detail, told) => {
     const error = new QuorateError(code, detail);
-    expect(decodeURIComponent(String(wireStatusOf(error).metadata.get(detailTrailer)[0]))).toBe(told);
+    expect(decodeURIComponent(String(errorTrailers(wireStatusOf(error))[detailTrailer]))).toBe(told);
     expect(failureOf(error, true).detail).toBe(told);
   });
 
   it('carries any detail safely in a trailer', () => {
     const wire = wireStatusOf(new QuorateError('EMPTY_KEY', 'line\nbreak \u00ff % "'));
-    expect(decodeURIComponent(String(wire.metadata.get(detailTrailer)[0]))).toBe('line\nbreak \u00ff % "');
+    expect(decodeURIComponent(String(errorTrailers(wire)[detailTrailer]))).toBe('line\nbreak \u00ff % "');
   });
 });
 
@@ -160,8 +165,9 @@ describe('what is no QuorateError', () => {
 });
 
 it('a detail that quotes a lot of what came in is cut: a long trailer would cost the connection', () => {
-  const { details, metadata } = wireStatusOf(new QuorateError('INVALID_GRANT', `x${'🔒'.repeat(100_000)}`));
-  const trailer = String(metadata.get(detailTrailer)[0]);
+  const wire = wireStatusOf(new QuorateError('INVALID_GRANT', `x${'🔒'.repeat(100_000)}`));
+  const { details } = wire;
+  const trailer = String(errorTrailers(wire)[detailTrailer]);
   expect(trailer.length).toBeLessThan(10_000);
   expect(decodeURIComponent(trailer)).toBe(`x${'🔒'.repeat(511)} ...`);
   expect(details).toBe(`quorate: invalid grant: x${'🔒'.repeat(511)} ...`);

@@ -1,31 +1,27 @@
-import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import { passBytes } from '../../../../server/rpc/framing/codec.js';
+import { IGNORING_READER, type MessageStream } from '../../../../server/rpc/call/message-stream.js';
 import { wireStatusOf } from '../../../../server/rpc/call/errors.js';
 import { LocalDoor, type LocalStatus } from '../../../../server/rpc/call/in-process.js';
 import { MessageBundle } from '../../../../server/rpc/framing/message-bundle.js';
 import type { UnaryCall } from '../../../../server/rpc/call/unary-call.js';
 import { VirtualClock } from '../../node/virtual-clock.js';
 
-type Call = ServerDuplexStream<Buffer, Buffer | MessageBundle>;
-
 class Setup {
   readonly clock = new VirtualClock();
   readonly door = new LocalDoor(this.clock);
   readonly calls: UnaryCall[] = [];
-  readonly streams: Call[] = [];
+  readonly streams: MessageStream[] = [];
   readonly ends: string[] = [];
   readonly heard: string[] = [];
 
   constructor() {
-    this.door.serve('/a/Unary', (call) => this.calls.push(call));
-    const serve = (call: Call): void => {
-      this.streams.push(call);
-      call.on('cancelled', () => this.heard.push('cancelled'));
-      call.on('data', (bytes: Buffer) => this.heard.push(bytes.toString()));
-    };
-    this.door.register('/a/Stream', serve, passBytes as never, passBytes, 'bidi');
+    this.door.methods.unary.set('/a/Unary', (call) => this.calls.push(call));
+    this.door.methods.streams.set('/a/Stream', (stream) => {
+      this.streams.push(stream);
+      const message = (bytes: Buffer): void => void this.heard.push(bytes.toString());
+      return { ...IGNORING_READER, message, closed: () => this.heard.push('closed') };
+    });
   }
 
   readonly note = ({ name, text, quorateCode, quorateDetail }: LocalStatus, answer?: Uint8Array): void => {
@@ -51,9 +47,9 @@ describe('a unary call', () => {
     await setup.clock.settle();
     const [call] = setup.calls;
     expect(call).toMatchObject({ request: Buffer.from('ask'), requiresLeader: true, deadline: 500, isClosed: false });
-    call?.answer(Buffer.from('yes'));
+    call?.respond(Buffer.from('yes'));
     expect(setup.ends).toEqual([]);
-    call?.refuse(wireStatusOf(new QuorateError('NO_LEADER')));
+    call?.fail(wireStatusOf(new QuorateError('NO_LEADER')));
     await setup.clock.settle();
     expect(setup.ends).toEqual(['OK yes']);
   });
@@ -62,7 +58,7 @@ describe('a unary call', () => {
     const setup = new Setup();
     setup.unary();
     await setup.clock.settle();
-    setup.calls[0]?.refuse(wireStatusOf(new QuorateError('TOO_MANY_OPS', '129 operations, 128 allowed')));
+    setup.calls[0]?.fail(wireStatusOf(new QuorateError('TOO_MANY_OPS', '129 operations, 128 allowed')));
     setup.unary('/a/Nothing');
     await setup.clock.settle();
     expect(setup.ends).toEqual([
@@ -81,15 +77,15 @@ describe('a unary call', () => {
     });
     cancel();
     cancel();
-    setup.calls[0]?.answer(Buffer.from('late'));
+    setup.calls[0]?.respond(Buffer.from('late'));
     await setup.clock.settle();
     expect(isClosed).toBe(true);
-    expect(setup.ends).toEqual(['CANCELLED the client gave up']);
+    expect(setup.ends).toEqual(['CANCELLED the client canceled the call']);
   });
 
   it('comes too late once the member stops', async () => {
     const setup = new Setup();
-    setup.door.refuse();
+    setup.door.drain();
     setup.unary();
     setup.stream();
     await setup.clock.settle();
@@ -124,10 +120,10 @@ describe('a stream', () => {
     setup.stream('/a/Nothing');
     await setup.clock.settle();
     setup.streams[0]?.end();
-    setup.streams[1]?.emit('error', wireStatusOf(new QuorateError('NO_LEADER')));
+    setup.streams[1]?.end(wireStatusOf(new QuorateError('NO_LEADER')));
     await setup.clock.settle();
     expect(setup.ends.toSorted()).toEqual(['OK', 'UNAVAILABLE NO_LEADER', 'UNIMPLEMENTED UNIMPLEMENTED /a/Nothing']);
-    expect(setup.heard).toEqual(['cancelled', 'cancelled']);
+    expect(setup.heard).toEqual(['closed', 'closed']);
   });
 
   it('that is given up closes for the member too', async () => {
@@ -138,8 +134,8 @@ describe('a stream', () => {
     stream.cancel();
     setup.streams[0]?.write(Buffer.from('late'));
     await setup.clock.settle();
-    expect(setup.heard).toEqual(['cancelled']);
-    expect(setup.ends).toEqual(['CANCELLED the client gave up']);
+    expect(setup.heard).toEqual(['closed']);
+    expect(setup.ends).toEqual(['CANCELLED the client canceled the call']);
   });
 
   it('holds the member up while its client reads nothing', async () => {

@@ -1,39 +1,39 @@
 /** Requests that never become whole take room like others, and are refused when there is none. */
 import { once } from 'node:events';
-import { type ClientHttp2Stream, connect } from 'node:http2';
+import { type ClientHttp2Stream, connect, constants } from 'node:http2';
 import { type AddressInfo, createServer } from 'node:net';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { systemClock } from '../../../../server/lib/clock.js';
-import { CallStats } from '../../../../server/stats/call-stats.js';
-import { GrpcConnections } from '../../../../server/rpc/grpc/connections.js';
-import { LocalDoor } from '../../../../server/rpc/call/in-process.js';
-import { passBytes } from '../../../../server/rpc/framing/codec.js';
+import { createGrpcServer } from '../../../../server/rpc/grpc/connections.js';
+import { IGNORING_READER } from '../../../../server/rpc/call/message-stream.js';
+import { MethodRegistry } from '../../../../server/rpc/call/registry.js';
 import { bytesHeldMax, RequestGate } from '../../../../server/rpc/call/request-limiter.js';
 
 const room = new RequestGate();
 const nothing = (): void => undefined;
-const door = new LocalDoor(systemClock);
-const receiveBytesMax = 4 * 1024 * 1024;
-const connections = new GrpcConnections({
-  clock: systemClock,
-  receiveBytesMax,
-  room,
-  windowBytes: 2 ** 21,
-  door,
-  relay: nothing,
-});
-const server = createServer((socket) => connections.take(socket));
+const methods = new MethodRegistry();
+methods.unary.set('/a/Call', nothing);
+methods.streams.set('/a/Stream', () => IGNORING_READER);
 
-beforeAll(async () => {
-  const reader = { message: nothing, halfClosed: nothing, drained: nothing, closed: nothing };
-  connections.serve('/a/Call', nothing);
-  connections.serveStream('/a/Session', () => reader, new CallStats().method('/a/Session', 'bidi_stream'));
-  door.register('/a/Stream', nothing, passBytes, passBytes, 'bidi');
+it.each([
+  ['builtin', 'Call'],
+  ['builtin', 'Stream'],
+  ['grpc-js', 'Call'],
+  ['grpc-js', 'Stream'],
+] as const)('the %s server counts an incomplete message of a %s against the memory limit', async (kind, name) => {
+  const grpc = createGrpcServer(kind, {
+    methods,
+    clock: systemClock,
+    receiveBytesMax: 2 ** 22,
+    room,
+    windowBytes: 2 ** 21,
+  });
+  const server = createServer((socket) => grpc.accept(socket));
   await once(server.listen(0, '127.0.0.1'), 'listening');
-});
-afterAll(() => void server.close());
-
-it.each(['Call', 'Session', 'Stream'])('the part of a message on a %s', async (name) => {
+  onTestFinished(() => {
+    server.close();
+    grpc.close();
+  });
   const session = connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
   const begin = (): ClientHttp2Stream => {
     const headers = { ':method': 'POST', ':path': `/a/${name}`, 'content-type': 'application/grpc' };
@@ -51,7 +51,9 @@ it.each(['Call', 'Session', 'Stream'])('the part of a message on a %s', async (n
   const refused = begin().resume();
   const said: unknown[] = [];
   for (const event of ['response', 'trailers']) refused.on(event, (headers) => said.push(headers['grpc-status']));
-  await expect.poll(() => said).toContain('8');
+  refused.on('error', nothing);
+  if (kind === 'builtin') await expect.poll(() => said).toContain('8');
+  else await expect.poll(() => refused.rstCode).toBe(constants.NGHTTP2_ENHANCE_YOUR_CALM);
   room.release(bytesHeldMax);
   session.destroy();
 });

@@ -1,14 +1,12 @@
-import { Metadata } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
 import { systemClock } from '../../../../server/lib/clock.js';
 import { LeaderLoss } from '../../../../server/rpc/call/leader-loss.js';
 import { LongCalls } from '../../../../server/rpc/call/long-calls.js';
 import { StreamEnds } from '../../../../server/rpc/call/stream-ends.js';
 import { FakeMember } from '../fake-member.js';
-import { openAuth } from '../open-auth.js';
+import { noCredentials, openAuth } from '../open-auth.js';
 
-const needsLeader = new Metadata();
-needsLeader.set('hasleader', 'true');
+const needsLeader = true;
 
 function start() {
   const member = new FakeMember();
@@ -20,7 +18,8 @@ function start() {
     auth: openAuth,
   });
   const told: string[] = [];
-  const attend = (metadata = new Metadata()) => ends.attend({ metadata }, ({ code }) => told.push(code));
+  const attend = (requiresLeader = false) =>
+    ends.attend({ credentials: noCredentials, requiresLeader }, ({ code }) => told.push(code));
   return { member, longCalls, told, attend };
 }
 

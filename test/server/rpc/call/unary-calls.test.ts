@@ -6,6 +6,8 @@ import { createDeferred } from '../../../../server/lib/deferred.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { LongCalls } from '../../../../server/rpc/call/long-calls.js';
 import { bytesHeldMax, RequestGate } from '../../../../server/rpc/call/request-limiter.js';
+import { MethodRegistry } from '../../../../server/rpc/call/registry.js';
+import { registerMethods } from '../../../../server/rpc/grpc-js/calls.js';
 import type { ServeUnary } from '../../../../server/rpc/call/unary-call.js';
 import { type CallContext, UnaryCalls } from '../../../../server/rpc/call/unary-calls.js';
 import { noCredentials, openDoor } from '../open-auth.js';
@@ -13,15 +15,14 @@ import { noCredentials, openDoor } from '../open-auth.js';
 const passBytes = (bytes: Buffer): Buffer => bytes;
 const server = new Server();
 const gate = new RequestGate();
-let serveRange: ServeUnary;
-const direct = { serve: (_: string, serve: ServeUnary) => (serveRange = serve) };
+const methods = new MethodRegistry();
+const serveRange: ServeUnary = (call) => methods.unary.get('/etcdserverpb.KV/Range')?.(call);
 let answer: (context: CallContext) => Promise<RangeResponse | Buffer>;
 let client: Client;
 
 beforeAll(async () => {
   const calls = new UnaryCalls({
-    server,
-    direct,
+    methods,
     gate,
     longCalls: new LongCalls(),
     member: { isReady: true, isLearner: false },
@@ -30,6 +31,7 @@ beforeAll(async () => {
     logger: silentLogger,
   });
   calls.serve(KVDefinition, KVDefinition.methods.range, (_, context) => answer(context));
+  registerMethods(server, methods, systemClock);
   const port = await new Promise<number>((resolve, reject) => {
     server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, bound) => {
       if (error === null) resolve(bound);
@@ -126,8 +128,8 @@ const abandonable = {
   credentials: noCredentials,
   requiresLeader: false,
   deadline: undefined,
-  answer: () => undefined,
-  refuse: () => undefined,
+  respond: () => undefined,
+  fail: () => undefined,
 };
 
 it('a member that stops waits until a large answer was sent', async () => {
@@ -141,8 +143,8 @@ it('a member that stops waits until a large answer was sent', async () => {
     deadline: undefined,
     isClosed: false,
     onClosed: (listener) => closed.push(listener),
-    answer: answered.resolve,
-    refuse: () => expect.fail('it is answered'),
+    respond: answered.resolve,
+    fail: () => expect.fail('it is answered'),
   });
   await answered.promise;
   let isIdle = false;

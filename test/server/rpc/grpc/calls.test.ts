@@ -1,22 +1,14 @@
-/** Calls of every kind, as grpc-js makes them, and what clients do with them when something is wrong. */
+/** Calls of every kind from a grpc-js client, including failures and cancellations, against both gRPC servers. */
 import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import {
-  Client,
-  type ClientDuplexStream,
-  credentials,
-  Metadata,
-  type ServerDuplexStream,
-  type ServerWritableStream,
-  type ServiceError,
-  status,
-} from '@grpc/grpc-js';
+import { Client, type ClientDuplexStream, credentials, type ServiceError, status } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { systemClock } from '../../../../server/lib/clock.js';
-import { GrpcConnections } from '../../../../server/rpc/grpc/connections.js';
-import { passBytes } from '../../../../server/rpc/framing/codec.js';
-import { LocalDoor } from '../../../../server/rpc/call/in-process.js';
+import { createGrpcServer, type GrpcServer, type GrpcServerKind } from '../../../../server/rpc/grpc/connections.js';
+import { type MessageStream, type StreamReader, withRequest } from '../../../../server/rpc/call/message-stream.js';
+import { ResponseWriter } from '../../../../server/rpc/call/open-stream.js';
+import { MethodRegistry } from '../../../../server/rpc/call/registry.js';
 import { Pace } from '../../../../server/rpc/call/read-throttle.js';
 import { RequestGate } from '../../../../server/rpc/call/request-limiter.js';
 import type { UnaryCall } from '../../../../server/rpc/call/unary-call.js';
@@ -27,61 +19,52 @@ const pass = (bytes: Buffer): Buffer => bytes;
 
 let server: Server;
 let sockets: Socket[];
-let connections: GrpcConnections;
+let connections: GrpcServer;
 let client: Client;
 let gate: RequestGate;
 let unary: UnaryCall[];
-let cancelled: number;
+let cancelled = 0;
 
-/** Says back what it hears, as fast as that is taken. */
-function echo(call: ServerDuplexStream<Buffer, Buffer>): void {
-  call.on('cancelled', () => (cancelled += 1));
-  call.on('data', (bytes: Buffer) => {
-    if (call.write(bytes)) return;
-    call.pause();
-    call.once('drain', () => call.resume());
-  });
-  call.on('end', () => call.end());
+/** Echoes each message, no faster than the client reads. */
+function echo(stream: MessageStream): StreamReader {
+  return {
+    message: (bytes) => stream.write(bytes) || stream.pause(),
+    halfClosed: () => stream.end(),
+    drained: () => stream.resume(),
+    closed: () => (cancelled += 1),
+  };
 }
 
-/** As many messages as it was asked for. */
-async function count(call: ServerWritableStream<Buffer, Buffer>): Promise<void> {
-  for (let at = 0; at < Number(call.request.toString()); at += 1) {
-    const message = Buffer.alloc(1_000 + at, at % 256);
-    if (!call.write(message)) await once(call, 'drain');
-  }
-  call.end();
-}
+/** Sends as many messages as the request asks for. */
+const count = withRequest((stream, request) => {
+  const writer = new ResponseWriter(stream);
+  const send = async (): Promise<void> => {
+    for (let at = 0; at < Number(request.toString()); at += 1) await writer.send(Buffer.alloc(1_000 + at, at % 256));
+    stream.end();
+  };
+  void send();
+  return writer;
+});
 
-beforeEach(async () => {
+async function start(kind: GrpcServerKind): Promise<void> {
   unary = [];
   cancelled = 0;
   gate = new RequestGate();
-  const door = new LocalDoor(systemClock);
-  door.register('/a/Echo', echo as never, passBytes as never, passBytes, 'bidi');
-  door.register(
-    '/a/Count',
-    ((call: never) => void count(call)) as never,
-    passBytes as never,
-    passBytes,
-    'serverStream',
-  );
-  const relay = (): never => expect.fail('nothing is relayed');
-  connections = new GrpcConnections({
+  const methods = new MethodRegistry();
+  methods.streams.set('/a/Echo', echo).set('/a/Count', count);
+  methods.unary.set('/a/Same', (call) => call.respond(call.request)).set('/a/Wait', (call) => unary.push(call));
+  connections = createGrpcServer(kind, {
+    methods,
     clock: systemClock,
     receiveBytesMax: BYTES_MAX,
     room: gate,
     windowBytes: 2 ** 21,
     pace: new Pace(systemClock, () => 0),
-    door,
-    relay,
   });
-  connections.serve('/a/Same', (call) => call.answer(call.request));
-  connections.serve('/a/Wait', (call) => unary.push(call));
   sockets = [];
   server = createServer((socket) => {
     sockets.push(socket);
-    connections.take(socket);
+    connections.accept(socket);
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   client = new Client(`127.0.0.1:${port()}`, credentials.createInsecure(), {
@@ -89,14 +72,17 @@ beforeEach(async () => {
     'grpc.use_local_subchannel_pool': 1,
     'grpc.enable_retries': 0,
   });
-});
+}
+
 afterEach(async () => {
   client.close();
   for (const socket of sockets) socket.destroy();
   await once(server.close(), 'close');
-  expect(gate.bytesHeld).toBe(0);
+  connections.close();
+  await expect.poll(() => gate.bytesHeld).toBe(0);
 });
 
+const SERVERS = ['builtin', 'grpc-js'] as const;
 const port = (): number => (server.address() as AddressInfo).port;
 
 function ask(path: string, request: Buffer, deadline?: number): Promise<Buffer> {
@@ -116,7 +102,9 @@ async function messagesOf(stream: AsyncIterable<unknown>): Promise<Buffer[]> {
   return messages;
 }
 
-describe('a unary call', () => {
+describe.each(SERVERS)('%s: a unary call', (kind) => {
+  beforeEach(() => start(kind));
+
   it.each([0, 1, 5, 16_379, 16_384, 70_000, 900_001])('of %i bytes is answered with as many', async (length) => {
     const answers = await Promise.all([1, 2, 3].map((at) => ask('/a/Same', LARGE.subarray(at, at + length))));
     for (const [at, answer] of answers.entries())
@@ -132,9 +120,7 @@ describe('a unary call', () => {
   it('is told why it is refused, in any letters', async () => {
     const refused = ask('/a/Wait', Buffer.from('a'));
     await expect.poll(() => unary.length).toBe(1);
-    const metadata = new Metadata();
-    metadata.set('quorate-code', 'X');
-    unary[0]?.refuse({ code: status.ABORTED, details: 'ä 100% "€"\n', metadata, isUnforeseen: false });
+    unary[0]?.fail({ code: status.ABORTED, details: 'ä 100% "€"\n', quorateCode: 'FENCED' });
     await expect(refused).rejects.toMatchObject({ code: status.ABORTED, details: 'ä 100% "€"\n' });
   });
 
@@ -144,7 +130,7 @@ describe('a unary call', () => {
     await expect.poll(() => unary.length).toBe(1);
     let isThere = false;
     void large.then(() => (isThere = true));
-    unary[0]?.answer(huge);
+    unary[0]?.respond(huge);
     expect((await ask('/a/Same', Buffer.from('small'))).toString()).toBe('small');
     expect(isThere).toBe(false);
     expect((await large).equals(huge)).toBe(true);
@@ -154,12 +140,14 @@ describe('a unary call', () => {
     const late = ask('/a/Wait', Buffer.from('a'), Date.now() + 100);
     await expect(late).rejects.toMatchObject({ code: status.DEADLINE_EXCEEDED });
     await expect.poll(() => unary[0]?.isClosed).toBe(true);
-    unary[0]?.answer(LARGE);
+    unary[0]?.respond(LARGE);
     expect((await ask('/a/Same', Buffer.from('a'))).toString()).toBe('a');
   });
 });
 
-describe('a stream', () => {
+describe.each(SERVERS)('%s: a stream', (kind) => {
+  beforeEach(() => start(kind));
+
   it('of many messages both ways keeps them whole and in order', async () => {
     const call = openEcho();
     const sent = Array.from({ length: 150 }, (_, at) => LARGE.subarray(at, at + at * 100));
@@ -223,18 +211,20 @@ describe('a stream', () => {
     const headers = { ':method': 'POST', ':path': '/a/Count', 'content-type': 'application/grpc', te: 'trailers' };
     const stream = session.request(headers, { endStream: true });
     stream.resume();
-    const [trailers] = (await once(stream, 'trailers')) as [object];
+    const [trailers] = (await once(stream, kind === 'builtin' ? 'trailers' : 'response')) as [object];
     expect(trailers).toMatchObject({ 'grpc-status': String(status.UNIMPLEMENTED) });
     session.destroy();
   });
 });
 
-describe('when the member tells its clients to ask elsewhere', () => {
+describe.each(SERVERS)('%s: when the server drains', (kind) => {
+  beforeEach(() => start(kind));
+
   it('a call under way is answered, and the connection ends', async () => {
     const answer = ask('/a/Wait', Buffer.from('a'));
     await expect.poll(() => unary.length).toBe(1);
     connections.drain();
-    unary[0]?.answer(LARGE);
+    unary[0]?.respond(LARGE);
     expect((await answer).equals(LARGE)).toBe(true);
     await expect.poll(() => new Promise((resolve) => server.getConnections((_, open) => resolve(open)))).toBe(0);
   });

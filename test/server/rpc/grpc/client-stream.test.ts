@@ -3,7 +3,7 @@ import { connect, createServer, type Http2Server, type ServerHttp2Stream } from 
 import { type AddressInfo, createServer as createTcpServer, type Server } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../../../server/lib/clock.js';
-import { CallStats } from '../../../../server/stats/call-stats.js';
+import { MethodRegistry } from '../../../../server/rpc/call/registry.js';
 import { GrpcConnections } from '../../../../server/rpc/grpc/connections.js';
 import { DialledStream } from '../../../../server/rpc/grpc/client-stream.js';
 import { flag } from '../../../../server/rpc/http2/frames.js';
@@ -34,15 +34,19 @@ const PATH = '/test/Exchange';
 
 /** Where calls are answered as members answer each other. */
 function listening(reader: (stream: MessageStream) => StreamReader): Promise<number> {
-  const connections = new GrpcConnections({
-    clock: systemClock,
-    receiveBytesMax: BYTES_MAX,
-    room: { reserve: nothing, release: nothing },
-    windowBytes: 128 * 1024,
-    relay: nothing,
-  });
-  connections.serveStream(PATH, reader, new CallStats().method(PATH, 'bidi_stream'));
-  return portOf(createTcpServer((socket) => connections.take(socket)));
+  const methods = new MethodRegistry();
+  methods.streams.set(PATH, reader);
+  const connections = new GrpcConnections(
+    {
+      methods,
+      clock: systemClock,
+      receiveBytesMax: BYTES_MAX,
+      room: { reserve: nothing, release: nothing },
+      windowBytes: 128 * 1024,
+    },
+    nothing,
+  );
+  return portOf(createTcpServer((socket) => connections.accept(socket)));
 }
 
 /** One end calls, `reader` makes the other. */

@@ -9,8 +9,7 @@ import { type Random, seededRandom } from '../../../../server/lib/random.js';
 import { GrpcConnections } from '../../../../server/rpc/grpc/connections.js';
 import { FRAME_HEAD_BYTES } from '../../../../server/rpc/http2/frames.js';
 import { joinedEnds } from '../../../../server/rpc/grpc-js/duplex-pair.js';
-import { passBytes } from '../../../../server/rpc/framing/codec.js';
-import { LocalDoor } from '../../../../server/rpc/call/in-process.js';
+import { MethodRegistry } from '../../../../server/rpc/call/registry.js';
 import { writeFramed } from '../../../../server/rpc/framing/message-frame.js';
 import { Pace } from '../../../../server/rpc/call/read-throttle.js';
 import { RequestGate } from '../../../../server/rpc/call/request-limiter.js';
@@ -20,17 +19,19 @@ const SEEDS = 300;
 const HEADERS = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' };
 
 const gate = new RequestGate();
-const door = new LocalDoor(systemClock);
+const methods = new MethodRegistry();
 const plain: Http2Server = createServer((_, response) => response.end('plain'));
-const connections = new GrpcConnections({
-  clock: systemClock,
-  receiveBytesMax: 100_000,
-  windowBytes: 2 ** 21,
-  pace: new Pace(systemClock, () => 0),
-  room: gate,
-  door,
-  relay: (connection) => plain.emit('connection', connection),
-});
+const connections = new GrpcConnections(
+  {
+    clock: systemClock,
+    receiveBytesMax: 100_000,
+    windowBytes: 2 ** 21,
+    pace: new Pace(systemClock, () => 0),
+    room: gate,
+    methods,
+  },
+  (connection) => plain.emit('connection', connection),
+);
 /** Of what a client said. */
 let frames: readonly Buffer[];
 
@@ -38,7 +39,7 @@ function take(): Duplex {
   const [near, far] = joinedEnds();
   near.on('error', () => undefined);
   far.on('error', () => undefined);
-  connections.take(far as Socket);
+  connections.accept(far as Socket);
   return near;
 }
 
@@ -93,9 +94,13 @@ function damaged(random: Random): Buffer {
 const turn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
 
 beforeAll(async () => {
-  connections.serve('/a/Same', (call) => call.answer(call.request));
-  const echo = (call: Duplex): void => void call.pipe(call);
-  door.register('/a/Echo', echo as never, passBytes as never, passBytes, 'bidi');
+  methods.unary.set('/a/Same', (call) => call.respond(call.request));
+  methods.streams.set('/a/Echo', (stream) => ({
+    message: (bytes) => stream.write(bytes) || stream.pause(),
+    halfClosed: () => stream.end(),
+    drained: () => stream.resume(),
+    closed: () => undefined,
+  }));
   frames = framesIn(await callAll());
 });
 afterAll(() => plain.close());

@@ -1,43 +1,34 @@
 /** What one stream of renewals writes when; test/server/rpc/lease/lease-service.test.ts has it behind a real connection. */
-import { EventEmitter } from 'node:events';
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { expect, it } from 'vitest';
 import { createDeferred } from '../../../../server/lib/deferred.js';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.js';
-import { type Call, KeepAliveStream } from '../../../../server/rpc/lease/keep-alive-stream.js';
+import { KeepAliveStream } from '../../../../server/rpc/lease/keep-alive-stream.js';
 import type { MessageBundle } from '../../../../server/rpc/framing/message-bundle.js';
-import { FRAME_HEADER_BYTES } from '../../../../server/rpc/framing/message-frame.js';
 import { RequestGate } from '../../../../server/rpc/call/request-limiter.js';
+import { IGNORING_READER, type MessageStream } from '../../../../server/rpc/call/message-stream.js';
+import { noCredentials } from '../open-auth.js';
 import { FakeLeases } from '../fake-leases.js';
 
-function framesOf(bundle: MessageBundle): readonly Buffer[] {
-  const bytes = Buffer.alloc(bundle.bytes);
-  bundle.copy(bytes);
-  const frames: Buffer[] = [];
-  for (let at = 0; at < bytes.length; ) {
-    const end = at + FRAME_HEADER_BYTES + bytes.readUInt32BE(at + 1);
-    frames.push(bytes.subarray(at + FRAME_HEADER_BYTES, end));
-    at = end;
-  }
-  return frames;
-}
-
-/** The side of grpc-js, as far as the stream looks at it. */
-class FakeCall extends EventEmitter {
+class FakeCall implements MessageStream {
+  readonly credentials = noCredentials;
+  readonly requiresLeader = false;
+  reader = IGNORING_READER;
   readonly writes: bigint[][] = [];
   isBlocking = false;
 
   write(bundle: MessageBundle): boolean {
-    this.writes.push(framesOf(bundle).map((bytes) => decodeMessage(LeaseKeepAliveResponse, bytes).ID));
+    this.writes.push(bundle.messages().map((bytes) => decodeMessage(LeaseKeepAliveResponse, bytes).ID));
     return !this.isBlocking;
   }
 
   pause(): void {}
   resume(): void {}
+  end(): void {}
 
   ask(id: bigint): void {
-    this.emit('data', encodeMessage(LeaseKeepAliveRequest, { ID: id }));
+    this.reader.message(encodeMessage(LeaseKeepAliveRequest, { ID: id }));
   }
 }
 
@@ -45,11 +36,9 @@ function start(onKeepAlive: FakeLeases['onKeepAlive']): FakeCall {
   const leases = new FakeLeases();
   leases.onKeepAlive = onKeepAlive;
   const call = new FakeCall();
-  call.on('error', () => undefined);
-  new KeepAliveStream(call as unknown as Call, {
+  call.reader = new KeepAliveStream(call, {
     leases,
     caller: 0,
-    address: '10.0.0.1:1',
     gate: new RequestGate(),
     ended: () => undefined,
   });
@@ -91,6 +80,6 @@ it('writes no more while the client does not take it', async () => {
   for (const id of [2n, 3n]) call.ask(id);
   await settled();
   expect(call.writes).toEqual([[1n]]);
-  call.emit('drain');
+  call.reader.drained();
   expect(call.writes).toEqual([[1n], [2n, 3n]]);
 });

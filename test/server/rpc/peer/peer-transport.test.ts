@@ -11,6 +11,7 @@ import type { Entry, Message } from '../../../../server/raft/types.js';
 import { freePort } from '../../../harness/ports.js';
 import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.js';
 import { nextTurn } from '../../../../server/rpc/call/time-slices.js';
+import { grpcServer } from '../server-under-test.js';
 
 interface Peer {
   readonly transport: GrpcPeerTransport;
@@ -41,7 +42,7 @@ async function listen(
   const logged: string[] = [];
   const parts = { identity: { memberId, clusterId, peerUrls }, listen: [endpointUrl('127.0.0.1', port)], peers };
   const measures = new PeerStatsTable(systemClock);
-  const transport = new GrpcPeerTransport({ ...parts, clock, logger: loggerTo(logged), measures });
+  const transport = new GrpcPeerTransport({ grpcServer, ...parts, clock, logger: loggerTo(logged), measures });
   running.push(transport);
   await transport.listen();
   return { transport, heard: [], logged, url: transport.listening[0]?.url ?? '', measures };

@@ -8,6 +8,7 @@ import type { Logger } from '../../../../server/lib/logger.js';
 import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.js';
 import { Certificates } from '../../../../server/tls/certificates.js';
 import { Authority, type IssueOptions, type Issued } from '../../../harness/certificates.js';
+import { grpcServer } from '../server-under-test.js';
 
 let authority: Authority;
 let other: Authority;
@@ -43,6 +44,7 @@ async function member(memberId: bigint, options: Options, scheme: Scheme, callee
   const { peerTls } = createConfig(options);
   const certificates = new Certificates({ settings: peerTls, clock: systemClock, logger });
   const transport = new GrpcPeerTransport({
+    grpcServer,
     identity: { memberId, clusterId: 7n },
     listen: [endpointUrl('127.0.0.1', 0, scheme)],
     peers: new Map(callee === undefined ? [] : [[2n, [callee]]]),

@@ -6,6 +6,7 @@ import { silentLogger } from '../../../../server/lib/logger.js';
 import { hello } from '../../../../server/rpc/peer/peer-frames.js';
 import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.js';
 import { fetchState } from '../../../../server/rpc/peer/state-fetch.js';
+import { grpcServer } from '../server-under-test.js';
 
 const CLUSTER = 7n;
 let leader: GrpcPeerTransport | undefined;
@@ -20,6 +21,7 @@ afterEach(async () => {
 async function listen(count: number, problem?: string): Promise<string> {
   let given = 0;
   leader = new GrpcPeerTransport({
+    grpcServer,
     identity: { clusterId: CLUSTER, memberId: 1n },
     listen: [endpointUrl('127.0.0.1', 0)],
     peers: new Map([[2n, []]]),

@@ -1,0 +1,120 @@
+/**
+ * A grpc-js server that does not listen itself: it is handed connections. With `--grpc-server=grpc-js` those are the
+ * clients' sockets. With the built-in server they are the in-memory connections of relay.ts.
+ */
+import type { Http2Server, ServerHttp2Session } from 'node:http2';
+import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { type ConnectionInjector, Server, ServerCredentials } from '@grpc/grpc-js';
+import { assert } from '../../lib/assert.js';
+import type { Clock } from '../../lib/clock.js';
+import type { Logger } from '../../lib/logger.js';
+import type { RequestRoom } from '../call/partial-message.js';
+import type { MethodRegistry } from '../call/registry.js';
+import { CloseLog } from '../listener/close-log.js';
+import { registerMethods } from './calls.js';
+import { interceptStreams, type StreamListener } from './stream-hook.js';
+
+export interface GrpcJsServerOptions {
+  readonly methods: MethodRegistry;
+  readonly clock: Clock;
+  readonly logger?: Logger;
+  readonly receiveBytesMax: number;
+  readonly room: RequestRoom;
+  /** Maximum concurrent streams on one connection. */
+  readonly streamsMax: number;
+  /** Serves HTTP/2 requests that are not gRPC. Default: grpc-js rejects them with status 415. */
+  readonly onHttpRequest?: StreamListener | undefined;
+  /** Adds services that are implemented by a grpc-js plugin, such as reflection. */
+  readonly addServices?: ((server: Server) => void) | undefined;
+  /** Omitted behind the relay, where the built-in server enforces these limits. See grpc/connections.ts for each. */
+  readonly connectionLimits?: {
+    readonly windowBytes: number;
+    readonly keepaliveMs: { readonly interval: number; readonly timeout: number };
+    readonly unusedMs: number;
+  };
+}
+
+export class GrpcJsServer {
+  readonly #options: GrpcJsServerOptions;
+  readonly #server: Server;
+  readonly #injector: ConnectionInjector;
+  readonly #http2: Http2Server;
+  readonly #log: CloseLog;
+  #isDraining = false;
+
+  constructor(options: GrpcJsServerOptions) {
+    const { clock, connectionLimits: limits } = options;
+    this.#options = options;
+    this.#log = new CloseLog(clock, options.logger);
+    this.#server = new Server({
+      'grpc.max_receive_message_length': options.receiveBytesMax,
+      'grpc.max_send_message_length': -1,
+      'grpc.max_concurrent_streams': options.streamsMax,
+      'grpc.enable_channelz': 0,
+      ...(limits !== undefined && {
+        'grpc.keepalive_time_ms': limits.keepaliveMs.interval,
+        'grpc.keepalive_timeout_ms': limits.keepaliveMs.timeout,
+      }),
+    });
+    registerMethods(this.#server, options.methods, clock);
+    options.addServices?.(this.#server);
+    // Listeners has completed the TLS handshake before a socket arrives here.
+    this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
+    this.#http2 = http2ServerOf(this.#server);
+    if (limits !== undefined) this.#http2.updateSettings({ initialWindowSize: limits.windowBytes });
+    interceptStreams(this.#http2, options.room, options.onHttpRequest);
+  }
+
+  accept(socket: Socket): void {
+    const { clock, connectionLimits: limits } = this.#options;
+    const { remoteAddress, remotePort } = socket;
+    const session = this.acceptRelayed(socket, socket);
+    if (session === undefined || limits === undefined) return;
+    session.setLocalWindowSize(limits.windowBytes);
+    const unused = clock.setTimer(() => {
+      this.#log.warn({ remoteAddress, remotePort }, 'unused', `no request within ${limits.unusedMs} ms`);
+      session.destroy();
+    }, limits.unusedMs);
+    for (const event of ['stream', 'close']) session.once(event, () => unused.cancel());
+    session.on('error', ({ code = '', message }: NodeJS.ErrnoException) => {
+      if (code.startsWith('ERR_HTTP2_')) this.#log.warn({ remoteAddress, remotePort }, code, message);
+    });
+    // This client was still in its handshake when `drain` was called.
+    if (this.#isDraining) session.close();
+  }
+
+  /**
+   * Serves `connection`, and gives its calls the address and certificate of `client`. Returns undefined if Node.js
+   * rejects the connection, as it does with a TLS client that did not negotiate HTTP/2.
+   */
+  acceptRelayed(connection: Duplex, client: Socket): ServerHttp2Session | undefined {
+    let accepted: ServerHttp2Session | undefined;
+    const onSession = (session: ServerHttp2Session): void => {
+      Object.defineProperty(session, 'socket', { value: client });
+      accepted = session;
+    };
+    // Node.js emits 'session' synchronously.
+    this.#http2.on('session', onSession);
+    this.#injector.injectConnection(connection);
+    this.#http2.off('session', onSession);
+    return accepted;
+  }
+
+  drain(): void {
+    this.#isDraining = true;
+    // Not the injector's drain(): it ends the remaining calls with CANCELLED, and clients must see a lost connection.
+    this.#injector.destroy();
+  }
+
+  close(): void {
+    this.#server.forceShutdown();
+  }
+}
+
+/** Returns the private HTTP/2 server inside grpc-js. The version is pinned, and stream-hook.test.ts covers this access. */
+function http2ServerOf(server: Server): Http2Server {
+  const { http2Servers } = server as unknown as { readonly http2Servers?: unknown };
+  assert(http2Servers instanceof Map && http2Servers.size === 1, 'grpc-js does not have exactly one HTTP/2 server');
+  return http2Servers.keys().next().value as Http2Server;
+}

@@ -1,0 +1,93 @@
+/** `--grpc-server=grpc-js` in a cluster whose members use different gRPC servers, with mutual TLS on both ports. */
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { get } from 'node:https';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { connect as connectHttp2 } from 'node:http2';
+import { once } from 'node:events';
+import { text } from 'node:stream/consumers';
+import { expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../client/index.js';
+import { createConfig } from '../../server/config/config.js';
+import type { RunningServer } from '../../server/host/running-server.js';
+import { silentLogger } from '../../server/lib/logger.js';
+import { startServer } from '../../server/server.js';
+import { Authority } from '../harness/certificates.js';
+import { freePort } from '../harness/ports.js';
+
+const SERVERS = { a: 'grpc-js', b: 'builtin', c: 'grpc-js' } as const;
+type Name = keyof typeof SERVERS;
+const NAMES = Object.keys(SERVERS) as Name[];
+
+it('members with different gRPC servers replicate, transfer snapshots and serve clients over mutual TLS', async () => {
+  const authority = new Authority();
+  const { certFile, keyFile } = authority.issue('member');
+  const tls = { ca: readFileSync(authority.certFile), cert: readFileSync(certFile), key: readFileSync(keyFile) };
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-grpc-js-'));
+  const peerUrls = new Map<Name, string>();
+  for (const name of NAMES) peerUrls.set(name, `https://127.0.0.1:${await freePort()}`);
+  const running = new Map<Name, RunningServer>();
+  onTestFinished(async () => {
+    await Promise.all([...running.values()].map((server) => server.stop()));
+    rmSync(folder, { recursive: true });
+  });
+  const logged: string[] = [];
+  const start = async (name: Name): Promise<void> => {
+    const config = createConfig({
+      name,
+      'grpc-server': SERVERS[name],
+      'data-dir': join(folder, name),
+      'storage-engine': 'classic-level',
+      'heartbeat-interval': 50,
+      'election-timeout': 500,
+      'snapshot-count': 10,
+      'snapshot-catchup-entries': 0,
+      'listen-client-urls': 'https://127.0.0.1:0',
+      'listen-peer-urls': peerUrls.get(name),
+      'initial-cluster': [...peerUrls].map((entry) => entry.join('=')).join(),
+      'cert-file': certFile,
+      'key-file': keyFile,
+      'trusted-ca-file': authority.certFile,
+      'client-cert-auth': true,
+      'peer-cert-file': certFile,
+      'peer-key-file': keyFile,
+      'peer-trusted-ca-file': authority.certFile,
+    });
+    const logger = { ...silentLogger, info: (message: string) => void logged.push(`${name}: ${message}`) };
+    running.set(name, await startServer(config, { logger }));
+  };
+  const urlOf = (name: Name): string => running.get(name)?.clientUrls[0] ?? '';
+  const connectTo = (name: Name) => connect(urlOf(name), { tls, timeout: 60_000, connectTimeout: 60_000 });
+  await Promise.all(NAMES.map(start));
+
+  // Each kind of server misses writes that the leader compacts away, and so has to receive a snapshot.
+  const writer = await connectTo('a');
+  for (const name of ['b', 'c'] as const) {
+    await running.get(name)?.stop();
+    for (let count = 1; count <= 40; count += 1) await writer.kv.put(name, `${count}`);
+    logged.length = 0;
+    await start(name);
+    const reader = await connectTo(name);
+    expect((await reader.kv.get(name))?.text()).toBe('40');
+    await reader.close();
+    expect(logged.join('\n')).toMatch(new RegExp(`^${name}: .*snapshot`, 'm'));
+  }
+  await writer.close();
+
+  // HTTP/1.1 still works on the client port.
+  const [response] = await once(get(`${urlOf('a')}/kv/c`, { ...tls, agent: false }), 'response');
+  expect(await text(response)).toContain('40');
+
+  // Only grpc-js announces the encodings that it accepts.
+  for (const name of NAMES) {
+    const session = connectHttp2(urlOf(name), tls);
+    const headers = {
+      ':method': 'POST',
+      ':path': '/etcdserverpb.Maintenance/Status',
+      'content-type': 'application/grpc',
+    };
+    const [received] = await once(session.request(headers).end(Buffer.alloc(5)), 'response');
+    session.destroy();
+    expect('grpc-accept-encoding' in received, name).toBe(SERVERS[name] === 'grpc-js');
+  }
+});

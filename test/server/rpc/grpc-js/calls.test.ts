@@ -1,0 +1,14 @@
+import { Metadata } from '@grpc/grpc-js';
+import { expect, it } from 'vitest';
+import { callInfoOf } from '../../../../server/rpc/grpc-js/calls.js';
+
+it('a grpc-js call keeps its client address after it has ended', () => {
+  let peer = '10.0.0.7:50000';
+  const { address } = callInfoOf({
+    metadata: new Metadata(),
+    getPeer: () => peer,
+    getAuthContext: () => ({}),
+  }).credentials;
+  peer = 'unknown';
+  expect(address()).toBe('10.0.0.7:50000');
+});
