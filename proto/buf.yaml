@@ -6,20 +6,20 @@ lint:
     - STANDARD
     - COMMENTS
   except:
-    # etcd's packages carry no version and share a folder; ours follow the same layout.
+    # etcd's packages have no version and share a directory, and ours use the same layout.
     - DIRECTORY_SAME_PACKAGE
     - PACKAGE_DIRECTORY_MATCH
     - PACKAGE_VERSION_SUFFIX
-    # Our services are called what they are, as etcd's are.
+    # Services and messages are named like etcd's, without the standard suffixes.
     - SERVICE_SUFFIX
     - RPC_REQUEST_RESPONSE_UNIQUE
     - RPC_REQUEST_STANDARD_NAME
     - RPC_RESPONSE_STANDARD_NAME
-    # A oneof is explained by its members and by the message around it.
+    # A oneof is documented by the comments of its fields and its message.
     - COMMENT_ONEOF
-    # A kind that has a natural zero needs no other name for it.
+    # An enum with a natural default needs no UNSPECIFIED value.
     - ENUM_ZERO_VALUE_SUFFIX
   ignore_only:
-    # The spelling is etcd's contract.
+    # etcd and gRPC define these names.
     ENUM_VALUE_PREFIX: [etcd, grpc]
     FIELD_LOWER_SNAKE_CASE: [etcd]

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Writes descriptors.ts into folders of the one that is named: what the .proto files of the services for clients say. The
-# gateway turns etcd's messages into JSON and back with it, and reflection tells all of it to tools.
+# Usage: descriptors.sh DIR. Writes the file descriptors of the client-facing services to DIR/{etcd,quorate}/descriptors.ts.
+# The JSON gateway uses them to convert etcd's messages, and gRPC reflection serves them.
 set -euo pipefail
 target=$(realpath "$1")
 cd "$(dirname "$0")"

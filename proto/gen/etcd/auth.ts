@@ -22,35 +22,35 @@ export const protobufPackage = "etcdserverpb";
 
 export const protobufFileName = "etcd/auth.proto";
 
-/** The auth service: users hold roles, roles permit ranges. The role `root` permits everything. */
+/** etcd's Auth service. Users have roles, and roles grant access to key ranges. The role `root` allows everything. */
 
-/** Turns permission checks on. */
+/** Enables authentication. */
 export interface AuthEnableRequest {
 }
 
-/** Turns permission checks off. */
+/** Disables authentication. */
 export interface AuthDisableRequest {
 }
 
-/** Asks how permission checks stand. */
+/** Requests whether authentication is enabled. */
 export interface AuthStatusRequest {
 }
 
-/** A name and a password. */
+/** The credentials to log in with. */
 export interface AuthenticateRequest {
-  /** The user. */
+  /** The user name. */
   name: string;
-  /** In clear: use TLS. */
+  /** The password in plain text, so use TLS. */
   password: string;
 }
 
 /** Describes the new user. */
 export interface AuthUserAddRequest {
-  /** Not empty, and not in use. */
+  /** The user name. It must not be empty or already in use. */
   name: string;
-  /** In clear: use TLS. May be empty. */
+  /** The password in plain text, so use TLS. May be empty. */
   password: string;
-  /** How the user will prove who it is. */
+  /** Options for how the user authenticates. */
   options:
     | UserAddOptions
     | undefined;
@@ -58,181 +58,181 @@ export interface AuthUserAddRequest {
   hashedPassword: string;
 }
 
-/** Names a user. */
+/** Selects the user to return. */
 export interface AuthUserGetRequest {
-  /** The user. */
+  /** The user name. */
   name: string;
 }
 
-/** Names the user to delete. */
+/** Selects the user to delete. */
 export interface AuthUserDeleteRequest {
-  /** The user. */
+  /** The user name. */
   name: string;
 }
 
-/** A user and a new password. */
+/** Sets a user's password. */
 export interface AuthUserChangePasswordRequest {
-  /** The user. */
+  /** The user name. */
   name: string;
-  /** The new one, in clear: use TLS. */
+  /** The new password in plain text, so use TLS. */
   password: string;
-  /** A base64-encoded bcrypt hash, used if `password` is empty. If both are empty, no password logs in. */
+  /** A base64-encoded bcrypt hash, used if `password` is empty. If both are empty, password login is disabled. */
   hashedPassword: string;
 }
 
-/** A user and a role to give. */
+/** Grants a role to a user. */
 export interface AuthUserGrantRoleRequest {
-  /** The user. */
+  /** The user name. */
   user: string;
-  /** The role to give. */
+  /** The role to grant. */
   role: string;
 }
 
-/** A user and a role to take. */
+/** Revokes a role from a user. */
 export interface AuthUserRevokeRoleRequest {
-  /** The user. */
+  /** The user name. */
   name: string;
-  /** The role to take. */
+  /** The role to revoke. */
   role: string;
 }
 
-/** Names the new role. */
+/** Describes the new role. */
 export interface AuthRoleAddRequest {
-  /** Not empty, and not in use. */
+  /** The role name. It must not be empty or already in use. */
   name: string;
 }
 
-/** Names a role. */
+/** Selects the role to return. */
 export interface AuthRoleGetRequest {
-  /** The role. */
+  /** The role name. */
   role: string;
 }
 
-/** Asks for all users. */
+/** Requests all user names. */
 export interface AuthUserListRequest {
 }
 
-/** Asks for all roles. */
+/** Requests all role names. */
 export interface AuthRoleListRequest {
 }
 
-/** Names the role to delete. */
+/** Selects the role to delete. */
 export interface AuthRoleDeleteRequest {
-  /** The role. */
+  /** The role name. */
   role: string;
 }
 
-/** A role and a permission to add. */
+/** Grants a permission to a role. */
 export interface AuthRoleGrantPermissionRequest {
-  /** The role. */
+  /** The role name. */
   name: string;
-  /** What it shall permit, and where. */
+  /** The key range and access type to grant. */
   perm: Permission | undefined;
 }
 
-/** A role and the range that it loses. */
+/** Revokes a role's permission for a key range. */
 export interface AuthRoleRevokePermissionRequest {
-  /** The role. */
+  /** The role name. */
   role: string;
-  /** Where the permitted range begins. */
+  /** The start of the permission's key range. */
   key: Buffer;
-  /** Where the permitted range ends. */
+  /** The end of the permission's key range. */
   rangeEnd: Buffer;
 }
 
-/** Says that checks are on. */
+/** Confirms that authentication is enabled. */
 export interface AuthEnableResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
-/** Says that checks are off. */
+/** Confirms that authentication is disabled. */
 export interface AuthDisableResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
-/** Says how permission checks stand. */
+/** Reports whether authentication is enabled. */
 export interface AuthStatusResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** Whether permissions are checked. */
+  /** True if authentication is enabled. */
   enabled: boolean;
-  /** Rises with every change of users, roles and permissions. */
+  /** Increases with every change to users, roles or permissions. */
   authRevision: bigint;
 }
 
-/** A token. */
+/** The result of a successful login. */
 export interface AuthenticateResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** Proves who the caller is until it expires. */
+  /** The auth token to send in the `token` metadata of later calls, until it expires. */
   token: string;
 }
 
-/** Says that the user exists. */
+/** Confirms that the user was added. */
 export interface AuthUserAddResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
 /** Describes one user. */
 export interface AuthUserGetResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** Names of the roles that the user holds. */
+  /** The names of the user's roles. */
   roles: string[];
 }
 
-/** Says that the user is gone. */
+/** Confirms that the user was deleted. */
 export interface AuthUserDeleteResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
-/** Says that the new password holds. */
+/** Confirms that the password was changed. */
 export interface AuthUserChangePasswordResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
-/** Says that the user holds the role. */
+/** Confirms that the role was granted. */
 export interface AuthUserGrantRoleResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
-/** Says that the user no longer holds the role. */
+/** Confirms that the role was revoked. */
 export interface AuthUserRevokeRoleResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
-/** Says that the role exists. */
+/** Confirms that the role was added. */
 export interface AuthRoleAddResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
 /** Describes one role. */
 export interface AuthRoleGetResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** What the role permits. */
+  /** The role's permissions. */
   perm: Permission[];
 }
 
 /** Lists all roles. */
 export interface AuthRoleListResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
@@ -242,7 +242,7 @@ export interface AuthRoleListResponse {
 
 /** Lists all users. */
 export interface AuthUserListResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
@@ -250,21 +250,21 @@ export interface AuthUserListResponse {
   users: string[];
 }
 
-/** Says that the role is gone. */
+/** Confirms that the role was deleted. */
 export interface AuthRoleDeleteResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
-/** Says that the role permits it. */
+/** Confirms that the permission was granted. */
 export interface AuthRoleGrantPermissionResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
-/** Says that the role no longer permits it. */
+/** Confirms that the permission was revoked. */
 export interface AuthRoleRevokePermissionResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
@@ -2337,13 +2337,13 @@ export const AuthRoleRevokePermissionResponse: MessageFns<AuthRoleRevokePermissi
   },
 };
 
-/** Keeps users and roles, and checks who calls. */
+/** Manages users and roles, and authenticates clients. */
 export type AuthDefinition = typeof AuthDefinition;
 export const AuthDefinition = {
   name: "Auth",
   fullName: "etcdserverpb.Auth",
   methods: {
-    /** Turns permission checks on. Needs a user `root` that holds the role `root`. */
+    /** Enables authentication. Requires a user `root` that has the role `root`. */
     authEnable: {
       name: "AuthEnable",
       requestType: AuthEnableRequest as typeof AuthEnableRequest,
@@ -2352,7 +2352,7 @@ export const AuthDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Turns permission checks off; all tokens end. */
+    /** Disables authentication and invalidates all tokens. */
     authDisable: {
       name: "AuthDisable",
       requestType: AuthDisableRequest as typeof AuthDisableRequest,
@@ -2361,7 +2361,7 @@ export const AuthDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Says whether permission checks are on. */
+    /** Returns whether authentication is enabled. */
     authStatus: {
       name: "AuthStatus",
       requestType: AuthStatusRequest as typeof AuthStatusRequest,
@@ -2388,7 +2388,7 @@ export const AuthDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Names the roles of a user. */
+    /** Returns the roles of a user. */
     userGet: {
       name: "UserGet",
       requestType: AuthUserGetRequest as typeof AuthUserGetRequest,
@@ -2397,7 +2397,7 @@ export const AuthDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Names all users. */
+    /** Lists all user names. */
     userList: {
       name: "UserList",
       requestType: AuthUserListRequest as typeof AuthUserListRequest,
@@ -2406,7 +2406,7 @@ export const AuthDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Deletes a user; its tokens end. */
+    /** Deletes a user and invalidates the user's tokens. */
     userDelete: {
       name: "UserDelete",
       requestType: AuthUserDeleteRequest as typeof AuthUserDeleteRequest,
@@ -2415,7 +2415,7 @@ export const AuthDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Sets a new password; the user's tokens end. */
+    /** Changes a user's password and invalidates the user's tokens. */
     userChangePassword: {
       name: "UserChangePassword",
       requestType: AuthUserChangePasswordRequest as typeof AuthUserChangePasswordRequest,
@@ -2424,7 +2424,7 @@ export const AuthDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Gives a user a role. */
+    /** Grants a role to a user. */
     userGrantRole: {
       name: "UserGrantRole",
       requestType: AuthUserGrantRoleRequest as typeof AuthUserGrantRoleRequest,
@@ -2433,7 +2433,7 @@ export const AuthDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Takes a role from a user. */
+    /** Revokes a role from a user. */
     userRevokeRole: {
       name: "UserRevokeRole",
       requestType: AuthUserRevokeRoleRequest as typeof AuthUserRevokeRoleRequest,
@@ -2442,7 +2442,7 @@ export const AuthDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Adds a role that permits nothing yet. */
+    /** Adds a role without permissions. */
     roleAdd: {
       name: "RoleAdd",
       requestType: AuthRoleAddRequest as typeof AuthRoleAddRequest,
@@ -2451,7 +2451,7 @@ export const AuthDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Says what a role permits. */
+    /** Returns the permissions of a role. */
     roleGet: {
       name: "RoleGet",
       requestType: AuthRoleGetRequest as typeof AuthRoleGetRequest,
@@ -2460,7 +2460,7 @@ export const AuthDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Names all roles. */
+    /** Lists all role names. */
     roleList: {
       name: "RoleList",
       requestType: AuthRoleListRequest as typeof AuthRoleListRequest,
@@ -2469,7 +2469,7 @@ export const AuthDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Deletes a role and takes it from every user. */
+    /** Deletes a role and revokes it from all users. */
     roleDelete: {
       name: "RoleDelete",
       requestType: AuthRoleDeleteRequest as typeof AuthRoleDeleteRequest,
@@ -2478,7 +2478,7 @@ export const AuthDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Lets a role read or write a range. The same range again replaces what it permits. */
+    /** Grants a role access to a key range, replacing any permission for the same range. */
     roleGrantPermission: {
       name: "RoleGrantPermission",
       requestType: AuthRoleGrantPermissionRequest as typeof AuthRoleGrantPermissionRequest,
@@ -2487,7 +2487,7 @@ export const AuthDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Takes back what was permitted for exactly this range. */
+    /** Revokes a role's permission for exactly this key range. */
     roleRevokePermission: {
       name: "RoleRevokePermission",
       requestType: AuthRoleRevokePermissionRequest as typeof AuthRoleRevokePermissionRequest,
@@ -2499,10 +2499,10 @@ export const AuthDefinition = {
   },
 } as const;
 
-/** Keeps users and roles, and checks who calls. */
+/** Manages users and roles, and authenticates clients. */
 export type AuthService = typeof AuthService;
 export const AuthService = {
-  /** Turns permission checks on. Needs a user `root` that holds the role `root`. */
+  /** Enables authentication. Requires a user `root` that has the role `root`. */
   authEnable: {
     path: "/etcdserverpb.Auth/AuthEnable" as const,
     requestStream: false as const,
@@ -2512,7 +2512,7 @@ export const AuthService = {
     responseSerialize: (value: AuthEnableResponse): Buffer => Buffer.from(AuthEnableResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): AuthEnableResponse => AuthEnableResponse.decode(value),
   },
-  /** Turns permission checks off; all tokens end. */
+  /** Disables authentication and invalidates all tokens. */
   authDisable: {
     path: "/etcdserverpb.Auth/AuthDisable" as const,
     requestStream: false as const,
@@ -2522,7 +2522,7 @@ export const AuthService = {
     responseSerialize: (value: AuthDisableResponse): Buffer => Buffer.from(AuthDisableResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): AuthDisableResponse => AuthDisableResponse.decode(value),
   },
-  /** Says whether permission checks are on. */
+  /** Returns whether authentication is enabled. */
   authStatus: {
     path: "/etcdserverpb.Auth/AuthStatus" as const,
     requestStream: false as const,
@@ -2553,7 +2553,7 @@ export const AuthService = {
     responseSerialize: (value: AuthUserAddResponse): Buffer => Buffer.from(AuthUserAddResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): AuthUserAddResponse => AuthUserAddResponse.decode(value),
   },
-  /** Names the roles of a user. */
+  /** Returns the roles of a user. */
   userGet: {
     path: "/etcdserverpb.Auth/UserGet" as const,
     requestStream: false as const,
@@ -2563,7 +2563,7 @@ export const AuthService = {
     responseSerialize: (value: AuthUserGetResponse): Buffer => Buffer.from(AuthUserGetResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): AuthUserGetResponse => AuthUserGetResponse.decode(value),
   },
-  /** Names all users. */
+  /** Lists all user names. */
   userList: {
     path: "/etcdserverpb.Auth/UserList" as const,
     requestStream: false as const,
@@ -2574,7 +2574,7 @@ export const AuthService = {
       Buffer.from(AuthUserListResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): AuthUserListResponse => AuthUserListResponse.decode(value),
   },
-  /** Deletes a user; its tokens end. */
+  /** Deletes a user and invalidates the user's tokens. */
   userDelete: {
     path: "/etcdserverpb.Auth/UserDelete" as const,
     requestStream: false as const,
@@ -2586,7 +2586,7 @@ export const AuthService = {
       Buffer.from(AuthUserDeleteResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): AuthUserDeleteResponse => AuthUserDeleteResponse.decode(value),
   },
-  /** Sets a new password; the user's tokens end. */
+  /** Changes a user's password and invalidates the user's tokens. */
   userChangePassword: {
     path: "/etcdserverpb.Auth/UserChangePassword" as const,
     requestStream: false as const,
@@ -2599,7 +2599,7 @@ export const AuthService = {
     responseDeserialize: (value: Buffer): AuthUserChangePasswordResponse =>
       AuthUserChangePasswordResponse.decode(value),
   },
-  /** Gives a user a role. */
+  /** Grants a role to a user. */
   userGrantRole: {
     path: "/etcdserverpb.Auth/UserGrantRole" as const,
     requestStream: false as const,
@@ -2611,7 +2611,7 @@ export const AuthService = {
       Buffer.from(AuthUserGrantRoleResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): AuthUserGrantRoleResponse => AuthUserGrantRoleResponse.decode(value),
   },
-  /** Takes a role from a user. */
+  /** Revokes a role from a user. */
   userRevokeRole: {
     path: "/etcdserverpb.Auth/UserRevokeRole" as const,
     requestStream: false as const,
@@ -2623,7 +2623,7 @@ export const AuthService = {
       Buffer.from(AuthUserRevokeRoleResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): AuthUserRevokeRoleResponse => AuthUserRevokeRoleResponse.decode(value),
   },
-  /** Adds a role that permits nothing yet. */
+  /** Adds a role without permissions. */
   roleAdd: {
     path: "/etcdserverpb.Auth/RoleAdd" as const,
     requestStream: false as const,
@@ -2633,7 +2633,7 @@ export const AuthService = {
     responseSerialize: (value: AuthRoleAddResponse): Buffer => Buffer.from(AuthRoleAddResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): AuthRoleAddResponse => AuthRoleAddResponse.decode(value),
   },
-  /** Says what a role permits. */
+  /** Returns the permissions of a role. */
   roleGet: {
     path: "/etcdserverpb.Auth/RoleGet" as const,
     requestStream: false as const,
@@ -2643,7 +2643,7 @@ export const AuthService = {
     responseSerialize: (value: AuthRoleGetResponse): Buffer => Buffer.from(AuthRoleGetResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): AuthRoleGetResponse => AuthRoleGetResponse.decode(value),
   },
-  /** Names all roles. */
+  /** Lists all role names. */
   roleList: {
     path: "/etcdserverpb.Auth/RoleList" as const,
     requestStream: false as const,
@@ -2654,7 +2654,7 @@ export const AuthService = {
       Buffer.from(AuthRoleListResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): AuthRoleListResponse => AuthRoleListResponse.decode(value),
   },
-  /** Deletes a role and takes it from every user. */
+  /** Deletes a role and revokes it from all users. */
   roleDelete: {
     path: "/etcdserverpb.Auth/RoleDelete" as const,
     requestStream: false as const,
@@ -2666,7 +2666,7 @@ export const AuthService = {
       Buffer.from(AuthRoleDeleteResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): AuthRoleDeleteResponse => AuthRoleDeleteResponse.decode(value),
   },
-  /** Lets a role read or write a range. The same range again replaces what it permits. */
+  /** Grants a role access to a key range, replacing any permission for the same range. */
   roleGrantPermission: {
     path: "/etcdserverpb.Auth/RoleGrantPermission" as const,
     requestStream: false as const,
@@ -2679,7 +2679,7 @@ export const AuthService = {
     responseDeserialize: (value: Buffer): AuthRoleGrantPermissionResponse =>
       AuthRoleGrantPermissionResponse.decode(value),
   },
-  /** Takes back what was permitted for exactly this range. */
+  /** Revokes a role's permission for exactly this key range. */
   roleRevokePermission: {
     path: "/etcdserverpb.Auth/RoleRevokePermission" as const,
     requestStream: false as const,
@@ -2696,44 +2696,44 @@ export const AuthService = {
 } as const;
 
 export interface AuthServer extends UntypedServiceImplementation {
-  /** Turns permission checks on. Needs a user `root` that holds the role `root`. */
+  /** Enables authentication. Requires a user `root` that has the role `root`. */
   authEnable: handleUnaryCall<AuthEnableRequest, AuthEnableResponse>;
-  /** Turns permission checks off; all tokens end. */
+  /** Disables authentication and invalidates all tokens. */
   authDisable: handleUnaryCall<AuthDisableRequest, AuthDisableResponse>;
-  /** Says whether permission checks are on. */
+  /** Returns whether authentication is enabled. */
   authStatus: handleUnaryCall<AuthStatusRequest, AuthStatusResponse>;
   /** Exchanges a name and a password for a token, which later calls carry in their metadata. */
   authenticate: handleUnaryCall<AuthenticateRequest, AuthenticateResponse>;
   /** Adds a user without roles. */
   userAdd: handleUnaryCall<AuthUserAddRequest, AuthUserAddResponse>;
-  /** Names the roles of a user. */
+  /** Returns the roles of a user. */
   userGet: handleUnaryCall<AuthUserGetRequest, AuthUserGetResponse>;
-  /** Names all users. */
+  /** Lists all user names. */
   userList: handleUnaryCall<AuthUserListRequest, AuthUserListResponse>;
-  /** Deletes a user; its tokens end. */
+  /** Deletes a user and invalidates the user's tokens. */
   userDelete: handleUnaryCall<AuthUserDeleteRequest, AuthUserDeleteResponse>;
-  /** Sets a new password; the user's tokens end. */
+  /** Changes a user's password and invalidates the user's tokens. */
   userChangePassword: handleUnaryCall<AuthUserChangePasswordRequest, AuthUserChangePasswordResponse>;
-  /** Gives a user a role. */
+  /** Grants a role to a user. */
   userGrantRole: handleUnaryCall<AuthUserGrantRoleRequest, AuthUserGrantRoleResponse>;
-  /** Takes a role from a user. */
+  /** Revokes a role from a user. */
   userRevokeRole: handleUnaryCall<AuthUserRevokeRoleRequest, AuthUserRevokeRoleResponse>;
-  /** Adds a role that permits nothing yet. */
+  /** Adds a role without permissions. */
   roleAdd: handleUnaryCall<AuthRoleAddRequest, AuthRoleAddResponse>;
-  /** Says what a role permits. */
+  /** Returns the permissions of a role. */
   roleGet: handleUnaryCall<AuthRoleGetRequest, AuthRoleGetResponse>;
-  /** Names all roles. */
+  /** Lists all role names. */
   roleList: handleUnaryCall<AuthRoleListRequest, AuthRoleListResponse>;
-  /** Deletes a role and takes it from every user. */
+  /** Deletes a role and revokes it from all users. */
   roleDelete: handleUnaryCall<AuthRoleDeleteRequest, AuthRoleDeleteResponse>;
-  /** Lets a role read or write a range. The same range again replaces what it permits. */
+  /** Grants a role access to a key range, replacing any permission for the same range. */
   roleGrantPermission: handleUnaryCall<AuthRoleGrantPermissionRequest, AuthRoleGrantPermissionResponse>;
-  /** Takes back what was permitted for exactly this range. */
+  /** Revokes a role's permission for exactly this key range. */
   roleRevokePermission: handleUnaryCall<AuthRoleRevokePermissionRequest, AuthRoleRevokePermissionResponse>;
 }
 
 export interface AuthClient extends Client {
-  /** Turns permission checks on. Needs a user `root` that holds the role `root`. */
+  /** Enables authentication. Requires a user `root` that has the role `root`. */
   authEnable(
     request: AuthEnableRequest,
     callback: (error: ServiceError | null, response: AuthEnableResponse) => void,
@@ -2749,7 +2749,7 @@ export interface AuthClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AuthEnableResponse) => void,
   ): ClientUnaryCall;
-  /** Turns permission checks off; all tokens end. */
+  /** Disables authentication and invalidates all tokens. */
   authDisable(
     request: AuthDisableRequest,
     callback: (error: ServiceError | null, response: AuthDisableResponse) => void,
@@ -2765,7 +2765,7 @@ export interface AuthClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AuthDisableResponse) => void,
   ): ClientUnaryCall;
-  /** Says whether permission checks are on. */
+  /** Returns whether authentication is enabled. */
   authStatus(
     request: AuthStatusRequest,
     callback: (error: ServiceError | null, response: AuthStatusResponse) => void,
@@ -2813,7 +2813,7 @@ export interface AuthClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AuthUserAddResponse) => void,
   ): ClientUnaryCall;
-  /** Names the roles of a user. */
+  /** Returns the roles of a user. */
   userGet(
     request: AuthUserGetRequest,
     callback: (error: ServiceError | null, response: AuthUserGetResponse) => void,
@@ -2829,7 +2829,7 @@ export interface AuthClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AuthUserGetResponse) => void,
   ): ClientUnaryCall;
-  /** Names all users. */
+  /** Lists all user names. */
   userList(
     request: AuthUserListRequest,
     callback: (error: ServiceError | null, response: AuthUserListResponse) => void,
@@ -2845,7 +2845,7 @@ export interface AuthClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AuthUserListResponse) => void,
   ): ClientUnaryCall;
-  /** Deletes a user; its tokens end. */
+  /** Deletes a user and invalidates the user's tokens. */
   userDelete(
     request: AuthUserDeleteRequest,
     callback: (error: ServiceError | null, response: AuthUserDeleteResponse) => void,
@@ -2861,7 +2861,7 @@ export interface AuthClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AuthUserDeleteResponse) => void,
   ): ClientUnaryCall;
-  /** Sets a new password; the user's tokens end. */
+  /** Changes a user's password and invalidates the user's tokens. */
   userChangePassword(
     request: AuthUserChangePasswordRequest,
     callback: (error: ServiceError | null, response: AuthUserChangePasswordResponse) => void,
@@ -2877,7 +2877,7 @@ export interface AuthClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AuthUserChangePasswordResponse) => void,
   ): ClientUnaryCall;
-  /** Gives a user a role. */
+  /** Grants a role to a user. */
   userGrantRole(
     request: AuthUserGrantRoleRequest,
     callback: (error: ServiceError | null, response: AuthUserGrantRoleResponse) => void,
@@ -2893,7 +2893,7 @@ export interface AuthClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AuthUserGrantRoleResponse) => void,
   ): ClientUnaryCall;
-  /** Takes a role from a user. */
+  /** Revokes a role from a user. */
   userRevokeRole(
     request: AuthUserRevokeRoleRequest,
     callback: (error: ServiceError | null, response: AuthUserRevokeRoleResponse) => void,
@@ -2909,7 +2909,7 @@ export interface AuthClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AuthUserRevokeRoleResponse) => void,
   ): ClientUnaryCall;
-  /** Adds a role that permits nothing yet. */
+  /** Adds a role without permissions. */
   roleAdd(
     request: AuthRoleAddRequest,
     callback: (error: ServiceError | null, response: AuthRoleAddResponse) => void,
@@ -2925,7 +2925,7 @@ export interface AuthClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AuthRoleAddResponse) => void,
   ): ClientUnaryCall;
-  /** Says what a role permits. */
+  /** Returns the permissions of a role. */
   roleGet(
     request: AuthRoleGetRequest,
     callback: (error: ServiceError | null, response: AuthRoleGetResponse) => void,
@@ -2941,7 +2941,7 @@ export interface AuthClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AuthRoleGetResponse) => void,
   ): ClientUnaryCall;
-  /** Names all roles. */
+  /** Lists all role names. */
   roleList(
     request: AuthRoleListRequest,
     callback: (error: ServiceError | null, response: AuthRoleListResponse) => void,
@@ -2957,7 +2957,7 @@ export interface AuthClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AuthRoleListResponse) => void,
   ): ClientUnaryCall;
-  /** Deletes a role and takes it from every user. */
+  /** Deletes a role and revokes it from all users. */
   roleDelete(
     request: AuthRoleDeleteRequest,
     callback: (error: ServiceError | null, response: AuthRoleDeleteResponse) => void,
@@ -2973,7 +2973,7 @@ export interface AuthClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AuthRoleDeleteResponse) => void,
   ): ClientUnaryCall;
-  /** Lets a role read or write a range. The same range again replaces what it permits. */
+  /** Grants a role access to a key range, replacing any permission for the same range. */
   roleGrantPermission(
     request: AuthRoleGrantPermissionRequest,
     callback: (error: ServiceError | null, response: AuthRoleGrantPermissionResponse) => void,
@@ -2989,7 +2989,7 @@ export interface AuthClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AuthRoleGrantPermissionResponse) => void,
   ): ClientUnaryCall;
-  /** Takes back what was permitted for exactly this range. */
+  /** Revokes a role's permission for exactly this key range. */
   roleRevokePermission(
     request: AuthRoleRevokePermissionRequest,
     callback: (error: ServiceError | null, response: AuthRoleRevokePermissionResponse) => void,

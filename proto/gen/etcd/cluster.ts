@@ -21,33 +21,33 @@ export const protobufPackage = "etcdserverpb";
 
 export const protobufFileName = "etcd/cluster.proto";
 
-/** The cluster service: who belongs to the cluster. Every change answers with the list as it then stands, by id. */
+/** etcd's Cluster service, which manages membership. Every change returns the resulting member list, sorted by ID. */
 
 /** One member of the cluster. */
 export interface Member {
-  /** Never 0, and never given to another member. */
+  /** The member ID. It is never 0 and never reused. */
   ID: bigint;
-  /** Empty until the member has started once. */
+  /** The member's name. Empty until the member has started for the first time. */
   name: string;
-  /** Where the other members reach it. */
+  /** The URLs at which other members reach this member. */
   peerURLs: string[];
-  /** Where clients reach it; empty until the member has started once. */
+  /** The URLs at which clients reach this member. Empty until the member has started for the first time. */
   clientURLs: string[];
-  /** It receives the log but has no vote. */
+  /** True if the member replicates the log but cannot vote. */
   isLearner: boolean;
 }
 
 /** Describes the member to add. */
 export interface MemberAddRequest {
-  /** Where the other members will reach it. */
+  /** The URLs at which other members will reach the new member. */
   peerURLs: string[];
-  /** Add it without a vote. */
+  /** Add the member as a non-voting learner. */
   isLearner: boolean;
 }
 
 /** Describes the new member. */
 export interface MemberAddResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
@@ -55,53 +55,53 @@ export interface MemberAddResponse {
   member:
     | Member
     | undefined;
-  /** All members, the new one among them. */
+  /** All members, including the new one. */
   members: Member[];
 }
 
-/** Names the member to remove. */
+/** Selects the member to remove. */
 export interface MemberRemoveRequest {
   /** The member to remove. */
   ID: bigint;
 }
 
-/** Says that the member is removed. */
+/** Confirms that the member was removed. */
 export interface MemberRemoveResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** The members that are left. */
+  /** The remaining members. */
   members: Member[];
 }
 
-/** Names a member and its new peer URLs. */
+/** Changes a member's peer URLs. */
 export interface MemberUpdateRequest {
   /** The member to change. */
   ID: bigint;
-  /** Takes the place of all its peer URLs. */
+  /** The new peer URLs, which replace all previous ones. */
   peerURLs: string[];
 }
 
-/** Says that the member is changed. */
+/** Confirms that the member was updated. */
 export interface MemberUpdateResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** All members, with the change. */
+  /** All members after the update. */
   members: Member[];
 }
 
-/** Says how fresh the list must be. */
+/** Requests the member list. */
 export interface MemberListRequest {
-  /** Ask the cluster instead of this member's own, possibly older list. */
+  /** Use a linearizable read instead of this member's local list, which may be stale. */
   linearizable: boolean;
 }
 
 /** Lists the members. */
 export interface MemberListResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
@@ -109,19 +109,19 @@ export interface MemberListResponse {
   members: Member[];
 }
 
-/** Names the learner to promote. */
+/** Selects the learner to promote. */
 export interface MemberPromoteRequest {
-  /** The learner. */
+  /** The learner's member ID. */
   ID: bigint;
 }
 
-/** Says that the member votes now. */
+/** Confirms that the learner was promoted to a voter. */
 export interface MemberPromoteResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** All members, with the change. */
+  /** All members after the promotion. */
   members: Member[];
 }
 
@@ -904,7 +904,7 @@ export const ClusterDefinition = {
   name: "Cluster",
   fullName: "etcdserverpb.Cluster",
   methods: {
-    /** Adds a member, voting or learning. It starts with these peer URLs. */
+    /** Adds a voting member or a learner. The new member must be started with the given peer URLs. */
     memberAdd: {
       name: "MemberAdd",
       requestType: MemberAddRequest as typeof MemberAddRequest,
@@ -913,7 +913,7 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Removes a member for good: its id never comes back. */
+    /** Removes a member permanently. Its ID is never reused. */
     memberRemove: {
       name: "MemberRemove",
       requestType: MemberRemoveRequest as typeof MemberRemoveRequest,
@@ -955,7 +955,7 @@ export const ClusterDefinition = {
 /** Changes and lists the members. */
 export type ClusterService = typeof ClusterService;
 export const ClusterService = {
-  /** Adds a member, voting or learning. It starts with these peer URLs. */
+  /** Adds a voting member or a learner. The new member must be started with the given peer URLs. */
   memberAdd: {
     path: "/etcdserverpb.Cluster/MemberAdd" as const,
     requestStream: false as const,
@@ -965,7 +965,7 @@ export const ClusterService = {
     responseSerialize: (value: MemberAddResponse): Buffer => Buffer.from(MemberAddResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): MemberAddResponse => MemberAddResponse.decode(value),
   },
-  /** Removes a member for good: its id never comes back. */
+  /** Removes a member permanently. Its ID is never reused. */
   memberRemove: {
     path: "/etcdserverpb.Cluster/MemberRemove" as const,
     requestStream: false as const,
@@ -1011,9 +1011,9 @@ export const ClusterService = {
 } as const;
 
 export interface ClusterServer extends UntypedServiceImplementation {
-  /** Adds a member, voting or learning. It starts with these peer URLs. */
+  /** Adds a voting member or a learner. The new member must be started with the given peer URLs. */
   memberAdd: handleUnaryCall<MemberAddRequest, MemberAddResponse>;
-  /** Removes a member for good: its id never comes back. */
+  /** Removes a member permanently. Its ID is never reused. */
   memberRemove: handleUnaryCall<MemberRemoveRequest, MemberRemoveResponse>;
   /** Replaces the peer URLs of a member. */
   memberUpdate: handleUnaryCall<MemberUpdateRequest, MemberUpdateResponse>;
@@ -1024,7 +1024,7 @@ export interface ClusterServer extends UntypedServiceImplementation {
 }
 
 export interface ClusterClient extends Client {
-  /** Adds a member, voting or learning. It starts with these peer URLs. */
+  /** Adds a voting member or a learner. The new member must be started with the given peer URLs. */
   memberAdd(
     request: MemberAddRequest,
     callback: (error: ServiceError | null, response: MemberAddResponse) => void,
@@ -1040,7 +1040,7 @@ export interface ClusterClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: MemberAddResponse) => void,
   ): ClientUnaryCall;
-  /** Removes a member for good: its id never comes back. */
+  /** Removes a member permanently. Its ID is never reused. */
   memberRemove(
     request: MemberRemoveRequest,
     callback: (error: ServiceError | null, response: MemberRemoveResponse) => void,

@@ -24,49 +24,49 @@ export const protobufPackage = "v3electionpb";
 
 export const protobufFileName = "etcd/election.proto";
 
-/** The election service: leader election made of keys and leases, run by the server for the client. */
+/** etcd's Election service: leader election among clients, which the server implements with keys and leases. */
 
-/** Names an election and a lease to lead by. */
+/** Enters the caller as a candidate in an election. */
 export interface CampaignRequest {
-  /** The election. */
+  /** The name of the election. */
   name: Buffer;
-  /** Leadership ends with this lease; 0 lets the server grant one that nobody keeps alive. */
+  /** The lease that the leadership ends with. With 0, the server grants a lease that is never renewed. */
   lease: bigint;
-  /** What the leader wants to tell, such as where it can be reached. */
+  /** The value to publish as leader, such as the caller's address. */
   value: Buffer;
 }
 
-/** Says that the caller leads. */
+/** Confirms that the caller was elected. */
 export interface CampaignResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** Proves leadership to Proclaim and Resign. */
+  /** Identifies this leadership in Proclaim and Resign. */
   leader: LeaderKey | undefined;
 }
 
-/** One leadership of one election. */
+/** Identifies one candidate's period of leadership in an election. */
 export interface LeaderKey {
-  /** The election. */
+  /** The name of the election. */
   name: Buffer;
-  /** Exists for as long as this leadership lasts. */
+  /** A key that exists as long as this leadership lasts. */
   key: Buffer;
-  /** Create revision of `key`: rises with every leadership, so it serves as fencing token. */
+  /** The create revision of `key`. It increases with each new leader, so it can serve as a fencing token. */
   rev: bigint;
-  /** The lease that this leadership hangs on. */
+  /** The lease that this leadership ends with. */
   lease: bigint;
 }
 
-/** Names an election. */
+/** Selects an election. */
 export interface LeaderRequest {
-  /** The election. */
+  /** The name of the election. */
   name: Buffer;
 }
 
-/** Says who leads. */
+/** Describes the election's current leader. */
 export interface LeaderResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
@@ -74,19 +74,19 @@ export interface LeaderResponse {
   kv: KeyValue | undefined;
 }
 
-/** Names a leadership. */
+/** Gives up leadership. */
 export interface ResignRequest {
   /** The leadership to give up. */
   leader: LeaderKey | undefined;
 }
 
-/** Says that the leadership is given up. */
+/** Confirms that the caller has resigned. */
 export interface ResignResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
-/** A leadership and its new value. */
+/** Updates the leader's value. */
 export interface ProclaimRequest {
   /** The leadership that the caller holds. */
   leader:
@@ -96,9 +96,9 @@ export interface ProclaimRequest {
   value: Buffer;
 }
 
-/** Says that the value is changed. */
+/** Confirms that the value was updated. */
 export interface ProclaimResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
@@ -716,13 +716,13 @@ export const ProclaimResponse: MessageFns<ProclaimResponse> = {
   },
 };
 
-/** Holds elections. */
+/** Elects a leader among clients. */
 export type ElectionDefinition = typeof ElectionDefinition;
 export const ElectionDefinition = {
   name: "Election",
   fullName: "v3electionpb.Election",
   methods: {
-    /** Waits until the caller leads the election. */
+    /** Waits until the caller is elected leader. */
     campaign: {
       name: "Campaign",
       requestType: CampaignRequest as typeof CampaignRequest,
@@ -731,7 +731,7 @@ export const ElectionDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Changes the value of the leader that the caller is. */
+    /** Updates the leader's value without a new election. Only the current leader may call it. */
     proclaim: {
       name: "Proclaim",
       requestType: ProclaimRequest as typeof ProclaimRequest,
@@ -740,7 +740,7 @@ export const ElectionDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Says who leads; fails when nobody does. */
+    /** Returns the current leader's key and value. Fails if the election has no leader. */
     leader: {
       name: "Leader",
       requestType: LeaderRequest as typeof LeaderRequest,
@@ -749,7 +749,7 @@ export const ElectionDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Says who leads now and each time that it changes. */
+    /** Streams the current leader's key and value, first now and then after each change. */
     observe: {
       name: "Observe",
       requestType: LeaderRequest as typeof LeaderRequest,
@@ -758,7 +758,7 @@ export const ElectionDefinition = {
       responseStream: true,
       options: {},
     },
-    /** Gives leadership up. */
+    /** Gives up leadership, so that the next candidate is elected. */
     resign: {
       name: "Resign",
       requestType: ResignRequest as typeof ResignRequest,
@@ -770,10 +770,10 @@ export const ElectionDefinition = {
   },
 } as const;
 
-/** Holds elections. */
+/** Elects a leader among clients. */
 export type ElectionService = typeof ElectionService;
 export const ElectionService = {
-  /** Waits until the caller leads the election. */
+  /** Waits until the caller is elected leader. */
   campaign: {
     path: "/v3electionpb.Election/Campaign" as const,
     requestStream: false as const,
@@ -783,7 +783,7 @@ export const ElectionService = {
     responseSerialize: (value: CampaignResponse): Buffer => Buffer.from(CampaignResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): CampaignResponse => CampaignResponse.decode(value),
   },
-  /** Changes the value of the leader that the caller is. */
+  /** Updates the leader's value without a new election. Only the current leader may call it. */
   proclaim: {
     path: "/v3electionpb.Election/Proclaim" as const,
     requestStream: false as const,
@@ -793,7 +793,7 @@ export const ElectionService = {
     responseSerialize: (value: ProclaimResponse): Buffer => Buffer.from(ProclaimResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ProclaimResponse => ProclaimResponse.decode(value),
   },
-  /** Says who leads; fails when nobody does. */
+  /** Returns the current leader's key and value. Fails if the election has no leader. */
   leader: {
     path: "/v3electionpb.Election/Leader" as const,
     requestStream: false as const,
@@ -803,7 +803,7 @@ export const ElectionService = {
     responseSerialize: (value: LeaderResponse): Buffer => Buffer.from(LeaderResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): LeaderResponse => LeaderResponse.decode(value),
   },
-  /** Says who leads now and each time that it changes. */
+  /** Streams the current leader's key and value, first now and then after each change. */
   observe: {
     path: "/v3electionpb.Election/Observe" as const,
     requestStream: false as const,
@@ -813,7 +813,7 @@ export const ElectionService = {
     responseSerialize: (value: LeaderResponse): Buffer => Buffer.from(LeaderResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): LeaderResponse => LeaderResponse.decode(value),
   },
-  /** Gives leadership up. */
+  /** Gives up leadership, so that the next candidate is elected. */
   resign: {
     path: "/v3electionpb.Election/Resign" as const,
     requestStream: false as const,
@@ -826,20 +826,20 @@ export const ElectionService = {
 } as const;
 
 export interface ElectionServer extends UntypedServiceImplementation {
-  /** Waits until the caller leads the election. */
+  /** Waits until the caller is elected leader. */
   campaign: handleUnaryCall<CampaignRequest, CampaignResponse>;
-  /** Changes the value of the leader that the caller is. */
+  /** Updates the leader's value without a new election. Only the current leader may call it. */
   proclaim: handleUnaryCall<ProclaimRequest, ProclaimResponse>;
-  /** Says who leads; fails when nobody does. */
+  /** Returns the current leader's key and value. Fails if the election has no leader. */
   leader: handleUnaryCall<LeaderRequest, LeaderResponse>;
-  /** Says who leads now and each time that it changes. */
+  /** Streams the current leader's key and value, first now and then after each change. */
   observe: handleServerStreamingCall<LeaderRequest, LeaderResponse>;
-  /** Gives leadership up. */
+  /** Gives up leadership, so that the next candidate is elected. */
   resign: handleUnaryCall<ResignRequest, ResignResponse>;
 }
 
 export interface ElectionClient extends Client {
-  /** Waits until the caller leads the election. */
+  /** Waits until the caller is elected leader. */
   campaign(
     request: CampaignRequest,
     callback: (error: ServiceError | null, response: CampaignResponse) => void,
@@ -855,7 +855,7 @@ export interface ElectionClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: CampaignResponse) => void,
   ): ClientUnaryCall;
-  /** Changes the value of the leader that the caller is. */
+  /** Updates the leader's value without a new election. Only the current leader may call it. */
   proclaim(
     request: ProclaimRequest,
     callback: (error: ServiceError | null, response: ProclaimResponse) => void,
@@ -871,7 +871,7 @@ export interface ElectionClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ProclaimResponse) => void,
   ): ClientUnaryCall;
-  /** Says who leads; fails when nobody does. */
+  /** Returns the current leader's key and value. Fails if the election has no leader. */
   leader(
     request: LeaderRequest,
     callback: (error: ServiceError | null, response: LeaderResponse) => void,
@@ -887,14 +887,14 @@ export interface ElectionClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: LeaderResponse) => void,
   ): ClientUnaryCall;
-  /** Says who leads now and each time that it changes. */
+  /** Streams the current leader's key and value, first now and then after each change. */
   observe(request: LeaderRequest, options?: Partial<CallOptions>): ClientReadableStream<LeaderResponse>;
   observe(
     request: LeaderRequest,
     metadata?: Metadata,
     options?: Partial<CallOptions>,
   ): ClientReadableStream<LeaderResponse>;
-  /** Gives leadership up. */
+  /** Gives up leadership, so that the next candidate is elected. */
   resign(
     request: ResignRequest,
     callback: (error: ServiceError | null, response: ResignResponse) => void,

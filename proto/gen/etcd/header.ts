@@ -8,20 +8,20 @@ export const protobufPackage = "etcdserverpb";
 
 export const protobufFileName = "etcd/header.proto";
 
-/** The header that opens nearly every answer of etcd's v3 API. */
+/** The header of almost every response in etcd's v3 API. */
 
-/** Who answered, and as of when. */
+/** Identifies the responding member, and the revision and term of the response. */
 export interface ResponseHeader {
-  /** The cluster that answered. */
+  /** The ID of the responding cluster. */
   clusterId: bigint;
-  /** The member that answered, also when it forwarded the request to the leader. */
+  /** The ID of the responding member, even if it forwarded the request to the leader. */
   memberId: bigint;
   /**
-   * The revision of the store when the request was executed; for a write the revision it created. In a watch answer
-   * it is the revision up to which the watcher has been told everything.
+   * The store revision when the request was executed, which for a write is the revision that it created. In a watch
+   * response, it is the revision up to which the watcher has received all events.
    */
   revision: bigint;
-  /** The term that the answering member was in. */
+  /** The responding member's Raft term. */
   raftTerm: bigint;
 }
 

@@ -25,31 +25,31 @@ export const protobufPackage = "etcdserverpb";
 export const protobufFileName = "etcd/kv.proto";
 
 /**
- * The key-value service: ranges, puts, deletes, transactions and compaction.
+ * etcd's KV service: range reads, puts, deletes, transactions and compaction.
  *
- * A range is a pair (key, range_end): an empty range_end names the single key; "\0" names every key >= key; anything
- * else names [key, range_end) in byte order. A range_end at or below the key names nothing.
+ * A range is a pair (key, range_end). An empty range_end selects only the key, "\0" selects every key >= key, and any
+ * other value selects [key, range_end) in byte order, which is empty if range_end <= key.
  */
 
-/** Names a range and what of it is wanted. */
+/** Selects the keys to read and how to return them. */
 export interface RangeRequest {
-  /** Where the range begins; never empty. */
+  /** The key, or the start of the range. Never empty. */
   key: Buffer;
-  /** Where the range ends. */
+  /** The exclusive end of the range. Empty selects only `key`, and "\0" means no upper bound. */
   rangeEnd: Buffer;
-  /** Most keys to return; 0 or less: all of them. */
+  /** The maximum number of keys to return. 0 or less means no limit. */
   limit: bigint;
-  /** Read the store as it was at this revision; 0 or less: as it is now. */
+  /** The revision to read at. 0 or less means the current revision. */
   revision: bigint;
-  /** Whether and in which direction to sort. */
+  /** The sort direction. */
   sortOrder: RangeRequest_SortOrder;
-  /** What to sort by. */
+  /** The property to sort by. */
   sortTarget: RangeRequest_SortTarget;
-  /** Answer from this member's own state, which may be behind, without asking the cluster. */
+  /** Read from this member's local state, which may be stale, instead of doing a linearizable read. */
   serializable: boolean;
-  /** Leave the values out. */
+  /** Return the keys without their values. */
   keysOnly: boolean;
-  /** Return the count alone. */
+  /** Return only the number of keys. */
   countOnly: boolean;
   /** Only keys whose mod revision is at least this; 0: no bound. */
   minModRevision: bigint;
@@ -61,9 +61,9 @@ export interface RangeRequest {
   maxCreateRevision: bigint;
 }
 
-/** The direction of sorting. */
+/** The sort direction. */
 export const RangeRequest_SortOrder = {
-  /** NONE - Byte order of the keys, or ascending when `sort_target` names something else than the key. */
+  /** NONE - Key order, or ascending if `sort_target` is not the key. */
   NONE: 0,
   /** ASCEND - Lowest first. */
   ASCEND: 1,
@@ -81,7 +81,7 @@ export namespace RangeRequest_SortOrder {
   export type UNRECOGNIZED = typeof RangeRequest_SortOrder.UNRECOGNIZED;
 }
 
-/** The property that is sorted by. */
+/** The property to sort by. */
 export const RangeRequest_SortTarget = {
   /** KEY - The key, in byte order. */
   KEY: 0,
@@ -109,15 +109,15 @@ export namespace RangeRequest_SortTarget {
 
 /** The keys that were found. */
 export interface RangeResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** The keys in the order asked for; empty when only the count was wanted. */
+  /** The key-value pairs in the requested order. Empty if `count_only` was set. */
   kvs: KeyValue[];
-  /** Whether the limit cut keys off. */
+  /** True if more keys match than `limit` allowed. */
   more: boolean;
-  /** Keys in the whole range, whatever the limit and the revision bounds let through. */
+  /** The number of keys in the whole range, regardless of `limit` and the revision filters. */
   count: bigint;
 }
 
@@ -127,51 +127,51 @@ export interface RangeStreamResponse {
   rangeResponse: RangeResponse | undefined;
 }
 
-/** Names a key and what becomes of it. */
+/** Writes one key. */
 export interface PutRequest {
-  /** Never empty. */
+  /** The key. Never empty. */
   key: Buffer;
-  /** Any bytes. */
+  /** The value. */
   value: Buffer;
-  /** The lease to attach the key to; 0 detaches it from the one it had. */
+  /** The lease to attach the key to. 0 detaches the key from its current lease. */
   lease: bigint;
-  /** Return the key as it was before. */
+  /** Return the previous key-value pair. */
   prevKv: boolean;
-  /** Keep the present value. `value` must be empty and the key must exist. */
+  /** Keep the current value. `value` must be empty and the key must exist. */
   ignoreValue: boolean;
-  /** Keep the present lease. `lease` must be 0 and the key must exist. */
+  /** Keep the current lease. `lease` must be 0 and the key must exist. */
   ignoreLease: boolean;
 }
 
-/** Says that the key was written. */
+/** Confirms that the key was written. */
 export interface PutResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** The key before this put, when it was asked for and the key existed. */
+  /** The previous key-value pair, if `prev_kv` was set and the key existed. */
   prevKv: KeyValue | undefined;
 }
 
-/** Names a range to delete. */
+/** Selects the keys to delete. */
 export interface DeleteRangeRequest {
-  /** Where the range begins; never empty. */
+  /** The key, or the start of the range. Never empty. */
   key: Buffer;
-  /** Where the range ends. */
+  /** The exclusive end of the range. Empty selects only `key`, and "\0" means no upper bound. */
   rangeEnd: Buffer;
-  /** Return the deleted keys as they were. */
+  /** Return the deleted key-value pairs. */
   prevKv: boolean;
 }
 
-/** Says what was deleted. */
+/** The result of a delete. */
 export interface DeleteRangeResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** How many keys were deleted. */
+  /** The number of deleted keys. */
   deleted: bigint;
-  /** The deleted keys in byte order, when they were asked for. */
+  /** The deleted key-value pairs in key order, if `prev_kv` was set. */
   prevKvs: KeyValue[];
 }
 
@@ -179,7 +179,7 @@ export interface DeleteRangeResponse {
 export interface RequestOp {
   request:
     | //
-    /** Reads a range, seeing what earlier operations wrote. */
+    /** Reads a range, including the writes of earlier operations in the transaction. */
     { $case: "requestRange"; value: RangeRequest }
     | //
     /** Writes a key. */
@@ -188,52 +188,52 @@ export interface RequestOp {
     /** Deletes a range. */
     { $case: "requestDeleteRange"; value: DeleteRangeRequest }
     | //
-    /** Its comparisons see the store as it was before the outermost transaction. */
+    /** A nested transaction. Its comparisons see the store as it was before the outermost transaction. */
     { $case: "requestTxn"; value: TxnRequest }
     | //
-    /** Raises a mark, and fails the whole transaction when it is higher already. Quorate's own; answered as a put. */
+    /** Quorate extension: checks a fencing token against a fence key. Its response is a PutResponse. */
     { $case: "requestFence"; value: FenceRequest }
     | undefined;
 }
 
-/** Quorate's own, inside a transaction only: the key holds the highest fencing token that was ever here, in decimal. */
+/** Quorate extension for transactions: stores a fencing token in a fence key, unless the key holds a higher token. */
 export interface FenceRequest {
-  /** The key of the mark. */
+  /** The fence key, whose value is the highest token so far in decimal. */
   key: Buffer;
-  /** Of a grant. Below the mark the transaction fails; above it the mark is raised. */
+  /** The caller's fencing token. If it is lower than the stored token, the whole transaction fails. */
   token: bigint;
 }
 
-/** The answer to the operation at the same place of the list that ran. */
+/** The response to the operation at the same position in the branch that ran. */
 export interface ResponseOp {
   response:
     | //
-    /** Answers a range; its header has a revision alone. */
+    /** The response to a range read. Its header contains only the revision. */
     { $case: "responseRange"; value: RangeResponse }
     | //
-    /** Answers a put; its header has a revision alone. */
+    /** The response to a put. Its header contains only the revision. */
     { $case: "responsePut"; value: PutResponse }
     | //
-    /** Answers a delete; its header has a revision alone. */
+    /** The response to a delete. Its header contains only the revision. */
     { $case: "responseDeleteRange"; value: DeleteRangeResponse }
     | //
-    /** Answers a transaction; its header is empty. */
+    /** The response to a nested transaction. Its header is empty. */
     { $case: "responseTxn"; value: TxnResponse }
     | undefined;
 }
 
 /**
- * A condition on one key, or on every key of a range. A key that does not exist has version 0, both revisions 0 and
- * lease 0; no condition on the value of such a key is ever true.
+ * A condition on one key, or on every key of a range. A missing key has version, revisions and lease 0, and every
+ * comparison of its value is false.
  */
 export interface Compare {
-  /** How the stored property must stand to the operand. */
+  /** The comparison operator. */
   result: Compare_CompareResult;
   /** The property to compare. */
   target: Compare_CompareTarget;
-  /** The key, or where the range begins. */
+  /** The key, or the start of the range. */
   key: Buffer;
-  /** The operand. A member that does not fit `target`, or none at all, counts as 0 or as empty. */
+  /** The operand. If it is missing or does not match `target`, it counts as 0 or empty. */
   targetUnion:
     | //
     /** Operand of VERSION. */
@@ -245,28 +245,28 @@ export interface Compare {
     /** Operand of MOD. */
     { $case: "modRevision"; value: bigint }
     | //
-    /** Operand of VALUE; byte order decides. */
+    /** Operand of VALUE, compared in byte order. */
     { $case: "value"; value: Buffer }
     | //
     /** Operand of LEASE. */
     { $case: "lease"; value: bigint }
     | //
-    /** Operand of GRANT: the fencing token. Quorate's own. */
+    /** Quorate extension. Operand of GRANT: the fencing token. */
     { $case: "grantToken"; value: bigint }
     | undefined;
-  /** Makes it a condition on every key of the range. 9 to 63 are kept for further operands. */
+  /** If set, the condition must hold for every key of the range. Fields 9 to 63 are reserved for more operands. */
   rangeEnd: Buffer;
 }
 
-/** How the stored value stands to the given one. */
+/** The comparison operator. */
 export const Compare_CompareResult = {
-  /** EQUAL - It equals the operand. */
+  /** EQUAL - The stored property equals the operand. */
   EQUAL: 0,
-  /** GREATER - It is above the operand. */
+  /** GREATER - The stored property is greater than the operand. */
   GREATER: 1,
-  /** LESS - It is below the operand. */
+  /** LESS - The stored property is less than the operand. */
   LESS: 2,
-  /** NOT_EQUAL - It differs from the operand. */
+  /** NOT_EQUAL - The stored property differs from the operand. */
   NOT_EQUAL: 3,
   UNRECOGNIZED: -1,
 } as const;
@@ -281,7 +281,7 @@ export namespace Compare_CompareResult {
   export type UNRECOGNIZED = typeof Compare_CompareResult.UNRECOGNIZED;
 }
 
-/** Which of the key's properties is compared. */
+/** The property of the key to compare. */
 export const Compare_CompareTarget = {
   /** VERSION - The version. */
   VERSION: 0,
@@ -293,7 +293,7 @@ export const Compare_CompareTarget = {
   VALUE: 3,
   /** LEASE - The lease. */
   LEASE: 4,
-  /** GRANT - Whether `key`, the name of a grant, is held under a token now. Quorate's own; EQUAL and NOT_EQUAL only. */
+  /** GRANT - Quorate extension: whether the lock named `key` is held with a fencing token. Only EQUAL and NOT_EQUAL. */
   GRANT: 1000,
   UNRECOGNIZED: -1,
 } as const;
@@ -310,39 +310,39 @@ export namespace Compare_CompareTarget {
   export type UNRECOGNIZED = typeof Compare_CompareTarget.UNRECOGNIZED;
 }
 
-/** Comparisons and two lists of operations, one of which runs. */
+/** A transaction: comparisons, and two lists of operations of which one runs. */
 export interface TxnRequest {
-  /** All must hold. An empty list holds. */
+  /** The conditions, all of which must be true for `success` to run. An empty list is true. */
   compare: Compare[];
-  /** Run in order when all comparisons hold. */
+  /** The operations to run, in order, if all comparisons are true. */
   success: RequestOp[];
-  /** Run in order otherwise. */
+  /** The operations to run, in order, if any comparison is false. */
   failure: RequestOp[];
 }
 
-/** Says which list ran, and what came of it. */
+/** The result of a transaction. */
 export interface TxnResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** Whether the comparisons held. */
+  /** True if all comparisons were true, so that `success` ran. */
   succeeded: boolean;
-  /** One answer for each operation that ran, in order. */
+  /** One response for each operation that ran, in order. */
   responses: ResponseOp[];
 }
 
-/** Names the history to give up. */
+/** Selects the revision to compact to. */
 export interface CompactionRequest {
-  /** The oldest revision that stays readable. Above the last compacted one and not above the current one. */
+  /** The oldest revision that stays readable. It must be after the last compaction and not in the future. */
   revision: bigint;
-  /** Answer only when the old revisions are gone from this member's disk. */
+  /** Respond only after the old revisions are deleted from this member's disk. */
   physical: boolean;
 }
 
-/** Says that the history is given up. */
+/** Confirms the compaction. */
 export interface CompactionResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
@@ -1940,7 +1940,7 @@ export const KVDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Reads a range in chunks of one pinned revision, for answers too large for one message. */
+    /** Streams a range in chunks that are all read at one revision, for results that are too large for one message. */
     rangeStream: {
       name: "RangeStream",
       requestType: RangeRequest as typeof RangeRequest,
@@ -1958,7 +1958,7 @@ export const KVDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Deletes a range. Creates one revision, and one event for each deleted key; neither when nothing was there. */
+    /** Deletes a range. Creates one revision, and one event per deleted key. Does neither if no key matches. */
     deleteRange: {
       name: "DeleteRange",
       requestType: DeleteRangeRequest as typeof DeleteRangeRequest,
@@ -1967,7 +1967,7 @@ export const KVDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Compares, then runs one of two lists of operations, atomically and in at most one revision. */
+    /** Evaluates comparisons, then runs one of two lists of operations, atomically and in at most one revision. */
     txn: {
       name: "Txn",
       requestType: TxnRequest as typeof TxnRequest,
@@ -1976,7 +1976,7 @@ export const KVDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Gives up the history below a revision. Reads and watches below it fail from then on. */
+    /** Discards the history before a revision. Reads and watches at older revisions fail afterward. */
     compact: {
       name: "Compact",
       requestType: CompactionRequest as typeof CompactionRequest,
@@ -2001,7 +2001,7 @@ export const KVService = {
     responseSerialize: (value: RangeResponse): Buffer => Buffer.from(RangeResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RangeResponse => RangeResponse.decode(value),
   },
-  /** Reads a range in chunks of one pinned revision, for answers too large for one message. */
+  /** Streams a range in chunks that are all read at one revision, for results that are too large for one message. */
   rangeStream: {
     path: "/etcdserverpb.KV/RangeStream" as const,
     requestStream: false as const,
@@ -2021,7 +2021,7 @@ export const KVService = {
     responseSerialize: (value: PutResponse): Buffer => Buffer.from(PutResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): PutResponse => PutResponse.decode(value),
   },
-  /** Deletes a range. Creates one revision, and one event for each deleted key; neither when nothing was there. */
+  /** Deletes a range. Creates one revision, and one event per deleted key. Does neither if no key matches. */
   deleteRange: {
     path: "/etcdserverpb.KV/DeleteRange" as const,
     requestStream: false as const,
@@ -2031,7 +2031,7 @@ export const KVService = {
     responseSerialize: (value: DeleteRangeResponse): Buffer => Buffer.from(DeleteRangeResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): DeleteRangeResponse => DeleteRangeResponse.decode(value),
   },
-  /** Compares, then runs one of two lists of operations, atomically and in at most one revision. */
+  /** Evaluates comparisons, then runs one of two lists of operations, atomically and in at most one revision. */
   txn: {
     path: "/etcdserverpb.KV/Txn" as const,
     requestStream: false as const,
@@ -2041,7 +2041,7 @@ export const KVService = {
     responseSerialize: (value: TxnResponse): Buffer => Buffer.from(TxnResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): TxnResponse => TxnResponse.decode(value),
   },
-  /** Gives up the history below a revision. Reads and watches below it fail from then on. */
+  /** Discards the history before a revision. Reads and watches at older revisions fail afterward. */
   compact: {
     path: "/etcdserverpb.KV/Compact" as const,
     requestStream: false as const,
@@ -2056,15 +2056,15 @@ export const KVService = {
 export interface KVServer extends UntypedServiceImplementation {
   /** Reads a range, at the current or at an older revision. */
   range: handleUnaryCall<RangeRequest, RangeResponse>;
-  /** Reads a range in chunks of one pinned revision, for answers too large for one message. */
+  /** Streams a range in chunks that are all read at one revision, for results that are too large for one message. */
   rangeStream: handleServerStreamingCall<RangeRequest, RangeStreamResponse>;
   /** Writes one key. Creates one revision and one event. */
   put: handleUnaryCall<PutRequest, PutResponse>;
-  /** Deletes a range. Creates one revision, and one event for each deleted key; neither when nothing was there. */
+  /** Deletes a range. Creates one revision, and one event per deleted key. Does neither if no key matches. */
   deleteRange: handleUnaryCall<DeleteRangeRequest, DeleteRangeResponse>;
-  /** Compares, then runs one of two lists of operations, atomically and in at most one revision. */
+  /** Evaluates comparisons, then runs one of two lists of operations, atomically and in at most one revision. */
   txn: handleUnaryCall<TxnRequest, TxnResponse>;
-  /** Gives up the history below a revision. Reads and watches below it fail from then on. */
+  /** Discards the history before a revision. Reads and watches at older revisions fail afterward. */
   compact: handleUnaryCall<CompactionRequest, CompactionResponse>;
 }
 
@@ -2085,7 +2085,7 @@ export interface KVClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RangeResponse) => void,
   ): ClientUnaryCall;
-  /** Reads a range in chunks of one pinned revision, for answers too large for one message. */
+  /** Streams a range in chunks that are all read at one revision, for results that are too large for one message. */
   rangeStream(request: RangeRequest, options?: Partial<CallOptions>): ClientReadableStream<RangeStreamResponse>;
   rangeStream(
     request: RangeRequest,
@@ -2105,7 +2105,7 @@ export interface KVClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: PutResponse) => void,
   ): ClientUnaryCall;
-  /** Deletes a range. Creates one revision, and one event for each deleted key; neither when nothing was there. */
+  /** Deletes a range. Creates one revision, and one event per deleted key. Does neither if no key matches. */
   deleteRange(
     request: DeleteRangeRequest,
     callback: (error: ServiceError | null, response: DeleteRangeResponse) => void,
@@ -2121,7 +2121,7 @@ export interface KVClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: DeleteRangeResponse) => void,
   ): ClientUnaryCall;
-  /** Compares, then runs one of two lists of operations, atomically and in at most one revision. */
+  /** Evaluates comparisons, then runs one of two lists of operations, atomically and in at most one revision. */
   txn(request: TxnRequest, callback: (error: ServiceError | null, response: TxnResponse) => void): ClientUnaryCall;
   txn(
     request: TxnRequest,
@@ -2134,7 +2134,7 @@ export interface KVClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: TxnResponse) => void,
   ): ClientUnaryCall;
-  /** Gives up the history below a revision. Reads and watches below it fail from then on. */
+  /** Discards the history before a revision. Reads and watches at older revisions fail afterward. */
   compact(
     request: CompactionRequest,
     callback: (error: ServiceError | null, response: CompactionResponse) => void,

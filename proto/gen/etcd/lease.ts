@@ -23,83 +23,83 @@ export const protobufPackage = "etcdserverpb";
 
 export const protobufFileName = "etcd/lease.proto";
 
-/** The lease service: keys that live as long as their owner keeps saying so. Times to live are whole seconds here. */
+/** etcd's Lease service. Keys on a lease are deleted when its owner stops renewing it. TTLs are in whole seconds. */
 
-/** Says what lease is wanted. */
+/** The parameters of a new lease. */
 export interface LeaseGrantRequest {
-  /** Wanted time to live. Raised to the server's minimum when below it. */
+  /** The requested TTL in seconds. A value below the server's minimum is raised to that minimum. */
   TTL: bigint;
-  /** Wanted id; 0 lets the server choose a positive one. */
+  /** The requested lease ID. With 0, the server chooses a positive ID. */
   ID: bigint;
 }
 
 /** Describes the new lease. */
 export interface LeaseGrantResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** The id that was wanted, or the one that the server chose. */
+  /** The requested ID, or the ID that the server chose. */
   ID: bigint;
-  /** The time to live that was granted. */
+  /** The granted TTL in seconds. */
   TTL: bigint;
-  /** Never set by servers of today; errors are gRPC statuses. */
+  /** Unused. Errors are returned as gRPC statuses. */
   error: string;
 }
 
-/** Names the lease to end. */
+/** Selects the lease to revoke. */
 export interface LeaseRevokeRequest {
-  /** The lease to end. */
+  /** The lease ID. */
   ID: bigint;
 }
 
-/** Says that the lease and its keys are gone. */
+/** Confirms that the lease and its keys were deleted. */
 export interface LeaseRevokeResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
-/** A lease and what is left of it: how a leader told the others about remaining times. */
+/** A lease's remaining TTL, which an etcd leader replicates to its followers. */
 export interface LeaseCheckpoint {
-  /** The lease. */
+  /** The lease ID. */
   ID: bigint;
-  /** What is left of its time, in seconds. */
+  /** The remaining TTL in seconds. */
   remainingTTL: bigint;
 }
 
-/** Part of etcd's own log, never of a call; kept so that the package is complete. */
+/** Only used in the internal log of etcd, not by any RPC. Included so that the package is complete. */
 export interface LeaseCheckpointRequest {
-  /** Any number of leases. */
+  /** The remaining TTLs of any number of leases. */
   checkpoints: LeaseCheckpoint[];
 }
 
-/** Part of etcd's own log, never of a call; kept so that the package is complete. */
+/** Only used in the internal log of etcd, not by any RPC. Included so that the package is complete. */
 export interface LeaseCheckpointResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
-/** One sign of life. */
+/** Renews one lease. */
 export interface LeaseKeepAliveRequest {
-  /** The lease to keep alive. */
+  /** The lease ID. */
   ID: bigint;
 }
 
-/** Answers one sign of life. */
+/** The result of one renewal. */
 export interface LeaseKeepAliveResponse {
-  /** Taken before the time was started anew, so its revision is at most that of any later revoke. */
+  /** Captured before the renewal, so its revision is no higher than that of any later revocation. */
   header:
     | ResponseHeader
     | undefined;
-  /** The lease that the request named. */
+  /** The lease ID from the request. */
   ID: bigint;
-  /** The time that starts now; 0 when there is no such lease any more. */
+  /** The renewed TTL in seconds, or 0 if the lease no longer exists. */
   TTL: bigint;
 }
 
-/** Asks about one lease. */
+/** Selects the lease to query. */
 export interface LeaseTimeToLiveRequest {
-  /** The lease asked about. */
+  /** The lease ID. */
   ID: bigint;
   /** Return the attached keys too. */
   keys: boolean;
@@ -107,37 +107,37 @@ export interface LeaseTimeToLiveRequest {
 
 /** Describes one lease. */
 export interface LeaseTimeToLiveResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** The lease that the request named. */
+  /** The lease ID from the request. */
   ID: bigint;
-  /** Whole seconds left, rounded down; -1 when there is no such lease. */
+  /** The remaining TTL in seconds, rounded down, or -1 if the lease does not exist. */
   TTL: bigint;
-  /** The time to live that was granted; 0 when there is no such lease. */
+  /** The granted TTL in seconds, or 0 if the lease does not exist. */
   grantedTTL: bigint;
   /** The attached keys, in no particular order. */
   keys: Buffer[];
 }
 
-/** Asks for nothing in particular. */
+/** Has no parameters. */
 export interface LeaseLeasesRequest {
 }
 
-/** One lease of a list. */
+/** One lease in a LeaseLeasesResponse. */
 export interface LeaseStatus {
-  /** The lease. */
+  /** The lease ID. */
   ID: bigint;
 }
 
 /** Lists leases. */
 export interface LeaseLeasesResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** The soonest to end comes first. */
+  /** The leases, with the first to expire first. */
   leases: LeaseStatus[];
 }
 
@@ -1116,13 +1116,13 @@ export const LeaseLeasesResponse: MessageFns<LeaseLeasesResponse> = {
   },
 };
 
-/** Grants, keeps and ends leases. */
+/** Grants, renews and revokes leases. */
 export type LeaseDefinition = typeof LeaseDefinition;
 export const LeaseDefinition = {
   name: "Lease",
   fullName: "etcdserverpb.Lease",
   methods: {
-    /** Creates a lease. It ends when its time to live passes without a keep-alive, and takes its keys with it. */
+    /** Creates a lease. If its TTL passes without a keepalive, it expires and its keys are deleted. */
     leaseGrant: {
       name: "LeaseGrant",
       requestType: LeaseGrantRequest as typeof LeaseGrantRequest,
@@ -1131,7 +1131,7 @@ export const LeaseDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Ends a lease now and deletes its keys, all in one revision. */
+    /** Revokes a lease and deletes its keys, all in one revision. */
     leaseRevoke: {
       name: "LeaseRevoke",
       requestType: LeaseRevokeRequest as typeof LeaseRevokeRequest,
@@ -1140,7 +1140,7 @@ export const LeaseDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Each request starts the lease's full time anew; each gets one answer, in order. */
+    /** Renews leases. Each request resets a lease to its full TTL and gets one response, in order. */
     leaseKeepAlive: {
       name: "LeaseKeepAlive",
       requestType: LeaseKeepAliveRequest as typeof LeaseKeepAliveRequest,
@@ -1149,7 +1149,7 @@ export const LeaseDefinition = {
       responseStream: true,
       options: {},
     },
-    /** Says how much time is left, and on request which keys hang on the lease. */
+    /** Returns a lease's remaining TTL and, optionally, its attached keys. */
     leaseTimeToLive: {
       name: "LeaseTimeToLive",
       requestType: LeaseTimeToLiveRequest as typeof LeaseTimeToLiveRequest,
@@ -1170,10 +1170,10 @@ export const LeaseDefinition = {
   },
 } as const;
 
-/** Grants, keeps and ends leases. */
+/** Grants, renews and revokes leases. */
 export type LeaseService = typeof LeaseService;
 export const LeaseService = {
-  /** Creates a lease. It ends when its time to live passes without a keep-alive, and takes its keys with it. */
+  /** Creates a lease. If its TTL passes without a keepalive, it expires and its keys are deleted. */
   leaseGrant: {
     path: "/etcdserverpb.Lease/LeaseGrant" as const,
     requestStream: false as const,
@@ -1183,7 +1183,7 @@ export const LeaseService = {
     responseSerialize: (value: LeaseGrantResponse): Buffer => Buffer.from(LeaseGrantResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): LeaseGrantResponse => LeaseGrantResponse.decode(value),
   },
-  /** Ends a lease now and deletes its keys, all in one revision. */
+  /** Revokes a lease and deletes its keys, all in one revision. */
   leaseRevoke: {
     path: "/etcdserverpb.Lease/LeaseRevoke" as const,
     requestStream: false as const,
@@ -1193,7 +1193,7 @@ export const LeaseService = {
     responseSerialize: (value: LeaseRevokeResponse): Buffer => Buffer.from(LeaseRevokeResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): LeaseRevokeResponse => LeaseRevokeResponse.decode(value),
   },
-  /** Each request starts the lease's full time anew; each gets one answer, in order. */
+  /** Renews leases. Each request resets a lease to its full TTL and gets one response, in order. */
   leaseKeepAlive: {
     path: "/etcdserverpb.Lease/LeaseKeepAlive" as const,
     requestStream: true as const,
@@ -1205,7 +1205,7 @@ export const LeaseService = {
       Buffer.from(LeaseKeepAliveResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): LeaseKeepAliveResponse => LeaseKeepAliveResponse.decode(value),
   },
-  /** Says how much time is left, and on request which keys hang on the lease. */
+  /** Returns a lease's remaining TTL and, optionally, its attached keys. */
   leaseTimeToLive: {
     path: "/etcdserverpb.Lease/LeaseTimeToLive" as const,
     requestStream: false as const,
@@ -1230,20 +1230,20 @@ export const LeaseService = {
 } as const;
 
 export interface LeaseServer extends UntypedServiceImplementation {
-  /** Creates a lease. It ends when its time to live passes without a keep-alive, and takes its keys with it. */
+  /** Creates a lease. If its TTL passes without a keepalive, it expires and its keys are deleted. */
   leaseGrant: handleUnaryCall<LeaseGrantRequest, LeaseGrantResponse>;
-  /** Ends a lease now and deletes its keys, all in one revision. */
+  /** Revokes a lease and deletes its keys, all in one revision. */
   leaseRevoke: handleUnaryCall<LeaseRevokeRequest, LeaseRevokeResponse>;
-  /** Each request starts the lease's full time anew; each gets one answer, in order. */
+  /** Renews leases. Each request resets a lease to its full TTL and gets one response, in order. */
   leaseKeepAlive: handleBidiStreamingCall<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
-  /** Says how much time is left, and on request which keys hang on the lease. */
+  /** Returns a lease's remaining TTL and, optionally, its attached keys. */
   leaseTimeToLive: handleUnaryCall<LeaseTimeToLiveRequest, LeaseTimeToLiveResponse>;
   /** Lists the leases that this member knows. */
   leaseLeases: handleUnaryCall<LeaseLeasesRequest, LeaseLeasesResponse>;
 }
 
 export interface LeaseClient extends Client {
-  /** Creates a lease. It ends when its time to live passes without a keep-alive, and takes its keys with it. */
+  /** Creates a lease. If its TTL passes without a keepalive, it expires and its keys are deleted. */
   leaseGrant(
     request: LeaseGrantRequest,
     callback: (error: ServiceError | null, response: LeaseGrantResponse) => void,
@@ -1259,7 +1259,7 @@ export interface LeaseClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: LeaseGrantResponse) => void,
   ): ClientUnaryCall;
-  /** Ends a lease now and deletes its keys, all in one revision. */
+  /** Revokes a lease and deletes its keys, all in one revision. */
   leaseRevoke(
     request: LeaseRevokeRequest,
     callback: (error: ServiceError | null, response: LeaseRevokeResponse) => void,
@@ -1275,14 +1275,14 @@ export interface LeaseClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: LeaseRevokeResponse) => void,
   ): ClientUnaryCall;
-  /** Each request starts the lease's full time anew; each gets one answer, in order. */
+  /** Renews leases. Each request resets a lease to its full TTL and gets one response, in order. */
   leaseKeepAlive(): ClientDuplexStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
   leaseKeepAlive(options: Partial<CallOptions>): ClientDuplexStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
   leaseKeepAlive(
     metadata: Metadata,
     options?: Partial<CallOptions>,
   ): ClientDuplexStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
-  /** Says how much time is left, and on request which keys hang on the lease. */
+  /** Returns a lease's remaining TTL and, optionally, its attached keys. */
   leaseTimeToLive(
     request: LeaseTimeToLiveRequest,
     callback: (error: ServiceError | null, response: LeaseTimeToLiveResponse) => void,

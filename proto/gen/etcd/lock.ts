@@ -21,35 +21,35 @@ export const protobufPackage = "v3lockpb";
 
 export const protobufFileName = "etcd/lock.proto";
 
-/** The lock service: mutual exclusion made of keys and leases, run by the server for the client. */
+/** etcd's Lock service: mutual exclusion, which the server implements with keys and leases. */
 
-/** Names a lock and a lease to hold it by. */
+/** Requests a lock. */
 export interface LockRequest {
-  /** The lock. Callers that name the same one exclude each other. */
+  /** The name of the lock. Callers that use the same name exclude each other. */
   name: Buffer;
-  /** The lock ends with this lease; 0 lets the server grant one that nobody keeps alive. */
+  /** The lease that the lock ends with. With 0, the server grants a lease that is never renewed. */
   lease: bigint;
 }
 
-/** Says that the caller holds the lock. */
+/** Confirms that the caller holds the lock. */
 export interface LockResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** Exists for as long as the caller holds the lock. Unlock takes it; its create revision is the fencing token. */
+  /** A key that exists while the caller holds the lock. Pass it to Unlock. Its create revision is the fencing token. */
   key: Buffer;
 }
 
-/** Names what to give back. */
+/** Releases a lock. */
 export interface UnlockRequest {
-  /** The key that Lock answered. */
+  /** The key that Lock returned. */
   key: Buffer;
 }
 
-/** Says that it is given back. */
+/** Confirms that the lock was released. */
 export interface UnlockResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
@@ -304,13 +304,13 @@ export const UnlockResponse: MessageFns<UnlockResponse> = {
   },
 };
 
-/** Keeps locks. */
+/** Acquires and releases locks. */
 export type LockDefinition = typeof LockDefinition;
 export const LockDefinition = {
   name: "Lock",
   fullName: "v3lockpb.Lock",
   methods: {
-    /** Waits until the caller holds the lock. Under a lease that holds it already, it answers at once. */
+    /** Waits until the caller holds the lock. Returns immediately if the same lease already holds it. */
     lock: {
       name: "Lock",
       requestType: LockRequest as typeof LockRequest,
@@ -319,7 +319,7 @@ export const LockDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Gives the lock, or the place in the queue, back. */
+    /** Releases the lock, or leaves its queue. */
     unlock: {
       name: "Unlock",
       requestType: UnlockRequest as typeof UnlockRequest,
@@ -331,10 +331,10 @@ export const LockDefinition = {
   },
 } as const;
 
-/** Keeps locks. */
+/** Acquires and releases locks. */
 export type LockService = typeof LockService;
 export const LockService = {
-  /** Waits until the caller holds the lock. Under a lease that holds it already, it answers at once. */
+  /** Waits until the caller holds the lock. Returns immediately if the same lease already holds it. */
   lock: {
     path: "/v3lockpb.Lock/Lock" as const,
     requestStream: false as const,
@@ -344,7 +344,7 @@ export const LockService = {
     responseSerialize: (value: LockResponse): Buffer => Buffer.from(LockResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): LockResponse => LockResponse.decode(value),
   },
-  /** Gives the lock, or the place in the queue, back. */
+  /** Releases the lock, or leaves its queue. */
   unlock: {
     path: "/v3lockpb.Lock/Unlock" as const,
     requestStream: false as const,
@@ -357,14 +357,14 @@ export const LockService = {
 } as const;
 
 export interface LockServer extends UntypedServiceImplementation {
-  /** Waits until the caller holds the lock. Under a lease that holds it already, it answers at once. */
+  /** Waits until the caller holds the lock. Returns immediately if the same lease already holds it. */
   lock: handleUnaryCall<LockRequest, LockResponse>;
-  /** Gives the lock, or the place in the queue, back. */
+  /** Releases the lock, or leaves its queue. */
   unlock: handleUnaryCall<UnlockRequest, UnlockResponse>;
 }
 
 export interface LockClient extends Client {
-  /** Waits until the caller holds the lock. Under a lease that holds it already, it answers at once. */
+  /** Waits until the caller holds the lock. Returns immediately if the same lease already holds it. */
   lock(request: LockRequest, callback: (error: ServiceError | null, response: LockResponse) => void): ClientUnaryCall;
   lock(
     request: LockRequest,
@@ -377,7 +377,7 @@ export interface LockClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: LockResponse) => void,
   ): ClientUnaryCall;
-  /** Gives the lock, or the place in the queue, back. */
+  /** Releases the lock, or leaves its queue. */
   unlock(
     request: UnlockRequest,
     callback: (error: ServiceError | null, response: UnlockResponse) => void,

@@ -23,15 +23,15 @@ export const protobufPackage = "etcdserverpb";
 
 export const protobufFileName = "etcd/maintenance.proto";
 
-/** The maintenance service: what operators ask of one member or of the cluster. */
+/** etcd's Maintenance service: operator tasks for one member or the whole cluster. */
 
-/** What is wrong with a member. */
+/** The kind of problem that an alarm reports. */
 export const AlarmType = {
-  /** NONE - Nothing; in a request it stands for every kind. */
+  /** NONE - No alarm. In a request, it matches all types. */
   NONE: 0,
-  /** NOSPACE - Its store has used up its quota; the cluster takes no more data until the alarm is cleared. */
+  /** NOSPACE - The member's store has exceeded its quota. The cluster rejects new data until the alarm is cleared. */
   NOSPACE: 1,
-  /** CORRUPT - Its store differs from the others'. */
+  /** CORRUPT - The member's data differs from that of the other members. */
   CORRUPT: 2,
   UNRECOGNIZED: -1,
 } as const;
@@ -45,23 +45,23 @@ export namespace AlarmType {
   export type UNRECOGNIZED = typeof AlarmType.UNRECOGNIZED;
 }
 
-/** Says what to do with which alarm. */
+/** Lists, raises or clears alarms. */
 export interface AlarmRequest {
-  /** What to do. */
+  /** The operation to perform. */
   action: AlarmRequest_AlarmAction;
-  /** The member concerned; not used by GET. */
+  /** The ID of the affected member. GET ignores it. */
   memberID: bigint;
-  /** Which kind; NONE stands for all in GET. */
+  /** The alarm type. In GET, NONE matches all types. */
   alarm: AlarmType;
 }
 
-/** What to do with alarms. */
+/** An operation on alarms. */
 export const AlarmRequest_AlarmAction = {
-  /** GET - List. */
+  /** GET - List the active alarms. */
   GET: 0,
-  /** ACTIVATE - Raise. */
+  /** ACTIVATE - Raise an alarm. */
   ACTIVATE: 1,
-  /** DEACTIVATE - Clear. */
+  /** DEACTIVATE - Clear an alarm. */
   DEACTIVATE: 2,
   UNRECOGNIZED: -1,
 } as const;
@@ -77,15 +77,15 @@ export namespace AlarmRequest_AlarmAction {
 
 /** One alarm of one member. */
 export interface AlarmMember {
-  /** The member concerned. */
+  /** The ID of the affected member. */
   memberID: bigint;
-  /** What is wrong with it. */
+  /** The alarm type. */
   alarm: AlarmType;
 }
 
 /** Lists alarms. */
 export interface AlarmResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
@@ -93,143 +93,143 @@ export interface AlarmResponse {
   alarms: AlarmMember[];
 }
 
-/** Asks the member that receives it. */
+/** Has no parameters, and applies to the member that receives it. */
 export interface StatusRequest {
 }
 
-/** Describes the member that answers. */
+/** The status of the responding member. */
 export interface StatusResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** Three plain numbers, x.y.z: clients parse it. */
+  /** The server version. It is always of the form x.y.z, because clients parse it. */
   version: string;
-  /** Bytes the store takes on disk. */
+  /** The size of the store on disk, in bytes. */
   dbSize: bigint;
   /** The leader's id; 0 when none is known. */
   leader: bigint;
   /** The commit index. */
   raftIndex: bigint;
-  /** The term that the member is in. */
+  /** The member's current Raft term. */
   raftTerm: bigint;
   /** The applied index. */
   raftAppliedIndex: bigint;
-  /** What is wrong, in words; empty on a healthy member. */
+  /** Descriptions of the member's current problems. Empty on a healthy member. */
   errors: string[];
   /** Bytes of the store that hold live data. */
   dbSizeInUse: bigint;
-  /** Whether the member has no vote. */
+  /** True if the member is a non-voting learner. */
   isLearner: boolean;
-  /** Version of the format on disk. */
+  /** The version of the storage format. */
   storageVersion: string;
-  /** Bytes the store may take before the NOSPACE alarm; 0 when unlimited. */
+  /** The store size in bytes at which the NOSPACE alarm is raised, or 0 for no limit. */
   dbSizeQuota: bigint;
-  /** Whether the cluster is on the way to the release before this one. */
+  /** The state of a downgrade to the previous release. */
   downgradeInfo:
     | DowngradeInfo
     | undefined;
-  /** Of Quorate: what an operator should know though the member works, in words. Clients of etcd pass over it. */
+  /** Quorate extension, ignored by etcd clients: problems that need attention although the member is serving. */
   warnings: string[];
 }
 
-/** How a downgrade stands. */
+/** The state of a downgrade. */
 export interface DowngradeInfo {
-  /** Whether a downgrade is under way. */
+  /** True if a downgrade is in progress. */
   enabled: boolean;
-  /** Where it leads. */
+  /** The version that the cluster is being downgraded to. */
   targetVersion: string;
 }
 
-/** Asks the member that receives it. */
+/** Has no parameters, and applies to the member that receives it. */
 export interface DefragmentRequest {
 }
 
-/** Says that it is done. */
+/** Confirms that defragmentation has finished. */
 export interface DefragmentResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
-/** Asks the member that receives it. */
+/** Has no parameters, and applies to the member that receives it. */
 export interface HashRequest {
 }
 
-/** The hash of one member. */
+/** The hash of one member's store. */
 export interface HashResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** A CRC-32. */
+  /** The hash, a CRC-32. */
   hash: number;
 }
 
-/** Says how much history to hash. */
+/** Selects the revision to hash up to. */
 export interface HashKVRequest {
   /** Hash the history up to this revision, inclusive; 0: up to the current one. */
   revision: bigint;
 }
 
-/** The hash of a stretch of history. */
+/** The hash of the key history between two revisions. */
 export interface HashKVResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** A CRC-32. */
+  /** The hash, a CRC-32. */
   hash: number;
-  /** Where the hashed history begins; -1 when nothing was ever compacted. Hashes compare only when it is equal. */
+  /** The last compaction revision, or -1 if there is none. Hashes are only comparable if this value is equal. */
   compactRevision: bigint;
-  /** Where the hashed history ends. */
+  /** The last revision that the hash covers. */
   hashRevision: bigint;
 }
 
-/** Asks the member that receives it. */
+/** Has no parameters, and applies to the member that receives it. */
 export interface SnapshotRequest {
 }
 
-/** One piece of a backup. */
+/** One chunk of a backup. */
 export interface SnapshotResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** Bytes that follow after this message. */
+  /** The number of bytes that remain after this chunk. */
   remainingBytes: bigint;
   /** The next bytes of the backup. */
   blob: Buffer;
-  /** Version of the format of the blobs. */
+  /** The version of the backup's storage format. */
   version: string;
 }
 
-/** Names the next leader. */
+/** Selects the new leader. */
 export interface MoveLeaderRequest {
-  /** The voter that shall lead. */
+  /** The member ID of the new leader, which must be a voter. */
   targetID: bigint;
 }
 
-/** Says that the member leads. */
+/** Confirms that leadership was transferred. */
 export interface MoveLeaderResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
-/** Says what to do about which release. */
+/** Validates, starts or cancels a downgrade. */
 export interface DowngradeRequest {
-  /** What to do. */
+  /** The operation to perform. */
   action: DowngradeRequest_DowngradeAction;
-  /** The target, one minor release below. */
+  /** The target version, one minor release below the current one. */
   version: string;
 }
 
-/** What to do about a downgrade. */
+/** A downgrade operation. */
 export const DowngradeRequest_DowngradeAction = {
-  /** VALIDATE - Say whether it would be possible. */
+  /** VALIDATE - Check whether the downgrade is possible. */
   VALIDATE: 0,
-  /** ENABLE - Begin it. */
+  /** ENABLE - Start the downgrade. */
   ENABLE: 1,
-  /** CANCEL - Call it off. */
+  /** CANCEL - Cancel the downgrade. */
   CANCEL: 2,
   UNRECOGNIZED: -1,
 } as const;
@@ -244,17 +244,17 @@ export namespace DowngradeRequest_DowngradeAction {
   export type UNRECOGNIZED = typeof DowngradeRequest_DowngradeAction.UNRECOGNIZED;
 }
 
-/** Says that it is done. */
+/** Confirms the downgrade operation. */
 export interface DowngradeResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** The version the cluster agrees on now. */
+  /** The current cluster version. */
   version: string;
 }
 
-/** Part of etcd's own log, never of a call; kept so that the package is complete. */
+/** Only used in the internal log of etcd, not by any RPC. Included so that the package is complete. */
 export interface DowngradeVersionTestRequest {
   /** The version to test. */
   ver: string;
@@ -1668,7 +1668,7 @@ export const DowngradeVersionTestRequest: MessageFns<DowngradeVersionTestRequest
   },
 };
 
-/** Keeps members in health. */
+/** Provides status, alarms, backups and other maintenance operations. */
 export type MaintenanceDefinition = typeof MaintenanceDefinition;
 export const MaintenanceDefinition = {
   name: "Maintenance",
@@ -1683,7 +1683,7 @@ export const MaintenanceDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Describes the member that answers. */
+    /** Returns the status of the responding member. */
     status: {
       name: "Status",
       requestType: StatusRequest as typeof StatusRequest,
@@ -1692,7 +1692,7 @@ export const MaintenanceDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Gives freed space of this member back to its disk. */
+    /** Returns this member's unused storage space to the file system. */
     defragment: {
       name: "Defragment",
       requestType: DefragmentRequest as typeof DefragmentRequest,
@@ -1701,7 +1701,7 @@ export const MaintenanceDefinition = {
       responseStream: false,
       options: {},
     },
-    /** A hash over everything this member stores; it may differ between healthy members. */
+    /** Returns a hash of everything that this member stores. It may differ between healthy members. */
     hash: {
       name: "Hash",
       requestType: HashRequest as typeof HashRequest,
@@ -1710,7 +1710,7 @@ export const MaintenanceDefinition = {
       responseStream: false,
       options: {},
     },
-    /** A hash over the kept history up to a revision; equal on all healthy members. */
+    /** Returns a hash of the retained key history up to a revision. It is equal on all healthy members. */
     hashKV: {
       name: "HashKV",
       requestType: HashKVRequest as typeof HashKVRequest,
@@ -1728,7 +1728,7 @@ export const MaintenanceDefinition = {
       responseStream: true,
       options: {},
     },
-    /** Hands leadership to another voter. Only the leader takes this request. */
+    /** Transfers leadership to another voter. Only the leader accepts this request. */
     moveLeader: {
       name: "MoveLeader",
       requestType: MoveLeaderRequest as typeof MoveLeaderRequest,
@@ -1737,7 +1737,7 @@ export const MaintenanceDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Prepares, or calls off, the way to the release before this one. */
+    /** Validates, starts or cancels a downgrade to the previous release. */
     downgrade: {
       name: "Downgrade",
       requestType: DowngradeRequest as typeof DowngradeRequest,
@@ -1749,7 +1749,7 @@ export const MaintenanceDefinition = {
   },
 } as const;
 
-/** Keeps members in health. */
+/** Provides status, alarms, backups and other maintenance operations. */
 export type MaintenanceService = typeof MaintenanceService;
 export const MaintenanceService = {
   /** Lists, raises or clears alarms. */
@@ -1762,7 +1762,7 @@ export const MaintenanceService = {
     responseSerialize: (value: AlarmResponse): Buffer => Buffer.from(AlarmResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): AlarmResponse => AlarmResponse.decode(value),
   },
-  /** Describes the member that answers. */
+  /** Returns the status of the responding member. */
   status: {
     path: "/etcdserverpb.Maintenance/Status" as const,
     requestStream: false as const,
@@ -1772,7 +1772,7 @@ export const MaintenanceService = {
     responseSerialize: (value: StatusResponse): Buffer => Buffer.from(StatusResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): StatusResponse => StatusResponse.decode(value),
   },
-  /** Gives freed space of this member back to its disk. */
+  /** Returns this member's unused storage space to the file system. */
   defragment: {
     path: "/etcdserverpb.Maintenance/Defragment" as const,
     requestStream: false as const,
@@ -1782,7 +1782,7 @@ export const MaintenanceService = {
     responseSerialize: (value: DefragmentResponse): Buffer => Buffer.from(DefragmentResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): DefragmentResponse => DefragmentResponse.decode(value),
   },
-  /** A hash over everything this member stores; it may differ between healthy members. */
+  /** Returns a hash of everything that this member stores. It may differ between healthy members. */
   hash: {
     path: "/etcdserverpb.Maintenance/Hash" as const,
     requestStream: false as const,
@@ -1792,7 +1792,7 @@ export const MaintenanceService = {
     responseSerialize: (value: HashResponse): Buffer => Buffer.from(HashResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): HashResponse => HashResponse.decode(value),
   },
-  /** A hash over the kept history up to a revision; equal on all healthy members. */
+  /** Returns a hash of the retained key history up to a revision. It is equal on all healthy members. */
   hashKv: {
     path: "/etcdserverpb.Maintenance/HashKV" as const,
     requestStream: false as const,
@@ -1812,7 +1812,7 @@ export const MaintenanceService = {
     responseSerialize: (value: SnapshotResponse): Buffer => Buffer.from(SnapshotResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): SnapshotResponse => SnapshotResponse.decode(value),
   },
-  /** Hands leadership to another voter. Only the leader takes this request. */
+  /** Transfers leadership to another voter. Only the leader accepts this request. */
   moveLeader: {
     path: "/etcdserverpb.Maintenance/MoveLeader" as const,
     requestStream: false as const,
@@ -1822,7 +1822,7 @@ export const MaintenanceService = {
     responseSerialize: (value: MoveLeaderResponse): Buffer => Buffer.from(MoveLeaderResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): MoveLeaderResponse => MoveLeaderResponse.decode(value),
   },
-  /** Prepares, or calls off, the way to the release before this one. */
+  /** Validates, starts or cancels a downgrade to the previous release. */
   downgrade: {
     path: "/etcdserverpb.Maintenance/Downgrade" as const,
     requestStream: false as const,
@@ -1837,19 +1837,19 @@ export const MaintenanceService = {
 export interface MaintenanceServer extends UntypedServiceImplementation {
   /** Lists, raises or clears alarms. */
   alarm: handleUnaryCall<AlarmRequest, AlarmResponse>;
-  /** Describes the member that answers. */
+  /** Returns the status of the responding member. */
   status: handleUnaryCall<StatusRequest, StatusResponse>;
-  /** Gives freed space of this member back to its disk. */
+  /** Returns this member's unused storage space to the file system. */
   defragment: handleUnaryCall<DefragmentRequest, DefragmentResponse>;
-  /** A hash over everything this member stores; it may differ between healthy members. */
+  /** Returns a hash of everything that this member stores. It may differ between healthy members. */
   hash: handleUnaryCall<HashRequest, HashResponse>;
-  /** A hash over the kept history up to a revision; equal on all healthy members. */
+  /** Returns a hash of the retained key history up to a revision. It is equal on all healthy members. */
   hashKv: handleUnaryCall<HashKVRequest, HashKVResponse>;
   /** Streams a backup of this member's store. */
   snapshot: handleServerStreamingCall<SnapshotRequest, SnapshotResponse>;
-  /** Hands leadership to another voter. Only the leader takes this request. */
+  /** Transfers leadership to another voter. Only the leader accepts this request. */
   moveLeader: handleUnaryCall<MoveLeaderRequest, MoveLeaderResponse>;
-  /** Prepares, or calls off, the way to the release before this one. */
+  /** Validates, starts or cancels a downgrade to the previous release. */
   downgrade: handleUnaryCall<DowngradeRequest, DowngradeResponse>;
 }
 
@@ -1870,7 +1870,7 @@ export interface MaintenanceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AlarmResponse) => void,
   ): ClientUnaryCall;
-  /** Describes the member that answers. */
+  /** Returns the status of the responding member. */
   status(
     request: StatusRequest,
     callback: (error: ServiceError | null, response: StatusResponse) => void,
@@ -1886,7 +1886,7 @@ export interface MaintenanceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: StatusResponse) => void,
   ): ClientUnaryCall;
-  /** Gives freed space of this member back to its disk. */
+  /** Returns this member's unused storage space to the file system. */
   defragment(
     request: DefragmentRequest,
     callback: (error: ServiceError | null, response: DefragmentResponse) => void,
@@ -1902,7 +1902,7 @@ export interface MaintenanceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: DefragmentResponse) => void,
   ): ClientUnaryCall;
-  /** A hash over everything this member stores; it may differ between healthy members. */
+  /** Returns a hash of everything that this member stores. It may differ between healthy members. */
   hash(request: HashRequest, callback: (error: ServiceError | null, response: HashResponse) => void): ClientUnaryCall;
   hash(
     request: HashRequest,
@@ -1915,7 +1915,7 @@ export interface MaintenanceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: HashResponse) => void,
   ): ClientUnaryCall;
-  /** A hash over the kept history up to a revision; equal on all healthy members. */
+  /** Returns a hash of the retained key history up to a revision. It is equal on all healthy members. */
   hashKv(
     request: HashKVRequest,
     callback: (error: ServiceError | null, response: HashKVResponse) => void,
@@ -1938,7 +1938,7 @@ export interface MaintenanceClient extends Client {
     metadata?: Metadata,
     options?: Partial<CallOptions>,
   ): ClientReadableStream<SnapshotResponse>;
-  /** Hands leadership to another voter. Only the leader takes this request. */
+  /** Transfers leadership to another voter. Only the leader accepts this request. */
   moveLeader(
     request: MoveLeaderRequest,
     callback: (error: ServiceError | null, response: MoveLeaderResponse) => void,
@@ -1954,7 +1954,7 @@ export interface MaintenanceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: MoveLeaderResponse) => void,
   ): ClientUnaryCall;
-  /** Prepares, or calls off, the way to the release before this one. */
+  /** Validates, starts or cancels a downgrade to the previous release. */
   downgrade(
     request: DowngradeRequest,
     callback: (error: ServiceError | null, response: DowngradeResponse) => void,

@@ -9,47 +9,47 @@ export const protobufPackage = "mvccpb";
 export const protobufFileName = "etcd/mvcc.proto";
 
 /**
- * What the store holds and what happens to it: the nouns that every other file of etcd's v3 API speaks about.
+ * The key-value and event types that the services of etcd's v3 API share.
  *
- * Names, numbers and types are etcd's contract; existing clients depend on each of them, so nothing here may change.
+ * Names, numbers and types are defined by etcd. Existing clients depend on them, so they must not change.
  *
- * Field numbers from 1000 on in etcd's messages are Quorate's own: etcd's stay far below, and its clients skip what they do
- * not know. Nothing that an etcd client needs ever stands there. They too are only added to, never renumbered or reused.
+ * In etcd's messages, field numbers from 1000 are Quorate extensions. etcd clients ignore them and never need them.
+ * Extensions are only added, never renumbered or reused.
  */
 
 /** One key with its value as of some revision. */
 export interface KeyValue {
-  /** Never empty. */
+  /** The key. Never empty. */
   key: Buffer;
-  /** Revision of the put that created the key in its present life; a delete ends that life. */
+  /** The revision at which the key was created, or last re-created after a deletion. */
   createRevision: bigint;
-  /** Revision of the last change of the key. */
+  /** The revision at which the key was last modified. */
   modRevision: bigint;
-  /** Number of puts in the present life, from 1. A delete sets it to 0. */
+  /** The number of puts since the key was created, starting at 1. A delete resets it to 0. */
   version: bigint;
-  /** Empty also when the request asked for keys only. */
+  /** The value. Empty if the request set `keys_only`. */
   value: Buffer;
-  /** The lease that deletes the key when it ends; 0 when there is none. */
+  /** The lease that the key is attached to, or 0 for none. The key is deleted when the lease ends. */
   lease: bigint;
 }
 
 /** One change of one key, as a watcher sees it. */
 export interface Event {
-  /** What happened. */
+  /** The kind of change. */
   type: Event_EventType;
   /** The key after the change. For a delete only `key` and `mod_revision` (the revision of the delete) are set. */
   kv:
     | KeyValue
     | undefined;
-  /** The key before the change, when the watcher asked for it, the key existed, and history still has it. */
+  /** The previous key-value pair, if the watcher set `prev_kv`, the key existed, and that revision is not compacted. */
   prevKv:
     | KeyValue
     | undefined;
-  /** Why the key was deleted. Quorate's own: etcd never sends it, and its clients skip it. */
+  /** Quorate extension: why the key was deleted. etcd never sends it, and etcd clients ignore it. */
   deleteCause: Event_DeleteCause;
 }
 
-/** What happened to the key. */
+/** The kind of change. */
 export const Event_EventType = {
   /** PUT - The key was written. */
   PUT: 0,
@@ -66,17 +66,17 @@ export namespace Event_EventType {
   export type UNRECOGNIZED = typeof Event_EventType.UNRECOGNIZED;
 }
 
-/** Why a key was deleted. Quorate's own. */
+/** Quorate extension: why a key was deleted. */
 export const Event_DeleteCause = {
-  /** UNSPECIFIED - A put; or a delete whose cause was not noted, by a release that did not know this field. */
+  /** UNSPECIFIED - A put, or a delete by a release that did not record causes. */
   UNSPECIFIED: 0,
   /** DELETE - A DeleteRange request. */
   DELETE: 1,
   /** TXN - A Txn request. */
   TXN: 2,
-  /** LEASE_EXPIRED - The lease that the key was attached to ran out. */
+  /** LEASE_EXPIRED - The key's lease expired. */
   LEASE_EXPIRED: 3,
-  /** LEASE_REVOKED - A LeaseRevoke request ended the lease that the key was attached to. */
+  /** LEASE_REVOKED - A LeaseRevoke request revoked the key's lease. */
   LEASE_REVOKED: 4,
   UNRECOGNIZED: -1,
 } as const;

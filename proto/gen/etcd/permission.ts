@@ -8,43 +8,43 @@ export const protobufPackage = "authpb";
 
 export const protobufFileName = "etcd/permission.proto";
 
-/** Users, roles and what a role permits: the nouns of the auth service. */
+/** The user, role and permission types of etcd's Auth service. */
 
-/** How a new user will prove who it is. */
+/** Options for how a new user authenticates. */
 export interface UserAddOptions {
-  /** The user has no password and is known by a client certificate alone. */
+  /** If true, the user has no password and can only authenticate with a client certificate. */
   noPassword: boolean;
 }
 
-/** One user, as stored. */
+/** A user, as etcd stores it. */
 export interface User {
-  /** Unique among users. */
+  /** The unique user name. */
   name: Buffer;
   /** A salted hash, never the password. */
   password: Buffer;
-  /** Names of the roles that the user holds. */
+  /** The names of the user's roles. */
   roles: string[];
-  /** As given when the user was added. */
+  /** The options that the user was added with. */
   options: UserAddOptions | undefined;
 }
 
-/** The right to read or write a range. Ranges as in the key-value service. */
+/** Read or write access to a key range. Ranges work as in the KV service. */
 export interface Permission {
-  /** What is permitted. */
+  /** The access type. */
   permType: Permission_Type;
-  /** Where the range begins. */
+  /** The key, or the start of the range. */
   key: Buffer;
-  /** Where the range ends. */
+  /** The exclusive end of the range. Empty selects only `key`, and "\0" means no upper bound. */
   rangeEnd: Buffer;
 }
 
-/** What may be done. */
+/** The access type. */
 export const Permission_Type = {
   /** READ - Reading and watching. */
   READ: 0,
   /** WRITE - Writing and deleting. */
   WRITE: 1,
-  /** READWRITE - Both. */
+  /** READWRITE - Both read and write access. */
   READWRITE: 2,
   UNRECOGNIZED: -1,
 } as const;
@@ -58,11 +58,11 @@ export namespace Permission_Type {
   export type UNRECOGNIZED = typeof Permission_Type.UNRECOGNIZED;
 }
 
-/** A name for a set of permissions. */
+/** A named set of permissions. */
 export interface Role {
-  /** Unique among roles. */
+  /** The unique role name. */
   name: Buffer;
-  /** What the role permits. */
+  /** The role's permissions. */
   keyPermission: Permission[];
 }
 

@@ -21,48 +21,48 @@ export const protobufPackage = "etcdserverpb";
 
 export const protobufFileName = "etcd/watch.proto";
 
-/** The watch service: the events of a range, from any revision that history still has, in order and without gaps. */
+/** etcd's Watch service: streams the changes to a key range, in order and without gaps, from any retained revision. */
 
 /** One request on a watch stream. An empty one is ignored. */
 export interface WatchRequest {
   requestUnion:
     | //
-    /** Adds a watcher. */
+    /** Creates a watcher. */
     { $case: "createRequest"; value: WatchCreateRequest }
     | //
-    /** Ends a watcher. */
+    /** Cancels a watcher. */
     { $case: "cancelRequest"; value: WatchCancelRequest }
     | //
-    /** Asks how far the stream has come. */
+    /** Requests a progress notification for the whole stream. */
     { $case: "progressRequest"; value: WatchProgressRequest }
     | undefined;
 }
 
-/** Names a range and where to begin. */
+/** Creates a watcher for a key range. */
 export interface WatchCreateRequest {
-  /** Ranges as in the key-value service; an empty key stands for the lowest one. */
+  /** The key, or the start of the range, as in the KV service. An empty key means the lowest key. */
   key: Buffer;
-  /** Where the range ends. */
+  /** The exclusive end of the range. Empty selects only `key`, and "\0" means no upper bound. */
   rangeEnd: Buffer;
-  /** First revision of interest, inclusive; 0: whatever happens after the watcher was created. */
+  /** The first revision to deliver. With 0, only changes after the watcher's creation are delivered. */
   startRevision: bigint;
-  /** Now and then, when nothing happens, say how far the watcher has been told everything. */
+  /** While there are no events, periodically send the revision up to which the watcher is current. */
   progressNotify: boolean;
-  /** What to leave out; all of it together leaves nothing. */
+  /** The event types to omit. With both filters, no events are delivered. */
   filters: WatchCreateRequest_FilterType[];
-  /** Add to each event the key as it was before. */
+  /** Include the previous key-value pair in each event. */
   prevKv: boolean;
-  /** The id to use on this stream; 0 lets the server choose. One that is in use fails the creation. */
+  /** The watcher's ID on this stream. With 0, the server chooses one. Creation fails if the ID is in use. */
   watchId: bigint;
-  /** Allow the server to split the events of one revision over several answers when they are large. */
+  /** Allow the server to split a large revision's events across several responses. */
   fragment: boolean;
 }
 
-/** Events to leave out. */
+/** An event type to filter out. */
 export const WatchCreateRequest_FilterType = {
-  /** NOPUT - Leave the puts out. */
+  /** NOPUT - Omit put events. */
   NOPUT: 0,
-  /** NODELETE - Leave the deletes out. */
+  /** NODELETE - Omit delete events. */
   NODELETE: 1,
   UNRECOGNIZED: -1,
 } as const;
@@ -76,35 +76,35 @@ export namespace WatchCreateRequest_FilterType {
   export type UNRECOGNIZED = typeof WatchCreateRequest_FilterType.UNRECOGNIZED;
 }
 
-/** Names the watcher to end. */
+/** Cancels a watcher. */
 export interface WatchCancelRequest {
-  /** An unknown id is ignored. */
+  /** The ID of the watcher to cancel. An unknown ID is ignored. */
   watchId: bigint;
 }
 
-/** Asks for the progress of the whole stream: one answer with watch_id -1 when all its watchers are up to date, else none. */
+/** Requests a progress notification (watch_id -1). The server only sends it if all watchers of the stream are current. */
 export interface WatchProgressRequest {
 }
 
-/** Events of one watcher, or news about it. */
+/** Events or a status change for one watcher. */
 export interface WatchResponse {
-  /** Who answers, and as of when. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** The watcher this answer belongs to; -1 for the progress of the whole stream and for a failed creation. */
+  /** The watcher's ID, or -1 for a progress notification of the whole stream and for a failed creation. */
   watchId: bigint;
-  /** This answers a creation, and comes before any event of the watcher. */
+  /** True if this responds to a create request. It precedes all events of the watcher. */
   created: boolean;
-  /** The watcher is gone; nothing more will come for it. */
+  /** True if the watcher was canceled. No further responses follow for it. */
   canceled: boolean;
-  /** Set when the watcher is gone because a compaction took what it needed: the oldest revision left to start from. */
+  /** If the watcher was canceled because its next revision was compacted, the oldest revision that can be watched. */
   compactRevision: bigint;
-  /** Why the watcher is gone, in words; empty when the client asked for it. */
+  /** Why the watcher was canceled. Empty if the client canceled it. */
   cancelReason: string;
-  /** More events of the same revision follow in the next answer. */
+  /** True if more events of the same revision follow in the next response. */
   fragment: boolean;
-  /** In the order of their revisions, and within one in the order of its operations. */
+  /** The events, in revision order, and within a revision in operation order. */
   events: Event[];
 }
 
@@ -653,15 +653,15 @@ export const WatchResponse: MessageFns<WatchResponse> = {
   },
 };
 
-/** Tells what happens. */
+/** Streams changes to keys. */
 export type WatchDefinition = typeof WatchDefinition;
 export const WatchDefinition = {
   name: "Watch",
   fullName: "etcdserverpb.Watch",
   methods: {
     /**
-     * Many watchers share one stream. A watcher's events come ordered by revision, each exactly once, and the events of
-     * one revision come together unless fragments were asked for.
+     * Multiplexes many watchers on one stream. Each watcher receives its events once, in revision order. All events of a
+     * revision arrive in one response, unless the watcher set `fragment`.
      */
     watch: {
       name: "Watch",
@@ -674,12 +674,12 @@ export const WatchDefinition = {
   },
 } as const;
 
-/** Tells what happens. */
+/** Streams changes to keys. */
 export type WatchService = typeof WatchService;
 export const WatchService = {
   /**
-   * Many watchers share one stream. A watcher's events come ordered by revision, each exactly once, and the events of
-   * one revision come together unless fragments were asked for.
+   * Multiplexes many watchers on one stream. Each watcher receives its events once, in revision order. All events of a
+   * revision arrive in one response, unless the watcher set `fragment`.
    */
   watch: {
     path: "/etcdserverpb.Watch/Watch" as const,
@@ -694,16 +694,16 @@ export const WatchService = {
 
 export interface WatchServer extends UntypedServiceImplementation {
   /**
-   * Many watchers share one stream. A watcher's events come ordered by revision, each exactly once, and the events of
-   * one revision come together unless fragments were asked for.
+   * Multiplexes many watchers on one stream. Each watcher receives its events once, in revision order. All events of a
+   * revision arrive in one response, unless the watcher set `fragment`.
    */
   watch: handleBidiStreamingCall<WatchRequest, WatchResponse>;
 }
 
 export interface WatchClient extends Client {
   /**
-   * Many watchers share one stream. A watcher's events come ordered by revision, each exactly once, and the events of
-   * one revision come together unless fragments were asked for.
+   * Multiplexes many watchers on one stream. Each watcher receives its events once, in revision order. All events of a
+   * revision arrive in one response, unless the watcher set `fragment`.
    */
   watch(): ClientDuplexStream<WatchRequest, WatchResponse>;
   watch(options: Partial<CallOptions>): ClientDuplexStream<WatchRequest, WatchResponse>;

@@ -22,29 +22,29 @@ export const protobufPackage = "grpc.health.v1";
 
 export const protobufFileName = "grpc/health.proto";
 
-/** Whether a member serves, asked as gRPC's clients and tools ask any server. */
+/** The standard gRPC health checking protocol. */
 
-/** Names a service. */
+/** Selects the service to check. */
 export interface HealthCheckRequest {
-  /** In full; empty for the whole member. */
+  /** The fully qualified service name, or empty for the whole member. */
   service: string;
 }
 
-/** The state of one service. */
+/** The status of one service. */
 export interface HealthCheckResponse {
-  /** Now. */
+  /** The current status. */
   status: HealthCheckResponse_ServingStatus;
 }
 
-/** What a client can expect. */
+/** Whether a service can handle requests. */
 export const HealthCheckResponse_ServingStatus = {
-  /** UNKNOWN - Nothing is known. */
+  /** UNKNOWN - The status is unknown. */
   UNKNOWN: 0,
-  /** SERVING - Requests are welcome. */
+  /** SERVING - The service accepts requests. */
   SERVING: 1,
-  /** NOT_SERVING - Other members should be asked. */
+  /** NOT_SERVING - The service cannot handle requests, so clients should use another member. */
   NOT_SERVING: 2,
-  /** SERVICE_UNKNOWN - Watch alone says so. */
+  /** SERVICE_UNKNOWN - The service does not exist. Only Watch returns this status. */
   SERVICE_UNKNOWN: 3,
   UNRECOGNIZED: -1,
 } as const;
@@ -60,13 +60,13 @@ export namespace HealthCheckResponse_ServingStatus {
   export type UNRECOGNIZED = typeof HealthCheckResponse_ServingStatus.UNRECOGNIZED;
 }
 
-/** Has nothing to say. */
+/** Has no parameters. */
 export interface HealthListRequest {
 }
 
-/** The states of all services. */
+/** The status of all services. */
 export interface HealthListResponse {
-  /** By their names. */
+  /** Maps each service name to its status. */
   statuses: { [key: string]: HealthCheckResponse };
 }
 
@@ -363,13 +363,13 @@ export const HealthListResponse_StatusesEntry: MessageFns<HealthListResponse_Sta
   },
 };
 
-/** Answers for the whole member and for each of its services. */
+/** Reports the health of the whole member and of each of its services. */
 export type HealthDefinition = typeof HealthDefinition;
 export const HealthDefinition = {
   name: "Health",
   fullName: "grpc.health.v1.Health",
   methods: {
-    /** Fails with NOT_FOUND for a service that is not served. */
+    /** Returns a service's status. Fails with NOT_FOUND for an unknown service. */
     check: {
       name: "Check",
       requestType: HealthCheckRequest as typeof HealthCheckRequest,
@@ -378,7 +378,7 @@ export const HealthDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Answers at once, and after each change. */
+    /** Streams a service's status, first now and then after each change. */
     watch: {
       name: "Watch",
       requestType: HealthCheckRequest as typeof HealthCheckRequest,
@@ -387,7 +387,7 @@ export const HealthDefinition = {
       responseStream: true,
       options: {},
     },
-    /** Answers for all services. */
+    /** Returns the status of all services. */
     list: {
       name: "List",
       requestType: HealthListRequest as typeof HealthListRequest,
@@ -399,10 +399,10 @@ export const HealthDefinition = {
   },
 } as const;
 
-/** Answers for the whole member and for each of its services. */
+/** Reports the health of the whole member and of each of its services. */
 export type HealthService = typeof HealthService;
 export const HealthService = {
-  /** Fails with NOT_FOUND for a service that is not served. */
+  /** Returns a service's status. Fails with NOT_FOUND for an unknown service. */
   check: {
     path: "/grpc.health.v1.Health/Check" as const,
     requestStream: false as const,
@@ -412,7 +412,7 @@ export const HealthService = {
     responseSerialize: (value: HealthCheckResponse): Buffer => Buffer.from(HealthCheckResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): HealthCheckResponse => HealthCheckResponse.decode(value),
   },
-  /** Answers at once, and after each change. */
+  /** Streams a service's status, first now and then after each change. */
   watch: {
     path: "/grpc.health.v1.Health/Watch" as const,
     requestStream: false as const,
@@ -422,7 +422,7 @@ export const HealthService = {
     responseSerialize: (value: HealthCheckResponse): Buffer => Buffer.from(HealthCheckResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): HealthCheckResponse => HealthCheckResponse.decode(value),
   },
-  /** Answers for all services. */
+  /** Returns the status of all services. */
   list: {
     path: "/grpc.health.v1.Health/List" as const,
     requestStream: false as const,
@@ -435,16 +435,16 @@ export const HealthService = {
 } as const;
 
 export interface HealthServer extends UntypedServiceImplementation {
-  /** Fails with NOT_FOUND for a service that is not served. */
+  /** Returns a service's status. Fails with NOT_FOUND for an unknown service. */
   check: handleUnaryCall<HealthCheckRequest, HealthCheckResponse>;
-  /** Answers at once, and after each change. */
+  /** Streams a service's status, first now and then after each change. */
   watch: handleServerStreamingCall<HealthCheckRequest, HealthCheckResponse>;
-  /** Answers for all services. */
+  /** Returns the status of all services. */
   list: handleUnaryCall<HealthListRequest, HealthListResponse>;
 }
 
 export interface HealthClient extends Client {
-  /** Fails with NOT_FOUND for a service that is not served. */
+  /** Returns a service's status. Fails with NOT_FOUND for an unknown service. */
   check(
     request: HealthCheckRequest,
     callback: (error: ServiceError | null, response: HealthCheckResponse) => void,
@@ -460,14 +460,14 @@ export interface HealthClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: HealthCheckResponse) => void,
   ): ClientUnaryCall;
-  /** Answers at once, and after each change. */
+  /** Streams a service's status, first now and then after each change. */
   watch(request: HealthCheckRequest, options?: Partial<CallOptions>): ClientReadableStream<HealthCheckResponse>;
   watch(
     request: HealthCheckRequest,
     metadata?: Metadata,
     options?: Partial<CallOptions>,
   ): ClientReadableStream<HealthCheckResponse>;
-  /** Answers for all services. */
+  /** Returns the status of all services. */
   list(
     request: HealthListRequest,
     callback: (error: ServiceError | null, response: HealthListResponse) => void,

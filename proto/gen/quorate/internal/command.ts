@@ -9,23 +9,23 @@ export const protobufPackage = "quorate.internal";
 export const protobufFileName = "quorate/internal/command.proto";
 
 /**
- * What goes into the log: a command for the replicated state machine, and who proposed it.
+ * The commands that Raft log entries carry to the replicated state machine.
  *
- * Version policy. `version` is 1. A released command never changes its meaning: members of different releases apply
- * the same log and must reach the same state. A change of behaviour is a new command, and so is a new field. Each comes
- * with a feature level, and stands in the log only behind a RaiseLevelCommand that every member knew. A member that meets
- * a command that it does not know stops. Fields are never renumbered, reused or given a new default.
+ * Compatibility: `version` is 1. A released command never changes its meaning, because members of different releases
+ * must reach the same state from the same log. New behavior or a new field needs a new feature level, and may only
+ * appear in the log after the RaiseLevelCommand for that level. A member stops if it meets an unknown command. Fields
+ * are never renumbered, reused or given a new default.
  */
 
-/** How the stored property stands to the operand. */
+/** A comparison operator. */
 export const CompareResult = {
-  /** EQUAL - It equals the operand. */
+  /** EQUAL - The stored property equals the operand. */
   EQUAL: 0,
-  /** GREATER - It is above the operand. */
+  /** GREATER - The stored property is greater than the operand. */
   GREATER: 1,
-  /** LESS - It is below the operand. */
+  /** LESS - The stored property is less than the operand. */
   LESS: 2,
-  /** NOT_EQUAL - It differs from the operand. */
+  /** NOT_EQUAL - The stored property differs from the operand. */
   NOT_EQUAL: 3,
   UNRECOGNIZED: -1,
 } as const;
@@ -40,9 +40,9 @@ export namespace CompareResult {
   export type UNRECOGNIZED = typeof CompareResult.UNRECOGNIZED;
 }
 
-/** The direction of sorting. */
+/** The sort direction. */
 export const SortOrder = {
-  /** NONE - Byte order of the keys, or ascending when another target is named. */
+  /** NONE - Key order, or ascending if the sort target is not the key. */
   NONE: 0,
   /** ASCEND - Lowest first. */
   ASCEND: 1,
@@ -60,7 +60,7 @@ export namespace SortOrder {
   export type UNRECOGNIZED = typeof SortOrder.UNRECOGNIZED;
 }
 
-/** The property that is sorted by. */
+/** The property to sort by. */
 export const SortTarget = {
   /** KEY - The key, in byte order. */
   KEY: 0,
@@ -86,21 +86,21 @@ export namespace SortTarget {
   export type UNRECOGNIZED = typeof SortTarget.UNRECOGNIZED;
 }
 
-/** What a ChangeMemberCommand does. */
+/** The kind of a membership change. */
 export const MemberChange = {
-  /** UNSPECIFIED - Never sent. */
+  /** UNSPECIFIED - The zero value, which is never sent. */
   UNSPECIFIED: 0,
-  /** ADD - A new member that will vote. It learns first, so that the cluster never waits for one that has not started. */
+  /** ADD - Adds a future voter. It starts as a learner, so that the quorum never depends on a member that has not started. */
   ADD: 1,
-  /** ADD_LEARNER - A new member that learns until somebody promotes it. */
+  /** ADD_LEARNER - Adds a learner that stays a learner until an operator promotes it. */
   ADD_LEARNER: 2,
-  /** PROMOTE - A learner votes from now on. */
+  /** PROMOTE - Promotes a learner to a voter. */
   PROMOTE: 3,
-  /** REMOVE - The member is one no longer. */
+  /** REMOVE - Removes the member. */
   REMOVE: 4,
-  /** UPDATE - It is reached elsewhere. */
+  /** UPDATE - Changes the member's peer URLs. */
   UPDATE: 5,
-  /** REPLACE - A new member that will vote, in the place of one that has lost its data. */
+  /** REPLACE - Adds a future voter in place of a member that has lost its data. */
   REPLACE: 6,
   UNRECOGNIZED: -1,
 } as const;
@@ -118,11 +118,11 @@ export namespace MemberChange {
   export type UNRECOGNIZED = typeof MemberChange.UNRECOGNIZED;
 }
 
-/** Who may have a grant beside whom. */
+/** Whether a grant can be held together with other grants of the same name. */
 export const GrantMode = {
-  /** EXCLUSIVE - Nobody else. */
+  /** EXCLUSIVE - Only one holder at a time. */
   EXCLUSIVE: 0,
-  /** SHARED - Others that share it, up to the capacity. */
+  /** SHARED - Several shared holders at a time, up to the capacity. */
   SHARED: 1,
   UNRECOGNIZED: -1,
 } as const;
@@ -135,11 +135,11 @@ export namespace GrantMode {
   export type UNRECOGNIZED = typeof GrantMode.UNRECOGNIZED;
 }
 
-/** What is wrong with a member. */
+/** The kind of problem that an alarm reports. */
 export const AlarmType = {
-  /** NO_SPACE - It has no space left. */
+  /** NO_SPACE - The member is out of storage space. */
   NO_SPACE: 0,
-  /** CORRUPT - Its data differs from that of the others. */
+  /** CORRUPT - The member's data differs from that of the other members. */
   CORRUPT: 1,
   UNRECOGNIZED: -1,
 } as const;
@@ -152,13 +152,13 @@ export namespace AlarmType {
   export type UNRECOGNIZED = typeof AlarmType.UNRECOGNIZED;
 }
 
-/** What a permission allows. */
+/** The access type of a permission. */
 export const Right = {
-  /** READ - To read. */
+  /** READ - Read access. */
   READ: 0,
-  /** WRITE - To write. */
+  /** WRITE - Write access. */
   WRITE: 1,
-  /** READ_WRITE - Both. */
+  /** READ_WRITE - Read and write access. */
   READ_WRITE: 2,
   UNRECOGNIZED: -1,
 } as const;
@@ -172,13 +172,13 @@ export namespace Right {
   export type UNRECOGNIZED = typeof Right.UNRECOGNIZED;
 }
 
-/** The data of a normal entry of the log, or part of it: see LogBatch. */
+/** One command. It is the payload of a normal log entry, or an element of a LogBatch. */
 export interface LogCommand {
-  /** 1. */
+  /** The format version, currently 1. */
   version: number;
   /**
-   * Names the proposal to the member that made it, which may have somebody waiting for the outcome. Absent in a
-   * RaiseLevelCommand alone: commit ab26b6b passes over commands that it does not know, but stops at one without an id.
+   * Lets the proposing member match the result to the waiting request. Only a RaiseLevelCommand omits it, on purpose:
+   * builds at commit ab26b6b skip unknown commands, but stop at a command without an ID.
    */
   id: ProposalId | undefined;
   command:
@@ -189,133 +189,133 @@ export interface LogCommand {
     /** Deletes a range. */
     { $case: "deleteRange"; value: DeleteRangeCommand }
     | //
-    /** Compares, then runs operations. */
+    /** Runs a transaction. */
     { $case: "txn"; value: TxnCommand }
     | //
-    /** Gives up old history. */
+    /** Compacts the revision history. */
     { $case: "compact"; value: CompactCommand }
     | //
-    /** Describes a member. */
+    /** Publishes a member's name and client URLs. */
     { $case: "publishMember"; value: PublishMemberCommand }
     | //
-    /** Makes a lease. */
+    /** Creates a lease. */
     { $case: "leaseGrant"; value: LeaseGrantCommand }
     | //
-    /** Ends a lease at a client's word. */
+    /** Revokes a lease at a client's request. */
     { $case: "leaseRevoke"; value: LeaseRevokeCommand }
     | //
-    /** Ends leases whose time is over. */
+    /** Deletes expired leases. */
     { $case: "leaseExpire"; value: LeaseExpireCommand }
     | //
-    /** Notes what is left of leases. */
+    /** Records the remaining TTLs of leases. */
     { $case: "leaseCheckpoint"; value: LeaseCheckpointCommand }
     | //
     /** Registers a session. */
     { $case: "sessionOpen"; value: SessionOpenCommand }
     | //
-    /** Moves the cluster's time on. */
+    /** Advances the replicated clock. */
     { $case: "clusterTime"; value: ClusterTimeCommand }
     | //
-    /** Writes nothing. */
+    /** A no-op write of a session. */
     { $case: "void"; value: VoidCommand }
     | //
-    /** Takes a place in a queue. */
+    /** Queues an acquire request for a lock, semaphore or election. */
     { $case: "grantAcquire"; value: GrantAcquireCommand }
     | //
-    /** Gives an attempt up. */
+    /** Releases a grant or withdraws a waiting request. */
     { $case: "grantRelease"; value: GrantReleaseCommand }
     | //
-    /** Takes a grant away. */
+    /** Forcibly releases a grant. */
     { $case: "grantForce"; value: GrantForceCommand }
     | //
-    /** Says something new of a holder. */
+    /** Updates the value that observers see for a holder. */
     { $case: "grantProclaim"; value: GrantProclaimCommand }
     | //
     /** Raises the cluster's feature level. */
     { $case: "raiseLevel"; value: RaiseLevelCommand }
     | //
-    /** Changes who the members are. Since feature level 2. */
+    /** Changes the membership. Requires feature level 2. */
     { $case: "changeMember"; value: ChangeMemberCommand }
     | //
-    /** Changes who may do what. Since feature level 3. */
+    /** Changes users, roles or permissions. Requires feature level 3. */
     { $case: "changeAuth"; value: ChangeAuthCommand }
     | //
-    /** Raises an alarm or clears it. Since feature level 4. */
+    /** Raises or clears an alarm. Requires feature level 4. */
     { $case: "changeAlarm"; value: ChangeAlarmCommand }
     | undefined;
-  /** Which write of which session the command is; absent: of none. */
+  /** The session and sequence number that deduplicate this write. Absent for writes outside a session. */
   stamp:
     | Stamp
     | undefined;
   /**
-   * Who asks for it. 0: nobody has said; 1: a member of the cluster; else the login of a user. Counts since feature level 3:
-   * older releases may pass over it.
+   * The requester, for permission checks: 0 if anonymous, 1 for a cluster member, and otherwise a user's login ID. It
+   * takes effect from feature level 3, so older releases can ignore it.
    */
   caller: bigint;
 }
 
 /**
- * Several commands in one normal entry. They are applied in their order, as if each had an entry of its own. A LogCommand
- * begins with its version, so the first byte tells one from the other.
+ * Several commands in one log entry, applied in order as if each had its own entry. The first byte distinguishes a
+ * batch from a LogCommand, which always starts with its `version` field.
  */
 export interface LogBatch {
-  /** At least two. */
+  /** The commands, at least two. */
   commands: LogCommand[];
 }
 
-/** Names a write of a session. Writes of a session are applied in the order of their numbers, each at most once. */
+/** Identifies a write within a session. A session's writes are applied in sequence order, each at most once. */
 export interface Stamp {
-  /** The session. */
+  /** The session ID. */
   session: bigint;
-  /** From 1. */
+  /** The write's sequence number, starting at 1. */
   sequence: bigint;
-  /** The client has the replies of all writes up to here, or has given them up. */
+  /** The sequence number up to which the client has received or abandoned all replies, so they can be dropped. */
   settled: bigint;
 }
 
-/** Unique among all proposals ever made in the cluster. */
+/** Identifies a proposal uniquely over the lifetime of the cluster. */
 export interface ProposalId {
-  /** The member that proposed. */
+  /** The ID of the proposing member. */
   member: bigint;
-  /** Which life of that member: rises with every start. */
+  /** The member's boot counter, which increases with every restart. */
   boot: bigint;
-  /** Counts the proposals of that life. */
+  /** The proposal's sequence number within that boot. */
   seq: bigint;
 }
 
 /** Writes one key. */
 export interface PutCommand {
-  /** Never empty. */
+  /** The key. Never empty. */
   key: Buffer;
-  /** Empty when `ignore_value` is set. */
+  /** The value. Empty if `ignore_value` is set. */
   value: Buffer;
-  /** 0: no lease. */
+  /** The lease to attach the key to, or 0 for none. */
   lease: bigint;
-  /** The outcome shall hold the key as it was before. */
+  /** Return the previous key-value pair. */
   prevKv: boolean;
-  /** Keep the present value; the key must exist. */
+  /** Keep the current value. The key must exist. */
   ignoreValue: boolean;
-  /** Keep the present lease; the key must exist. */
+  /** Keep the current lease. The key must exist. */
   ignoreLease: boolean;
 }
 
 /** Deletes a range. */
 export interface DeleteRangeCommand {
-  /** Never empty. */
+  /** The start of the range. Never empty. */
   key: Buffer;
-  /** Empty names the single key, "\0" every key >= `key`, anything else the range [key, range_end). */
+  /** Empty selects only `key`, "\0" every key >= `key`, and any other value the range [key, range_end). */
   rangeEnd: Buffer;
-  /** The outcome shall hold the deleted keys as they were. */
+  /** Return the deleted key-value pairs. */
   prevKv: boolean;
 }
 
-/** Compares, then runs one of two lists of operations, atomically. */
+/** A transaction: evaluates comparisons, then atomically runs one of two lists of operations. */
 export interface TxnCommand {
-  /** All must hold for `success` to run; otherwise `failure` runs. */
+  /** The conditions. `success` runs if all are true, and `failure` otherwise. */
   compares: Compare[];
-  /** Run in order when all comparisons hold. */
+  /** The operations to run, in order, if all comparisons are true. */
   success: TxnOp[];
-  /** Run in order otherwise. */
+  /** The operations to run, in order, if any comparison is false. */
   failure: TxnOp[];
 }
 
@@ -323,7 +323,7 @@ export interface TxnCommand {
 export interface TxnOp {
   op:
     | //
-    /** Reads a range, seeing what earlier operations wrote. */
+    /** Reads a range, including the writes of earlier operations in the transaction. */
     { $case: "range"; value: RangeQuery }
     | //
     /** Writes a key. */
@@ -332,31 +332,31 @@ export interface TxnOp {
     /** Deletes a range. */
     { $case: "deleteRange"; value: DeleteRangeCommand }
     | //
-    /** Its comparisons see the store as it was before the outermost transaction. */
+    /** A nested transaction. Its comparisons see the store as it was before the outermost transaction. */
     { $case: "txn"; value: TxnCommand }
     | //
-    /** Raises a mark. */
+    /** Checks a fencing token against a fence key. */
     { $case: "fence"; value: FenceCommand }
     | undefined;
 }
 
-/** Raises a mark, and refuses the transaction when it is higher already. */
+/** Stores a fencing token in a fence key, or fails the whole transaction if the key already holds a higher token. */
 export interface FenceCommand {
-  /** Never empty. Holds the mark in decimal. */
+  /** The fence key, whose value is the highest token so far in decimal. Never empty. */
   key: Buffer;
-  /** From 1. */
+  /** The fencing token, at least 1. */
   token: bigint;
 }
 
-/** True when every key of the range satisfies it; a missing key counts as version 0 and revisions 0. */
+/** A condition that must hold for every key of a range. A missing key has version 0 and revisions 0. */
 export interface Compare {
-  /** Never empty. */
+  /** The key, or the start of the range. Never empty. */
   key: Buffer;
-  /** As of a DeleteRangeCommand. */
+  /** The end of the range, as in DeleteRangeCommand. */
   rangeEnd: Buffer;
-  /** How the stored property stands to the operand. */
+  /** The comparison operator. */
   result: CompareResult;
-  /** Names the property that is compared. Always set. */
+  /** The operand, whose field also selects the property to compare. Always set. */
   operand:
     | //
     /** Compares the version. */
@@ -374,337 +374,337 @@ export interface Compare {
     /** Compares the lease. */
     { $case: "lease"; value: bigint }
     | //
-    /** Whether the name `key` is held under this token; EQUAL and NOT_EQUAL only. */
+    /** Checks whether the lock named `key` is held with this fencing token. Only EQUAL and NOT_EQUAL are allowed. */
     { $case: "grantToken"; value: bigint }
     | undefined;
 }
 
 /** A read inside a transaction. */
 export interface RangeQuery {
-  /** Never empty. */
+  /** The key, or the start of the range. Never empty. */
   key: Buffer;
-  /** As of a DeleteRangeCommand. */
+  /** The end of the range, as in DeleteRangeCommand. */
   rangeEnd: Buffer;
-  /** 0 or less: unlimited. */
+  /** The maximum number of keys to return. 0 or less means no limit. */
   limit: bigint;
-  /** 0: as of the point of history where the operation stands. */
+  /** The revision to read at, or 0 for the state at this point of the transaction. */
   revision: bigint;
-  /** Whether and in which direction to sort. */
+  /** The sort direction. */
   sortOrder: SortOrder;
-  /** What to sort by. */
+  /** The property to sort by. */
   sortTarget: SortTarget;
-  /** Of no effect in the log: an entry is applied at its own point of history. */
+  /** Ignored, because a read in a log entry always sees the state at that entry. */
   serializable: boolean;
-  /** Leave the values out. */
+  /** Return the keys without their values. */
   keysOnly: boolean;
-  /** Return the count alone. */
+  /** Return only the number of keys. */
   countOnly: boolean;
-  /** The four bounds are inclusive; 0: off. */
+  /** The lowest mod revision to return. This and the next three bounds are inclusive, and 0 disables them. */
   minModRevision: bigint;
-  /** Highest mod revision. */
+  /** The highest mod revision to return. */
   maxModRevision: bigint;
-  /** Lowest create revision. */
+  /** The lowest create revision to return. */
   minCreateRevision: bigint;
-  /** Highest create revision. */
+  /** The highest create revision to return. */
   maxCreateRevision: bigint;
 }
 
-/** Gives up the history below a revision. */
+/** Discards the revision history before `revision`. */
 export interface CompactCommand {
   /** The oldest revision that stays readable. */
   revision: bigint;
 }
 
-/** A member tells the cluster its name and where its clients reach it. */
+/** Publishes a member's name and client URLs to the cluster. */
 export interface PublishMemberCommand {
-  /** The member that proposed it. */
+  /** The ID of the member, which proposes this command itself. */
   id: bigint;
-  /** For people; need not be unique. */
+  /** The member's display name. It need not be unique. */
   name: string;
-  /** Take the place of those published before. */
+  /** The member's client URLs, which replace those published earlier. */
   clientUrls: string[];
 }
 
 /**
- * Changes who the members are. All but UPDATE stand in the data of the entry that changes the configuration: both take
- * effect, or neither does.
+ * Changes the membership. Except for UPDATE, it is carried in the Raft configuration entry, so that the member record
+ * and the configuration change atomically.
  */
 export interface ChangeMemberCommand {
-  /** What to do with the member. */
+  /** The kind of change. */
   change: MemberChange;
-  /** The member. One that was removed never comes back under its id. */
+  /** The member's ID. The ID of a removed member is never reused. */
   id: bigint;
-  /** Where the other members reach it, for ADD, ADD_LEARNER, UPDATE and REPLACE. */
+  /** The member's peer URLs, for ADD, ADD_LEARNER, UPDATE and REPLACE. */
   peerUrls: string[];
-  /** For REPLACE: the member that goes. */
+  /** For REPLACE, the ID of the member to remove. */
   replaces: bigint;
 }
 
-/** Makes a lease. */
+/** Creates a lease. */
 export interface LeaseGrantCommand {
-  /** Never 0. Refused when there is such a lease. */
+  /** The lease ID, never 0. The command fails if the lease already exists. */
   id: bigint;
-  /** Milliseconds that it lives without a renewal. */
+  /** The lease's TTL in milliseconds. */
   ttlMs: bigint;
 }
 
-/** Ends a lease and deletes its keys in one revision. */
+/** Revokes a lease and deletes its keys in one revision. */
 export interface LeaseRevokeCommand {
-  /** Refused when there is no such lease. */
+  /** The lease ID. The command fails if the lease does not exist. */
   id: bigint;
 }
 
-/** Ends leases whose time is over by the leader's clock; the keys of each are deleted in one revision of its own. */
+/** Deletes leases that have expired by the leader's clock. Each lease's keys are deleted in a separate revision. */
 export interface LeaseExpireCommand {
-  /** Of the leader that says so. In an entry of another term the command has no effect. */
+  /** The proposing leader's term. The command is ignored if its log entry has a different term. */
   term: bigint;
-  /** Those that are gone are passed over. Later ones may be left for another command when the first had many keys. */
+  /** The expired leases. Missing ones are skipped. If the first have many keys, the rest are left for a later command. */
   leases: LeaseGranted[];
 }
 
-/** One lease, and not another one that came under the same id after it. */
+/** Identifies a lease unambiguously, even if its ID is reused later. */
 export interface LeaseGranted {
-  /** The lease. */
+  /** The lease ID. */
   id: bigint;
-  /** The log entry that granted it. */
+  /** The index of the log entry that created the lease. */
   grantedIndex: bigint;
 }
 
-/** Notes what is left of leases, so that the next leader does not start them anew. */
+/** Records the remaining TTLs of leases, so that a new leader does not reset them to their full TTL. */
 export interface LeaseCheckpointCommand {
-  /** Of the leader that says so. In an entry of another term the command has no effect. */
+  /** The proposing leader's term. The command is ignored if its log entry has a different term. */
   term: bigint;
-  /** Those that are gone are passed over. */
+  /** The remaining TTLs. Leases that no longer exist are skipped. */
   leases: LeaseRemaining[];
 }
 
-/** What is left of one lease. */
+/** The remaining TTL of one lease. */
 export interface LeaseRemaining {
-  /** The lease. */
+  /** The lease ID. */
   id: bigint;
-  /** Milliseconds from now on. 0: its full time counts again. */
+  /** The remaining TTL in milliseconds. 0 clears the checkpoint, so that the full TTL applies again. */
   remainingMs: bigint;
-  /** The log entry that granted it: another lease of this id is passed over. */
+  /** The index of the log entry that created the lease. A later lease with the same ID is skipped. */
   grantedIndex: bigint;
 }
 
-/** Registers a session, under the next number of a counter in the state. */
+/** Registers a session. Its ID comes from a counter in the replicated state. */
 export interface SessionOpenCommand {
-  /** For people. */
+  /** The client's display name. */
   clientName: string;
-  /** Milliseconds of the cluster's time that it lives without a write. */
+  /** How long the session lives without a write, in milliseconds of the replicated clock. */
   ttlMs: bigint;
 }
 
-/** Moves the cluster's time on, and ends the sessions whose time is over. */
+/** Advances the replicated clock (cluster time), and removes the sessions that have expired. */
 export interface ClusterTimeCommand {
-  /** Of the leader that says so. In an entry of another term the command has no effect. */
+  /** The proposing leader's term. The command is ignored if its log entry has a different term. */
   term: bigint;
-  /** What the time shall be. It never goes back, and moves by a bounded step. */
+  /** The new time. The clock never goes backward, and advances by a bounded step per command. */
   ms: bigint;
 }
 
-/** Keeps a session, or takes the place of a write that its client gives up. Only with a stamp. */
+/** A no-op write that keeps a session alive or replaces a canceled write. It must have a `stamp`. */
 export interface VoidCommand {
 }
 
-/** Takes a place in the queue of one name or several, and the grant at once when it is free. */
+/** Queues an acquire request for one or more names, and grants it immediately if they are available. */
 export interface GrantAcquireCommand {
-  /** What is asked for. */
+  /** The parameters of the acquire request. */
   wish:
     | GrantWish
     | undefined;
-  /** Unset: when the grant is not free, nothing happens. */
+  /** If false and the grant is not available, the request is not queued. */
   mayWait: boolean;
 }
 
-/** What a client asks for. */
+/** The parameters of an acquire request for a lock, semaphore or election. */
 export interface GrantWish {
-  /** Chosen by the client before it first asks; never empty. */
+  /** The client-chosen ID of the request. Never empty. */
   attempt: string;
-  /** Ascending, each once. All are granted together, or none. */
+  /** The names to acquire, sorted and distinct. They are granted together or not at all. */
   names: Buffer[];
-  /** Empty: nobody. */
+  /** The optional owner ID, which is used to reject a request that would wait for its own owner. */
   owner: string;
-  /** The lease that the entry hangs on. */
+  /** The lease that the request and its grant end with. */
   lease: bigint;
-  /** Who else may have it. */
+  /** The lock mode. */
   mode: GrantMode;
-  /** What it takes of the capacity. */
+  /** How many units of the capacity a shared grant uses. */
   weight: number;
-  /** 0: any number may share. */
+  /** The limit on the total weight of the name's shared grants, or 0 for no limit. */
   capacity: number;
-  /** The highest goes first. */
+  /** Higher priorities are granted first. */
   priority: number;
-  /** Milliseconds for which nobody else gets what it held, after a loss that its holder did not want. */
+  /** How long the names stay blocked after the holder loses the grant without releasing it. */
   lockDelayMs: number;
-  /** For people. */
+  /** Free-form information for operators. */
   metadata: Buffer;
-  /** For observers. */
+  /** The value that observers of the name receive. */
   value: Buffer;
-  /** How many tokens come with the grant; 0 counts as 1. */
+  /** How many consecutive fencing tokens the grant reserves. 0 means 1. */
   tokens: number;
 }
 
-/** Gives up an attempt, whether it holds or waits. */
+/** Releases a grant, or withdraws an acquire request that is still waiting. */
 export interface GrantReleaseCommand {
-  /** The attempt. */
+  /** The attempt ID of the acquire request. */
   attempt: string;
-  /** Who comes next, before all others; empty: whoever's turn it is. */
+  /** The attempt ID of a waiter to move to the front of the queue. Empty for the normal queue order. */
   to: string;
 }
 
-/** An operator takes a grant away. */
+/** Forcibly releases a grant at an operator's request. */
 export interface GrantForceCommand {
-  /** The name. */
+  /** The name of the lock, semaphore or election. */
   name: Buffer;
-  /** Of the grant: another one is not touched. */
+  /** The fencing token of the grant to release, so that a newer holder is not affected by mistake. */
   token: bigint;
 }
 
-/** A holder says something new of itself. */
+/** Updates the value that observers see for a holder. */
 export interface GrantProclaimCommand {
-  /** The attempt. */
+  /** The attempt ID of the holder's acquire request. */
   attempt: string;
-  /** Of its grant. */
+  /** The holder's fencing token. */
   token: bigint;
-  /** Takes the place of the value before. */
+  /** The new value. */
   value: Buffer;
 }
 
-/** Every member knows the commands of this feature level: later entries may hold them. */
+/** Records that all members support a feature level, so that later entries may contain its commands. */
 export interface RaiseLevelCommand {
-  /** From 1. */
+  /** The new feature level, at least 1. */
   level: number;
 }
 
-/** Raises an alarm, or clears it. */
+/** Raises or clears an alarm. */
 export interface ChangeAlarmCommand {
-  /** Which one. */
+  /** The alarm to change. */
   alarm:
     | Alarm
     | undefined;
-  /** Unset: clears it. */
+  /** True raises the alarm, and false clears it. */
   raise: boolean;
 }
 
-/** Something is wrong with a member, and the cluster refuses some requests for as long. */
+/** A problem with one member. The cluster rejects some requests while the alarm is active. */
 export interface Alarm {
-  /** The member. */
+  /** The ID of the affected member. */
   member: bigint;
-  /** What is wrong. */
+  /** The kind of problem. */
   type: AlarmType;
-  /** The member itself has raised it, and clears it by itself. */
+  /** True if the member raised the alarm itself, in which case it also clears the alarm automatically. */
   isOwn: boolean;
 }
 
-/** Changes users, roles or permissions, or whether they count at all. */
+/** Enables or disables authentication, or changes users, roles or permissions. */
 export interface ChangeAuthCommand {
-  /** Exactly one. Always set. */
+  /** The change. Always set. */
   change:
     | //
-    /** From now on permissions count. */
+    /** Enables authentication. */
     { $case: "enable"; value: EnableAuth }
     | //
-    /** From now on everybody may do everything. */
+    /** Disables authentication. */
     { $case: "disable"; value: DisableAuth }
     | //
-    /** A new user. */
+    /** Adds a user. */
     { $case: "addUser"; value: AddUser }
     | //
-    /** The user is gone, and so is whatever it was logged in with. */
+    /** Deletes a user and invalidates the user's tokens. */
     { $case: "deleteUser"; value: DeleteUser }
     | //
-    /** What the user was logged in with counts no more. */
+    /** Changes a user's password and invalidates the user's tokens. */
     { $case: "setPassword"; value: SetPassword }
     | //
-    /** The user has the permissions of the role. */
+    /** Grants a role to a user. */
     { $case: "grantRole"; value: RoleOfUser }
     | //
-    /** The user has them no more. */
+    /** Revokes a role from a user. */
     { $case: "revokeRole"; value: RoleOfUser }
     | //
-    /** A new role, without permissions. */
+    /** Adds a role without permissions. */
     { $case: "addRole"; value: AddRole }
     | //
-    /** No user has the role any more. */
+    /** Deletes a role and revokes it from all users. */
     { $case: "deleteRole"; value: DeleteRole }
     | //
-    /** Takes the place of a permission for the same keys. */
+    /** Grants a permission to a role, replacing any permission for the same key range. */
     { $case: "grantPermission"; value: PermissionOfRole }
     | //
-    /** `right` does not count. */
+    /** Revokes a role's permission for a key range. The permission's `right` is ignored. */
     { $case: "revokePermission"; value: PermissionOfRole }
     | undefined;
 }
 
-/** From now on permissions count. */
+/** Enables authentication and permission checks. */
 export interface EnableAuth {
-  /** Signs the tokens from now on. 32 random bytes. */
+  /** The new key for signing auth tokens: 32 random bytes. */
   tokenKey: Buffer;
 }
 
-/** From now on everybody may do everything. */
+/** Disables authentication, which allows every request. */
 export interface DisableAuth {
 }
 
-/** A new user. */
+/** Adds a user. */
 export interface AddUser {
-  /** Never empty. */
+  /** The user name. Never empty. */
   name: string;
-  /** The hash of its password, which says how it was made. Empty: the user has none, and proves itself by a certificate. */
+  /** The password hash, including its algorithm and parameters. Empty for a user who only uses a client certificate. */
   password: string;
 }
 
-/** A user goes. */
+/** Deletes a user. */
 export interface DeleteUser {
-  /** The user. */
+  /** The user name. */
   name: string;
 }
 
-/** A user has another password. */
+/** Changes a user's password. */
 export interface SetPassword {
-  /** The user. */
+  /** The user name. */
   name: string;
-  /** As in AddUser. */
+  /** The new password hash, in the format of `AddUser.password`. */
   password: string;
 }
 
-/** Which role of which user. */
+/** A role to grant to a user or revoke from a user. */
 export interface RoleOfUser {
-  /** The user. */
+  /** The user name. */
   user: string;
-  /** The role. */
+  /** The role name. */
   role: string;
 }
 
-/** A new role. */
+/** Adds a role. */
 export interface AddRole {
-  /** Never empty. */
+  /** The role name. Never empty. */
   name: string;
 }
 
-/** A role goes. */
+/** Deletes a role. */
 export interface DeleteRole {
-  /** The role. */
+  /** The role name. */
   name: string;
 }
 
-/** Which permission of which role. */
+/** A permission to grant to a role or revoke from a role. */
 export interface PermissionOfRole {
-  /** The role. */
+  /** The role name. */
   role: string;
-  /** The permission. */
+  /** The key range and access type. */
   permission: Permission | undefined;
 }
 
-/** What may be done with some keys. */
+/** Access to a range of keys. */
 export interface Permission {
-  /** Never empty. */
+  /** The key, or the start of the range. Never empty. */
   key: Buffer;
-  /** As of a DeleteRangeCommand. */
+  /** The end of the range, as in DeleteRangeCommand. */
   rangeEnd: Buffer;
-  /** What may be done. */
+  /** The access type. */
   right: Right;
 }
 

@@ -29,23 +29,23 @@ export const protobufPackage = "quorate.internal";
 export const protobufFileName = "quorate/internal/peer.proto";
 
 /**
- * How members talk to each other.
+ * The protocol between cluster members.
  *
- * Version policy. Both sides open with Hello; `protocol_version` is 1, and a member ends a stream whose version it does
- * not speak. Within one version fields are only added, and a frame of an unknown kind is ignored, like a lost message.
+ * Compatibility: both sides start with Hello. `protocol_version` is 1, and a member ends a stream whose version it does
+ * not support. Within a version, fields are only added, and unknown frame types are ignored like lost messages.
  */
 
-/** Why a forwarded proposal was refused. */
+/** Why the leader rejected a forwarded proposal. */
 export const ForwardRefusal = {
-  /** UNSPECIFIED - Never sent. */
+  /** UNSPECIFIED - The zero value, which is never sent. */
   UNSPECIFIED: 0,
-  /** RETRY - The receiver does not lead that term: propose again. */
+  /** RETRY - The receiver is not the leader of that term. The sender should propose again. */
   RETRY: 1,
-  /** TOO_MANY_REQUESTS - The leader has as many proposals in flight as it takes. */
+  /** TOO_MANY_REQUESTS - The leader is at its limit of in-flight proposals. */
   TOO_MANY_REQUESTS: 2,
-  /** OLD_MEMBERS - A member does not know the command, or is not connected. Only for a LeveledForward. */
+  /** OLD_MEMBERS - Some member does not support the required feature level, or is disconnected. Only for a LeveledForward. */
   OLD_MEMBERS: 3,
-  /** REFUSED - The leader finds that the cluster could not do with the change. Only for a LeveledForward. */
+  /** REFUSED - The change failed the leader's safety checks, for example for quorum. Only for a LeveledForward. */
   REFUSED: 4,
   UNRECOGNIZED: -1,
 } as const;
@@ -61,15 +61,15 @@ export namespace ForwardRefusal {
   export type UNRECOGNIZED = typeof ForwardRefusal.UNRECOGNIZED;
 }
 
-/** What a StateCheck is for. */
+/** The type of a StateCheck message. */
 export const StateCheckPurpose = {
-  /** UNSPECIFIED - Never sent. */
+  /** UNSPECIFIED - The zero value, which is never sent. */
   UNSPECIFIED: 0,
-  /** ASK - The receiver shall say what it has at that index, once it has come there. */
+  /** ASK - Requests the receiver's state hash at the index, once it has applied that far. */
   ASK: 1,
-  /** ANSWER - The answer. */
+  /** ANSWER - Returns the requested state hash. */
   ANSWER: 2,
-  /** REFUTE - The receiver has said so, and others have another state: it must not serve this one. */
+  /** REFUTE - Reports that the receiver's hash differs from that of the other members, so it must stop serving its state. */
   REFUTE: 3,
   UNRECOGNIZED: -1,
 } as const;
@@ -84,238 +84,238 @@ export namespace StateCheckPurpose {
   export type UNRECOGNIZED = typeof StateCheckPurpose.UNRECOGNIZED;
 }
 
-/** Says who speaks to whom, so that no message goes astray when addresses change hands. */
+/** The handshake. It identifies both ends, so that a reassigned address cannot deliver messages to the wrong member. */
 export interface Hello {
-  /** 1. */
+  /** The protocol version, currently 1. */
   protocolVersion: number;
-  /** The sender's cluster; a stream between two clusters ends. */
+  /** The sender's cluster ID. A stream between different clusters is closed. */
   clusterId: bigint;
-  /** The member that speaks. */
+  /** The sender's member ID. */
   from: bigint;
-  /** The member it wants to speak to. */
+  /** The intended receiver's member ID. */
   to: bigint;
-  /** What the stream is for: messages of one lane never wait behind those of another. */
+  /** The stream's channel, such as "control" or "bulk". Separate streams keep heartbeats from waiting behind bulk data. */
   lane: string;
-  /** The highest feature level that the sender's release knows. */
+  /** The highest feature level that the sender's release supports. */
   level: number;
-  /** Where the sender is reached: the receiver may not have heard yet that it is a member, or that it has moved. */
+  /** The sender's peer URLs, in case the receiver has not yet learned that the sender joined or moved. */
   peerUrls: string[];
 }
 
-/** One message of an exchange. */
+/** One message on a stream between two members. */
 export interface PeerFrame {
   frame:
     | //
-    /** The first frame of either side, and never again. */
+    /** The handshake. Each side sends it exactly once, as its first frame. */
     { $case: "hello"; value: Hello }
     | //
-    /** Words of the consensus core. */
+    /** Raft protocol messages. */
     { $case: "messages"; value: RaftMessages }
     | //
-    /** Proposals on their way to the leader. */
+    /** Proposals that a follower forwards to the leader. */
     { $case: "forward"; value: Forward }
     | //
-    /** The leader's answer to them. */
+    /** The leader's response to forwarded proposals. */
     { $case: "forwardResult"; value: ForwardResult }
     | //
-    /** Questions about leases for the leader. */
+    /** Lease renewals and TTL queries that a follower forwards to the leader. */
     { $case: "leaseQuestions"; value: LeaseQuestions }
     | //
-    /** The answers to them. */
+    /** The leader's responses to lease renewals and TTL queries. */
     { $case: "leaseAnswers"; value: LeaseAnswers }
     | //
-    /** Proposals that older members do not know, on their way to the leader. */
+    /** Forwarded proposals that require a feature level. */
     { $case: "leveledForward"; value: LeveledForward }
     | //
-    /** Compares the states of two members. */
+    /** A message of the state hash comparison between members. */
     { $case: "stateCheck"; value: StateCheck }
     | undefined;
 }
 
-/** Messages in the order in which they were sent. */
+/** A batch of Raft messages. */
 export interface RaftMessages {
-  /** At least one. */
+  /** At least one message, in sending order. */
   messages: RaftMessage[];
 }
 
-/** Proposals of a follower for the leader of `term`. A leader of any other term refuses them all. */
+/** Proposals that a follower forwards to the leader of `term`. A leader of any other term rejects them all. */
 export interface Forward {
-  /** The term of the leader that they are meant for. */
+  /** The term of the intended leader. */
   term: bigint;
-  /** Which life of the sender this is: with `attempt` it names one try to propose. */
+  /** The sender's boot counter. Together with `attempt`, it identifies one forwarding attempt. */
   boot: bigint;
-  /** At least one, in the order of their proposers. */
+  /** At least one proposal, in submission order. */
   proposals: ForwardedProposal[];
 }
 
 /**
- * Proposals that need a feature level of the cluster. A leader that does not know levels ignores the frame, so that it
+ * Forwarded proposals that require a feature level. A leader from before feature levels ignores this frame type, so it
  * never appends a command that it cannot apply.
  */
 export interface LeveledForward {
-  /** From 1. */
+  /** The required feature level, at least 1. */
   level: number;
   /** The proposals. */
   forward: Forward | undefined;
 }
 
-/** One proposal, and the try that it is. */
+/** One attempt to forward a proposal. */
 export interface ForwardedProposal {
-  /** Never used twice within a boot, so that a doubled frame proposes nothing twice. */
+  /** The attempt number, unique within the sender's boot, so that the leader can ignore duplicated frames. */
   attempt: bigint;
-  /** A LogCommand. */
+  /** An encoded LogCommand. */
   data: Buffer;
 }
 
-/** What became of forwarded proposals. */
+/** The leader's response to a Forward. */
 export interface ForwardResult {
-  /** As in the Forward. */
+  /** The `term` of the Forward. */
   term: bigint;
-  /** As in the Forward. */
+  /** The `boot` of the Forward. */
   boot: bigint;
-  /** Those that entered the log. */
+  /** The proposals that were appended to the log. */
   accepted: ForwardAccepted[];
-  /** Those that surely did not. */
+  /** The proposals that were definitely not appended. */
   refused: ForwardRefused[];
 }
 
-/** The proposal has a place in the leader's log. It is not committed yet, and may never be. */
+/** A forwarded proposal was appended to the leader's log. It is not committed yet, and may never be. */
 export interface ForwardAccepted {
-  /** As in the Forward. */
+  /** The `attempt` of the ForwardedProposal. */
   attempt: bigint;
-  /** Its place in the log, in the term of the Forward. */
+  /** The index of the proposal's log entry, whose term is that of the Forward. */
   index: bigint;
 }
 
-/** The proposal was surely not appended, and will not be. */
+/** A forwarded proposal was not appended, and never will be. */
 export interface ForwardRefused {
-  /** As in the Forward. */
+  /** The `attempt` of the ForwardedProposal. */
   attempt: bigint;
-  /** What the sender should do about it. */
+  /** Why the proposal was rejected. */
   reason: ForwardRefusal;
-  /** The error code for the client, for REFUSED. */
+  /** The error code to return to the client, for FORWARD_REFUSAL_REFUSED. */
   code: string;
-  /** What exactly was wrong, for people. */
+  /** A human-readable explanation. */
   detail: string;
 }
 
-/** What a member's clients want of the leader about leases. To ask twice does no harm. */
+/** Lease renewals and TTL queries that a member forwards to the leader. They are safe to repeat. */
 export interface LeaseQuestions {
-  /** Which life of the sender this is: with `number` it names the question. */
+  /** The sender's boot counter. Together with `LeaseQuestion.number`, it identifies a request. */
   boot: bigint;
-  /** At least one. */
+  /** The requests, at least one. */
   questions: LeaseQuestion[];
-  /** The addresses of the clients that renew, each once: for people who want to know who keeps a lease alive. */
+  /** The distinct addresses of the renewing clients, so that operators can see who keeps a lease alive. */
   callers: string[];
 }
 
-/** One question about one lease. */
+/** One lease renewal or TTL query. */
 export interface LeaseQuestion {
-  /** For the answer to carry. */
+  /** The request number, which the response echoes. */
   number: bigint;
-  /** The lease. */
+  /** The lease ID. */
   id: bigint;
-  /** Its time shall start anew; else the question is how much is left. */
+  /** True renews the lease, and false only queries its remaining TTL. */
   renew: boolean;
-  /** Which of the callers asks, from 1; 0: the sender does not say. */
+  /** The client's position in `LeaseQuestions.callers`, counting from 1, or 0 if unknown. */
   caller: number;
 }
 
-/** Answers to questions about leases. */
+/** The leader's responses to lease renewals and TTL queries. */
 export interface LeaseAnswers {
-  /** As in the LeaseQuestions. */
+  /** The `boot` of the LeaseQuestions. */
   boot: bigint;
-  /** Given after a quorum has confirmed, since the question came, that the sender leads. */
+  /** The responses. They are only sent once a quorum has confirmed the sender's leadership after the request arrived. */
   answers: LeaseAnswer[];
-  /** Numbers of questions that the sender cannot answer, because it does not lead. Nothing was done. */
+  /** The numbers of the requests that had no effect, because the sender is not the leader. */
   refused: bigint[];
 }
 
-/** The answer to one question. */
+/** The response to one lease renewal or TTL query. */
 export interface LeaseAnswer {
-  /** As in the LeaseQuestion. */
+  /** The `number` of the LeaseQuestion. */
   number: bigint;
-  /** Milliseconds for which the lease was granted; 0: there is no such lease. */
+  /** The lease's granted TTL, or 0 if the lease does not exist. */
   ttlMs: bigint;
-  /** Milliseconds that are left, rounded down. */
+  /** The lease's remaining TTL, rounded down. */
   leftMs: bigint;
 }
 
-/** A word about the state that a member has at one index. */
+/** A message of the protocol that compares the members' state hashes at one log index. */
 export interface StateCheck {
-  /** What the sender wants. */
+  /** The message type. */
   purpose: StateCheckPurpose;
-  /** The last entry that is part of the state. */
+  /** The applied index that the hash refers to. */
   index: bigint;
-  /** What the state sums up to there: the sender's, or for REFUTE the receiver's. */
+  /** The state hash at `index`: the sender's, or for REFUTE the receiver's. */
   sum: StateSum | undefined;
 }
 
-/** A process that wants to be a member. */
+/** A request from a process with no data to be added as a member. */
 export interface AdmitRequest {
-  /** As it will publish it. */
+  /** The name that the new member will publish. */
   name: string;
-  /** Where the other members reach it. */
+  /** The new member's peer URLs. */
   peerUrls: string[];
 }
 
-/** It is one now, and finds itself by its address in the description of the cluster. */
+/** Confirms that the caller was added. It finds its member ID by looking up its peer URL in a DescribeReply. */
 export interface AdmitReply {
 }
 
-/** Nothing. */
+/** Has no parameters. */
 export interface DescribeRequest {
 }
 
-/** Who the members are, as far as the member that answers has heard. */
+/** The cluster's membership, as known to the responding member. */
 export interface DescribeReply {
-  /** The cluster, or the one that is to be founded. */
+  /** The ID of the existing cluster, or of the cluster that is about to be bootstrapped. */
   clusterId: bigint;
-  /** Those that were removed as well. None: the member that answers has no data yet either. */
+  /** All members, including removed ones. Empty if the responding member has no data yet either. */
   members: MemberRecord[];
-  /** The disks of the members that have founded the cluster, or of the one that answers. */
+  /** The disk IDs of the initial members, or before bootstrap only the responding member's own. */
   founders: FoundingDisk[];
 }
 
-/** What a member called its disk when it founded the cluster with others. Who comes back without that name has lost its data. */
+/** The ID that an initial member gave its disk at bootstrap. A member that returns without this ID has lost its data. */
 export interface FoundingDisk {
-  /** The member. */
+  /** The member ID. */
   member: bigint;
-  /** Drawn at random. */
+  /** The randomly generated disk ID. */
   disk: string;
 }
 
-/** One message of a snapshot. */
+/** One message of a snapshot stream. */
 export interface SnapshotChunk {
   chunk:
     | //
-    /** The first message, and never again. */
+    /** The handshake. Sent only as the first message. */
     { $case: "opening"; value: SnapshotOpening }
     | //
-    /** The next bytes of the snapshot, which carries its own header and checksums. */
+    /** The next bytes of the snapshot, which contains its own header and checksums. */
     { $case: "data"; value: Buffer }
     | undefined;
 }
 
-/** What comes before the bytes of a snapshot. */
+/** The handshake of an InstallSnapshot stream. */
 export interface SnapshotOpening {
-  /** Who sends to whom. */
+  /** Identifies the sender and the receiver. */
   hello:
     | Hello
     | undefined;
-  /** The sender's term: a snapshot of an older one is refused. */
+  /** The sender's term. A snapshot from an older term is rejected. */
   term: bigint;
 }
 
-/** A member whose state was refuted asks for another one, before it takes part again. */
+/** Requests the leader's state for a member whose state has diverged, before that member rejoins. */
 export interface FetchStateRequest {
-  /** Who asks whom. */
+  /** Identifies the requesting member and the leader. */
   hello: Hello | undefined;
 }
 
-/** Says that the snapshot has arrived. */
+/** Confirms that a snapshot was received. */
 export interface SnapshotReply {
-  /** The last index that the receiver now holds. */
+  /** The last log index that the receiver now has. */
   index: bigint;
 }
 
@@ -2198,13 +2198,13 @@ export const SnapshotReply: MessageFns<SnapshotReply> = {
   },
 };
 
-/** What a member offers to the other members. */
+/** The service that each member provides to the other members. */
 export type PeerDefinition = typeof PeerDefinition;
 export const PeerDefinition = {
   name: "Peer",
   fullName: "quorate.internal.Peer",
   methods: {
-    /** Carries frames both ways for as long as both members live. The first frame of either side is a Hello. */
+    /** A long-lived bidirectional stream of frames between two members. Each side sends Hello first. */
     exchange: {
       name: "Exchange",
       requestType: PeerFrame as typeof PeerFrame,
@@ -2213,7 +2213,7 @@ export const PeerDefinition = {
       responseStream: true,
       options: {},
     },
-    /** Carries one snapshot: an opening, then its bytes in order. Answered once it is installed or found needless. */
+    /** Streams a snapshot: a SnapshotOpening, then its bytes. Returns once it is installed or turns out to be unnecessary. */
     installSnapshot: {
       name: "InstallSnapshot",
       requestType: SnapshotChunk as typeof SnapshotChunk,
@@ -2222,7 +2222,7 @@ export const PeerDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Gives the leader's state to a member that must not serve its own: the chunks of a snapshot, without an opening. */
+    /** Streams a snapshot of the leader's state, without a SnapshotOpening, to a member whose own state has diverged. */
     fetchState: {
       name: "FetchState",
       requestType: FetchStateRequest as typeof FetchStateRequest,
@@ -2231,7 +2231,7 @@ export const PeerDefinition = {
       responseStream: true,
       options: {},
     },
-    /** Tells a member that has no data yet what is there: a cluster, or another member that is about to found one. */
+    /** Tells a member with an empty data directory whether a cluster exists, or this member is also about to bootstrap. */
     describe: {
       name: "Describe",
       requestType: DescribeRequest as typeof DescribeRequest,
@@ -2240,7 +2240,7 @@ export const PeerDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Makes a member of whoever asks, in the place of a former one that has its name or its address and is gone. */
+    /** Adds the caller as a member, replacing an unavailable former member with the same name or peer address. */
     admit: {
       name: "Admit",
       requestType: AdmitRequest as typeof AdmitRequest,
@@ -2252,10 +2252,10 @@ export const PeerDefinition = {
   },
 } as const;
 
-/** What a member offers to the other members. */
+/** The service that each member provides to the other members. */
 export type PeerService = typeof PeerService;
 export const PeerService = {
-  /** Carries frames both ways for as long as both members live. The first frame of either side is a Hello. */
+  /** A long-lived bidirectional stream of frames between two members. Each side sends Hello first. */
   exchange: {
     path: "/quorate.internal.Peer/Exchange" as const,
     requestStream: true as const,
@@ -2265,7 +2265,7 @@ export const PeerService = {
     responseSerialize: (value: PeerFrame): Buffer => Buffer.from(PeerFrame.encode(value).finish()),
     responseDeserialize: (value: Buffer): PeerFrame => PeerFrame.decode(value),
   },
-  /** Carries one snapshot: an opening, then its bytes in order. Answered once it is installed or found needless. */
+  /** Streams a snapshot: a SnapshotOpening, then its bytes. Returns once it is installed or turns out to be unnecessary. */
   installSnapshot: {
     path: "/quorate.internal.Peer/InstallSnapshot" as const,
     requestStream: true as const,
@@ -2275,7 +2275,7 @@ export const PeerService = {
     responseSerialize: (value: SnapshotReply): Buffer => Buffer.from(SnapshotReply.encode(value).finish()),
     responseDeserialize: (value: Buffer): SnapshotReply => SnapshotReply.decode(value),
   },
-  /** Gives the leader's state to a member that must not serve its own: the chunks of a snapshot, without an opening. */
+  /** Streams a snapshot of the leader's state, without a SnapshotOpening, to a member whose own state has diverged. */
   fetchState: {
     path: "/quorate.internal.Peer/FetchState" as const,
     requestStream: false as const,
@@ -2285,7 +2285,7 @@ export const PeerService = {
     responseSerialize: (value: SnapshotChunk): Buffer => Buffer.from(SnapshotChunk.encode(value).finish()),
     responseDeserialize: (value: Buffer): SnapshotChunk => SnapshotChunk.decode(value),
   },
-  /** Tells a member that has no data yet what is there: a cluster, or another member that is about to found one. */
+  /** Tells a member with an empty data directory whether a cluster exists, or this member is also about to bootstrap. */
   describe: {
     path: "/quorate.internal.Peer/Describe" as const,
     requestStream: false as const,
@@ -2295,7 +2295,7 @@ export const PeerService = {
     responseSerialize: (value: DescribeReply): Buffer => Buffer.from(DescribeReply.encode(value).finish()),
     responseDeserialize: (value: Buffer): DescribeReply => DescribeReply.decode(value),
   },
-  /** Makes a member of whoever asks, in the place of a former one that has its name or its address and is gone. */
+  /** Adds the caller as a member, replacing an unavailable former member with the same name or peer address. */
   admit: {
     path: "/quorate.internal.Peer/Admit" as const,
     requestStream: false as const,
@@ -2308,24 +2308,24 @@ export const PeerService = {
 } as const;
 
 export interface PeerServer extends UntypedServiceImplementation {
-  /** Carries frames both ways for as long as both members live. The first frame of either side is a Hello. */
+  /** A long-lived bidirectional stream of frames between two members. Each side sends Hello first. */
   exchange: handleBidiStreamingCall<PeerFrame, PeerFrame>;
-  /** Carries one snapshot: an opening, then its bytes in order. Answered once it is installed or found needless. */
+  /** Streams a snapshot: a SnapshotOpening, then its bytes. Returns once it is installed or turns out to be unnecessary. */
   installSnapshot: handleClientStreamingCall<SnapshotChunk, SnapshotReply>;
-  /** Gives the leader's state to a member that must not serve its own: the chunks of a snapshot, without an opening. */
+  /** Streams a snapshot of the leader's state, without a SnapshotOpening, to a member whose own state has diverged. */
   fetchState: handleServerStreamingCall<FetchStateRequest, SnapshotChunk>;
-  /** Tells a member that has no data yet what is there: a cluster, or another member that is about to found one. */
+  /** Tells a member with an empty data directory whether a cluster exists, or this member is also about to bootstrap. */
   describe: handleUnaryCall<DescribeRequest, DescribeReply>;
-  /** Makes a member of whoever asks, in the place of a former one that has its name or its address and is gone. */
+  /** Adds the caller as a member, replacing an unavailable former member with the same name or peer address. */
   admit: handleUnaryCall<AdmitRequest, AdmitReply>;
 }
 
 export interface PeerClient extends Client {
-  /** Carries frames both ways for as long as both members live. The first frame of either side is a Hello. */
+  /** A long-lived bidirectional stream of frames between two members. Each side sends Hello first. */
   exchange(): ClientDuplexStream<PeerFrame, PeerFrame>;
   exchange(options: Partial<CallOptions>): ClientDuplexStream<PeerFrame, PeerFrame>;
   exchange(metadata: Metadata, options?: Partial<CallOptions>): ClientDuplexStream<PeerFrame, PeerFrame>;
-  /** Carries one snapshot: an opening, then its bytes in order. Answered once it is installed or found needless. */
+  /** Streams a snapshot: a SnapshotOpening, then its bytes. Returns once it is installed or turns out to be unnecessary. */
   installSnapshot(
     callback: (error: ServiceError | null, response: SnapshotReply) => void,
   ): ClientWritableStream<SnapshotChunk>;
@@ -2342,14 +2342,14 @@ export interface PeerClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: SnapshotReply) => void,
   ): ClientWritableStream<SnapshotChunk>;
-  /** Gives the leader's state to a member that must not serve its own: the chunks of a snapshot, without an opening. */
+  /** Streams a snapshot of the leader's state, without a SnapshotOpening, to a member whose own state has diverged. */
   fetchState(request: FetchStateRequest, options?: Partial<CallOptions>): ClientReadableStream<SnapshotChunk>;
   fetchState(
     request: FetchStateRequest,
     metadata?: Metadata,
     options?: Partial<CallOptions>,
   ): ClientReadableStream<SnapshotChunk>;
-  /** Tells a member that has no data yet what is there: a cluster, or another member that is about to found one. */
+  /** Tells a member with an empty data directory whether a cluster exists, or this member is also about to bootstrap. */
   describe(
     request: DescribeRequest,
     callback: (error: ServiceError | null, response: DescribeReply) => void,
@@ -2365,7 +2365,7 @@ export interface PeerClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: DescribeReply) => void,
   ): ClientUnaryCall;
-  /** Makes a member of whoever asks, in the place of a former one that has its name or its address and is gone. */
+  /** Adds the caller as a member, replacing an unavailable former member with the same name or peer address. */
   admit(request: AdmitRequest, callback: (error: ServiceError | null, response: AdmitReply) => void): ClientUnaryCall;
   admit(
     request: AdmitRequest,

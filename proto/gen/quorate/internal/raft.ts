@@ -9,22 +9,22 @@ export const protobufPackage = "quorate.internal";
 export const protobufFileName = "quorate/internal/raft.proto";
 
 /**
- * The words of the consensus core as they stand on the wire and on disk.
+ * Raft messages and records, as sent between members and stored on disk.
  *
- * Version policy. Members of two neighbouring releases speak with each other and read each other's disks: fields are
- * added, never renumbered or reused, and an absent field means what it meant before the field existed. A change that
- * an older member must not misread raises the protocol version of the peer streams or the version of the format.
+ * Compatibility: adjacent releases communicate and read each other's data. Fields are added, never renumbered or
+ * reused, and an absent field keeps the behavior from before the field existed. A change that an older member could
+ * misread needs a new peer protocol version or storage format version.
  */
 
-/** How an entry is to be read. */
+/** The type of a log entry. */
 export const EntryKind = {
-  /** UNSPECIFIED - Never stored and never sent: whoever reads it has read garbage. */
+  /** UNSPECIFIED - The zero value. It is never stored or sent, so it indicates corruption. */
   UNSPECIFIED: 0,
-  /** NORMAL - `data` is a LogCommand. */
+  /** NORMAL - `data` is a LogCommand or a LogBatch. */
   NORMAL: 1,
-  /** NOOP - The first entry of a leader's term; says nothing to the state machine (Raft, section 8). */
+  /** NOOP - The empty first entry of a leader's term. It does not change the state machine (Raft, section 8). */
   NOOP: 2,
-  /** CONF - `conf` holds from this entry on, as soon as it is appended (Raft thesis, section 4.1). */
+  /** CONF - A configuration change. `conf` takes effect as soon as the entry is appended (Raft thesis, section 4.1). */
   CONF: 3,
   UNRECOGNIZED: -1,
 } as const;
@@ -39,154 +39,154 @@ export namespace EntryKind {
   export type UNRECOGNIZED = typeof EntryKind.UNRECOGNIZED;
 }
 
-/** One entry of the log. */
+/** One entry of the Raft log. */
 export interface Entry {
   /** The term in which a leader appended it. */
   term: bigint;
-  /** Its place in the log, from 1. */
+  /** The entry's position in the log, starting at 1. */
   index: bigint;
-  /** How to read the rest. */
+  /** The entry's type, which determines the meaning of `data` and `conf`. */
   kind: EntryKind;
-  /** The command; of a configuration whatever the state machine wants to remember about the change. */
+  /** The encoded command. In a configuration entry, the state machine's description of the membership change. */
   data: Buffer;
-  /** Set for ENTRY_KIND_CONF alone: the whole configuration, not the difference. */
+  /** The complete new configuration, not a delta. Only set for ENTRY_KIND_CONF. */
   conf: ConfState | undefined;
 }
 
-/** What must survive a crash besides the log. */
+/** The Raft state, apart from the log, that must survive a crash. */
 export interface HardState {
   /** The newest term that this member has seen. */
   term: bigint;
-  /** 0 when this member has not voted in `term`. */
+  /** The ID of the member that this member voted for in `term`, or 0 if it has not voted. */
   vote: bigint;
-  /** The newest index known to be committed when it was written. */
+  /** The commit index at the time of writing. */
   commit: bigint;
 }
 
-/** A configuration. Both lists are sorted and share no id. */
+/** A Raft configuration. The two lists are sorted and disjoint. */
 export interface ConfState {
-  /** Members whose votes and logs count for a quorum. */
+  /** The members that count toward a quorum. */
   voters: bigint[];
   /** Members that receive the log but have no vote. */
   learners: bigint[];
 }
 
-/** The point that a snapshot stands for: the state after `index`, and the configuration in force there. */
+/** Identifies the log position of a snapshot, and the configuration at that position. */
 export interface SnapshotMeta {
   /** The term of the entry at `index`. */
   term: bigint;
-  /** The last entry that the snapshot holds. */
+  /** The index of the last entry that the snapshot includes. */
   index: bigint;
-  /** The configuration in force at `index`. */
+  /** The configuration in effect at `index`. */
   conf: ConfState | undefined;
 }
 
-/** One message between two members. Messages may be lost, doubled and reordered. */
+/** One Raft message. Messages may be lost, duplicated and reordered. */
 export interface RaftMessage {
-  /** The sender. */
+  /** The sender's member ID. */
   from: bigint;
-  /** The receiver; a message for another member is ignored. */
+  /** The receiver's member ID. A message for another member is ignored. */
   to: bigint;
-  /** The sender's term; of a pre-vote the term it asks for. */
+  /** The sender's term or, in a pre-vote, the term that it would campaign in. */
   term: bigint;
   message:
     | //
-    /** A candidate asks for a vote. */
+    /** A candidate requests a vote. */
     { $case: "voteRequest"; value: VoteRequest }
     | //
-    /** Answers a vote request. */
+    /** The response to a vote request. */
     { $case: "voteResponse"; value: VoteResponse }
     | //
-    /** The leader sends entries. */
+    /** The leader replicates entries. */
     { $case: "appendRequest"; value: AppendRequest }
     | //
-    /** Answers an append request. */
+    /** The response to an append request. */
     { $case: "appendResponse"; value: AppendResponse }
     | //
-    /** The leader says that it lives. */
+    /** The leader's heartbeat. */
     { $case: "heartbeat"; value: Heartbeat }
     | //
-    /** Answers a heartbeat. */
+    /** The response to a heartbeat. */
     { $case: "heartbeatResponse"; value: HeartbeatResponse }
     | //
-    /** The leader has no entries left that would do. */
+    /** The receiver needs a snapshot, because the leader has discarded the entries that it lacks. */
     { $case: "installSnapshot"; value: InstallSnapshot }
     | //
-    /** The leader wants the receiver to lead. */
+    /** The leader transfers leadership to the receiver. */
     { $case: "timeoutNow"; value: TimeoutNow }
     | //
-    /** A follower wants to read. */
+    /** A follower requests the index for a linearizable read. */
     { $case: "readIndexRequest"; value: ReadIndexRequest }
     | //
-    /** Answers a read index request. */
+    /** The response to a read index request. */
     { $case: "readIndexResponse"; value: ReadIndexResponse }
     | undefined;
 }
 
-/** Asks for a vote. */
+/** Requests a vote or a pre-vote. */
 export interface VoteRequest {
-  /** Asks "would you vote for me?" and changes nothing (Raft thesis, section 9.6). */
+  /** True for a pre-vote, which changes no state on the receiver (Raft thesis, section 9.6). */
   pre: boolean;
-  /** The end of the candidate's log. */
+  /** The index of the candidate's last log entry. */
   lastIndex: bigint;
-  /** Term of that entry. */
+  /** The term of the candidate's last log entry. */
   lastTerm: bigint;
-  /** The leader itself asked for this election, so the receiver's live leader is no reason to ignore it. */
+  /** True for a leadership transfer. The receiver then votes even if it has recently heard from the leader. */
   transfer: boolean;
 }
 
-/** Gives or refuses a vote. */
+/** Grants or denies a vote. */
 export interface VoteResponse {
-  /** Answers a pre-vote. */
+  /** True if this responds to a pre-vote. */
   pre: boolean;
-  /** Whether the candidate has the vote. */
+  /** Whether the vote was granted. */
   granted: boolean;
 }
 
-/** Entries for the receiver's log. */
+/** Replicates log entries (AppendEntries in the Raft paper). */
 export interface AppendRequest {
-  /** The entry that comes before `entries`. */
+  /** The index of the entry that precedes `entries`. */
   prevIndex: bigint;
-  /** Term of that entry. */
+  /** The term of the entry at `prev_index`. */
   prevTerm: bigint;
   /**
-   * Each an Entry, in the very bytes that a member's log keeps. Contiguous from prev_index + 1. Empty to probe, or to
-   * pass the commit index on.
+   * Encoded Entry messages, exactly as stored in the log, starting at `prev_index` + 1. Empty in a probe, or to only
+   * update the commit index.
    */
   entries: Buffer[];
   /** The leader's commit index. */
   commit: bigint;
 }
 
-/** Says how far the logs match. */
+/** Reports how far the follower's log matches the leader's. */
 export interface AppendResponse {
-  /** Whether the entry before matched, and all of `entries` are durable here. */
+  /** True if the entry at `prev_index` matched, and all `entries` are durable on the follower. */
   accepted: boolean;
-  /** Accepted: the last index that matches the leader's log, durably. Rejected: the request's prev_index. */
+  /** If accepted, the last durable index that matches the leader's log. If rejected, the request's `prev_index`. */
   index: bigint;
-  /** Rejected: the last entry here that could match the leader's log. */
+  /** If rejected, the index of the follower's last entry that could match the leader's log. */
   hintIndex: bigint;
-  /** Rejected: term of that entry. */
+  /** If rejected, the term of the entry at `hint_index`. */
   hintTerm: bigint;
 }
 
-/** Keeps elections away, and confirms reads. */
+/** Resets the follower's election timeout, and confirms leadership for linearizable reads. */
 export interface Heartbeat {
-  /** The leader's commit index, as far as the receiver's log surely matches. */
+  /** The leader's commit index, capped at the last index known to match on the receiver. */
   commit: bigint;
-  /** The newest round of reads that waits to be confirmed; 0 when none does. */
+  /** The ID of the latest batch of reads that awaits confirmation of leadership, or 0 if there is none. */
   readToken: bigint;
 }
 
-/** Confirms the sender's leadership for the round it names. */
+/** Acknowledges a heartbeat, which confirms the leader for the reads up to `read_token`. */
 export interface HeartbeatResponse {
-  /** The heartbeat's own. */
+  /** The `read_token` of the heartbeat. */
   readToken: bigint;
 }
 
-/** Announces the snapshot that the receiver needs before the log can go on. */
+/** Announces that the receiver needs a snapshot before log replication can continue. */
 export interface InstallSnapshot {
-  /** The oldest point that would do. */
+  /** The oldest snapshot position that would let replication continue. */
   meta: SnapshotMeta | undefined;
 }
 
@@ -194,17 +194,17 @@ export interface InstallSnapshot {
 export interface TimeoutNow {
 }
 
-/** Asks the leader where a linearizable read must wait for. */
+/** Requests the index that a follower must apply before it can serve a linearizable read. */
 export interface ReadIndexRequest {
-  /** Chosen by the asking member, for the answer to carry. */
+  /** A request ID that the follower chooses and the response echoes. */
   token: bigint;
 }
 
-/** Says where a linearizable read must wait for. */
+/** Returns the index that a follower must apply before it can serve a linearizable read. */
 export interface ReadIndexResponse {
-  /** The request's own. */
+  /** The `token` of the request. */
   token: bigint;
-  /** A state applied up to here answers the read linearizably. */
+  /** The read is linearizable once the follower has applied this index. */
   index: bigint;
 }
 

@@ -11,24 +11,24 @@ export const protobufPackage = "quorate.internal";
 export const protobufFileName = "quorate/internal/storage.proto";
 
 /**
- * What one member keeps on disk, beside log entries and hard state (raft.proto), and what opens a snapshot.
+ * The records that a member stores on disk, apart from those in raft.proto, and the snapshot header.
  *
- * Version policy. A release reads what every earlier release has written. Fields are added, never renumbered or reused,
- * and an absent field means what it meant before the field existed. What an older release must not read raises the
- * format version: of the identity file for a data directory, of SnapshotHeader for a snapshot.
+ * Compatibility: a release reads the data of all earlier releases. Fields are added, never renumbered or reused, and an
+ * absent field keeps the behavior from before the field existed. Data that an older release must not read needs a new
+ * format version: in the identity file for a data directory, and in SnapshotHeader for a snapshot.
  */
 
-/** Why a key was deleted: the words of mvccpb.Event.DeleteCause. */
+/** Why a key was deleted. The values match mvccpb.Event.DeleteCause. */
 export const DeleteCause = {
-  /** UNSPECIFIED - A put; or a delete of a release that noted no cause. */
+  /** UNSPECIFIED - A put, or a delete by a release that did not record causes. */
   UNSPECIFIED: 0,
   /** DELETE - A DeleteRange request. */
   DELETE: 1,
   /** TXN - A Txn request. */
   TXN: 2,
-  /** LEASE_EXPIRED - The lease that the key was attached to ran out. */
+  /** LEASE_EXPIRED - The key's lease expired. */
   LEASE_EXPIRED: 3,
-  /** LEASE_REVOKED - A LeaseRevoke request ended the lease that the key was attached to. */
+  /** LEASE_REVOKED - A LeaseRevoke request revoked the key's lease. */
   LEASE_REVOKED: 4,
   UNRECOGNIZED: -1,
 } as const;
@@ -44,320 +44,323 @@ export namespace DeleteCause {
   export type UNRECOGNIZED = typeof DeleteCause.UNRECOGNIZED;
 }
 
-/** How far the replicated state has come. Written in one batch with the state it stands for. */
+/** The log position of the stored state. It is written atomically with that state. */
 export interface AppliedPoint {
-  /** The last entry that was applied. */
+  /** The index of the last applied entry. */
   index: bigint;
-  /** The term of that entry. */
+  /** The term of the last applied entry. */
   term: bigint;
-  /** The configuration in force at `index`. */
+  /** The configuration in effect at `index`. */
   conf:
     | ConfState
     | undefined;
   /** The store revision at `index`. */
   revision: bigint;
-  /** The cluster's feature level at `index`. A release that does not know it refuses the state. */
+  /** The cluster's feature level at `index`. A release that does not support this level refuses to load the state. */
   level: number;
-  /** Of what was applied up to `index`. Absent: a release that does not count it wrote this, and the count begins anew here. */
+  /** The state hash at `index`. If absent, an older release wrote this record, and hashing restarts here. */
   sum:
     | StateSum
     | undefined;
-  /** Other members had another state at this index, so this one must not be served. 0: nobody has said so. */
+  /** The index at which this member's state was found to have diverged, or 0. A diverged state must not be served. */
   refutedIndex: bigint;
 }
 
 /**
- * The hash over the replicated state (server/adr/0023). A release that counts differently leaves this one out of AppliedPoint
- * and StateCheck, and gives its own a new field in both: members compare only what both know.
+ * The incremental hash of the replicated state (server/adr/0023). A release that changes the algorithm must use new
+ * fields in AppliedPoint and StateCheck and omit these, so that members only compare hashes that both support.
  */
 export interface StateSum {
   /**
-   * 0: it was counted since the cluster was founded. Else the number that the member drew which began to count later. Sums of
-   * different origins differ by a constant.
+   * 0 if the hash covers all writes since bootstrap. Otherwise a random ID, chosen by the member that started hashing
+   * later. Hashes of the same state with different origins differ by a constant.
    */
   origin: bigint;
-  /** What all writes since then add up to. */
+  /** The sum of the hashes of all writes since the origin. */
   sum: number;
 }
 
 /** One revision of one key. */
 export interface StoredKeyValue {
-  /** Never empty. */
+  /** The key. Never empty. */
   key: Buffer;
-  /** Any bytes. */
+  /** The value. */
   value: Buffer;
-  /** Revision that created the key in this life of it. */
+  /** The revision at which the key was created, or last re-created after a deletion. */
   createRevision: bigint;
-  /** Main part of the revision itself. */
+  /** The revision of this change, without its sub-revision. */
   modRevision: bigint;
-  /** Number of puts in this life of the key, from 1. */
+  /** The number of puts since `create_revision`, starting at 1. */
   version: bigint;
-  /** 0: no lease. */
+  /** The lease that the key is attached to, or 0 for none. */
   lease: bigint;
-  /** The revision deleted the key: only `key`, `mod_revision` and `delete_cause` mean anything. */
+  /** True if this revision deleted the key. Then only `key`, `mod_revision` and `delete_cause` are meaningful. */
   tombstone: boolean;
-  /** Why it was deleted, as watchers are told. */
+  /** Why the key was deleted, as reported to watchers. */
   deleteCause: DeleteCause;
 }
 
-/** One member as the cluster knows it. */
+/** A member in the replicated membership list. */
 export interface MemberRecord {
-  /** Never given to another member. */
+  /** The member ID, which is never reused. */
   id: bigint;
-  /** Empty until the member has published itself. */
+  /** The member's name. Empty until the member has started and published it. */
   name: string;
-  /** Where the other members reach it. */
+  /** The URLs at which other members reach this member. */
   peerUrls: string[];
-  /** Where clients reach it. */
+  /** The URLs at which clients reach this member. */
   clientUrls: string[];
-  /** It is no member any more. The record stays, so that it can be told so. */
+  /** True if the member was removed. The record is kept so that peers can tell that member about its removal. */
   removed: boolean;
-  /** The leader promotes it as soon as it has caught up. */
+  /** True for a learner that the leader promotes automatically once it has caught up. */
   willVote: boolean;
 }
 
-/** One lease. Which keys hang on it is told by the keys. */
+/** A lease. Its attached keys are not listed here, because each key records its lease. */
 export interface StoredLease {
-  /** Never 0. */
+  /** The lease ID. Never 0. */
   id: bigint;
-  /** Milliseconds that it lives without a renewal. */
+  /** The lease's TTL in milliseconds. */
   ttlMs: bigint;
-  /** What a leader has noted as left of that, in milliseconds; 0: all of it. */
+  /** The remaining TTL at the last checkpoint, or 0 if the full TTL applies. */
   remainingMs: bigint;
-  /** The log entry that granted it. */
+  /** The index of the log entry that created the lease. */
   grantedIndex: bigint;
-  /** The id of the user that granted it; 0: unknown. Older releases drop this field, so state sums exclude it. */
+  /** The ID of the user who created the lease, or 0 if unknown. Older releases drop it, so the state hash excludes it. */
   owner: bigint;
 }
 
-/** What all sessions share. */
+/** The counters that all sessions share. */
 export interface StoredSessionClock {
-  /** The cluster's time. */
+  /** The replicated clock (cluster time). */
   timeMs: bigint;
-  /** The highest id that was ever given to a session. */
+  /** The highest session ID ever assigned. */
   lastId: bigint;
 }
 
-/** One session. A reply that was written later may know better how far it is. */
+/** A client session. A StoredReply that was written later may contain newer progress for it. */
 export interface StoredSession {
-  /** From 1. */
+  /** The session ID, starting at 1. */
   id: bigint;
-  /** For people. */
+  /** The client's display name. */
   clientName: string;
-  /** Milliseconds of the cluster's time that it lives without a write. */
+  /** How long the session lives without a write, in milliseconds of the replicated clock. */
   ttlMs: bigint;
-  /** Replies up to this sequence number mean nothing any more. */
+  /** The sequence number up to which the client no longer needs cached replies. */
   settled: bigint;
   /** The highest sequence number that was applied. */
   applied: bigint;
-  /** The cluster's time of its last command. */
+  /** The time of the session's last command, by the replicated clock. */
   contactMs: bigint;
-  /** The user that it belongs to; 0: it was registered while users did not count. */
+  /** The ID of the user who owns the session, or 0 if it was opened while authentication was disabled. */
   user: bigint;
 }
 
-/** What became of one write of a session. Its slot is taken over by the write that comes 1,024 numbers later. */
+/** The cached reply to a session's write, for retries. The write 1,024 sequence numbers later overwrites it. */
 export interface StoredReply {
-  /** The session. */
+  /** The session ID. */
   session: bigint;
-  /** The number of the write. */
+  /** The write's sequence number. */
   sequence: bigint;
-  /** As in StoredSession, when this was written. */
+  /** The session's `settled` value at the time of this write. */
   settled: bigint;
-  /** As in StoredSession, when this was written. */
+  /** The session's `contact_ms` value at the time of this write. */
   contactMs: bigint;
-  /** The store revision after the entry. */
+  /** The store revision after the write's log entry. */
   revision: bigint;
   outcome:
     | //
-    /** It was refused. */
+    /** The write failed. */
     { $case: "refusal"; value: StoredRefusal }
     | //
-    /** Of a put, a deletion or a transaction. What stands in it of the operation's own revision counts for nothing. */
+    /** The result of a put, delete or transaction. Its own top-level `revision` is ignored. */
     { $case: "operation"; value: StoredOpResult }
     | //
-    /** Of a compaction. */
+    /** The result of a compaction. */
     { $case: "compact"; value: StoredNothing }
     | //
-    /** Of a grant. */
+    /** The result of a lease grant. */
     { $case: "leaseGrant"; value: LeaseGrantCommand }
     | //
-    /** Of a revocation. */
+    /** The result of a lease revocation. */
     { $case: "leaseRevoke"; value: StoredNothing }
     | //
-    /** Of a write of nothing. */
+    /** The result of a no-op write. */
     { $case: "void"; value: StoredNothing }
     | //
-    /** Of a wish for a grant. */
+    /** The result of an acquire request. */
     { $case: "grantAcquire"; value: StoredAcquired }
     | //
-    /** Of a release. */
+    /** The result of a release. */
     { $case: "grantRelease"; value: StoredReleased }
     | //
-    /** Of a proclamation. */
+    /** The result of a Proclaim request. */
     { $case: "grantProclaim"; value: StoredNothing }
     | undefined;
-  /** This record stands for as many replies just before it as well: the same outcome, each with one revision less. */
+  /**
+   * The number of directly preceding replies that this record also represents. They have the same outcome, and each has
+   * a revision one lower than the next.
+   */
   before: bigint;
 }
 
-/** There is nothing to say about it but that it happened. */
+/** The result of a successful write that returns no data. */
 export interface StoredNothing {
 }
 
-/** Why the state machine did not do it, or what is left to say of what it did. */
+/** A cached error: the write was rejected, or it was applied but its reply could not be cached. */
 export interface StoredRefusal {
-  /** A code of server/lib/quorate-error.ts. */
+  /** The error code, as listed in server/lib/quorate-error.ts. */
   code: string;
-  /** For people. */
+  /** A human-readable explanation. */
   detail: string;
 }
 
-/** What one operation said. */
+/** The cached result of one operation. */
 export interface StoredOpResult {
-  /** What the operation's header shows. */
+  /** The revision in the operation's response header. */
   revision: bigint;
   result:
     | //
-    /** Of a put. */
+    /** The result of a put. */
     { $case: "put"; value: StoredPutResult }
     | //
-    /** Of a deletion. */
+    /** The result of a delete. */
     { $case: "deleteRange"; value: StoredDeleteResult }
     | //
-    /** Of a read. */
+    /** The parameters for repeating a read. */
     { $case: "range"; value: StoredRead }
     | //
-    /** Of a transaction. */
+    /** The result of a transaction. */
     { $case: "txn"; value: StoredTxnResult }
     | undefined;
 }
 
-/** What a put said. */
+/** The cached result of a put. */
 export interface StoredPutResult {
-  /** Absent unless it was asked for and there. */
+  /** The previous key-value pair, if it was requested and existed. */
   prevKv: StoredKeyValue | undefined;
 }
 
-/** What a deletion said. */
+/** The cached result of a delete. */
 export interface StoredDeleteResult {
-  /** How many keys. */
+  /** The number of deleted keys. */
   deleted: bigint;
-  /** Empty unless they were asked for. */
+  /** The deleted key-value pairs, if they were requested. */
   prevKvs: StoredKeyValue[];
 }
 
-/** What a read inside a transaction reads. It is read again when somebody asks again. */
+/** A read inside a transaction. Its result is not cached: a retry reads the history again at the same position. */
 export interface StoredRead {
-  /** What it asks for. */
+  /** The range query. */
   query:
     | RangeQuery
     | undefined;
-  /** The place in history that it reads from: the main part. */
+  /** The main revision to read at. */
   atMain: bigint;
-  /** Sees the writes of `at_main` up to this one. */
+  /** The last sub-revision of `at_main` that the read sees. */
   atSub: bigint;
 }
 
-/** What a transaction said. */
+/** The cached result of a transaction. */
 export interface StoredTxnResult {
-  /** Which branch was taken. */
+  /** True if the success branch ran. */
   succeeded: boolean;
-  /** One for each operation, in order. */
+  /** One result for each operation, in order. */
   results: StoredOpResult[];
 }
 
-/** What became of a wish for a grant, when it was first applied. */
+/** The cached result of an acquire request, as of when it was first applied. */
 export interface StoredAcquired {
-  /** 0: it would have had to wait, and did not want to. */
+  /** The request's arrival number in the queue, or 0 if it was neither granted nor allowed to wait. */
   place: bigint;
-  /** 0: it waits. */
+  /** The fencing token, or 0 if the request had to wait. */
   token: bigint;
-  /** Parts of a limited capacity. */
+  /** The capacity slots (permit numbers) that the grant occupies. */
   slots: number[];
-  /** Of all grants, then. */
+  /** The cluster-wide counter of grant changes after the request. */
   change: bigint;
 }
 
-/** What became of a release. */
+/** The cached result of a release. */
 export interface StoredReleased {
-  /** Unset: there was no such attempt any more. */
+  /** False if no acquire request with the attempt ID existed anymore. */
   released: boolean;
 }
 
-/** What all grants share. Nothing of it is ever used again. */
+/** The counters that all locks, semaphores and elections share. They never decrease. */
 export interface StoredGrantClock {
-  /** The highest place that was ever taken. */
+  /** The highest arrival number ever assigned to an acquire request. */
   lastPlace: bigint;
-  /** The highest fencing token that was ever minted. */
+  /** The highest fencing token ever issued. */
   lastToken: bigint;
-  /** Commands that changed anything. */
+  /** The number of commands that have changed any queue. */
   changes: bigint;
 }
 
-/** One entry of a queue. */
+/** An acquire request in a queue, either granted or waiting. */
 export interface StoredGrant {
-  /** What its client asked for. */
+  /** The parameters of the acquire request. */
   wish:
     | GrantWish
     | undefined;
-  /** Its number in the order of all entries. */
+  /** The request's arrival number, from a cluster-wide counter. */
   place: bigint;
-  /** It goes before every priority. */
+  /** True if a holder handed its grant to this request, which puts it ahead of all priorities. */
   isFirst: boolean;
-  /** The cluster's time when it came. */
+  /** When the request was queued, by the replicated clock. */
   cameMs: bigint;
-  /** The cluster's time when it was granted. */
+  /** When the request was granted, by the replicated clock. */
   grantedMs: bigint;
-  /** 0: it waits. */
+  /** The fencing token, or 0 if the request is waiting. */
   token: bigint;
-  /** Parts of a limited capacity that it holds. */
+  /** The capacity slots (permit numbers) that the grant occupies. */
   slots: number[];
-  /** It is lost, and keeps others out until then, in the cluster's time; 0: it is alive. */
+  /** For a lost grant, when its lock-delay ends by the replicated clock. Otherwise 0. */
   barsUntilMs: bigint;
 }
 
-/** What all users and roles share. */
+/** The cluster-wide authentication settings. */
 export interface StoredAuth {
-  /** Permissions count. */
+  /** True if authentication is enabled. */
   enabled: boolean;
-  /** Rises with every change of users, roles and permissions. */
+  /** Increases with every change to users, roles or permissions. */
   revision: bigint;
-  /** The highest number that was ever given to a user or a login. */
+  /** The highest user ID or login ID ever assigned. */
   lastId: bigint;
-  /** Signs tokens. */
+  /** The key that signs auth tokens. */
   tokenKey: Buffer;
 }
 
-/** One user. */
+/** A user account. */
 export interface StoredUser {
-  /** Never empty. */
+  /** The user name. Never empty. */
   name: string;
-  /** Never given to another user. */
+  /** The user ID, which is never reused. */
   id: bigint;
-  /** A new one with each password: tokens hold it. */
+  /** The login ID that auth tokens contain. It changes with the password, which invalidates old tokens. */
   login: bigint;
-  /** As in AddUser. */
+  /** The password hash, in the format of `AddUser.password`. */
   password: string;
-  /** Ascending. */
+  /** The names of the user's roles, sorted. */
   roles: string[];
 }
 
-/** One role. */
+/** A role and its permissions. */
 export interface StoredRole {
-  /** Never empty. */
+  /** The role name. Never empty. */
   name: string;
-  /** Ascending by key and end. */
+  /** The permissions, sorted by key and range end. */
   permissions: Permission[];
 }
 
-/** The first thing in a snapshot. */
+/** The first record of a snapshot. */
 export interface SnapshotHeader {
-  /** 1. A receiver refuses a format that it does not know. */
+  /** The snapshot format version, currently 1. A receiver rejects unknown versions. */
   formatVersion: number;
-  /** A receiver of another cluster refuses the snapshot. */
+  /** The cluster ID. A member of another cluster rejects the snapshot. */
   clusterId: bigint;
-  /** The point that the snapshot stands for. */
+  /** The snapshot's log position and configuration. */
   meta:
     | SnapshotMeta
     | undefined;
@@ -365,21 +368,21 @@ export interface SnapshotHeader {
   revision: bigint;
 }
 
-/** One lease in a backup, with the field numbers of etcd. */
+/** A lease in a backup file, with etcd's field numbers. */
 export interface EtcdLease {
-  /** As clients know it. */
+  /** The lease ID. */
   id: bigint;
-  /** Seconds, as granted. */
+  /** The granted TTL in seconds. */
   ttl: bigint;
-  /** Seconds that were left when a leader last noted it; 0: all of them. */
+  /** The remaining TTL in seconds at the last checkpoint, or 0 if the full TTL applies. */
   remainingTtl: bigint;
 }
 
-/** One deletion in a backup: etcd's KeyValue, and what only this system knows. */
+/** A tombstone in a backup file: etcd's KeyValue message, extended with the cause of the deletion. */
 export interface EtcdDeletion {
-  /** Which key. */
+  /** The deleted key. */
   key: Buffer;
-  /** As watchers are told. etcd leaves it where it is. */
+  /** Why the key was deleted, as reported to watchers. etcd ignores this field. */
   cause: DeleteCause;
 }
 

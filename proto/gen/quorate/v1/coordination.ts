@@ -24,17 +24,18 @@ export const protobufPackage = "quorate.v1";
 export const protobufFileName = "quorate/v1/coordination.proto";
 
 /**
- * Grants: named queues behind locks, read-write locks, semaphores and elections. A grant carries a fencing token that is
- * minted in the log at the moment of the grant, and is higher than that of every grant before it.
+ * The API behind locks, read-write locks, semaphores and elections. Each name has a queue of acquire requests. A client
+ * identifies its request by an attempt ID. A request that succeeds holds a grant, which has a fencing token higher than
+ * that of every earlier grant.
  *
- * Version policy. Fields are only added, never renumbered or reused.
+ * Compatibility: fields are only added, never renumbered or reused.
  */
 
-/** Who may have a grant beside whom. */
+/** Whether a grant can be held together with other grants of the same name. */
 export const GrantMode = {
-  /** EXCLUSIVE - Nobody else. */
+  /** EXCLUSIVE - Only one holder at a time. */
   EXCLUSIVE: 0,
-  /** SHARED - Others that share it, up to the capacity. */
+  /** SHARED - Several shared holders at a time, up to the capacity. */
   SHARED: 1,
   UNRECOGNIZED: -1,
 } as const;
@@ -47,13 +48,13 @@ export namespace GrantMode {
   export type UNRECOGNIZED = typeof GrantMode.UNRECOGNIZED;
 }
 
-/** In which order names are told. */
+/** The sort order of the names that Describe returns. */
 export const GrantOrder = {
   /** NAME - Ascending by name. */
   NAME: 0,
-  /** OLDEST - What has been held for longest comes first. What nobody holds is left out. */
+  /** OLDEST - The longest-held name first. Names without a holder are omitted. */
   OLDEST: 1,
-  /** MOST_AWAITED - What most attempts wait for comes first. What nobody waits for is left out. */
+  /** MOST_AWAITED - The name with the most waiters first. Names without waiters are omitted. */
   MOST_AWAITED: 2,
   UNRECOGNIZED: -1,
 } as const;
@@ -67,266 +68,269 @@ export namespace GrantOrder {
   export type UNRECOGNIZED = typeof GrantOrder.UNRECOGNIZED;
 }
 
-/** What is asked for. */
+/** Requests a lock, semaphore permits or leadership. */
 export interface GrantAcquireRequest {
-  /** Chosen by the client before it first asks, at most 64 bytes: asking again finds the same place. */
+  /** A unique, client-chosen ID of at most 64 bytes. A retry with the same ID resumes the existing request. */
   attempt: string;
-  /** At least one, at most 16, of at most 1,024 bytes each. All are granted together, or none. */
+  /** The names to acquire: 1 to 16, of at most 1,024 bytes each. They are granted together or not at all. */
   names: Buffer[];
-  /** At most 128 bytes. Who waits for a name or holds it is refused another exclusive grant of it. Empty: nobody. */
+  /**
+   * An optional owner ID of at most 128 bytes. To prevent self-deadlock, an owner's second request for a name is
+   * rejected unless both requests are shared.
+   */
   owner: string;
-  /** The place and the grant end with it. Never 0. */
+  /** The lease that the request and its grant end with. Required. */
   lease: bigint;
-  /** Several names are exclusive. */
+  /** The lock mode. A request for several names must be exclusive. */
   mode: GrantMode;
-  /** What a shared grant takes of the capacity; 0 counts as 1. */
+  /** How many units of the capacity a shared grant uses. 0 means 1. */
   weight: number;
   /**
-   * How much the shared grants of the name take together, at most 1,024; 0: any number of them. All that share a name
-   * must say the same.
+   * The limit on the total weight of the name's shared grants, at most 1,024, or 0 for no limit. All shared requests
+   * for a name must use the same value.
    */
   capacity: number;
-  /** The highest goes first, and among equals the one that came first; from -1,000,000 to 1,000,000. */
+  /** From -1,000,000 to 1,000,000. Higher priorities are granted first, and equal priorities in arrival order. */
   priority: number;
-  /** After a loss that the holder did not want, nobody else gets what it held for so long; at most an hour. */
+  /** How long the names stay blocked after the holder loses the grant without releasing it. At most one hour. */
   lockDelayMs: number;
-  /** For people; at most 4,096 bytes. */
+  /** Free-form information for operators, at most 4,096 bytes. */
   metadata: Buffer;
-  /** For observers; at most 4,096 bytes. */
+  /** The value that observers of the name receive, at most 4,096 bytes. */
   value: Buffer;
-  /** Does not wait: what is not free now is not granted, and no place is taken. */
+  /** If true and the grant is not available now, returns without queuing the request. */
   noWait: boolean;
   /**
-   * How many tokens come with an exclusive grant, at most 256; 0 counts as 1. Those after its own are for whoever has it
-   * next inside of the client, which then need not give it back in between. All of them are current while it is held.
+   * How many consecutive fencing tokens an exclusive grant reserves, at most 256. 0 means 1. The extra tokens let a
+   * client reuse the lock without releasing it. All of them are valid while the grant is held.
    */
   tokens: number;
 }
 
-/** What became of it. */
+/** The result of an acquire request. */
 export interface GrantAcquireResponse {
-  /** Of the member that answers. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** 0: it was not free, and the request did not want to wait. */
+  /** The request's arrival number in the queue, or 0 if `no_wait` was set and the grant was not available. */
   place: bigint;
-  /** The fencing token. 0: it waits, which only a session is told. */
+  /** The fencing token. On a session stream, 0 means that the request is still waiting. */
   token: bigint;
-  /** Which parts of a limited capacity it has: each part's tokens rise. */
+  /** The capacity slots (permit numbers) that the grant occupies. Successive holders of a slot have increasing tokens. */
   slots: number[];
-  /** The version of all grants then, for Await and Observe. */
+  /** The cluster-wide counter of grant changes at this response. Pass it to Await or Observe. */
   change: bigint;
   /**
-   * An attempt that holds what this one waits for. Empty: it does not wait, or the caller may not look at the name. Only a
-   * session is told.
+   * The attempt ID of a holder that blocks this request. Only set on a session stream, if the request is waiting and
+   * the caller may read the name.
    */
   holder: string;
 }
 
-/** Waits for the grant of an attempt that has a place. Only a session is asked this. */
+/** Waits until a queued acquire request is granted. Only available on a session stream. */
 export interface GrantAwaitRequest {
-  /** The attempt. */
+  /** The attempt ID of the acquire request. */
   attempt: string;
-  /** One of its names. */
+  /** One of the names in the acquire request. */
   name: Buffer;
-  /** Of the answer to the Acquire: an older state says nothing about the attempt. */
+  /** The `change` from the Acquire response. The member ignores older states, which do not contain the request yet. */
   change: bigint;
-  /** Waits for the end of the attempt instead: the failure is then what is waited for. */
+  /** Wait until the request is lost or released instead, which is reported as the error GRANT_NOT_FOUND. */
   untilLost: boolean;
-  /** Waits until somebody waits for the name while the attempt holds it. */
+  /** Wait instead until this request holds the name and another request is waiting for it. */
   untilWanted: boolean;
 }
 
-/** Where the attempt stands. It is a failure, GRANT_NOT_FOUND, when it is lost or was given up. */
+/** The state of an acquire request. If it was lost or released, the call fails with GRANT_NOT_FOUND instead. */
 export interface GrantAwaitResponse {
-  /** Of the member that answers. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** 0: it waits still, and the request's time is over. */
+  /** The fencing token, or 0 if the wait timed out before the grant. */
   token: bigint;
-  /** As in GrantAcquireResponse. */
+  /** The capacity slots (permit numbers) that the grant occupies. */
   slots: number[];
-  /** As in GrantAcquireResponse. */
+  /** The cluster-wide counter of grant changes at this response. */
   change: bigint;
-  /** Somebody waits for the name, and the attempt holds it. */
+  /** True if this request holds the name and another request is waiting for it. */
   wanted: boolean;
   /**
-   * An attempt that held what this one waited for, the last one before the answer. Empty: it did not wait, or the caller
-   * may not look at the name.
+   * The attempt ID of the last holder that blocked this request. Empty if none did, or if the caller may not read the
+   * name.
    */
   holder: string;
 }
 
-/** Gives an attempt up. */
+/** Releases a grant, or withdraws a waiting acquire request. */
 export interface GrantReleaseRequest {
-  /** The attempt. */
+  /** The attempt ID of the acquire request. */
   attempt: string;
-  /** A holder may name an attempt that waits for the same: it goes before all others. Empty: whoever's turn it is. */
+  /** The attempt ID of a waiter to hand the grant to, ahead of all others. Empty for the normal queue order. */
   to: string;
 }
 
-/** What became of it. */
+/** The result of a release. */
 export interface GrantReleaseResponse {
-  /** Of the member that answers. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** Unset: there was no such attempt any more. */
+  /** False if no acquire request with this attempt ID existed anymore. */
   released: boolean;
 }
 
-/** Says something new of a holder. */
+/** Updates the value that observers see for a holder. */
 export interface GrantProclaimRequest {
-  /** The attempt. */
+  /** The attempt ID of the holder's acquire request. */
   attempt: string;
-  /** Of its grant. */
+  /** The holder's fencing token. */
   token: bigint;
-  /** At most 4,096 bytes. */
+  /** The new value, at most 4,096 bytes. */
   value: Buffer;
 }
 
-/** It was said. */
+/** Confirms that the holder's value was updated. */
 export interface GrantProclaimResponse {
-  /** Of the member that answers. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
-/** Takes a grant away. */
+/** Forcibly releases another client's grant. */
 export interface GrantForceRequest {
-  /** The name. */
+  /** The name of the lock, semaphore or election. */
   name: Buffer;
-  /** Of the grant that is meant: another one is not touched. */
+  /** The fencing token of the grant to release, so that a newer holder is not affected by mistake. */
   token: bigint;
-  /** Who does it and why, for the member's log; at most 4,096 bytes. */
+  /** Who is forcing the release and why, for the member's log. At most 4,096 bytes. */
   reason: string;
 }
 
-/** It is gone. */
+/** Confirms that the grant was released. */
 export interface GrantForceResponse {
-  /** Of the member that answers. */
+  /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
-/** Names, and how many of them. */
+/** Selects a page of names to describe. */
 export interface GrantDescribeRequest {
-  /** The first name; empty: all from the first one on. */
+  /** The first name of the range. Empty starts at the lowest name. */
   name: Buffer;
-  /** As in a range: empty names the single name, "\0" all from `name` on, else names below it. */
+  /** As in RangeRequest: empty selects only `name`, "\0" all names from `name` on, and otherwise the exclusive end. */
   rangeEnd: Buffer;
-  /** At most so many names; 0 and above 1,000: 1,000. */
+  /** The maximum number of names to return. 0 and values above 1,000 mean 1,000. */
   limit: number;
-  /** Members of older releases tell them by name. */
+  /** The sort order. Members of older releases ignore it and sort by name. */
   order: GrantOrder;
-  /** Of another order than by name: `next` of the page before; empty: the first page. */
+  /** The page cursor for orders other than by name: `next` from the previous response, or empty for the first page. */
   after: Buffer;
-  /** Answer from this member's own state, which may be behind, without asking the cluster. */
+  /** Read from this member's local state, which may be stale, instead of doing a linearizable read. */
   serializable: boolean;
 }
 
-/** Who holds and who waits. */
+/** The holders and waiters of the selected names. */
 export interface GrantDescribeResponse {
-  /** Of the member that answers. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** In the order that was asked for. */
+  /** One queue per name, in the requested order. */
   queues: GrantQueue[];
-  /** There are more names. */
+  /** True if more names match than were returned. */
   more: boolean;
-  /** Who waits for whom, among those that are told; at most 10,000. */
+  /** The wait-for graph of the returned names, at most 10,000 edges. */
   waits: GrantWait[];
-  /** There are more of these. */
+  /** True if `waits` was truncated. */
   moreWaits: boolean;
   /**
-   * Where the next page begins, in another order than by name; empty: this was the last one. What changes its place meanwhile
-   * may be told twice, or not at all.
+   * The cursor of the next page for orders other than by name, or empty on the last page. A name whose rank changes
+   * between pages may be repeated or skipped.
    */
   next: Buffer;
 }
 
-/** One name. */
+/** The holders and waiters of one name. */
 export interface GrantQueue {
-  /** The name. */
+  /** The name of the lock, semaphore or election. */
   name: Buffer;
-  /** The version of all grants when this was so. */
+  /** The cluster-wide counter of grant changes when this state was read. */
   change: bigint;
-  /** In the order of their tokens; at most 1,024. */
+  /** The holders, ordered by fencing token. At most 1,024. */
   granted: GrantEntry[];
-  /** In the order of their turns; at most 100. */
+  /** The waiters, in the order in which they will be granted. At most 100. */
   waiting: GrantEntry[];
-  /** How many wait in all. */
+  /** The total number of waiters, including those omitted from `waiting`. */
   waitingCount: number;
-  /** How many are granted in all. */
+  /** The total number of holders, including those omitted from `granted`. */
   grantedCount: number;
 }
 
-/** One attempt. */
+/** One acquire request in a queue, either granted or waiting. */
 export interface GrantEntry {
-  /** As in GrantAcquireRequest. */
+  /** The client-chosen ID of the acquire request. */
   attempt: string;
-  /** As in GrantAcquireRequest, without those that the caller may not read. */
+  /** The requested names, except those that the caller may not read. */
   names: Buffer[];
-  /** As in GrantAcquireRequest. */
+  /** The owner ID of the request, if any. */
   owner: string;
-  /** As in GrantAcquireRequest. */
+  /** The lease that the request ends with. */
   lease: bigint;
-  /** As in GrantAcquireRequest. */
+  /** The lock mode. */
   mode: GrantMode;
-  /** As in GrantAcquireRequest. */
+  /** How many units of the capacity a shared grant uses. */
   weight: number;
-  /** As in GrantAcquireRequest. */
+  /** The limit on the total weight of the name's shared grants, or 0 for no limit. */
   capacity: number;
-  /** As in GrantAcquireRequest. */
+  /** The request's priority. Higher priorities are granted first. */
   priority: number;
-  /** As in GrantAcquireRequest. */
+  /** Free-form information for operators, from the acquire request. */
   metadata: Buffer;
-  /** As in GrantAcquireRequest, or as proclaimed since. */
+  /** The value for observers, from the acquire request or the latest Proclaim. */
   value: Buffer;
-  /** Rises with every attempt. */
+  /** The request's arrival number, from a cluster-wide counter. */
   place: bigint;
-  /** The first of its fencing tokens. 0: it waits. */
+  /** The grant's first fencing token, or 0 if the request is waiting. */
   token: bigint;
-  /** As in GrantAcquireResponse. */
+  /** The capacity slots (permit numbers) that the grant occupies. */
   slots: number[];
-  /** How long it has held, or waited, in the cluster's time, which moves in steps of ten seconds. */
+  /** How long the request has been holding or waiting. Measured by the replicated clock, which advances in 10 s steps. */
   ageMs: bigint;
-  /** It is lost, and keeps others out for its lock-delay. */
+  /** True if the grant was lost, and only blocks other requests until its lock-delay ends. */
   isBar: boolean;
-  /** How many tokens it has, from `token` on. */
+  /** The number of consecutive fencing tokens that the grant reserves, starting at `token`. */
   tokens: number;
 }
 
-/** One attempt waits for another one. */
+/** An edge of the wait-for graph: a waiter and a holder that blocks it. */
 export interface GrantWait {
-  /** The name. */
+  /** The contended name. */
   name: Buffer;
-  /** Who waits. */
+  /** The waiter's attempt ID. */
   attempt: string;
-  /** Its owner. */
+  /** The waiter's owner ID. */
   owner: string;
-  /** Who holds what it waits for. */
+  /** The holder's attempt ID. */
   holder: string;
-  /** The holder's owner. */
+  /** The holder's owner ID. */
   holderOwner: string;
 }
 
-/** Which name. */
+/** Selects the name to observe. */
 export interface GrantObserveRequest {
-  /** The name. */
+  /** The name of the lock, semaphore or election. */
   name: Buffer;
-  /** The last change that the client has seen: nothing older is told. 0: none. */
+  /** The latest `change` that the client has seen, or 0. The member sends no older state. */
   change: bigint;
 }
 
-/** The state of the name. */
+/** One state of the observed name. */
 export interface GrantObserveResponse {
-  /** Of the member that answers. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** As in a description. */
+  /** The name's current holders and waiters. */
   queue: GrantQueue | undefined;
 }
 
@@ -2222,15 +2226,15 @@ export const GrantObserveResponse: MessageFns<GrantObserveResponse> = {
   },
 };
 
-/** Served by every member. Acquire, Release, Proclaim and Await go through a session as well. */
+/** Served by every member. Acquire, Release and Proclaim are also available on a session stream, as is Await. */
 export type CoordinationDefinition = typeof CoordinationDefinition;
 export const CoordinationDefinition = {
   name: "Coordination",
   fullName: "quorate.v1.Coordination",
   methods: {
     /**
-     * Takes a place in the queue of one name or several and waits for the grant. A caller that gives up keeps its place
-     * until it releases the attempt, or the lease ends; one that asks again finds it.
+     * Queues a request for one or more names and waits for the grant. Canceling the call does not dequeue the request: it
+     * stays until it is released or its lease ends, and a retry with the same attempt ID resumes it.
      */
     acquire: {
       name: "Acquire",
@@ -2240,7 +2244,7 @@ export const CoordinationDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Gives up an attempt, whether it holds or waits. */
+    /** Releases a grant, or withdraws an acquire request that is still waiting. */
     release: {
       name: "Release",
       requestType: GrantReleaseRequest as typeof GrantReleaseRequest,
@@ -2249,7 +2253,7 @@ export const CoordinationDefinition = {
       responseStream: false,
       options: {},
     },
-    /** A holder says something new of itself to who observes. */
+    /** Updates the value that observers see for a holder, such as an election leader's address. */
     proclaim: {
       name: "Proclaim",
       requestType: GrantProclaimRequest as typeof GrantProclaimRequest,
@@ -2258,7 +2262,7 @@ export const CoordinationDefinition = {
       responseStream: false,
       options: {},
     },
-    /** An operator takes a grant away. Its lease stays, and its fencing token is current no more. */
+    /** Forcibly releases a grant, for operators. The fencing token becomes invalid, but the holder's lease stays. */
     force: {
       name: "Force",
       requestType: GrantForceRequest as typeof GrantForceRequest,
@@ -2267,7 +2271,7 @@ export const CoordinationDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Who holds and who waits, and who waits for whom. */
+    /** Lists the holders and waiters of a range of names, and which holder blocks each waiter. */
     describe: {
       name: "Describe",
       requestType: GrantDescribeRequest as typeof GrantDescribeRequest,
@@ -2277,8 +2281,8 @@ export const CoordinationDefinition = {
       options: {},
     },
     /**
-     * The state of one name, now and after each change. Changes that come quickly are told as one; it never goes back. The
-     * first request says which name; there are no others.
+     * Streams the holders and waiters of one name, first now and then after each change. Rapid changes are coalesced, and
+     * the state never goes backward. The client sends exactly one request.
      */
     observe: {
       name: "Observe",
@@ -2291,12 +2295,12 @@ export const CoordinationDefinition = {
   },
 } as const;
 
-/** Served by every member. Acquire, Release, Proclaim and Await go through a session as well. */
+/** Served by every member. Acquire, Release and Proclaim are also available on a session stream, as is Await. */
 export type CoordinationService = typeof CoordinationService;
 export const CoordinationService = {
   /**
-   * Takes a place in the queue of one name or several and waits for the grant. A caller that gives up keeps its place
-   * until it releases the attempt, or the lease ends; one that asks again finds it.
+   * Queues a request for one or more names and waits for the grant. Canceling the call does not dequeue the request: it
+   * stays until it is released or its lease ends, and a retry with the same attempt ID resumes it.
    */
   acquire: {
     path: "/quorate.v1.Coordination/Acquire" as const,
@@ -2308,7 +2312,7 @@ export const CoordinationService = {
       Buffer.from(GrantAcquireResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): GrantAcquireResponse => GrantAcquireResponse.decode(value),
   },
-  /** Gives up an attempt, whether it holds or waits. */
+  /** Releases a grant, or withdraws an acquire request that is still waiting. */
   release: {
     path: "/quorate.v1.Coordination/Release" as const,
     requestStream: false as const,
@@ -2319,7 +2323,7 @@ export const CoordinationService = {
       Buffer.from(GrantReleaseResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): GrantReleaseResponse => GrantReleaseResponse.decode(value),
   },
-  /** A holder says something new of itself to who observes. */
+  /** Updates the value that observers see for a holder, such as an election leader's address. */
   proclaim: {
     path: "/quorate.v1.Coordination/Proclaim" as const,
     requestStream: false as const,
@@ -2330,7 +2334,7 @@ export const CoordinationService = {
       Buffer.from(GrantProclaimResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): GrantProclaimResponse => GrantProclaimResponse.decode(value),
   },
-  /** An operator takes a grant away. Its lease stays, and its fencing token is current no more. */
+  /** Forcibly releases a grant, for operators. The fencing token becomes invalid, but the holder's lease stays. */
   force: {
     path: "/quorate.v1.Coordination/Force" as const,
     requestStream: false as const,
@@ -2340,7 +2344,7 @@ export const CoordinationService = {
     responseSerialize: (value: GrantForceResponse): Buffer => Buffer.from(GrantForceResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): GrantForceResponse => GrantForceResponse.decode(value),
   },
-  /** Who holds and who waits, and who waits for whom. */
+  /** Lists the holders and waiters of a range of names, and which holder blocks each waiter. */
   describe: {
     path: "/quorate.v1.Coordination/Describe" as const,
     requestStream: false as const,
@@ -2352,8 +2356,8 @@ export const CoordinationService = {
     responseDeserialize: (value: Buffer): GrantDescribeResponse => GrantDescribeResponse.decode(value),
   },
   /**
-   * The state of one name, now and after each change. Changes that come quickly are told as one; it never goes back. The
-   * first request says which name; there are no others.
+   * Streams the holders and waiters of one name, first now and then after each change. Rapid changes are coalesced, and
+   * the state never goes backward. The client sends exactly one request.
    */
   observe: {
     path: "/quorate.v1.Coordination/Observe" as const,
@@ -2369,29 +2373,29 @@ export const CoordinationService = {
 
 export interface CoordinationServer extends UntypedServiceImplementation {
   /**
-   * Takes a place in the queue of one name or several and waits for the grant. A caller that gives up keeps its place
-   * until it releases the attempt, or the lease ends; one that asks again finds it.
+   * Queues a request for one or more names and waits for the grant. Canceling the call does not dequeue the request: it
+   * stays until it is released or its lease ends, and a retry with the same attempt ID resumes it.
    */
   acquire: handleUnaryCall<GrantAcquireRequest, GrantAcquireResponse>;
-  /** Gives up an attempt, whether it holds or waits. */
+  /** Releases a grant, or withdraws an acquire request that is still waiting. */
   release: handleUnaryCall<GrantReleaseRequest, GrantReleaseResponse>;
-  /** A holder says something new of itself to who observes. */
+  /** Updates the value that observers see for a holder, such as an election leader's address. */
   proclaim: handleUnaryCall<GrantProclaimRequest, GrantProclaimResponse>;
-  /** An operator takes a grant away. Its lease stays, and its fencing token is current no more. */
+  /** Forcibly releases a grant, for operators. The fencing token becomes invalid, but the holder's lease stays. */
   force: handleUnaryCall<GrantForceRequest, GrantForceResponse>;
-  /** Who holds and who waits, and who waits for whom. */
+  /** Lists the holders and waiters of a range of names, and which holder blocks each waiter. */
   describe: handleUnaryCall<GrantDescribeRequest, GrantDescribeResponse>;
   /**
-   * The state of one name, now and after each change. Changes that come quickly are told as one; it never goes back. The
-   * first request says which name; there are no others.
+   * Streams the holders and waiters of one name, first now and then after each change. Rapid changes are coalesced, and
+   * the state never goes backward. The client sends exactly one request.
    */
   observe: handleBidiStreamingCall<GrantObserveRequest, GrantObserveResponse>;
 }
 
 export interface CoordinationClient extends Client {
   /**
-   * Takes a place in the queue of one name or several and waits for the grant. A caller that gives up keeps its place
-   * until it releases the attempt, or the lease ends; one that asks again finds it.
+   * Queues a request for one or more names and waits for the grant. Canceling the call does not dequeue the request: it
+   * stays until it is released or its lease ends, and a retry with the same attempt ID resumes it.
    */
   acquire(
     request: GrantAcquireRequest,
@@ -2408,7 +2412,7 @@ export interface CoordinationClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: GrantAcquireResponse) => void,
   ): ClientUnaryCall;
-  /** Gives up an attempt, whether it holds or waits. */
+  /** Releases a grant, or withdraws an acquire request that is still waiting. */
   release(
     request: GrantReleaseRequest,
     callback: (error: ServiceError | null, response: GrantReleaseResponse) => void,
@@ -2424,7 +2428,7 @@ export interface CoordinationClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: GrantReleaseResponse) => void,
   ): ClientUnaryCall;
-  /** A holder says something new of itself to who observes. */
+  /** Updates the value that observers see for a holder, such as an election leader's address. */
   proclaim(
     request: GrantProclaimRequest,
     callback: (error: ServiceError | null, response: GrantProclaimResponse) => void,
@@ -2440,7 +2444,7 @@ export interface CoordinationClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: GrantProclaimResponse) => void,
   ): ClientUnaryCall;
-  /** An operator takes a grant away. Its lease stays, and its fencing token is current no more. */
+  /** Forcibly releases a grant, for operators. The fencing token becomes invalid, but the holder's lease stays. */
   force(
     request: GrantForceRequest,
     callback: (error: ServiceError | null, response: GrantForceResponse) => void,
@@ -2456,7 +2460,7 @@ export interface CoordinationClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: GrantForceResponse) => void,
   ): ClientUnaryCall;
-  /** Who holds and who waits, and who waits for whom. */
+  /** Lists the holders and waiters of a range of names, and which holder blocks each waiter. */
   describe(
     request: GrantDescribeRequest,
     callback: (error: ServiceError | null, response: GrantDescribeResponse) => void,
@@ -2473,8 +2477,8 @@ export interface CoordinationClient extends Client {
     callback: (error: ServiceError | null, response: GrantDescribeResponse) => void,
   ): ClientUnaryCall;
   /**
-   * The state of one name, now and after each change. Changes that come quickly are told as one; it never goes back. The
-   * first request says which name; there are no others.
+   * Streams the holders and waiters of one name, first now and then after each change. Rapid changes are coalesced, and
+   * the state never goes backward. The client sends exactly one request.
    */
   observe(): ClientDuplexStream<GrantObserveRequest, GrantObserveResponse>;
   observe(options: Partial<CallOptions>): ClientDuplexStream<GrantObserveRequest, GrantObserveResponse>;

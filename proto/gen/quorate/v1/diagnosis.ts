@@ -22,23 +22,23 @@ export const protobufPackage = "quorate.v1";
 export const protobufFileName = "quorate/v1/diagnosis.proto";
 
 /**
- * What one member knows: of itself, and of the others as it sees them. It answers without a leader and without asking
- * anybody, so that people learn why there is none.
+ * Reports one member's local view of itself and its peers. These calls need no leader and contact no other member, so
+ * operators can use them during an outage.
  *
- * Version policy. Fields are only added, never renumbered or reused.
+ * Compatibility: fields are only added, never renumbered or reused.
  */
 
-/** What a member is for the others. */
+/** A member's Raft role. */
 export const MemberRole = {
-  /** FOLLOWER - It follows a leader, or waits for one. */
+  /** FOLLOWER - Follows a leader, or waits for one to be elected. */
   FOLLOWER: 0,
-  /** PRE_CANDIDATE - It asks whether an election would make sense. */
+  /** PRE_CANDIDATE - Is running a pre-vote, to check whether it could win an election. */
   PRE_CANDIDATE: 1,
-  /** CANDIDATE - It asks for votes. */
+  /** CANDIDATE - Is requesting votes in an election. */
   CANDIDATE: 2,
-  /** LEADER - It leads. */
+  /** LEADER - Is the leader. */
   LEADER: 3,
-  /** LEARNER - It has no vote yet. */
+  /** LEARNER - Replicates the log but cannot vote. */
   LEARNER: 4,
   UNRECOGNIZED: -1,
 } as const;
@@ -54,233 +54,239 @@ export namespace MemberRole {
   export type UNRECOGNIZED = typeof MemberRole.UNRECOGNIZED;
 }
 
-/** Asks for everything. */
+/** Has no parameters. */
 export interface LookRequest {
 }
 
-/** One member, as it sees itself. */
+/** A member's status and statistics. */
 export interface LookResponse {
-  /** Of the member that answers. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** As configured. */
+  /** The member's configured name. */
   name: string;
-  /** The release of Quorate. */
+  /** The Quorate version. */
   version: string;
-  /** The release of Node.js. */
+  /** The Node.js version. */
   runtime: string;
-  /** What stores its data: rocksdb, classic-level or memory. */
+  /** The storage engine: rocksdb, classic-level or memory. */
   engine: string;
-  /** How long its process has run. */
+  /** The uptime of the member's process. */
   upMs: bigint;
-  /** Its clock, in milliseconds since 1970: members whose clocks differ by much make schedules late. */
+  /** The member's wall clock in milliseconds since the Unix epoch. Clock skew between members can delay schedules. */
   wallTimeMs: bigint;
-  /** What it is at the moment. */
+  /** The member's current Raft role. */
   role: MemberRole;
-  /** 0: it knows of none. */
+  /** The leader's member ID, or 0 if no leader is known. */
   leader: bigint;
-  /** For whom it voted in the term of the header; 0: for nobody. */
+  /** The ID of the member that this member voted for in the header's term, or 0 if it has not voted. */
   vote: bigint;
-  /** How long it has not heard from a leader; 0 for the leader itself. */
+  /** The time since the last message from a leader. 0 on the leader itself. */
   leaderSilenceMs: bigint;
-  /** The last entry of its log. */
+  /** The index of the last entry in the member's log. */
   lastIndex: bigint;
-  /** The last entry that it knows to be committed. */
+  /** The index of the last entry that the member knows to be committed. */
   commitIndex: bigint;
-  /** The last entry that its state holds. */
+  /** The index of the last entry that was applied to the state machine. */
   appliedIndex: bigint;
-  /** The other members. */
+  /** This member's view of each other member. */
   peers: PeerView[];
-  /** How long the disk took to make a write durable, in the last minute. */
+  /** The durations of disk syncs in the last minute. */
   syncs:
     | Timings
     | undefined;
-  /** How long work waited because the process was busy, in the last minute. */
+  /** The event loop delays in the last minute. */
   loopDelays:
     | Timings
     | undefined;
-  /** The slowest requests of the last hour, the slowest first; at most 20. */
+  /** Up to 20 of the slowest requests of the last hour, slowest first. */
   slowRequests: SlowRequest[];
-  /** What its data takes on the disk. */
+  /** The size of the member's data on disk. */
   dataBytes: bigint;
-  /** What is free there; 0 and no size: it stores nothing on a disk. */
+  /** The free space on the data disk. This and `disk_bytes` are 0 for an in-memory member. */
   diskFreeBytes: bigint;
-  /** How large the disk is. */
+  /** The total size of the data disk. */
   diskBytes: bigint;
-  /** Room for keys and their history; 0: as much as there is. */
+  /** The storage quota for keys and their history, or 0 for no limit. */
   quotaBytes: bigint;
-  /** What keys and their history take of it. */
+  /** How much of the quota is in use. */
   quotaUsedBytes: bigint;
-  /** When the first certificate of its ports ends, in milliseconds since 1970; 0: there is none. */
+  /** The earliest expiry of the member's TLS certificates in milliseconds since the Unix epoch, or 0 without TLS. */
   certificateEndsMs: bigint;
-  /** Clients that have a session. */
+  /** The number of client sessions. */
   sessions: number;
-  /** Watchers that have not been told everything yet. */
+  /** The number of watchers that are still catching up to the current revision. */
   watchersBehind: number;
-  /** What an operator should know, though the member works. */
+  /** Problems that need an operator's attention, although the member is serving. */
   warnings: string[];
-  /** The oldest revision that can be read is the one after it; 0: all can. */
+  /** The revision of the last compaction, or 0 if the store was never compacted. */
   compactRevision: bigint;
-  /** What clients have asked for since its process began, by kind. Kinds of which none has ended are left out. */
+  /** Request totals by method since the process started. Methods with no completed request are omitted. */
   requests: RequestTotals[];
-  /** What requests for keys were about in the last minute, the busiest folder first; at most 20. While users count, only root is told. */
+  /** Up to 20 of the busiest key prefixes of the last minute, busiest first. With authentication, only root sees them. */
   folders: FolderLoad[];
-  /** The term of the last entry of its log. Of two logs the one with the higher term is newer, and with equal terms the longer one. */
+  /**
+   * The term of the last log entry. Of two logs, the newer has the higher last term or, if equal, the higher last
+   * index.
+   */
   lastTerm: bigint;
 }
 
-/** Another member, as the one that answers sees it. */
+/** The responding member's view of another member (a peer). */
 export interface PeerView {
-  /** Its id. */
+  /** The peer's member ID. */
   id: bigint;
-  /** As it calls itself; may be empty. */
+  /** The peer's published name. May be empty. */
   name: string;
-  /** There is a connection to it. */
+  /** True if there is a connection to the peer. */
   isConnected: boolean;
-  /** How long it has said nothing, though it should have; 0 with is_connected unset: nothing since this process began. */
+  /**
+   * How long an expected message from the peer is outstanding. 0 without a connection: no contact since this member
+   * started.
+   */
   silenceMs: bigint;
-  /** How long a message and its answer took, without any wait for a disk, in the last minute. Followers do not know it of each other. */
+  /** Round-trip times to the peer in the last minute, excluding disk waits. Not measured between two followers. */
   roundTrips:
     | Timings
     | undefined;
-  /** Only a leader knows: the last entry that the log of this one surely holds. */
+  /** The highest log index known to be replicated to the peer. Only set by the leader. */
   matchIndex: bigint;
-  /** It has no vote yet. */
+  /** True if the peer is a learner. */
   isLearner: boolean;
-  /** Only a leader knows: it is so far behind that it is sent the whole state. */
+  /** True if the peer is so far behind that it is being sent a snapshot. Only set by the leader. */
   takesSnapshot: boolean;
-  /** Why there is no connection, for people; may be empty. */
+  /** A human-readable reason why there is no connection. May be empty. */
   problem: string;
 }
 
-/** Many durations in short. */
+/** A summary of a set of durations. */
 export interface Timings {
-  /** How many there were; 0: the others say nothing. */
+  /** The number of samples. If it is 0, the other fields have no meaning. */
   count: bigint;
-  /** Half of them were shorter. */
+  /** The median. */
   p50Ms: number;
-  /** One in a hundred was longer. */
+  /** The 99th percentile. */
   p99Ms: number;
-  /** The longest. */
+  /** The maximum. */
   maxMs: number;
 }
 
-/** All requests of one kind. */
+/** Counters for all requests of one method. */
 export interface RequestTotals {
-  /** As in gRPC, /package.Service/Method, or the kind of a session's request. */
+  /** The gRPC method (/package.Service/Method), or the type of a session request. */
   name: string;
-  /** How many have ended. A stream is one, however much is said on it. */
+  /** The number of completed requests. A stream counts as one. */
   ended: bigint;
-  /** How many of them failed for the state of the cluster, and not for what they asked. */
+  /** The number of requests that failed because of the cluster's condition, not because of the request itself. */
   failed: bigint;
-  /** How many of them were timed: all but streams, and those that waited for others by design. */
+  /** The number of requests whose latency was measured. Excludes streams and calls that block by design. */
   timed: bigint;
-  /** What those took together. */
+  /** The total latency of the `timed` requests, in milliseconds. */
   ms: number;
 }
 
-/** How often clients asked for keys of a folder. A request counts for the folder of the first key that it names. */
+/** Request counts for one key prefix. A request counts toward the prefix of its first key. */
 export interface FolderLoad {
-  /** All up to the slash that ends it. What is rare counts for the folder above; the empty one is above all others. */
+  /** The key prefix, including its final slash. Rare prefixes are merged into their parent, up to the empty prefix. */
   folder: Buffer;
-  /** Requests that read. */
+  /** The number of read requests. */
   reads: bigint;
-  /** Requests that write, or may. */
+  /** The number of requests that can write. */
   writes: bigint;
 }
 
-/** A request that took long, though nothing of it waits by design. */
+/** A request with unusually high latency. Calls that block by design are not recorded. */
 export interface SlowRequest {
-  /** As in gRPC, /package.Service/Method, or the kind of a session's request. */
+  /** The gRPC method (/package.Service/Method), or the type of a session request. */
   method: string;
-  /** How long it took. */
+  /** The latency in milliseconds. */
   ms: number;
-  /** When it ended, in milliseconds since 1970. */
+  /** When the request ended, in milliseconds since the Unix epoch. */
   wallTimeMs: bigint;
-  /** The address that asked. While users count, only root is told. */
+  /** The client's address. With authentication, only root sees it. */
   caller: string;
-  /** What most of the time went to, for people. */
+  /** A human-readable description of what took most of the time. */
   reason: string;
 }
 
-/** Which events. */
+/** Selects cluster events. */
 export interface EventsRequest {
-  /** Only those after this number; 0: all that are kept. */
+  /** Return only events with a higher number. 0 returns all retained events. */
   after: bigint;
-  /** At most so many, the newest; 0: all. */
+  /** Return at most this many of the newest events. 0 means no limit. */
   limit: number;
 }
 
-/** In their order. */
+/** The selected cluster events. */
 export interface EventsResponse {
-  /** Of the member that answers. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** Ascending by number. */
+  /** The events, oldest first. */
   events: ClusterEvent[];
 }
 
-/** One thing that happened. */
+/** An event that the member observed, such as an election. */
 export interface ClusterEvent {
-  /** Rises by one with each event of this process. */
+  /** The event's sequence number. It restarts when the member's process does. */
   number: bigint;
-  /** When, in milliseconds since 1970. */
+  /** When the event occurred, in milliseconds since the Unix epoch. */
   wallTimeMs: bigint;
   /**
-   * A stable name for programs. There may be others in later releases.
+   * The stable, machine-readable event type. Later releases may add types.
    *
-   *   member-started      the process of this member has begun
-   *   leader-known        a member leads
-   *   leader-lost         it leads no more
-   *   election-begun      this member asks for votes
-   *   election-failed     it did not get a majority
-   *   member-changed      a member has come, gone or moved, or has a vote from now on
-   *   peer-lost           another member is silent or not reached
-   *   peer-found          it is there again
-   *   snapshot-sent       a member that was far behind has taken the whole state from this one
-   *   snapshot-failed     it could not
-   *   snapshot-installed  this member has taken the whole state from another one
-   *   grant-forced        an operator took a lock, or whatever else was granted, from its holder
-   *   leases-expired      many leases ended within seconds
-   *   alarm-raised        a member has no space left or damaged data
-   *   alarm-cleared       it is over
-   *   users-changed       users, roles or their rights are others
-   *   warning             this member has begun to warn of something
+   *   member-started      this member's process started
+   *   leader-known        a leader was elected
+   *   leader-lost         the leader was lost
+   *   election-begun      this member started an election
+   *   election-failed     this member did not win the election
+   *   member-changed      a member was added, removed, updated or promoted
+   *   peer-lost           a peer became silent or unreachable
+   *   peer-found          a peer is reachable again
+   *   snapshot-sent       this member sent a snapshot to a lagging peer
+   *   snapshot-failed     sending a snapshot failed
+   *   snapshot-installed  this member installed a snapshot from a peer
+   *   grant-forced        an operator forcibly released a lock, permit or leadership
+   *   leases-expired      many leases expired within seconds
+   *   alarm-raised        a member ran out of space or has corrupt data
+   *   alarm-cleared       an alarm was cleared
+   *   users-changed       users, roles or permissions changed
+   *   warning             this member raised a new warning
    */
   kind: string;
-  /** For people: what happened, and why. */
+  /** A human-readable description of the event and its cause. */
   text: string;
-  /** Names of the locks or users that it is about, for people. While users count, only root is told. */
+  /** The names of the affected locks or users, for display. With authentication, only root sees them. */
   names: string;
 }
 
-/** Which leases. */
+/** Selects the leases to report on. */
 export interface RenewalsRequest {
-  /** At most 1,000. */
+  /** The lease IDs, at most 1,000. */
   leases: bigint[];
 }
 
-/** Those that were renewed. */
+/** The latest renewals of the requested leases. */
 export interface RenewalsResponse {
-  /** Of the member that answers. */
+  /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** This member leads; else it knows of none. */
+  /** True if this member is the leader. Other members return no renewals. */
   isLeader: boolean;
-  /** In the order of the request, without those that nobody has renewed here. */
+  /** The renewals in request order. Leases that this leader has not renewed are omitted. */
   renewals: Renewal[];
 }
 
-/** The last renewal of a lease. */
+/** The latest renewal of a lease. */
 export interface Renewal {
-  /** Its id. */
+  /** The lease ID. */
   lease: bigint;
-  /** How long ago. */
+  /** The time since the renewal. */
   ageMs: bigint;
-  /** The address of the client that asked, as the member saw it that it asked; may be empty. */
+  /** The renewing client's address, as seen by the member that it is connected to. May be empty. */
   caller: string;
 }
 
@@ -1907,13 +1913,13 @@ export const Renewal: MessageFns<Renewal> = {
   },
 };
 
-/** Served by every member, by learners too. */
+/** Served by every member, including learners. */
 export type DiagnosisDefinition = typeof DiagnosisDefinition;
 export const DiagnosisDefinition = {
   name: "Diagnosis",
   fullName: "quorate.v1.Diagnosis",
   methods: {
-    /** How this member is at this moment. */
+    /** Returns the member's current status and statistics. */
     look: {
       name: "Look",
       requestType: LookRequest as typeof LookRequest,
@@ -1922,7 +1928,7 @@ export const DiagnosisDefinition = {
       responseStream: false,
       options: {},
     },
-    /** What has happened to the cluster as this member saw it, since its process began. It keeps the last 1,000 events. */
+    /** Returns the cluster events that this member has observed since it started, up to the last 1,000. */
     events: {
       name: "Events",
       requestType: EventsRequest as typeof EventsRequest,
@@ -1931,7 +1937,7 @@ export const DiagnosisDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Who keeps a lease alive. Only a leader knows, and only of renewals since it leads. */
+    /** Returns which client last renewed each lease. Only the leader has this data, and only since it was elected. */
     renewals: {
       name: "Renewals",
       requestType: RenewalsRequest as typeof RenewalsRequest,
@@ -1943,10 +1949,10 @@ export const DiagnosisDefinition = {
   },
 } as const;
 
-/** Served by every member, by learners too. */
+/** Served by every member, including learners. */
 export type DiagnosisService = typeof DiagnosisService;
 export const DiagnosisService = {
-  /** How this member is at this moment. */
+  /** Returns the member's current status and statistics. */
   look: {
     path: "/quorate.v1.Diagnosis/Look" as const,
     requestStream: false as const,
@@ -1956,7 +1962,7 @@ export const DiagnosisService = {
     responseSerialize: (value: LookResponse): Buffer => Buffer.from(LookResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): LookResponse => LookResponse.decode(value),
   },
-  /** What has happened to the cluster as this member saw it, since its process began. It keeps the last 1,000 events. */
+  /** Returns the cluster events that this member has observed since it started, up to the last 1,000. */
   events: {
     path: "/quorate.v1.Diagnosis/Events" as const,
     requestStream: false as const,
@@ -1966,7 +1972,7 @@ export const DiagnosisService = {
     responseSerialize: (value: EventsResponse): Buffer => Buffer.from(EventsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): EventsResponse => EventsResponse.decode(value),
   },
-  /** Who keeps a lease alive. Only a leader knows, and only of renewals since it leads. */
+  /** Returns which client last renewed each lease. Only the leader has this data, and only since it was elected. */
   renewals: {
     path: "/quorate.v1.Diagnosis/Renewals" as const,
     requestStream: false as const,
@@ -1979,16 +1985,16 @@ export const DiagnosisService = {
 } as const;
 
 export interface DiagnosisServer extends UntypedServiceImplementation {
-  /** How this member is at this moment. */
+  /** Returns the member's current status and statistics. */
   look: handleUnaryCall<LookRequest, LookResponse>;
-  /** What has happened to the cluster as this member saw it, since its process began. It keeps the last 1,000 events. */
+  /** Returns the cluster events that this member has observed since it started, up to the last 1,000. */
   events: handleUnaryCall<EventsRequest, EventsResponse>;
-  /** Who keeps a lease alive. Only a leader knows, and only of renewals since it leads. */
+  /** Returns which client last renewed each lease. Only the leader has this data, and only since it was elected. */
   renewals: handleUnaryCall<RenewalsRequest, RenewalsResponse>;
 }
 
 export interface DiagnosisClient extends Client {
-  /** How this member is at this moment. */
+  /** Returns the member's current status and statistics. */
   look(request: LookRequest, callback: (error: ServiceError | null, response: LookResponse) => void): ClientUnaryCall;
   look(
     request: LookRequest,
@@ -2001,7 +2007,7 @@ export interface DiagnosisClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: LookResponse) => void,
   ): ClientUnaryCall;
-  /** What has happened to the cluster as this member saw it, since its process began. It keeps the last 1,000 events. */
+  /** Returns the cluster events that this member has observed since it started, up to the last 1,000. */
   events(
     request: EventsRequest,
     callback: (error: ServiceError | null, response: EventsResponse) => void,
@@ -2017,7 +2023,7 @@ export interface DiagnosisClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: EventsResponse) => void,
   ): ClientUnaryCall;
-  /** Who keeps a lease alive. Only a leader knows, and only of renewals since it leads. */
+  /** Returns which client last renewed each lease. Only the leader has this data, and only since it was elected. */
   renewals(
     request: RenewalsRequest,
     callback: (error: ServiceError | null, response: RenewalsResponse) => void,

@@ -52,27 +52,25 @@ export const protobufPackage = "quorate.v1";
 export const protobufFileName = "quorate/v1/session.proto";
 
 /**
- * A client's session with the cluster: one pipelined stream for everything it asks, and writes that are applied once
- * however often they are sent.
+ * A session carries all of a client's requests on one pipelined stream, and deduplicates its writes, so that a retried
+ * write is applied only once.
  *
- * Version policy. The first frame of either side opens the stream; `protocol_version` is 1, and a member refuses a
- * version that it does not speak. Within a version fields are only added; a frame or a request of an unknown kind is
- * refused by name, never guessed at.
+ * Compatibility: each side starts with a handshake frame. `protocol_version` is 1, and a member rejects versions that
+ * it does not support. Within a version, fields are only added. Unknown frame and request types are rejected.
  */
 
 /**
- * What became of a request that failed. A member speaks of the request that it answers, not of earlier ones under the
- * same sequence number: where one of those is of unknown outcome, "not applied" says nothing about that one. A client
- * puts together what it was told of all of them. A read that failed was not applied.
+ * Whether a failed request took effect. It describes only this attempt: an earlier attempt with the same sequence
+ * number may still be applied, so the client must combine the outcomes. A failed read is always "not applied".
  */
 export const Outcome = {
-  /** UNSPECIFIED - Never sent. */
+  /** UNSPECIFIED - The zero value, which is never sent. */
   UNSPECIFIED: 0,
-  /** NOT_APPLIED - This request surely did not happen, and never will. */
+  /** NOT_APPLIED - This attempt was not applied and never will be. */
   NOT_APPLIED: 1,
-  /** APPLIED - It happened; only its reply is gone. */
+  /** APPLIED - The write was applied, but its reply is no longer available. */
   APPLIED: 2,
-  /** UNKNOWN - It may have happened, or may still. */
+  /** UNKNOWN - The write may have been applied, or may be applied later. */
   UNKNOWN: 3,
   UNRECOGNIZED: -1,
 } as const;
@@ -87,11 +85,11 @@ export namespace Outcome {
   export type UNRECOGNIZED = typeof Outcome.UNRECOGNIZED;
 }
 
-/** What a client sends in one go. At most as large as any message may be: the member's limit of a request and 512 KiB. */
+/** A message from the client. Its size limit is the member's request size limit plus 512 KiB. */
 export interface ClientFrame {
   frame:
     | //
-    /** The first frame, and never again. */
+    /** The handshake. Sent exactly once, as the first frame. */
     { $case: "open"; value: Open }
     | //
     /** Requests, in the order in which the client made them. */
@@ -99,289 +97,289 @@ export interface ClientFrame {
     | undefined;
 }
 
-/** Begins an exchange: with a new session, or again with one that the client has. Requests may follow at once. */
+/** Opens a new session or resumes an existing one. Requests may follow without waiting for Welcome. */
 export interface Open {
-  /** 1. */
+  /** The protocol version, currently 1. */
   protocolVersion: number;
-  /** 0: registers a new session through the log. */
+  /** The session to resume, or 0 to register a new session, which takes a Raft write. */
   sessionId: bigint;
   /**
-   * For people who look at a list of sessions; at most 128 bytes. A session that was begun under another name has expired
-   * for this client: members that were started anew give the same ids again.
+   * The client's name, at most 128 bytes. Resuming with a different name fails as an expired session, because a rebuilt
+   * cluster assigns the same session IDs again.
    */
   clientName: string;
 }
 
 /** A batch of requests. */
 export interface Requests {
-  /** In order. Writes of one session are applied in the order of their sequence numbers. */
+  /** The requests, in order. A session's writes are applied in the order of their sequence numbers. */
   requests: Request[];
   /**
-   * Every write up to this sequence number is settled for the client: it has the reply, or has given it up. The session
-   * keeps no reply of these, and one that was not applied by then never will be.
+   * The sequence number up to which the client has received or abandoned every write's reply. The cluster drops those
+   * cached replies, and never applies a write up to this number afterward.
    */
   settled: bigint;
 }
 
-/** One request. */
+/** One request on a session stream. */
 export interface Request {
-  /** Names the request within its stream; rises. */
+  /** Identifies the request on its stream. Must increase with each request. */
   number: bigint;
   /**
-   * Of a write: 1, 2, 3, ... within the session, the same again when it is sent again. Of a read: 0. A write that is
-   * refused for what it says takes its number all the same, and is refused again when it is sent again. One that could
-   * not be proposed does not: it leaves a hole, and those after it are refused with SEQUENCE_GAP.
+   * For a write, its sequence number in the session, counting from 1 and unchanged on a retry. 0 for a read. An invalid
+   * write still consumes its number, and a retry gets the same error. A write that could not be proposed leaves a gap,
+   * and later writes fail with SEQUENCE_GAP.
    */
   sequence: bigint;
-  /** How long the client waits for the reply, from now on; 0: as long as the member's own limit. */
+  /** How long the client will wait for the reply, or 0 for the member's own limit. */
   timeoutMs: number;
   request:
     | //
-    /** A read. Its own field `serializable` counts for nothing: `consistency` does. */
+    /** A range read. `Read.consistency` overrides the `serializable` field of the range. */
     { $case: "read"; value: Read }
     | //
-    /** A write. */
+    /** Writes a key. Needs a sequence number. */
     { $case: "put"; value: PutRequest }
     | //
-    /** A write. */
+    /** Deletes a range of keys. Needs a sequence number. */
     { $case: "deleteRange"; value: DeleteRangeRequest }
     | //
-    /** A write. With sequence 0 it may only read. */
+    /** Runs a transaction. With sequence number 0, it must be read-only. */
     { $case: "txn"; value: TxnRequest }
     | //
-    /** A write. */
+    /** Compacts the revision history. Needs a sequence number. */
     { $case: "compact"; value: CompactionRequest }
     | //
-    /** A write. */
+    /** Creates a lease. Needs a sequence number. */
     { $case: "leaseGrant"; value: LeaseGrantRequest }
     | //
-    /** A write. */
+    /** Revokes a lease. Needs a sequence number. */
     { $case: "leaseRevoke"; value: LeaseRevokeRequest }
     | //
-    /** Goes to the leader and not into the log; sequence 0. */
+    /** Renews a lease. The leader handles it without a log entry, so the sequence number is 0. */
     { $case: "leaseKeepAlive"; value: LeaseKeepAliveRequest }
     | //
-    /** A read of the leader's clock; sequence 0. */
+    /** Reads a lease's remaining TTL from the leader. The sequence number is 0. */
     { $case: "leaseTimeToLive"; value: LeaseTimeToLiveRequest }
     | //
     /**
-     * Takes the place of a write that the client no longer wants, under its sequence number: the reply is that of the
-     * write if it was applied before, else Void, and then it never will be.
+     * Cancels a write by sending a no-op with the same sequence number. If the write was already applied, the reply is
+     * the write's. Otherwise the reply is Void, and the write will never be applied.
      */
     { $case: "void"; value: Void }
     | //
     /**
-     * The client wants no reply to an earlier request any more; sequence 0, and no reply of its own. A write that
-     * waits for a leader is not proposed then.
+     * Tells the member to drop an earlier request, so that a write still waiting for a leader is not proposed. It has
+     * sequence number 0 and gets no reply.
      */
     { $case: "cancel"; value: Cancel }
     | //
-    /** A write of nothing, for a client that has nothing to write: keeps the session from expiring. */
+    /** A no-op write that keeps an idle session from expiring. Needs a sequence number. */
     { $case: "keepSession"; value: Void }
     | //
-    /** A write. Answered at once, also where the attempt has to wait: GrantAwait tells the rest. */
+    /** Requests a lock. Needs a sequence number. The reply does not wait for the grant: use `grant_await` for that. */
     { $case: "grantAcquire"; value: GrantAcquireRequest }
     | //
-    /** A write. */
+    /** Releases a lock or withdraws an acquire request. Needs a sequence number. */
     { $case: "grantRelease"; value: GrantReleaseRequest }
     | //
-    /** A write. */
+    /** Updates a holder's value. Needs a sequence number. */
     { $case: "grantProclaim"; value: GrantProclaimRequest }
     | //
-    /** Answered when the attempt is granted or lost, or the request's time is over; sequence 0. */
+    /** Waits until an acquire request is granted or lost, or until the timeout. The sequence number is 0. */
     { $case: "grantAwait"; value: GrantAwaitRequest }
     | undefined;
-  /**
-   * The client's span, as `traceparent` of W3C Trace Context: the member names its trace where it logs something about the
-   * request. Empty: the client does not trace it.
-   */
+  /** The W3C `traceparent` of the client's span, or empty. The member adds the trace ID to its logs about the request. */
   traceparent: string;
 }
 
-/** A range, and how fresh its answer must be. */
+/** A range read with its consistency level. */
 export interface Read {
-  /** What to read. `revision` > 0 reads that point of history. */
+  /** The range to read. A positive `revision` reads the store as of that revision. */
   range: RangeRequest | undefined;
   consistency:
     | //
-    /** The newest of the whole cluster. The default. */
+    /** See every write that completed before the read. The default. */
     { $case: "linearizable"; value: Linearizable }
     | //
-    /** This member's own state, but never older than a revision that the client has seen: waits for it. */
+    /** Read this member's local state, after it has reached a revision that the client has seen. */
     { $case: "session"; value: SessionRead }
     | //
-    /** This member's own state, however old. */
+    /** Read this member's local state, which may be arbitrarily stale. */
     { $case: "serializable"; value: Serializable }
     | //
-    /** This member's own state, at most this old. */
+    /** Read this member's local state, which must be at most this many milliseconds old. */
     { $case: "maxStalenessMs"; value: bigint }
     | undefined;
 }
 
-/** The newest of the whole cluster. */
+/** Selects a linearizable read. */
 export interface Linearizable {
 }
 
-/** Never older than what the client has seen. */
+/** Selects a read that is at least as recent as everything that the client has seen. */
 export interface SessionRead {
   /** The highest revision that the client has seen in any reply. */
   seenRevision: bigint;
 }
 
-/** This member's own state. */
+/** Selects a read from the member's local state, which may be stale. */
 export interface Serializable {
 }
 
-/** Nothing. */
+/** A no-op write, or the reply to one. */
 export interface Void {
 }
 
-/** Gives up waiting. */
+/** Cancels an earlier request on the same stream. */
 export interface Cancel {
-  /** Of the request that is given up. */
+  /** The `number` of the request to cancel. */
   number: bigint;
 }
 
-/** What a member sends in one go. */
+/** A message from the member. */
 export interface ServerFrame {
   frame:
     | //
-    /** The first frame, and never again. */
+    /** The handshake response. Sent exactly once, as the first frame. */
     { $case: "welcome"; value: Welcome }
     | //
     /** Replies, in any order. */
     { $case: "replies"; value: Replies }
     | //
-    /** Sent when it changes. */
+    /** Sent when the leader changes. */
     { $case: "leadership"; value: Leadership }
     | //
-    /** The last frame: why the member ends the exchange. */
+    /** The last frame, with the reason why the member is ending the stream. */
     { $case: "goodbye"; value: Goodbye }
     | undefined;
 }
 
-/** The exchange has begun. */
+/** Confirms that the session is open, and reports its limits. */
 export interface Welcome {
-  /** 1. */
+  /** The protocol version, currently 1. */
   protocolVersion: number;
-  /** The one that was asked for, or the new one. Never 0. */
+  /** The ID of the resumed or newly registered session. Never 0. */
   sessionId: bigint;
-  /** The cluster. */
+  /** The cluster ID. */
   clusterId: bigint;
-  /** This member. */
+  /** The responding member's ID. */
   memberId: bigint;
-  /** Who leads. */
+  /** The current leader. */
   leadership:
     | Leadership
     | undefined;
-  /** A session expires after so long without a write, in the cluster's time. */
+  /** The session expires after this long without a write, measured by the cluster's replicated clock. */
   sessionTtlMs: bigint;
-  /** A session keeps at most so many replies that the client has not settled; a write beyond is refused. */
+  /** The maximum number of cached replies above `Requests.settled`. Further writes are rejected. */
   windowReplies: number;
-  /** The same in bytes. */
+  /** The maximum total size of the session's cached replies. */
   windowBytes: bigint;
-  /** Requests of one stream in flight: beyond it the member reads no further. */
+  /** The maximum number of unanswered requests on the stream. At this limit, the member stops reading. */
   requestsInFlight: number;
-  /** The highest sequence number that was applied: a client that has lost count goes on after it. */
+  /** The highest sequence number that was applied, so that a client that lost its counter can continue. */
   appliedSequence: bigint;
-  /** Of one request, in bytes: a larger one is refused, and one that is much larger ends the stream. 0: not told. */
+  /**
+   * The size limit of one request, or 0 if not reported. A larger request is rejected, and a much larger one ends the
+   * stream.
+   */
   requestBytesMax: number;
 }
 
-/** Who leads, as this member knows it. */
+/** The current leader and the members' addresses, as known to this member. */
 export interface Leadership {
-  /** 0: nobody known. */
+  /** The leader's member ID, or 0 if no leader is known. */
   leaderId: bigint;
-  /** The term. */
+  /** The current Raft term. */
   term: bigint;
-  /** Where clients reach the leader. */
+  /** The leader's advertised client URLs. */
   clientUrls: string[];
-  /** Where clients reach the members, the leader included: those that a client was named may all be gone one day. */
+  /** The advertised client URLs of all members, so that a client can fail over if its configured endpoints are gone. */
   memberUrls: string[];
 }
 
-/** Why an exchange ends. */
+/** Announces that the member is ending the stream. */
 export interface Goodbye {
-  /** The reason. */
+  /** The error that ended the stream. */
   failure: Failure | undefined;
 }
 
 /** A batch of replies. */
 export interface Replies {
-  /** In any order. */
+  /** The replies, in any order. */
   replies: Reply[];
-  /** The member's wall-clock time when it wrote the frame, in milliseconds since 1970. 0: an older member does not say. */
+  /** The member's wall clock when it wrote the frame, in milliseconds since the Unix epoch. Older members send 0. */
   wallTimeMs: bigint;
 }
 
-/** The answer to one request. */
+/** The reply to one request. */
 export interface Reply {
-  /** Of the request. */
+  /** The `number` of the request. */
   number: bigint;
   reply:
     | //
-    /** There is none. */
+    /** The request failed. */
     { $case: "failure"; value: Failure }
     | //
-    /** To a read. */
+    /** The reply to `read`. */
     { $case: "range"; value: RangeResponse }
     | //
-    /** To a put. */
+    /** The reply to `put`. */
     { $case: "put"; value: PutResponse }
     | //
-    /** To a deletion. */
+    /** The reply to `delete_range`. */
     { $case: "deleteRange"; value: DeleteRangeResponse }
     | //
-    /** To a transaction. */
+    /** The reply to `txn`. */
     { $case: "txn"; value: TxnResponse }
     | //
-    /** To a compaction. */
+    /** The reply to `compact`. */
     { $case: "compact"; value: CompactionResponse }
     | //
-    /** To a grant. */
+    /** The reply to `lease_grant`. */
     { $case: "leaseGrant"; value: LeaseGrantResponse }
     | //
-    /** To a revocation. */
+    /** The reply to `lease_revoke`. */
     { $case: "leaseRevoke"; value: LeaseRevokeResponse }
     | //
-    /** To a renewal. */
+    /** The reply to `lease_keep_alive`. */
     { $case: "leaseKeepAlive"; value: LeaseKeepAliveResponse }
     | //
-    /** To a question about a lease. */
+    /** The reply to `lease_time_to_live`. */
     { $case: "leaseTimeToLive"; value: LeaseTimeToLiveResponse }
     | //
-    /** A write was given up in time, or a session kept. */
+    /** The reply to `keep_session`, or to a `void` that canceled its write before it was applied. */
     { $case: "void"; value: Void }
     | //
-    /** To a wish for a grant. */
+    /** The reply to `grant_acquire`. */
     { $case: "grantAcquire"; value: GrantAcquireResponse }
     | //
-    /** To a release. */
+    /** The reply to `grant_release`. */
     { $case: "grantRelease"; value: GrantReleaseResponse }
     | //
-    /** To a proclamation. */
+    /** The reply to `grant_proclaim`. */
     { $case: "grantProclaim"; value: GrantProclaimResponse }
     | //
-    /** To a wait for a grant. */
+    /** The reply to `grant_await`. */
     { $case: "grantAwait"; value: GrantAwaitResponse }
     | undefined;
 }
 
-/** Why there is no answer. */
+/** The error of a failed request or stream. */
 export interface Failure {
-  /** For programs: a code of server/lib/quorate-error.ts. */
+  /** The machine-readable error code, as listed in server/lib/quorate-error.ts. */
   code: string;
-  /** etcd's text where etcd has one. */
+  /** The error text, identical to etcd's if etcd has the same error. */
   message: string;
-  /** For people: the limit and the value. */
+  /** A human-readable explanation, such as the offending value and its limit. */
   detail: string;
-  /** Whether it happened. */
+  /** Whether the request took effect. */
   outcome: Outcome;
-  /** The same request, sent again, may succeed. */
+  /** True if a retry of the same request may succeed. */
   retryable: boolean;
   /**
-   * Of the member's store when it said so: what was refused was refused for a state that is no newer. 0: an older member does
-   * not say.
+   * The member's store revision when it sent the error. The state that caused the error is no newer. Older members send
+   * 0.
    */
   revision: bigint;
 }
@@ -2369,15 +2367,15 @@ export const Failure: MessageFns<Failure> = {
   },
 };
 
-/** Served by every member. */
+/** The stream that Quorate's client sends its requests on. Served by every member. */
 export type SessionDefinition = typeof SessionDefinition;
 export const SessionDefinition = {
   name: "Session",
   fullName: "quorate.v1.Session",
   methods: {
     /**
-     * Carries requests and replies in batches. Replies come in any order; `number` says which request they answer. Both
-     * directions are bounded: a member stops reading while too many of a stream's requests are in flight.
+     * Carries batches of requests and replies. Replies can come in any order, and are matched by `number`. For
+     * backpressure, the member stops reading while too many of the stream's requests are in flight.
      */
     exchange: {
       name: "Exchange",
@@ -2390,12 +2388,12 @@ export const SessionDefinition = {
   },
 } as const;
 
-/** Served by every member. */
+/** The stream that Quorate's client sends its requests on. Served by every member. */
 export type SessionService = typeof SessionService;
 export const SessionService = {
   /**
-   * Carries requests and replies in batches. Replies come in any order; `number` says which request they answer. Both
-   * directions are bounded: a member stops reading while too many of a stream's requests are in flight.
+   * Carries batches of requests and replies. Replies can come in any order, and are matched by `number`. For
+   * backpressure, the member stops reading while too many of the stream's requests are in flight.
    */
   exchange: {
     path: "/quorate.v1.Session/Exchange" as const,
@@ -2410,16 +2408,16 @@ export const SessionService = {
 
 export interface SessionServer extends UntypedServiceImplementation {
   /**
-   * Carries requests and replies in batches. Replies come in any order; `number` says which request they answer. Both
-   * directions are bounded: a member stops reading while too many of a stream's requests are in flight.
+   * Carries batches of requests and replies. Replies can come in any order, and are matched by `number`. For
+   * backpressure, the member stops reading while too many of the stream's requests are in flight.
    */
   exchange: handleBidiStreamingCall<ClientFrame, ServerFrame>;
 }
 
 export interface SessionClient extends Client {
   /**
-   * Carries requests and replies in batches. Replies come in any order; `number` says which request they answer. Both
-   * directions are bounded: a member stops reading while too many of a stream's requests are in flight.
+   * Carries batches of requests and replies. Replies can come in any order, and are matched by `number`. For
+   * backpressure, the member stops reading while too many of the stream's requests are in flight.
    */
   exchange(): ClientDuplexStream<ClientFrame, ServerFrame>;
   exchange(options: Partial<CallOptions>): ClientDuplexStream<ClientFrame, ServerFrame>;
