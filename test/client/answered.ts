@@ -1,8 +1,7 @@
-/** Waits for what a client in this process is told. */
 import { tracingChannel } from 'node:diagnostics_channel';
 import type { RequestTrace } from '../../client/index.js';
 
-/** Resolves once the next request of this kind was answered, and whoever made it has gone on. */
+/** Resolves after the next request of this kind in this process has completed and its caller has resumed. */
 export function answered(kind: RequestTrace['kind']): Promise<void> {
   const { asyncEnd } = tracingChannel('quorate:request');
   return new Promise((resolve) => {

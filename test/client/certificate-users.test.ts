@@ -1,4 +1,4 @@
-/** Users that prove themselves by a certificate: its common name is the name of the user, on every way into a member. */
+/** Tests authentication by client certificate, whose common name is the user name, on all of a member's APIs. */
 import { ChannelCredentials, Client as GrpcClient } from '@grpc/grpc-js';
 import { rmSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * Whatever a client can begin is over once the client is closed, and leaves neither a timer nor a call that would keep the
- * process running. The compiler asks for a row here for each method that is added.
+ * Tests that closing the client ends every operation, and leaves no timer or call that keeps the process alive. The
+ * compiler requires a row in these tables for each public method.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import {
@@ -29,12 +29,12 @@ import {
 import { clusterCron } from '../../client/cron-index.js';
 import { type RunningServer, startServer } from '../../server/index.js';
 import { CountingClock } from './counting-clock.js';
-import { MutableTransport } from './mutable-transport.js';
+import { SilenceableTransport } from './silenceable-transport.js';
 
-/** Prepares what the method needs, and returns what begins it and settles when it is over. */
+/** Sets up a method's preconditions, and returns a function that starts the method and settles when it ends. */
 type Row = (client: Client) => Begin | Promise<Begin>;
 type Begin = () => Promise<unknown>;
-/** The method begins nothing that could outlast it. */
+/** Marks a method that starts no background work. */
 const nothing = null;
 
 type MethodOf<T> = { [Name in keyof T]: T[Name] extends (...args: never[]) => unknown ? Name : never }[keyof T];
@@ -42,7 +42,7 @@ type Rows<T> = { readonly [Name in Exclude<MethodOf<T>, symbol | 'toJSON'>]: Row
 
 let names = 0;
 const fresh = (): string => `n${(names += 1)}`;
-/** Held by somebody else for good. */
+/** The name of a lock that another client holds throughout. */
 const BUSY = 'busy';
 const SIZE = 3;
 
@@ -50,7 +50,7 @@ async function drained(items: AsyncIterable<unknown>): Promise<void> {
   for await (const _ of items);
 }
 
-/** Settles with the signal that a loss or the end of the client aborts. */
+/** Resolves when the signal is aborted. */
 const aborted = (signal: AbortSignal): Promise<void> =>
   new Promise((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
 
@@ -218,7 +218,7 @@ const schedules: Rows<Schedules> = {
   close: nothing,
 };
 
-/** What the client gives out stands in a table of its own. */
+/** Marks a method whose returned object is tested in a table of its own. */
 const elsewhere = nothing;
 const ofClient: Rows<Client> = {
   txn: elsewhere,
@@ -284,7 +284,7 @@ describe('closing a client', () => {
   ])('%s', (_name, isSilent) => {
     it.each(rows)('ends %s', async (_method, row) => {
       const clock = new CountingClock();
-      const transport = new MutableTransport(server.door);
+      const transport = new SilenceableTransport(server.door);
       const client = await connect('m:1', { clock, transport });
       const begin = await row(client);
       transport.isMute = isSilent;

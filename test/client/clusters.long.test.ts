@@ -1,4 +1,6 @@
-/** The whole client against real processes: Quorate's, and Debian's etcd, where only what sessions give is missing. */
+/**
+ * Tests the client against real Quorate and etcd processes. With etcd, only features that need sessions are missing.
+ */
 import { AuthUserAddRequest, AuthUserGrantRoleRequest } from '@quorate/proto/etcd/auth.js';
 import { RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -102,7 +104,7 @@ describe.each(['etcd', 'quorate'] as const)('a cluster of %s', (program) => {
     const { revision } = await kv.put('k', 'v');
     await kv.put('k', 'w');
     await kv.compact((revision + 1) as never);
-    // Until the member that is asked has come to the compaction, it truly tells what was there.
+    // A member still serves the old revision until it has applied the compaction.
     const past = (): Promise<unknown> =>
       kv.get('k', { consistency: { revision } }).then(
         (entry) => entry?.text(),
@@ -123,7 +125,7 @@ describe.each(['etcd', 'quorate'] as const)('a cluster of %s', (program) => {
         await client.kv
           .update('w/n', () => String(count), { timeout: 20_000 })
           .catch((error: unknown) => {
-            // The reply may be lost with the member; the watch shows what became of it.
+            // The reply may be lost when the member is killed. The watch shows whether the write was applied.
             if (!isQuorateError(error) || error.outcome !== 'unknown') throw error;
           });
         if (count === 20) await cluster().restart(1);
@@ -154,7 +156,7 @@ describe.each(['etcd', 'quorate'] as const)('a cluster of %s', (program) => {
     for (let count = 0; count < 5; count += 1) await client.kv.put('c', String(count));
     const now = await client.kv.put('c', 'last');
     await client.kv.compact(now.revision);
-    // A member that has not applied it yet would still tell the events.
+    // A member that has not applied the compaction yet would still deliver the events.
     for (const endpoint of cluster().endpoints) {
       const member = new RawClient(endpoint);
       const read = RangeRequest.encode(RangeRequest.fromPartial({ key: Buffer.from('c') })).finish();
@@ -272,7 +274,7 @@ describe.skipIf(!requirePeer('etcd'))('a lost reply of plain etcd', () => {
 
   it('does not happen to what never left', async () => {
     await proxy.refuse();
-    // The client learns of it.
+    // Give the client time to notice.
     await later(200);
     const put = client.kv.put('unsent', 'v', { timeout: 1_000 }).catch((error: unknown) => error);
     expect(await put).toMatchObject({ outcome: 'notApplied', retryable: true, attempts: 0 });

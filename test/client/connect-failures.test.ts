@@ -1,4 +1,4 @@
-/** What an error of `connect` says of each endpoint, on servers of the wrong kinds; and of a client that lost its members. */
+/** Tests the per-endpoint error messages for the wrong kind of server, and for a client that has lost all members. */
 import { once } from 'node:events';
 import { createServer as createHttp1Server } from 'node:http';
 import { createSecureServer, createServer as createHttp2Server } from 'node:http2';
@@ -43,7 +43,7 @@ async function otherGrpcService(): Promise<string> {
 
 const CONNECT_MS = 4_321;
 
-/** The time for connecting is over once so many attempts have failed, however long they took. */
+/** Returns options whose connect timeout expires after this many failed attempts, regardless of real time. */
 function untilFailed(attempts: number): ConnectOptions {
   let expire: (() => void) | undefined;
   const count = (message: string): void => {
@@ -76,7 +76,7 @@ describe('connect names the endpoint and the reason', () => {
     ['an HTTP/2 web server', () => listening(createHttp2Server((_, answer) => answer.end())), '', 'not speak gRPC'],
     ['http against TLS', () => listening(createSecureServer()), 'http://', 'use https://'],
     ['https against plain text', () => listening(createHttp2Server()), 'HTTPS://', 'use http://'],
-    // Too long for a name, which no name server needs to be asked for.
+    // The label is too long for DNS, so the lookup fails without a query.
     ['an unknown host', async () => `${'x'.repeat(64)}.invalid:2379`, 'Http://', 'the host name was not found'],
   ])('%s', async (_name, start, scheme, reason) => {
     const address = await start();
@@ -112,7 +112,7 @@ describe('connect names the endpoint and the reason', () => {
   it('with credentials as well', async () => {
     const address = await freeAddress();
     const auth = { user: 'u', password: 'p' };
-    // The time is looked at between the attempts alone.
+    // The timeout is only checked between attempts.
     const setTimer: typeof systemClock.setTimer = (callback, ms) =>
       ms === 0 ? systemClock.setTimer(callback, ms) : { cancel: () => undefined };
     const clock = { ...systemClock, setTimer };

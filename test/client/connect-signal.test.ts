@@ -1,4 +1,4 @@
-/** Signals that are none, which programs in JavaScript may pass. */
+/** Tests `signal` options that are not an AbortSignal, which JavaScript callers can pass. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { orAborted } from '../../client/calls/or-aborted.js';
 import { withTimeout } from '../../client/calls/with-timeout.js';
@@ -24,7 +24,7 @@ it.each([new AbortController(), 'text', null])(
   },
 );
 
-// A failure that nobody hears ends the process: vitest reports it.
+// Vitest fails the run on an unhandled rejection, which these cases must not cause.
 it.each([
   ['orAborted', (work: Promise<never>, signal: AbortSignal) => orAborted(work, signal)],
   ['within', (work: Promise<never>, signal: AbortSignal) => withTimeout(systemClock, { signal }, work)],

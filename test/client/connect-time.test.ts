@@ -1,4 +1,4 @@
-/** What `connect` says of its time, on a clock that stands still until it is told to go on. */
+/** Tests the timeout error of `connect` on a virtual clock. */
 import { expect, it } from 'vitest';
 import { connect, type Connection, type Transport } from '../../client/index.js';
 import { VirtualClock } from '../server/node/virtual-clock.js';

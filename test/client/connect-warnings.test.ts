@@ -1,4 +1,4 @@
-/** Options that have no effect, or are hardly meant: the client works, and warns. No port is asked. */
+/** Tests that `connect` warns about ineffective or suspicious options, but still works. No socket is opened. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, type Logger } from '../../client/index.js';
 import { MemoryTransport } from '../../client/transport/memory-transport.js';

@@ -1,4 +1,4 @@
-/** The clock of the system, with the timers that would keep a process running. */
+/** The system clock, plus the set of pending timers, so that tests can detect leaked timers. */
 import { type Clock, systemClock, type Timer } from '../../client/lib/clock.js';
 
 export class CountingClock implements Clock {

@@ -1,4 +1,4 @@
-/** A client that was named one member goes on with those that the cluster has told it of, in all that it does. */
+/** Tests that a client with one configured endpoint fails over to the advertised members, for all its features. */
 import { expect, it } from 'vitest';
 import type { Client } from '../../client/client.js';
 import { SdkCluster } from './sdk-cluster.js';

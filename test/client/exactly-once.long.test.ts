@@ -1,9 +1,9 @@
 /**
- * Exactly once, through connections that break at every point and leaders that die: every write of every client is held
- * against the log of what really happened, which a plain watch on the members themselves has written down meanwhile. The
- * control: a client that sends again whatever failed must be found to write twice.
+ * Tests exactly-once writes while connections break at every point and leaders are killed. Each write's result is
+ * checked against the log that a raw watch records. As a control, a client that retries blindly must be caught writing
+ * twice.
  *
- * QUORATE_EXPLORE=1: 40,000 puts on ten keys and 20,000 transactions, some minutes. Else a twentieth of that.
+ * QUORATE_EXPLORE=1 runs 40,000 puts on ten keys and 20,000 transactions, in a few minutes. The default is 5 % of that.
  */
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../client/index.js';
@@ -15,19 +15,19 @@ import { ArmedFaults, type FaultKind, UnreliableProxy } from '../harness/unrelia
 import { judge, type Verdict } from './once/judge.js';
 import { LeaderKills } from './once/leader-kills.js';
 import { openAccounts, runLoad, total } from './once/load.js';
-import { NaiveDoor } from './once/naive-door.js';
-import { SdkDoor } from './once/sdk-door.js';
+import { NaiveWriter } from './once/naive-writer.js';
+import { SdkWriter } from './once/sdk-writer.js';
 import { logOf, WatchedLog } from './once/watched-log.js';
 import type { WriteCall } from './once/write-call.js';
-import type { WriteDoor } from './once/write-door.js';
+import type { Writer } from './once/writer.js';
 import { isExploring } from '../harness/seed.js';
 
 interface Size {
   readonly puts: number;
   readonly transfers: number;
-  /** A leader dies each time that so many calls have ended. */
+  /** The number of completed calls between two leader kills. */
   readonly callsPerKill: number;
-  /** And a connection breaks. */
+  /** The number of completed calls between two connection faults. */
   readonly callsPerFault: number;
 }
 
@@ -36,7 +36,7 @@ const size: Size = isExploring
   : { puts: 2_000, transfers: 1_000, callsPerKill: 500, callsPerFault: 10 };
 const controlSize: Size = { puts: 400, transfers: 200, callsPerKill: 300, callsPerFault: 8 };
 const doorCount = 5;
-const patienceMs = 120_000;
+const longTimeoutMs = 120_000;
 const violationsShown = 20;
 
 interface Run {
@@ -53,7 +53,7 @@ interface Run {
 
 type DoorKind = 'sdk' | 'naive';
 
-/** A cluster whose members tell clients to find them behind proxies. */
+/** Runs a cluster whose members advertise the addresses of fault-injecting proxies. */
 async function withProxies<T>(
   faults: ArmedFaults,
   use: (cluster: Cluster, behind: readonly string[]) => Promise<T>,
@@ -81,28 +81,28 @@ async function run(kind: DoorKind, { puts, transfers, callsPerKill, callsPerFaul
   const faults = new ArmedFaults(random);
   return withProxies(faults, async (cluster, behind) => {
     const direct = cluster.members.map(({ spec }) => spec.endpoint);
-    await openAccounts(async (key, value) => cluster.members[0]?.client.put(key, value, patienceMs));
+    await openAccounts(async (key, value) => cluster.members[0]?.client.put(key, value, longTimeoutMs));
     const log = new WatchedLog(direct);
     const opened = await openDoors(kind, behind);
-    const { doors } = opened;
+    const { writers } = opened;
     const kills = new LeaderKills(cluster, random);
     const beganMs = performance.now();
     const onEnded = (count: number): void => {
       if (count % callsPerFault === 0) faults.arm();
-      if (count % callsPerKill === callsPerKill / 2) kills.ask();
+      if (count % callsPerKill === callsPerKill / 2) kills.request();
     };
-    const calls = await runLoad({ puts, transfers, doors, random, onEnded });
+    const calls = await runLoad({ puts, transfers, writers, random, onEnded });
     const seconds = (performance.now() - beganMs) / 1_000;
     faults.disarm();
     await kills.finish();
-    const counts = doors.map((door) => door.counts());
-    // What was given up is settled before the end: nothing may come later.
+    const counts = writers.map((writer) => writer.counts());
+    // Closing the session settles all abandoned writes, so that none can be applied later.
     await opened.close();
     const lastRevision = await settledRevision(cluster);
-    await log.untilRevision(lastRevision, patienceMs);
+    await log.untilRevision(lastRevision, longTimeoutMs);
     log.stop();
     for (const endpoint of direct) {
-      const again = await logOf(endpoint, lastRevision, patienceMs);
+      const again = await logOf(endpoint, lastRevision, longTimeoutMs);
       if (JSON.stringify(again) !== JSON.stringify(log.puts)) throw new Error(`${endpoint} tells another story`);
     }
     const verdict = judge({ calls, log: log.puts, lastRevision, versions: await versionsIn(cluster), total });
@@ -121,41 +121,41 @@ async function run(kind: DoorKind, { puts, transfers, callsPerKill, callsPerFaul
 }
 
 interface Doors {
-  readonly doors: readonly WriteDoor[];
+  readonly writers: readonly Writer[];
   readonly close: () => Promise<void>;
 }
 
 async function openDoors(kind: DoorKind, behind: readonly string[]): Promise<Doors> {
   const numbers = Array.from({ length: doorCount }, (_, number) => number);
   if (kind === 'naive') {
-    const doors = numbers.map(() => new NaiveDoor(behind));
-    return { doors, close: async () => void (await Promise.all(doors.map((door) => door.close()))) };
+    const writers = numbers.map(() => new NaiveWriter(behind));
+    return { writers, close: async () => void (await Promise.all(writers.map((writer) => writer.close()))) };
   }
   const reader = await connect(behind);
-  const doors = await Promise.all(numbers.map((number) => SdkDoor.open(behind, reader, `writer-${number}`)));
+  const writers = await Promise.all(numbers.map((number) => SdkWriter.open(behind, reader, `writer-${number}`)));
   return {
-    doors,
+    writers,
     async close() {
-      await Promise.all([reader.close(), ...doors.map((door) => door.close())]);
+      await Promise.all([reader.close(), ...writers.map((writer) => writer.close())]);
     },
   };
 }
 
-/** Of all members, once none of them has anything left to apply. */
+/** Returns the revision of all members once they have applied everything. */
 async function settledRevision(cluster: Cluster): Promise<number> {
-  await cluster.untilSettled(patienceMs);
+  await cluster.untilSettled(longTimeoutMs);
   const [member] = cluster.members;
-  // Linearizable: nothing that was ever acknowledged or applied is missing.
-  const { revision } = (await member?.client.range({ key: 'x' }, patienceMs)) ?? { revision: 0 };
-  await cluster.untilRevision(revision, patienceMs);
+  // A linearizable read includes every write that was acknowledged or applied.
+  const { revision } = (await member?.client.range({ key: 'x' }, longTimeoutMs)) ?? { revision: 0 };
+  await cluster.untilRevision(revision, longTimeoutMs);
   return revision;
 }
 
-/** As every member has them. */
+/** Returns the version of each key, on which all members must agree. */
 async function versionsIn(cluster: Cluster): Promise<ReadonlyMap<string, number>> {
   const stories = await Promise.all(
     cluster.members.map(async ({ client }) => {
-      const { kvs } = await client.range({ key: '\0', rangeEnd: '\0', serializable: true }, patienceMs);
+      const { kvs } = await client.range({ key: '\0', rangeEnd: '\0', serializable: true }, longTimeoutMs);
       return kvs.map(({ key, version }) => [key, version] as const);
     }),
   );
@@ -183,7 +183,7 @@ function report(kind: DoorKind, outcome: Run): void {
   );
 }
 
-/** Less, and the run would prove nothing. */
+/** Checks that the run had enough calls and faults to be meaningful. */
 function expectEnough({ calls, verdict: { endings, moved }, struck, kills, retries }: Run): void {
   const made = size.puts + size.transfers;
   const faults = made / size.callsPerFault;
@@ -199,7 +199,7 @@ function expectEnough({ calls, verdict: { endings, moved }, struck, kills, retri
   for (const ending of ['notApplied', 'unknown', 'proven'] as const) {
     expect(endings[ending], ending).toBeGreaterThan(made / 2_000);
   }
-  // Hardly one in a thousand writes: a short run may have none.
+  // Fewer than one write in a thousand fails with `applied`, so a short run may have none.
   if (isExploring) expect(endings.applied, 'applied').toBeGreaterThan(0);
 }
 

@@ -1,4 +1,4 @@
-/** The programs of examples/, copied into a project that has installed the packed package. Several of each run at once. */
+/** Runs several instances of each program in examples/, in a project that has installed the packed package. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cp, mkdtemp, rm } from 'node:fs/promises';
@@ -15,7 +15,7 @@ const root = resolve(import.meta.dirname, '../..');
 const project = await mkdtemp(join(tmpdir(), 'quorate-example-project-'));
 const tsx = createRequire(import.meta.url).resolve('tsx');
 const PATIENCE_MS = 30_000;
-/** What the examples ask for. */
+/** The TTL that the examples use. */
 const TTL_MS = 3_000;
 const TAKEOVER_MS = 10_000;
 
@@ -101,7 +101,7 @@ describe.runIf(requirePeer('quorate'))('the examples', { timeout: 4 * PATIENCE_M
     const client = await connect(cluster().endpoints[0] ?? '');
     const done = await client.kv.get('app/done');
     await client.close();
-    // Each write added one: none was made beside another.
+    // Each write incremented the value by one, so no two writers overlapped.
     expect(Number(done?.text())).toBe(done?.version);
     expect(done?.version).toBeGreaterThan(0);
   });

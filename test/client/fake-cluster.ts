@@ -1,6 +1,6 @@
 /**
- * A cluster of members without a log between them, for tests of the session client: one store, sessions that are true to
- * session.proto, streams whose every message takes a moment, and faults on demand. It speaks through the generated code.
+ * A fake cluster for tests of the session client. Its members share one store without Raft, implement sessions as
+ * session.proto specifies, and support message latency and fault injection. It uses the generated protobuf code.
  */
 import { PutResponse, RangeResponse } from '@quorate/proto/etcd/kv.js';
 import {
@@ -25,7 +25,7 @@ interface FakeSession {
 interface Stored {
   value: Buffer;
   modRevision: number;
-  /** How often it was really written. */
+  /** The number of applied writes to the key, which reveals duplicates. */
   version: number;
 }
 
@@ -69,7 +69,7 @@ export class FakeCluster implements Transport {
   elect(leader: string): void {
     this.leader = leader;
     this.term += 1;
-    for (const member of this.members.values()) member.tellLeadership();
+    for (const member of this.members.values()) member.sendLeadership();
   }
 
   beginSession(): bigint {
@@ -78,7 +78,7 @@ export class FakeCluster implements Transport {
     return this.#sessionId;
   }
 
-  /** What the log makes of a write. */
+  /** Applies a session's write as the state machine would, with deduplication and sequence checks. */
   apply(sessionId: bigint, settled: number, { sequence: wireSequence, request }: Request): ReplyBody {
     const session = this.sessions.get(sessionId);
     const sequence = Number(wireSequence);
@@ -118,31 +118,31 @@ export class FakeCluster implements Transport {
   }
 }
 
-/** What becomes of a request that arrives; undefined: it is answered as it should be. */
+/** A fault to inject for one request, or undefined to handle the request normally. */
 export type Fault =
   | { readonly refuse: ReplyBody }
-  /** It is applied (or not), and the stream breaks before anybody says so. */
+  /** Breaks the stream before the reply is sent, either before or after the request is applied. */
   | { readonly cut: 'beforeApply' | 'afterApply' }
-  /** Nothing happens for so long. */
+  /** Delays applying the request and replying to it. */
   | { readonly delayMs: number }
   | undefined;
 
 export class FakeMember {
   readonly streams = new Set<FakeStream>();
-  /** Of what arrived, in order. */
+  /** All requests that the member received, in order. */
   readonly requests: Request[] = [];
   readonly frames: Requests[] = [];
   isUp = true;
   isPlain = false;
-  /** Accepts everything and says nothing. */
+  /** If true, the member accepts frames but never responds. */
   isSilent = false;
-  /** The network takes nothing from its clients any more, and nobody is told. */
+  /** If true, sends never complete and no error is reported, as with a full socket buffer. */
   isBlocked = false;
   knowsLeader = true;
   latencyMs = 1;
-  /** What it says with its replies. 0: it is of an older release, and does not say. */
+  /** The wall-clock time in the member's replies. 0 simulates an older release, which sends none. */
   wallTimeMs = 0n;
-  /** Parts of an answer arrive all the time, so many bytes each ms. */
+  /** Simulates a large response in transit: `bytesReceived` grows by this much per millisecond. */
   bytesPerMs = 0;
   fault: (request: Request) => Fault = () => undefined;
 
@@ -160,8 +160,8 @@ export class FakeMember {
     this.cut();
   }
 
-  tellLeadership(): void {
-    for (const stream of this.streams) stream.say({ $case: 'leadership', value: this.leadership() });
+  sendLeadership(): void {
+    for (const stream of this.streams) stream.deliver({ $case: 'leadership', value: this.leadership() });
   }
 
   leadership(): { leaderId: bigint; term: bigint; clientUrls: string[] } {
@@ -246,7 +246,7 @@ export class FakeStream implements Stream {
     this.#member.cluster.clock.setTimer(() => this.#handler.onEnd(status), 0);
   }
 
-  say(frame: NonNullable<Parameters<typeof ServerFrame.fromPartial>[0]['frame']>): void {
+  deliver(frame: NonNullable<Parameters<typeof ServerFrame.fromPartial>[0]['frame']>): void {
     const bytes = ServerFrame.encode(ServerFrame.fromPartial({ frame })).finish();
     this.#later(() => this.#handler.onMessage(bytes));
   }
@@ -260,11 +260,11 @@ export class FakeStream implements Stream {
   #open(sessionId: bigint): void {
     const { cluster } = this.#member;
     if (sessionId !== 0n && !cluster.sessions.has(sessionId)) {
-      this.say({ $case: 'goodbye', value: { failure: failure('SESSION_EXPIRED').value as never } });
+      this.deliver({ $case: 'goodbye', value: { failure: failure('SESSION_EXPIRED').value as never } });
       return;
     }
     this.#sessionId = sessionId === 0n ? cluster.beginSession() : sessionId;
-    this.say({
+    this.deliver({
       $case: 'welcome',
       value: {
         protocolVersion: 1,
@@ -300,12 +300,12 @@ export class FakeStream implements Stream {
   }
 
   #reply(replies: Reply[]): void {
-    this.say({ $case: 'replies', value: { replies, wallTimeMs: this.#member.wallTimeMs } });
+    this.deliver({ $case: 'replies', value: { replies, wallTimeMs: this.#member.wallTimeMs } });
   }
 
   #answerLater(delayMs: number, answer: () => Reply): void {
     this.#member.cluster.clock.setTimer(() => {
-      // It happens whether or not anybody is there to be told.
+      // The request is applied even if its stream has ended.
       const reply = answer();
       if (!this.#hasEnded) this.#reply([reply]);
     }, delayMs);

@@ -1,4 +1,6 @@
-/** The fake timers of a test are those of the program: the client and an embedded member go by the real ones. */
+/**
+ * Tests that the client and an embedded member keep using real timers when an application's test installs fake ones.
+ */
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { connect } from '../../client/index.js';
 import { createConfig, type RunningServer, startServer } from '../../server/index.js';

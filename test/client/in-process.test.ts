@@ -1,4 +1,4 @@
-/** A member in memory and the client that reaches it, in one process and without a port. */
+/** Tests the client with an in-memory member in the same process, without a network. */
 import { channel, tracingChannel } from 'node:diagnostics_channel';
 import { getEventListeners } from 'node:events';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -113,7 +113,7 @@ describe('a member in this process', () => {
       code: 'REQUEST_TOO_LARGE',
       outcome: 'notApplied',
     });
-    // What comes after a refusal goes on.
+    // A rejected request does not block later ones.
     await client.kv.put('k', 'v');
   });
 
@@ -145,10 +145,10 @@ describe('a member in this process', () => {
       expect(result).toMatchObject({ status: 'rejected', reason: { outcome: 'notApplied', attempts: 0 } });
     }
     expect(() => client.watch('')).toThrow('EMPTY_KEY');
-    // Such a watch would hear nothing, for ever.
+    // A watch on an empty range would never deliver an event.
     for (const end of ['a', 'b']) expect(() => client.watch({ start: 'b', end })).toThrow('INVALID_ARGUMENT');
     const bare = await connect(server);
-    bare.watch({ start: 'b', end: '\0' }).close(); // To the very last key.
+    bare.watch({ start: 'b', end: '\0' }).close(); // No upper bound.
     await bare.close();
     expect(client.stats().sent).toBe(sent);
     await expect(connect(server, { timeout: 0 })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
@@ -233,7 +233,7 @@ describe('a member in this process', () => {
     await client.lease.revoke(lease.id);
     await other.close();
     await listening;
-    // The client learns of the revocation from the next renewal, which does not come any more.
+    // The client would only notice the revocation at the next renewal, which is never sent.
     expect(heard).toEqual(['closed']);
     expect(lease.state).toBe('lost');
     for await (const _status of other.status()) throw new Error('a closed client has nothing to tell');
@@ -279,7 +279,7 @@ describe('a member that stops', () => {
     const client = await connect(server);
     await client.kv.put('k', 'v');
     await server.stop();
-    // The client hears of it.
+    // Give the client time to notice.
     await new Promise((done) => setTimeout(done, 50));
     await expect(client.kv.put('k', 'v', { timeout: 300 })).rejects.toMatchObject({ outcome: 'notApplied' });
     await client.close();

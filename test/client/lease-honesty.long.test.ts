@@ -1,16 +1,16 @@
 /**
- * Leases of processes whose loop is blocked, which are stopped, and which are cut off from the member: nobody may be let
- * rely on a lease that the member has expired, and the signal fires when the loop runs again. Clients that make common
- * mistakes go through the same, and the same judge finds them out.
+ * Tests leases in processes that are blocked, suspended or partitioned. The client must never report an expired lease
+ * as valid, and must abort its signal as soon as the event loop runs again. As controls, the same checker must catch
+ * policies with common bugs.
  *
- * A trial is one lease under one harm. QUORATE_RUNS says how many (default 64; 512 take two and a half minutes), and
- * QUORATE_SEED chooses others.
+ * A trial is one lease under one set of faults. QUORATE_RUNS sets the number of trials (default 64; 512 take 2.5
+ * minutes), and QUORATE_SEED the seed.
  */
 import { describe, expect, it } from 'vitest';
 import { monotonicMs } from '../harness/monotonic.js';
 import { requirePeer, useMembers } from '../harness/etcd.js';
-import { type BelieverName, believerNames } from './honesty/believers.js';
-import { drawHarm } from './honesty/harm.js';
+import { type PolicyName, policyNames } from './honesty/lease-policies.js';
+import { drawFaultPlan } from './honesty/fault-plan.js';
 import { HolderProcess } from './honesty/holder-process.js';
 import { judgeRound, LATE_TURNS_MAX, type Verdict } from './honesty/judge.js';
 import { LeaseWitness } from './honesty/lease-witness.js';
@@ -23,7 +23,7 @@ const HOLDERS = 4;
 const LEASES = 8;
 const ROUNDS = Math.ceil(TRIALS / HOLDERS / LEASES);
 const TTL_MS = 2_000;
-/** The keys of the holders. */
+/** The prefix of the keys that the holders attach to their leases. */
 const PREFIX = 'held/';
 
 async function rounds(endpoint: string, witness: LeaseWitness, number: number): Promise<readonly Verdict[]> {
@@ -35,13 +35,13 @@ async function rounds(endpoint: string, witness: LeaseWitness, number: number): 
   try {
     for (let round = 0; round < ROUNDS; round += 1) {
       const place = round * HOLDERS + number;
-      const harm = drawHarm(place, TTL_MS, seededRandom(SEED * 1_000_003 + place).below);
-      const told = await holder.round(harm, LEASES, TTL_MS);
+      const plan = drawFaultPlan(place, TTL_MS, seededRandom(SEED * 1_000_003 + place).below);
+      const told = await holder.round(plan, LEASES, TTL_MS);
       const judged = judgeRound(told, (lease) => ({
         renewedAt: holder.renewedAt(lease),
         goneAt: witness.goneAt(lease),
       }));
-      for (const verdict of judged) if (isBroken(verdict)) console.log(JSON.stringify({ place, harm, verdict }));
+      for (const verdict of judged) if (isBroken(verdict)) console.log(JSON.stringify({ place, plan, verdict }));
       verdicts.push(...judged);
     }
   } finally {
@@ -50,19 +50,19 @@ async function rounds(endpoint: string, witness: LeaseWitness, number: number): 
   return verdicts;
 }
 
-function isBroken({ beliefs: { client }, isExpired, isSignalled, isEarly, lateTurns }: Verdict): boolean {
+function isBroken({ results: { client }, isExpired, isSignalled, isEarly, lateTurns }: Verdict): boolean {
   const isFalse = client.lieMs !== undefined || client.uncoveredMs !== undefined;
   return isFalse || isEarly || (isExpired && !isSignalled) || lateTurns > LATE_TURNS_MAX;
 }
 
-/** In how many trials somebody was let rely on what was over, or might have been. */
+/** Counts the trials in which a policy relied on a lease that had expired, or could have. */
 function count(
   verdicts: readonly Verdict[],
-  name: BelieverName,
+  name: PolicyName,
 ): { readonly lies: number; readonly uncovered: number } {
   return {
-    lies: verdicts.filter(({ beliefs }) => beliefs[name].lieMs !== undefined).length,
-    uncovered: verdicts.filter(({ beliefs }) => beliefs[name].uncoveredMs !== undefined).length,
+    lies: verdicts.filter(({ results }) => results[name].lieMs !== undefined).length,
+    uncovered: verdicts.filter(({ results }) => results[name].uncoveredMs !== undefined).length,
   };
 }
 
@@ -79,8 +79,8 @@ describe.skipIf(!requirePeer('quorate'))('a lease', () => {
     witness.end();
 
     const expired = verdicts.filter(({ isExpired }) => isExpired);
-    const counts = Object.fromEntries(believerNames.map((name) => [name, count(verdicts, name)])) as Record<
-      BelieverName,
+    const counts = Object.fromEntries(policyNames.map((name) => [name, count(verdicts, name)])) as Record<
+      PolicyName,
       ReturnType<typeof count>
     >;
     const late = Math.max(...verdicts.map(({ lateTurns }) => lateTurns));
@@ -89,14 +89,14 @@ describe.skipIf(!requirePeer('quorate'))('a lease', () => {
       `relied on too late (lies, uncovered) ${JSON.stringify(counts)}; signal after at most ${late} turns of the loop`,
     );
     expect(verdicts.filter(isBroken)).toEqual([]);
-    // It was worth the trouble: leases were relied on, many were lost, and others would have been caught.
-    expect(verdicts.filter(({ beliefs }) => beliefs.client.passes > 0).length).toBeGreaterThan(verdicts.length / 4);
+    // The run was meaningful: leases were used, many were lost, and the buggy policies were caught.
+    expect(verdicts.filter(({ results }) => results.client.passes > 0).length).toBeGreaterThan(verdicts.length / 4);
     expect(expired.length).toBeGreaterThan(verdicts.length / 4);
     for (const name of ['twiceTheTtl', 'onceAndAHalf', 'untilTold'] as const) {
       expect(counts[name].lies, name).toBeGreaterThan(0);
       expect(counts[name].uncovered, name).toBeGreaterThan(0);
     }
-    // Wrong by a fifth of a second: it takes many trials to meet it, and a member that is not quick makes it no lie.
+    // This policy is only 200 ms late. That needs many trials to show, and a slow expiry hides it from `goneAt`.
     if (TRIALS >= 256) expect(counts.sinceTheReply.uncovered).toBeGreaterThan(0);
   });
 });

@@ -1,4 +1,4 @@
-/** A client learns what time it is at the member, whatever its own wall clock says. */
+/** Tests that the client estimates the member's wall-clock time, even if its own wall clock is wrong. */
 import { afterEach, expect, it, vi } from 'vitest';
 import { connect } from '../../client/index.js';
 import { MemberTime } from '../../client/core/member-time.js';
@@ -22,7 +22,7 @@ it('of a member whose clock is a day behind', async () => {
   const memberTime = heard.mock.contexts.at(-1) as MemberTime;
   const time = memberTime.wallTime(systemClock.now());
   expect(time).toBeGreaterThanOrEqual(before);
-  // Two clocks that are read one after the other, and do not run quite alike.
+  // Allow for drift, and for reading the two clocks at different times.
   expect(time).toBeLessThan(Date.now() - DAY_MS + 1_000);
   await client.close();
   await server.stop();

@@ -1,4 +1,4 @@
-/** Members that come back on empty disks: what clients that were connected make of it. */
+/** Tests how connected clients react when the cluster restarts with empty disks. */
 import { channel } from 'node:diagnostics_channel';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import {
@@ -102,7 +102,7 @@ describe('a cluster that was started anew', () => {
     const client = await connected();
     await client.kv.put('a', 'old');
     const anew = await startServer({ dataDir: ':memory:' });
-    // It is given the id that the client has of the cluster before.
+    // This client gets the session ID that the first client had in the old cluster.
     const other = await connect(anew);
     clients.push(other);
     await other.kv.put('a', 'new');
@@ -132,7 +132,7 @@ describe('a cluster that was started anew', () => {
   });
 });
 
-/** Has users count, of whom this one has the keys that begin with "a". */
+/** Enables authentication, with a user who has access to the keys that start with "a". */
 async function letIn(name: string, { door }: RunningServer): Promise<void> {
   const call = <Request>(method: UnaryMethod<Request, unknown>, request: Request): Promise<void> =>
     new Promise((resolve, reject) => {
@@ -153,7 +153,7 @@ async function letIn(name: string, { door }: RunningServer): Promise<void> {
   await call(authEnable, {});
 }
 
-/** Of the batches up to the first of this kind. */
+/** Returns the kinds of the watch's batches, up to the first batch of kind `last`. */
 async function kinds(watch: AsyncIterator<WatchBatch>, last: WatchBatch['kind']): Promise<readonly string[]> {
   const seen: string[] = [];
   while (seen.at(-1) !== last) {

@@ -1,4 +1,4 @@
-/** Numbers that programs give to the client: what is none is refused with its value, and what is very large works. */
+/** Tests numeric arguments: invalid ones are rejected with their value in the message, and very large ones work. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
 import type { RunningServer } from '../../server/host/running-server.js';

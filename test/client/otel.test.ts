@@ -1,4 +1,4 @@
-/** Spans and metrics of `quorate/otel`, as OpenTelemetry's own SDK collects them. */
+/** Tests the spans and metrics of `quorate/otel` with the OpenTelemetry SDK. */
 import { context, metrics as globalMetrics, trace } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
 import {
@@ -49,7 +49,7 @@ afterAll(async () => {
   await Promise.all([tracerProvider.shutdown(), meterProvider.shutdown()]);
 });
 
-/** Runs `work` in a span of the program. */
+/** Runs `work` inside an application span. */
 async function inSpan(name: string, work: () => Promise<unknown>): Promise<void> {
   const span = tracerProvider.getTracer('test').startSpan(name);
   await context.with(trace.setSpan(context.active(), span), work);
@@ -98,7 +98,7 @@ it('links whoever waits for a lock to whoever held it', async () => {
     spanId: held?.spanContext().spanId,
   });
   expect(waited?.attributes).toMatchObject({ 'quorate.lock.kind': 'mutex', 'quorate.lock.granted': true });
-  // What is asked on the way is a part of that.
+  // The underlying requests get no spans of their own.
   const names = new Set(spans.getFinishedSpans().map(({ name }) => name));
   expect(names).toEqual(new Set(['acquire mutex', 'release lock', 'grant lease']));
 });
@@ -129,7 +129,7 @@ it('tells the member its trace, which stands in the log of slow requests', async
   const warn = (message: string, fields?: LogFields): void => void (message === 'slow request' && slow.push(fields));
   const busy = await startServer({ dataDir: ':memory:' }, { logger: { ...silentLogger, warn } });
   const user = await connect(busy, { timeout: 15_000 });
-  // The process is busy at each stage of a request in turn.
+  // Keep the process busy at each stage of a request in turn.
   for (let stage = 0; stage < 8; stage += 1) {
     const written = user.kv.put('k', 'v');
     for (let turn = 0; turn < stage; turn += 1) await new Promise((resolve) => setImmediate(resolve));

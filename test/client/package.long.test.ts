@@ -1,6 +1,6 @@
 /**
- * The packages as users get them: packed, unpacked beside what they depend on, and compiled against under the strictest
- * settings that a project may have.
+ * Tests the published packages: packs them, unpacks them next to their dependencies, and compiles against them with the
+ * strictest TypeScript settings.
  */
 import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
@@ -17,7 +17,7 @@ const resolutions = [
   { name: 'NodeNext', options: { module: 'nodenext', moduleResolution: 'nodenext' } },
   { name: 'Bundler', options: { module: 'esnext', moduleResolution: 'bundler' } },
 ];
-/** `moduleResolution: node`, which older projects have and TypeScript 7 has not. It does not look at `exports`. */
+/** The legacy `moduleResolution: node`, which ignores `exports`. Older projects use it, but TypeScript 7 lacks it. */
 const node10 = { module: 'esnext', moduleResolution: 'node10', ignoreDeprecations: '6.0' };
 const compilers = [
   { name: 'TypeScript 7', tsc: bin('tsc'), resolutions },
@@ -30,7 +30,7 @@ const compilers = [
 const packages = ['quorate', '@quorate/client', '@quorate/proto'];
 const archiveOf = (name: string): string => `${name.replace('@', '').replace('/', '-')}-0.1.0.tgz`;
 
-/** What a program of ours may need at run time, package by package. */
+/** Returns a package's transitive run-time dependencies. */
 async function dependenciesOf(name: string, seen = new Set<string>()): Promise<ReadonlySet<string>> {
   if (seen.has(name)) return seen;
   seen.add(name);
@@ -44,7 +44,7 @@ async function dependenciesOf(name: string, seen = new Set<string>()): Promise<R
   return seen;
 }
 
-/** What of a package is native, or builds what is. Its own dependencies are other packages' business. */
+/** Returns a package's native binaries and build scripts, not counting those of its dependencies. */
 async function nativePartsOf(packageName: string): Promise<readonly string[]> {
   const place = join(root, 'node_modules', packageName);
   const { scripts = {}, gypfile = false } = JSON.parse(await readFile(join(place, 'package.json'), 'utf8')) as {
@@ -59,7 +59,7 @@ async function nativePartsOf(packageName: string): Promise<readonly string[]> {
   ];
 }
 
-/** What must be refused under the strictest settings: the compiler complains of each of these lines that it lets pass. */
+/** Code that must not compile. The compiler reports each marked line that it accepts. */
 const refused = `
   import { type Client, connect, put, type Revision } from '@quorate/client';
   declare const client: Client;
@@ -84,7 +84,7 @@ describe('the packages', () => {
   beforeAll(async () => {
     folder = await mkdtemp(join(tmpdir(), 'quorate-package-'));
     const workspaces = ['--include-workspace-root', '--workspace', 'client', '--workspace', 'proto'];
-    // They were built before the tests: members of other tests run these files.
+    // Do not rebuild, because other tests are running members from the built files.
     await run('npm', ['pack', '--ignore-scripts', ...workspaces, '--pack-destination', folder], { cwd: root });
     for (const name of packages) {
       const target = join(folder, 'node_modules', name);
@@ -110,7 +110,7 @@ describe('the packages', () => {
   it.each(['quorate', '@quorate/client'])('%s is well-formed for publint and attw', async (name) => {
     const archive = join(folder, archiveOf(name));
     expect((await run(bin('publint'), ['run', archive, '--strict'])).stdout).toContain('All good!');
-    // Nobody requires the file of a thread.
+    // The worker thread's entry point is never loaded with `require`.
     await run(bin('attw'), [archive, '--exclude-entrypoints', 'renewer']);
   });
 
@@ -132,7 +132,7 @@ describe('the packages', () => {
     const names = await dependenciesOf('@quorate/client');
     expect(names.size).toBeGreaterThan(5);
     for (const name of names) expect(await nativePartsOf(name), name).toEqual([]);
-    // As the engines of members have.
+    // As a control, the storage engines do have native parts.
     for (const name of ['rocksdb', 'classic-level']) expect(await nativePartsOf(name), name).not.toEqual([]);
   });
 
@@ -155,7 +155,7 @@ describe('the packages', () => {
     expect((await run(process.execPath, ['runs.mjs'], { cwd: folder })).stdout).toBe('true true\n');
   });
 
-  // As in Jest, and on Node.js before 20.19.
+  // This is the case in Jest, and in Node.js before 20.19.
   it.each(['quorate', '@quorate/client'])('run where no ES module can be required: %s', async (name) => {
     const imports = `
       const { connect, isQuorateError } = require('${name}');
@@ -192,11 +192,11 @@ describe('the packages', () => {
       const blocks = await runnableBlocks();
       expect(blocks.length).toBeGreaterThan(5);
       for (const [place, { code }] of blocks.entries()) {
-        // A document needs no second name for what it imports.
+        // The empty export makes each block a module with its own scope.
         await writeFile(join(project, `block-${place}.ts`), `${code}\nexport {};\n`);
       }
       await writeFile(join(project, 'refused.ts'), refused);
-      // Its examples need drivers, which it must do without.
+      // The fence examples need database drivers, so only check that the module compiles without them.
       await writeFile(join(project, 'fence.ts'), "export * from 'quorate/fence';\n");
       const config = {
         compilerOptions: {
@@ -217,12 +217,12 @@ describe('the packages', () => {
       await writeFile(join(project, 'tsconfig.json'), JSON.stringify(config));
       const { stdout } = await run(tsc, ['-p', '.', '--pretty', 'false'], { cwd: project }).catch(
         (error: { code: unknown; stdout: string }) => {
-          // It complains with an exit code; a compiler that is not there has another one.
+          // Compile errors give a numeric exit code. A missing compiler gives a string code.
           if (typeof error.code !== 'number') throw error;
           return error;
         },
       );
-      // The types of Node.js themselves do not hold under these settings.
+      // The Node.js type definitions do not compile with these settings.
       const complaints = stdout.split('\n').filter((line) => line.includes('error') && !line.includes('/@types/node/'));
       expect(complaints).toEqual([]);
     });

@@ -1,9 +1,8 @@
-/** Members that know nothing but etcd's API. */
 import type { CallStatus, Transport } from '../../client/transport/transport.js';
 
 const nothing = (): void => undefined;
 
-/** The members as etcd's: they keep no sessions, and each call is one by itself. */
+/** Wraps a transport so that members look like etcd: Quorate's own streams, such as sessions, are unimplemented. */
 export function plain(network: Transport): Transport {
   const unknown: CallStatus = { name: 'UNIMPLEMENTED', text: 'unknown service', wasSent: true };
   return {

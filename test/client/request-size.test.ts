@@ -1,4 +1,4 @@
-/** A request that is larger than members take is refused with both numbers, and nothing else suffers for it. */
+/** Tests that an oversized request fails with its size and the limit, without affecting other requests. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
 import { createConfig, type RunningServer, startServer } from '../../server/index.js';

@@ -1,4 +1,4 @@
-/** Streams whose other end is the test: it sees what was sent and says what comes. */
+/** A fake stream on which the test plays the member: it inspects the sent messages and supplies the responses. */
 import type { CallStatus, Connection, Metadata, Stream, StreamHandler } from '../../client/transport/transport.js';
 
 export class ScriptedStream implements Stream {
@@ -30,7 +30,7 @@ export class ScriptedStream implements Stream {
     this.end({ name: 'CANCELLED', text: 'from here', wasSent: true });
   }
 
-  say(bytes: Uint8Array): void {
+  deliver(bytes: Uint8Array): void {
     if (!this.isOver) this.#handler.onMessage(bytes);
   }
 
@@ -43,9 +43,9 @@ export class ScriptedStream implements Stream {
 
 export class ScriptedMembers {
   readonly streams: ScriptedStream[] = [];
-  /** On every connection. */
+  /** The byte count that every connection reports. */
   bytesReceived = 0;
-  /** Of each new stream, before anything is sent on it. */
+  /** Called for each new stream, before the client sends on it. */
   onStream: (stream: ScriptedStream) => void = () => undefined;
 
   get last(): ScriptedStream {

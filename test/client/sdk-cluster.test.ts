@@ -1,10 +1,10 @@
-/** The real client on real members, on a virtual clock: what it promises while leaders die and connections break. */
+/** Tests the client's guarantees on a virtual clock, while leaders crash and connections break. */
 import { describe, expect, it } from 'vitest';
 import { type Client, cmp, isQuorateError, put, type QuorateError, type WatchBatch } from '../../client/index.js';
 import { seededRandom } from '../../server/lib/random.js';
 import { SdkCluster } from './sdk-cluster.js';
 
-/** Nothing here waits for real time, but a busy machine may take its own. */
+/** The tests use virtual time, but need a long real timeout on a busy machine. */
 const patient = { timeout: 120_000 };
 
 async function started(seed: number): Promise<{ readonly cluster: SdkCluster; readonly client: Client }> {
@@ -13,7 +13,7 @@ async function started(seed: number): Promise<{ readonly cluster: SdkCluster; re
   return { cluster, client: await cluster.connect() };
 }
 
-/** Cuts a connection every so often, before or after a message got through. */
+/** Randomly breaks connections, before or after a message is delivered. */
 function breakThings(cluster: SdkCluster, below: (bound: number) => number, oneIn: number): void {
   cluster.network.fault = () => (below(oneIn) > 0 ? 'none' : below(2) === 0 ? 'cutBefore' : 'cutAfter');
 }
@@ -115,14 +115,14 @@ describe('exactly once', patient, () => {
   it('goes on in a new session when the old one is over, and says what is in doubt', async () => {
     const { cluster, client } = await started(9);
     await cluster.run(client.kv.put('k', 'v'));
-    // Cut off for longer than a session lives.
+    // Disconnect the client for longer than the session TTL.
     for (const address of cluster.addresses) cluster.network.cut(address);
     cluster.network.fault = () => 'cutBefore';
     const error = client.kv.put('k', 'v', { timeout: 500_000 }).catch((reason: unknown) => reason as QuorateError);
     await cluster.clock.advance(360_000);
     cluster.network.fault = () => 'none';
     const result = await cluster.run(error);
-    // It was never sent, or it was and is in doubt: never is it lost without a word.
+    // The write either succeeds in the new session, or fails with an unknown outcome. It is never silently lost.
     if (isQuorateError(result)) expect(result).toMatchObject({ code: 'SESSION_EXPIRED', outcome: 'unknown' });
     expect(await cluster.run(client.kv.put('k', 'w'))).toHaveProperty('revision');
     await cluster.run(client.close());
@@ -130,7 +130,7 @@ describe('exactly once', patient, () => {
 });
 
 describe('a session read', patient, () => {
-  /** How often a read showed less than was written, or seen, before; with one member that hears of everything late. */
+  /** Counts the reads that return an older state than the client wrote or saw, with one lagging member. */
   async function violations(consistency: 'session' | 'serializable'): Promise<number> {
     const { cluster, client } = await started(4);
     const [late] = cluster.nodes.followers();
@@ -205,7 +205,7 @@ describe('a watch', patient, () => {
       }
     })();
     await cluster.nodes.until(() => batches.some(({ kind }) => kind === 'synced'));
-    // While no stream gets through, history goes.
+    // Compact the history while the client is disconnected.
     cluster.network.fault = () => 'cutBefore';
     for (const address of cluster.addresses) cluster.network.cut(address);
     const other = await cluster.connect({ transport: cluster.quiet });
@@ -237,7 +237,7 @@ describe('a lease', patient, () => {
     lease.assertAlive();
     expect(await cluster.run(client.kv.get('held'))).not.toBeNull();
 
-    // Cut off: it is told lost before the key goes.
+    // A disconnected client must see the lease as lost before its key is deleted.
     const witness = await cluster.connect({ transport: cluster.quiet });
     cluster.network.fault = () => 'cutBefore';
     let goneAt: number | undefined;

@@ -1,6 +1,6 @@
 /**
- * The real client on real members, in one process on a virtual clock: connections take a moment for each message, break
- * when told to, lose what is under way then, and members crash. Everything follows from the seed.
+ * Runs the real client against real members in one process on a virtual clock. Messages have latency, and tests can
+ * break connections and crash members. The seed determines the whole run.
  */
 import type { Client, ConnectOptions } from '../../client/index.js';
 import { connect } from '../../client/index.js';
@@ -21,7 +21,7 @@ const LATENCY_MS = 1;
 export class SdkCluster {
   readonly nodes: NodeCluster;
   readonly network: FaultyNetwork;
-  /** Another one, for clients whom nothing shall happen to. */
+  /** A second network without injected faults, for clients that only observe. */
   readonly quiet: FaultyNetwork;
   readonly #seed: number;
 
@@ -70,7 +70,7 @@ export class SdkCluster {
     void kv.admin.publish(`m${id}`, [`http://m${id}:1`]);
   }
 
-  /** What carries the streams of a member to its door. */
+  /** Returns the transport that a member's services are registered on. Subclasses can wrap it. */
   protected carrierOf(door: LocalDoor): Carrier {
     return door;
   }
@@ -93,11 +93,11 @@ export class SdkCluster {
   }
 }
 
-/** What a message on its way is asked: whether it gets there, or the connection breaks before or after it did. */
+/** The fault to inject for a message: none, or breaking the connection before or after its delivery. */
 export type MessageFault = 'none' | 'cutBefore' | 'cutAfter';
 
 export class FaultyNetwork implements Transport {
-  /** Of each message of a stream, either way. */
+  /** Chooses the fault for each stream message, in both directions. */
   fault: (address: string, direction: 'request' | 'reply') => MessageFault = () => 'none';
   readonly #clock: VirtualClock;
   readonly #doors = new Map<string, LocalDoor>();
@@ -111,7 +111,7 @@ export class FaultyNetwork implements Transport {
     this.#doors.set(address, door);
   }
 
-  /** Nobody is there any more, and nobody says good-bye. */
+  /** Breaks the streams to `address` and refuses new ones, as after a crash. */
   refuse(address: string): void {
     this.#doors.delete(address);
     this.cut(address);
@@ -188,7 +188,7 @@ class FaultyStream implements Stream {
     this.end({ name: 'CANCELLED', text: 'from here', wasSent: true });
   }
 
-  /** Whatever is under way is lost, and both ends hear of it. */
+  /** Drops the messages in transit and ends the stream on both sides. */
   break(): void {
     this.end(LOST);
   }

@@ -1,4 +1,4 @@
-/** The client on members that speak TLS: with a certificate, with files that change, and with what is wrong. */
+/** Tests the client with TLS: client certificates, certificate rotation, and error messages. */
 import { copyFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
@@ -21,7 +21,7 @@ afterEach(async () => {
   for (const end of ends.splice(0).reverse()) await end();
 });
 
-/** Returns its URL. */
+/** Starts a member and returns its URL. */
 async function serve(options: object = {}, scheme = 'https'): Promise<string> {
   const server = await startServer(
     createConfig({
@@ -138,7 +138,7 @@ describe('an error of connect names the cause', () => {
 
   it('plain text for TLS, and TLS for plain text', async () => {
     const secure = await serve();
-    expect(await failureOf(secure.replace('https', 'http'), {})).toContain('use https://');
+    expect(await failureOf(secure.replace('https', 'http'), {})).toContain('write https://');
     const plain = await serve({}, 'http');
     expect(await failureOf(plain.replace('http', 'https'), { tls: own() })).toContain('use http://');
   });

@@ -1,4 +1,4 @@
-/** What `session` reads must show at least: everything that the client was told, also by a lock that it waited for, a watch, or a leader. */
+/** Tests that `session` reads include everything the client has seen through a lock, a watch or an election. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { leaseIdFrom } from '../../client/core/ids.js';
 import { type Client, connect } from '../../client/index.js';
@@ -23,7 +23,7 @@ afterAll(async () => {
 it('a lock that was waited for shows what its holder before has written', async () => {
   const held = await first.mutex('m').acquire();
   const waiting = second.mutex('m').acquire();
-  // Writes take effect in the order of their calls: after these it waits.
+  // Writes are applied in call order, so the acquire request is queued once these have completed.
   for (const value of ['1', '2', '3']) await second.kv.put('other', value);
   const { revision } = await first.kv.put('balance', '100');
   await held.release();

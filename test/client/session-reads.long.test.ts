@@ -1,9 +1,9 @@
 /**
- * `session` reads on every member while members lag, stand still and restart: each shows what its client had written and
- * nothing older than its client had been shown. `serializable` reads, asked of the same members at the same moment, do
- * neither: so the check bites.
+ * Tests `session` reads on all members while members lag, pause and restart. Each read must include its client's
+ * writes, and be no older than anything that client has seen. As a control, concurrent `serializable` reads must
+ * violate both rules.
  *
- * QUORATE_EXPLORE=1: 1,000,000 reads, some minutes. Else 50,000.
+ * QUORATE_EXPLORE=1 runs 1,000,000 reads, in a few minutes. The default is 50,000.
  */
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../client/index.js';
@@ -18,7 +18,7 @@ import { type Broken, brokenBy, ReadingClient, type ReadKind } from './reads/rea
 import { isExploring } from '../harness/seed.js';
 
 const readsMin = isExploring ? 1_000_000 : 50_000;
-/** Of each member. */
+/** The minimum number of reads that each member must serve. */
 const answersMin = readsMin / 10;
 const roundsMin = isExploring ? 10 : 2;
 const clientCount = 3;
@@ -28,7 +28,7 @@ interface Run {
   readonly broken: Readonly<Record<ReadKind, Broken>>;
   readonly examples: readonly string[];
   readonly writes: number;
-  /** By member. */
+  /** The read counts of each member. */
   readonly counts: readonly ReadCounts[];
   readonly lags: LagCounts;
   readonly seconds: number;
@@ -42,7 +42,7 @@ async function run(cluster: Cluster, links: DelayedLinks): Promise<Run> {
   const clients: ReadingClient[] = [];
   const sessionReads = (): number => clients.reduce((sum, { reads }) => sum + reads.session, 0);
   let hasFailed = false;
-  // On a busy machine a member may be away for most of the reads.
+  // On a busy machine, a member may be down for most of the reads.
   const haveAllAnswered = (): boolean =>
     endpoints.every((one) => (transport.counts.get(one)?.answers ?? 0) > answersMin);
   const isEnough = (): boolean => sessionReads() >= readsMin && lagging.counts.rounds >= roundsMin && haveAllAnswered();
@@ -102,11 +102,11 @@ describe.skipIf(!requirePeer('quorate'))('reads on members that lag, stand still
     const { reads, broken, examples, counts, lags, writes } = outcome;
     expect(examples).toEqual([]);
     expect(broken.session).toEqual({ ownWrite: 0, backwards: 0, torn: 0 });
-    // The control: the same members, at the same time.
+    // The control: serializable reads on the same members are stale.
     expect(broken.serializable.ownWrite).toBeGreaterThan(20);
     expect(broken.serializable.backwards).toBeGreaterThan(100);
     expect(broken.serializable.torn).toBe(0);
-    // Less, and the run would prove nothing.
+    // With fewer reads, the run would not be meaningful.
     expect(reads.session).toBeGreaterThanOrEqual(readsMin);
     expect(lags.rounds).toBeGreaterThanOrEqual(roundsMin);
     expect(writes).toBeGreaterThan(readsMin / 200);

@@ -1,11 +1,11 @@
-/** To a member in this process, which the test can silence. Knows the calls that have not ended. */
+/** An in-process transport that tracks unfinished calls, and that a test can mute. */
 import { type MemberDoor, MemoryTransport } from '../../client/transport/memory-transport.js';
 import type { Connection, Transport } from '../../client/transport/transport.js';
 
-export class MutableTransport implements Transport {
-  /** By method. */
+export class SilenceableTransport implements Transport {
+  /** The calls and streams that have not ended. */
   readonly open = new Set<{ readonly method: string }>();
-  /** No message comes through from now on, either way. */
+  /** If true, stream messages are dropped in both directions. */
   isMute = false;
   readonly #door: MemberDoor;
 

@@ -1,4 +1,4 @@
-/** A member and its clients on the time of a test: hours pass at once, and each run is like the one before. */
+/** Tests a member and its clients on a TestClock, which skips hours instantly and makes runs deterministic. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
 import { startServer, TestClock } from '../../server/index.js';
@@ -19,7 +19,7 @@ describe('on the time of a test', () => {
     await server.stop();
   });
 
-  /** Its program stands still: no time passes there. */
+  /** Connects a client whose clock never advances, like a frozen process. */
   const connectStuck = (): Promise<Client> => connect(server, { clock: new TestClock() });
 
   it('a lock that somebody uses is kept, and is free once its holder stands still', async () => {
@@ -83,7 +83,7 @@ describe('on the time of a test', () => {
     await server.stop();
     await client.close();
     expect(clock.now()).toBe(0);
-    // It was about to try again.
+    // Advance past the pending retry.
     await clock.advance(10_000);
     expect(await waiting).toMatchObject({ code: 'CLOSED' });
   });

@@ -1,4 +1,4 @@
-/** What the client tells on its diagnostics channels, with a member in this process; and the page that lists it. */
+/** Tests the messages that the client publishes on its diagnostics channels, and the page that documents them. */
 import { channel, tracingChannel } from 'node:diagnostics_channel';
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
@@ -36,7 +36,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-/** What is told while `work` runs. */
+/** Returns the messages that are published on a channel while `work` runs. */
 async function told<Message>(name: string, work: () => Promise<unknown>): Promise<readonly Message[]> {
   const messages: Message[] = [];
   const listen = (message: unknown): void => void messages.push(message as Message);
@@ -181,7 +181,7 @@ describe('watches', () => {
   });
 });
 
-/** The compiler complains when a field is missing here, or is no field any more. */
+/** Lists a message's fields, so that the compiler reports a missing or removed field. */
 type Fields<Message> = Readonly<Record<Message extends unknown ? keyof Message : never, true>>;
 const request: Fields<RequestTrace> = {
   ...{ kind: true, operation: true, target: true, operations: true, isWrite: true, bytes: true, traceparent: true },

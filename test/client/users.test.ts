@@ -1,4 +1,4 @@
-/** Clients that log in, on a whole cluster: nothing that an operator does with users costs them a call that they may make. */
+/** Tests authenticated clients on a cluster: changes to users and roles never fail a call that is still permitted. */
 import { expect, it } from 'vitest';
 import type { Client, ConnectOptions } from '../../client/index.js';
 import { cmp, get, isQuorateError, put } from '../../client/index.js';
@@ -7,7 +7,7 @@ import { MEMBER } from '../../server/state/model/caller.js';
 import { SdkCluster } from './sdk-cluster.js';
 
 const OWN = { caller: MEMBER };
-/** A token has ended after that, however it was used. */
+/** Long enough for any auth token to expire. */
 const TOKEN_MS = 6 * 60_000;
 const as = (user: string, password = `${user}'s`): ConnectOptions => ({ auth: { user, password } });
 
@@ -25,7 +25,7 @@ async function started(): Promise<{ cluster: SdkCluster; change: (...changes: Au
     { kind: 'grantRole', user: 'root', role: 'root' },
     { kind: 'addRole', name: 'as' },
     { kind: 'grantPermission', role: 'as', permission: { key: 'a', rangeEnd: 'b', right: 'readWrite' } },
-    // Locks have names of their own, so that none is taken for a key.
+    // Lock names have their own prefix for permissions, separate from keys.
     { kind: 'grantPermission', role: 'as', permission: { key: 'mutex/a', rangeEnd: 'mutex/b', right: 'readWrite' } },
     { kind: 'grantRole', user: 'alice', role: 'as' },
   );
@@ -67,7 +67,7 @@ it('is told what it may not do, and what is wrong with its password', async () =
   expect(await codeOf(cluster, alice.kv.put('a1', 'v'))).toBe('done');
   expect(await codeOf(cluster, alice.kv.put('b1', 'v'))).toBe('PERMISSION_DENIED');
   expect(await codeOf(cluster, alice.kv.get('b1'))).toBe('PERMISSION_DENIED');
-  // The refusal has taken its number: what comes after it is not held up.
+  // The rejected write consumed its sequence number, so later writes are not blocked.
   expect(await codeOf(cluster, alice.kv.put('a2', 'v'))).toBe('done');
   expect(await codeOf(cluster, cluster.connect(as('alice', 'wrong')))).toBe('AUTHENTICATION_FAILED');
   expect(await codeOf(cluster, cluster.connect())).toBe('AUTHENTICATION_FAILED');
@@ -186,7 +186,7 @@ it('says that its password is wrong, once that was changed, and goes on when it 
     cluster.run(leader.auth.changePassword({ kind: 'setPassword', name: 'alice', password }, OWN));
   await setPassword('new');
   expect(await codeOf(cluster, alice.kv.put('a1', 'w'))).toBe('AUTHENTICATION_FAILED');
-  // That one has no deadline.
+  // `acquire` has no deadline, so it must fail instead of retrying forever.
   expect(await codeOf(cluster, alice.mutex('a lock').acquire())).toBe('AUTHENTICATION_FAILED');
   await setPassword("alice's");
   await cluster.clock.advance(2_000);

@@ -1,10 +1,9 @@
 /**
- * Watches of the client while the connections under them are cut at any byte, members are killed, and history is
- * compacted past their readers: the nine properties hold for what readers are given, as if nothing had happened but for
- * the `resync`s. Judged against the history that a watcher of a member's own recorded; and the same records, spoiled in
- * every way that a client could spoil them, are found out.
+ * Tests watches while connections are cut at arbitrary bytes, members are killed, and compactions overtake readers.
+ * Apart from `resync` batches, the output must satisfy the watch checker's nine properties against an independently
+ * recorded history. As a control, the checker must reject corrupted copies of the output.
  *
- * QUORATE_RUNS says how many forced reconnects (default 100), QUORATE_SEED chooses others.
+ * QUORATE_RUNS sets the number of forced reconnects (default 100), and QUORATE_SEED the seed.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -26,32 +25,34 @@ import { firstSeed, runs } from '../harness/seed.js';
 
 const CUTS = runs({ always: 100, exploring: 300 });
 const SEED = firstSeed();
-/** From the members, until the next cut: in the middle of an answer, or after some. */
+/** Upper bounds on the bytes from members before the next cut: within one response, or after several. */
 const CUT_BYTES_MAX = [1_500, 30_000];
 const WRITES_UNSEEN = 80;
-/** At which part of the cuts a member is killed; and when history is compacted past every reader. */
+/**
+ * The points of the run, as fractions of all cuts, at which a member is killed or a compaction overtakes all readers.
+ */
 const KILLS = [0.2, 0.45, 0.8];
 const COMPACTIONS = [0.33, 0.66];
-/** While the slow readers take nothing; the second compaction is among it. */
+/** The part of the run in which the slow readers are paused. It includes the second compaction. */
 const PAUSE = { from: 0.6, to: 0.75 };
 const PATIENCE_MS = 60_000;
-/** Then it was a connection that nobody tells of, because it was not of use yet, as when the client moves to a leader. */
+/** If no reconnect is reported within this time, the cut hit a connection that was not in use yet. */
 const NOTICE_MS = 1_000;
 
 const prefix = { key: WATCHED, rangeEnd: 'w0' };
 const everything = { key: '\0', rangeEnd: '\0' };
 const readers: readonly ReaderOptions[] = [
-  { asked: { name: 'prefix', ...prefix, from: 0, initial: false, prevKv: true } },
-  { asked: { name: 'one key', key: ONE_KEY, rangeEnd: '', from: 0, initial: false, prevKv: true } },
-  { asked: { name: 'everything from the first revision', ...everything, from: 1, initial: false, prevKv: false } },
-  { asked: { name: 'state and events', ...prefix, from: 0, initial: true, prevKv: true } },
-  { asked: { name: 'hops', key: 'w/05', rangeEnd: 'w/15', from: 1, initial: false, prevKv: true }, hopsAfter: 7 },
-  { asked: { name: 'slow, from the first', ...prefix, from: 1, initial: false, prevKv: false }, slowMs: 40 },
-  { asked: { name: 'slow, with the state', ...everything, from: 0, initial: true, prevKv: true }, slowMs: 40 },
+  { params: { name: 'prefix', ...prefix, from: 0, initial: false, prevKv: true } },
+  { params: { name: 'one key', key: ONE_KEY, rangeEnd: '', from: 0, initial: false, prevKv: true } },
+  { params: { name: 'everything from the first revision', ...everything, from: 1, initial: false, prevKv: false } },
+  { params: { name: 'state and events', ...prefix, from: 0, initial: true, prevKv: true } },
+  { params: { name: 'hops', key: 'w/05', rangeEnd: 'w/15', from: 1, initial: false, prevKv: true }, hopsAfter: 7 },
+  { params: { name: 'slow, from the first', ...prefix, from: 1, initial: false, prevKv: false }, slowMs: 40 },
+  { params: { name: 'slow, with the state', ...everything, from: 0, initial: true, prevKv: true }, slowMs: 40 },
 ];
 
 describe.skipIf(!requirePeer('quorate'))('watches of the client', () => {
-  // Whoever is cut off must not find the members by another way.
+  // Advertise an unusable address, so that a client cannot bypass the proxies.
   const cluster = useMembers('quorate', 3, ['--advertise-client-urls', 'http://127.0.0.1:1']);
   let proxies: readonly StallingProxy[] = [];
   let writer: Client;
@@ -67,7 +68,7 @@ describe.skipIf(!requirePeer('quorate'))('watches of the client', () => {
       proxies.map(({ endpoint }) => endpoint),
       { connectTimeout: 60_000, timeout: 30_000 },
     );
-    // Of the member that nobody kills.
+    // The witness watches the member that is never killed.
     witness = await HistoryWitness.start(endpoints[0] ?? '');
     void (async () => {
       for await (const { kind } of client.status()) if (kind === 'reconnecting') reconnects += 1;
@@ -79,7 +80,7 @@ describe.skipIf(!requirePeer('quorate'))('watches of the client', () => {
     await Promise.all(proxies.map((proxy) => proxy.stop()));
   });
 
-  /** Cuts whichever connections carry the next bytes, until somebody had to find another. */
+  /** Cuts the connections that carry the next bytes, until a client has to reconnect. */
   async function cut(bytes: number): Promise<void> {
     const before = reconnects;
     for (let attempt = 0; reconnects === before; attempt += 1) {
@@ -107,12 +108,12 @@ describe.skipIf(!requirePeer('quorate'))('watches of the client', () => {
     const watching = readers.map((options) => new Reader(client, options, () => compacted));
     const slow = watching.filter((_, place) => readers[place]?.slowMs !== undefined);
 
-    /** No reader that still has an earlier compaction before it. */
+    /** Waits until no reader is still behind an earlier compaction. */
     const areAbreast = (some: readonly Reader[]): Promise<true> =>
       until('readers to come abreast', PATIENCE_MS, async () =>
         some.every((reader) => reader.revision > compacted) ? true : undefined,
       );
-    /** Nobody hears of what is written, and then it is too late. */
+    /** Writes and compacts while the readers are disconnected, so that they lose events. */
     const compactPastReaders = async (): Promise<void> => {
       await areAbreast(watching.filter((reader) => !reader.isPaused));
       for (const proxy of proxies) proxy.refuse();
@@ -138,7 +139,7 @@ describe.skipIf(!requirePeer('quorate'))('watches of the client', () => {
       if (at(PAUSE.to, count)) for (const reader of slow) reader.goOn();
       await cut(1 + below(CUT_BYTES_MAX[count % CUT_BYTES_MAX.length] ?? 1));
       await delay(below(60));
-      // Now and then something comes between two cuts.
+      // Let some events through between every other pair of cuts.
       if (count % 2 === 1) await hasGoneOn(watching[0]);
     }
     await killing;
@@ -155,22 +156,22 @@ describe.skipIf(!requirePeer('quorate'))('watches of the client', () => {
     );
 
     const all = watching.map(({ watched }) => watched);
-    for (const { asked, told } of all) {
+    for (const { params, told } of all) {
       const count = (kind: string): number => told.filter((one) => one.kind === kind).length;
-      console.log(`${asked.name}: ${count('events')} batches, ${count('resync')} resyncs, ${count('synced')} marks`);
-      expect(count('resync'), asked.name).toBeGreaterThanOrEqual(COMPACTIONS.length);
+      console.log(`${params.name}: ${count('events')} batches, ${count('resync')} resyncs, ${count('synced')} marks`);
+      expect(count('resync'), params.name).toBeGreaterThanOrEqual(COMPACTIONS.length);
     }
     expect(all.flatMap((watched) => judgeWatched(history, watched, last))).toEqual([]);
 
-    // The same judge, of records that are spoiled.
+    // The control: the judge must reject each corrupted copy of the records.
     for (const [name, mutation] of Object.entries(mutations)) {
-      const spoiled = all.flatMap(({ asked, told }) => {
+      const spoiled = all.flatMap(({ params, told }) => {
         const bad = mutation(told);
-        return bad === undefined ? [] : [{ asked, told: bad }];
+        return bad === undefined ? [] : [{ params, told: bad }];
       });
       expect(spoiled.length, name).toBeGreaterThan(0);
       for (const watched of spoiled) {
-        expect(judgeWatched(history, watched, last), `${name}: ${watched.asked.name}`).not.toEqual([]);
+        expect(judgeWatched(history, watched, last), `${name}: ${watched.params.name}`).not.toEqual([]);
       }
     }
     const seconds = Math.round((performance.now() - startedAt) / 1_000);

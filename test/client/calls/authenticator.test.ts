@@ -6,7 +6,7 @@ import type { CallStatus, Connection } from '../../../client/transport/transport
 
 const OK: CallStatus = { name: 'OK', text: '', wasSent: true };
 
-/** Each member gives its answer to every call. */
+/** Returns an Authenticator whose members always respond as given in `answers`. */
 function authenticator(credentials: Credentials, answers: ReadonlyMap<string, readonly [CallStatus, Buffer?]>) {
   const connectionTo = (member: string): Connection => ({
     unary: (_method, _request, _options, done) => {

@@ -15,7 +15,7 @@ class Setup {
     this.turns = new KeyedQueue(this.clock, waitingMax);
   }
 
-  /** Work that lasts until `end`. */
+  /** Queues a task that runs until `end` is called. */
   run(text: string, options: Parameters<KeyedQueue['run']>[2] = patient, name = 'name'): Promise<void> {
     const work = async (): Promise<void> => {
       this.told.push(text);

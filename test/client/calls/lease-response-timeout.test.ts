@@ -1,4 +1,4 @@
-/** Members that answer late, or not at all: no lease is lost while one of them renews it in time. */
+/** Tests lease renewal with slow or hanging members: no lease is lost while some member can renew it in time. */
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { describe, expect, it } from 'vitest';
 import { noTokens } from '../../../client/calls/authenticator.js';
@@ -12,16 +12,16 @@ const STEP_MS = 5;
 
 interface Run {
   readonly members: readonly string[];
-  /** Of each lease. */
+  /** The TTL of each lease. */
   readonly ttls: readonly number[];
-  /** When each is granted. Default: at once. */
+  /** When each lease is granted. Default: at the start. */
   readonly grantedAt?: (place: number) => number;
   readonly untilMs: number;
-  /** How long a member takes for an answer that is asked for now; Infinity: it hangs. */
+  /** A member's response time for a renewal that is sent now. Infinity means that the member hangs. */
   readonly delayMs: (member: string, now: number) => number;
 }
 
-/** Answers which leases were lost, and when. */
+/** Runs the scenario and returns which leases were lost, and when. */
 async function lossesOf({
   members: addresses,
   ttls,
@@ -48,7 +48,7 @@ async function lossesOf({
     const { ID } = LeaseKeepAliveRequest.decode(bytes);
     const TTL = BigInt((ttls[Number(ID) - 1] ?? 0) / 1_000);
     const message = LeaseKeepAliveResponse.fromPartial({ header: { clusterId: 7n }, ID, TTL });
-    stream.say(LeaseKeepAliveResponse.encode(message).finish());
+    stream.deliver(LeaseKeepAliveResponse.encode(message).finish());
   };
   const seen = new Map<ScriptedStream, number>();
   for (let now = 0; now < untilMs; now += STEP_MS) {

@@ -16,7 +16,7 @@ const writer = new ByteWriter();
 const putAnswer = PutResponse.encode(PutResponse.fromPartial({ header: { revision: 7n } })).finish();
 const getAnswer = RangeResponse.encode(RangeResponse.fromPartial({ header: { revision: 8n } })).finish();
 
-/** How a member answers: at once, or never. */
+/** A member's response to one attempt: a message, an error status, or none. */
 type Answer = Uint8Array | CallStatus | 'silence';
 
 const status = (name: CallStatus['name'], text: string, more: Partial<CallStatus> = {}): CallStatus => ({
@@ -56,7 +56,7 @@ class Setup {
     this.token = 'new';
   };
 
-  /** `answers`: of the attempts in turn; the last one goes for all that follow. */
+  /** `answers` has one response per attempt. The last one is repeated for all further attempts. */
   constructor(...answers: readonly Answer[]) {
     const random = { below: (bound: number) => bound - 1 };
     this.caller = new UnaryCaller({
@@ -215,11 +215,11 @@ describe('calls one by one', () => {
       outcome: 'unknown',
       attempts: 1,
     });
-    // The next call turns to another member.
+    // The next call goes to another member.
     void errorOf(silent.put());
     expect(silent.members).toEqual(['a:1', 'b:1']);
 
-    // A read is as good as never asked.
+    // A read that times out has the outcome `notApplied`.
     expect(await failureOf(silent, silent.get({ timeout: 300 }))).toMatchObject({
       code: 'DEADLINE_EXCEEDED',
       outcome: 'notApplied',

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { LeaseDeadline, type Moment } from '../../../client/core/lease-deadline.js';
 
-/** `wall` runs beside `now` unless the machine slept for `slept` ms. */
+/** Returns a moment whose wall clock is ahead by `slept`, the time for which the machine was suspended. */
 const at = (now: number, slept = 0): Moment => ({ now, wall: 1_000_000 + now + slept });
 
 describe('the deadline of a lease', () => {
@@ -16,7 +16,7 @@ describe('the deadline of a lease', () => {
   it('does not come nearer by the time that the reply took', () => {
     const deadline = new LeaseDeadline(at(0), 10_000);
     deadline.renewed(at(3_333), 10_000);
-    // The reply is looked at six seconds later, after what would have been the old deadline.
+    // The response is processed six seconds later, after the old deadline.
     expect(deadline.remainingMs(at(12_000))).toBe(3_333 + 9_900 - 12_000);
   });
 

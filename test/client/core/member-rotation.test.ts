@@ -3,7 +3,7 @@ import { MemberRotation } from '../../../client/core/member-rotation.js';
 
 const first = { below: () => 0 };
 
-/** The members that are turned to when each fails, one after the other. */
+/** Returns the members that the rotation chooses when each one fails in turn. */
 function turnsOf(rotation: MemberRotation, count: number): readonly string[] {
   return Array.from({ length: count }, () => {
     const { current } = rotation;
@@ -32,7 +32,7 @@ describe('members that the cluster has told of', () => {
     rotation.answered('b');
     rotation.failed('b', 'refused');
     expect(rotation.current).toBe('a');
-    // Behind a proxy the leader may be no address that can be dialled.
+    // Behind a proxy, the leader's advertised address may be unreachable.
     expect(rotation.prefer(['c'])).toBeUndefined();
   });
 

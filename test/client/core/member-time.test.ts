@@ -14,7 +14,7 @@ it('what a member said goes on with the monotonic clock, until a member says som
   const time = new MemberTime();
   time.update(noon, 1_000);
   expect([time.wallTime(1_000), time.wallTime(3_601_000)]).toEqual([noon, noon + 3_600_000]);
-  // An older member takes nothing back.
+  // An older member sends 0, which leaves the estimate unchanged.
   time.update(0, 2_000);
   expect(time.wallTime(3_000)).toBe(noon + 2_000);
   // The next member's clock is behind.

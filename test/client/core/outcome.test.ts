@@ -9,11 +9,11 @@ describe('the outcome of all attempts', () => {
     [['notSent'], 'notApplied'],
     [['refused', 'notSent', 'refused'], 'notApplied'],
     [['lost'], 'unknown'],
-    // The refusal of the second attempt says nothing of the first.
+    // A rejected second attempt proves nothing about the first.
     [['lost', 'refused'], 'unknown'],
     [['lost', 'notSent'], 'unknown'],
     [['refused', 'lost'], 'unknown'],
-    // Only the state machine ends a doubt.
+    // Only the state machine can resolve an unknown outcome.
     [['lost', 'provedNotApplied'], 'notApplied'],
     [['lost', 'refused', 'provedApplied'], 'applied'],
     [['provedApplied', 'lost'], 'applied'],

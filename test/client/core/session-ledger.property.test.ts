@@ -1,6 +1,6 @@
 /**
- * The ledger against a session that is true to session.proto, over streams that break, members that refuse, and writes
- * that come late and in any order. Whatever happens, nothing is applied twice, and what callers are told is true.
+ * Property test of the ledger against a model of session.proto, with broken streams, rejections, and delayed or
+ * reordered writes. No write may be applied twice, and every reported outcome must be correct.
  */
 import { describe, expect, it } from 'vitest';
 import type { Outcome } from '../../../client/core/outcome.js';
@@ -48,7 +48,7 @@ const refusal = (code: string, outcome: Outcome, retryable: boolean): Refusal =>
 const byStore = refusal('LEASE_NOT_FOUND', 'notApplied', false);
 const atDoor = refusal('EMPTY_KEY', 'notApplied', false);
 
-/** What the log makes of a session's writes. */
+/** A model of how the state machine applies a session's writes. */
 class Session {
   #settled = 0;
   readonly #replies = new Map<number, Reply>();
@@ -114,7 +114,7 @@ class World {
       this.#arrive();
       this.#reply();
     }
-    // What is still under way comes too late, and must come to nothing.
+    // Messages that are still in transit arrive too late, and must have no effect.
     while (this.#messages.length > 0) this.#arrive();
   }
 
@@ -142,7 +142,7 @@ class World {
     }
   }
 
-  /** One message, mostly the oldest, comes to a member: which may refuse it, or apply it and say so or not. */
+  /** Delivers one message, usually the oldest. The member may reject it, or apply it with or without a reply. */
   #arrive(): void {
     const place = this.#withFaults && this.#below(4) === 0 ? this.#below(this.#messages.length || 1) : 0;
     const [message] = this.#messages.splice(place, 1);
@@ -157,11 +157,11 @@ class World {
       case 0:
         return reply(refusal('NO_LEADER', 'notApplied', true));
       case 1:
-        // Proposed, and applied only later, or never.
+        // The write was proposed, and is applied later or never.
         if (this.#below(2) === 0) this.#messages.push({ ...message, number: -1, stream: -1 });
         return reply(refusal('OUTCOME_UNKNOWN', 'unknown', true));
       case 2:
-        // The member is killed with the request in its hands.
+        // The member is killed while it handles the request.
         if (this.#below(2) === 0) this.#session.apply(message);
         return this.#lose();
       default:
@@ -204,7 +204,7 @@ class World {
   #expire(): void {
     this.#stream += 1;
     for (const entry of this.#ledger.expired()) this.#tell(entry, 'unknown');
-    // Whatever of the old session is still under way finds no session.
+    // Messages of the expired session can no longer be applied.
     this.#messages = [];
     this.#session = new Session();
     this.#ledger.begin({ windowReplies: 6, requestsInFlight: 9 });
@@ -229,7 +229,7 @@ describe('whatever happens', () => {
         expect(what, story).toBeDefined();
       }
     }
-    // The run means something only when all of these really occur.
+    // The run is only meaningful if all these cases occurred.
     for (const kind of ['plain answered', 'plain notApplied', 'plain unknown', 'refusedByStore notApplied']) {
       expect(told.get(kind) ?? 0, kind).toBeGreaterThan(20);
     }

@@ -33,7 +33,7 @@ function submitted(ledger: SessionLedger<Entry>, ...names: readonly string[]): r
   return entries;
 }
 
-/** Name, number and sequence number of each. */
+/** Takes the next requests, and returns the name, request number and sequence number of each. */
 const sent = (ledger: SessionLedger<Entry>, now = 0, bytesMax = never): readonly string[] =>
   ledger
     .take(now, bytesMax)
@@ -123,7 +123,7 @@ describe('the session ledger', () => {
     const ledger = begun();
     submitted(ledger, 'a', 'b');
     sent(ledger);
-    // b found a gap because a got lost on the way to the leader; a has not been answered yet.
+    // Write b fails with a gap because write a was lost on its way to the leader. Write a has no reply yet.
     ledger.refused(2, gap, 0);
     expect(sent(ledger)).toEqual([]);
     ledger.refused(1, passing, 0);
@@ -249,7 +249,7 @@ describe('giving up', () => {
 });
 
 describe('a doubt', () => {
-  /** A write whose first attempt was lost, and whose second was refused for good. */
+  /** Returns a write whose first attempt was lost, and whose second attempt failed permanently. */
   function doubtful(): { readonly ledger: SessionLedger<Entry>; readonly a: Entry } {
     const ledger = begun();
     const [a] = submitted(ledger, 'a') as [Entry];

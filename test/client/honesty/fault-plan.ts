@@ -1,5 +1,5 @@
-/** What is done to a holder of leases in one round. All times are in ms and count from the beginning of the round. */
-import type { Asks } from './messages.js';
+/** The faults to inject into a lease holder in one round. Times are in milliseconds from the start of the round. */
+import type { CheckMode } from './messages.js';
 
 export interface Span {
   readonly from: number;
@@ -7,34 +7,34 @@ export interface Span {
 }
 
 export interface Cut extends Span {
-  /** `stall`: bytes wait, in one direction or both, and come late; `refuse`: connections end, and new ones too. */
+  /** The `stall` variants delay bytes in one or both directions. `refuse` closes existing and new connections. */
   readonly how: 'stallRequests' | 'stallReplies' | 'stall' | 'refuse';
-  /** The other way to the member stays open. */
+  /** If true, one of the two proxies to the member keeps working. */
   readonly isPartial: boolean;
 }
 
-export interface Harm {
-  readonly asks: Asks;
-  /** How long the leases are left alone before. */
+export interface FaultPlan {
+  readonly checkMode: CheckMode;
+  /** How long the leases run without faults before the round starts. */
   readonly settleMs: number;
-  /** From the beginning on; 0: not at all. */
+  /** How long to block the event loop at the start of the round, or 0. */
   readonly blockMs: number;
   readonly stop: Span | undefined;
   readonly cut: Cut | undefined;
 }
 
-const asks = ['always', 'whileRunning', 'afterwards'] as const;
+const checkModes = ['always', 'whileRunning', 'afterwards'] as const;
 const hows = ['stallRequests', 'stallReplies', 'stall', 'refuse'] as const;
-/** Which of block, stop and cut: each alone, and all that can be had together. */
+/** The number of non-empty combinations of the three faults: block, stop and cut. */
 const KINDS = 7;
 
-/** The `place`th: all kinds in turn, all else by chance. Most harm lasts about as long as a lease, some less, some longer. */
-export function drawHarm(place: number, ttlMs: number, below: (bound: number) => number): Harm {
+/** Returns the faults of round `place`. The combinations rotate, and each fault lasts a random 0.5 to 1.8 TTLs. */
+export function drawFaultPlan(place: number, ttlMs: number, below: (bound: number) => number): FaultPlan {
   const kinds = 1 + (place % KINDS);
   const lengthMs = (): number => ttlMs / 2 + below(ttlMs * 1.3);
   const span = (): Span => ({ from: below(ttlMs / 2), ms: lengthMs() });
   return {
-    asks: asks[below(asks.length)] ?? 'always',
+    checkMode: checkModes[below(checkModes.length)] ?? 'always',
     settleMs: below(ttlMs),
     blockMs: (kinds & 1) === 0 ? 0 : lengthMs(),
     stop: (kinds & 2) === 0 ? undefined : span(),
@@ -45,8 +45,8 @@ export function drawHarm(place: number, ttlMs: number, below: (bound: number) =>
   };
 }
 
-/** When the last of it is over. */
-export function harmMs({ blockMs, stop, cut }: Harm): number {
+/** Returns when the last fault of the round ends. */
+export function planDurationMs({ blockMs, stop, cut }: FaultPlan): number {
   const endOf = (span: Span | undefined): number => (span === undefined ? 0 : span.from + span.ms);
   return Math.max(blockMs + (stop?.ms ?? 0), endOf(stop), endOf(cut));
 }

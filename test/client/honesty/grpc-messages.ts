@@ -1,18 +1,18 @@
-/** One direction of an HTTP/2 connection as the gRPC messages in it: just as much of both as unsealed, unpadded ones take. */
+/** Extracts gRPC messages from one direction of an HTTP/2 connection. Supports neither TLS nor padded frames. */
 const FRAME_HEADER_BYTES = 9;
 const MESSAGE_HEADER_BYTES = 5;
 const DATA_FRAME = 0;
-/** Of the flags of a DATA frame. */
+/** The PADDED flag of a DATA frame. */
 const PADDED = 8;
 
 export class GrpcMessages {
   readonly #onMessage: (stream: number, message: Buffer) => void;
   #skipBytes: number;
   #frames: Buffer = Buffer.alloc(0);
-  /** Of each stream, what has come of a message that is not complete. */
+  /** The bytes of each stream's incomplete message. */
   readonly #partial = new Map<number, Buffer>();
 
-  /** `prefaceBytes`: what precedes the first frame. */
+  /** `prefaceBytes` is the length of the connection preface before the first frame. */
   constructor(prefaceBytes: number, onMessage: (stream: number, message: Buffer) => void) {
     this.#skipBytes = prefaceBytes;
     this.#onMessage = onMessage;

@@ -1,40 +1,40 @@
-/** A holder of leases as its parent sees it: its process, and the ways on which it reaches the member. */
+/** Controls a child process that holds leases, and the proxies between that process and the member. */
 import assert from 'node:assert/strict';
 import { type ChildProcess, fork } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { monotonicMs } from '../../harness/monotonic.js';
 import { StallingProxy } from '../../harness/stalling-proxy.js';
-import { type Cut, type Harm, harmMs } from './harm.js';
-import type { FromHolder, HolderOrder, RoundTold, ToHolder } from './messages.js';
+import { type Cut, type FaultPlan, planDurationMs } from './fault-plan.js';
+import type { FromHolder, HolderOrder, RoundReport, ToHolder } from './messages.js';
 import { type AnsweredRenewal, RenewalTap } from './renewal-tap.js';
 
-/** Two, so that a client that is not answered on one goes to the other. */
-const WAYS = 2;
-/** Within it a member expires what it is to expire, also on a busy machine. */
+/** Two proxies, so that the client can fail over when one stalls. */
+const PROXIES = 2;
+/** The longest that a member takes to delete an expired lease, even on a busy machine. */
 const EXPIRY_MS_MAX = 1_500;
 
-/** Less than it takes a client to give up on a renewal, and far more than it may be wrong by. */
+/** The added response latency: below the renewal timeout, but far above the client's allowance for clock drift. */
 const FAR_MS = 200;
 
 export interface HolderKind {
   readonly renewer: HolderOrder['renewer'];
-  /** Answers take a while: who counts from when they come is wrong by as much. */
+  /** Delays responses, which exposes a policy that counts the TTL from the response instead of the request. */
   readonly isFar: boolean;
 }
 
 export class HolderProcess {
   readonly #child: ChildProcess;
-  readonly #ways: readonly StallingProxy[];
+  readonly #proxies: readonly StallingProxy[];
   readonly #failed: Promise<never>;
   readonly #renewals: readonly AnsweredRenewal[];
 
-  private constructor(child: ChildProcess, ways: readonly StallingProxy[], renewals: readonly AnsweredRenewal[]) {
+  private constructor(child: ChildProcess, proxies: readonly StallingProxy[], renewals: readonly AnsweredRenewal[]) {
     this.#child = child;
-    this.#ways = ways;
+    this.#proxies = proxies;
     this.#renewals = renewals;
     this.#failed = failureOf(child);
-    // Whoever waits for a message is told.
+    // Avoid an unhandled rejection. `#next` reports the failure.
     this.#failed.catch(() => undefined);
   }
 
@@ -42,41 +42,41 @@ export class HolderProcess {
     const renewals: AnsweredRenewal[] = [];
     const tapOf = (): RenewalTap => new RenewalTap((renewal) => renewals.push(renewal));
     const options = { tapOf, answersLateMs: isFar ? FAR_MS : 0 };
-    const ways = await Promise.all(Array.from({ length: WAYS }, () => StallingProxy.start(endpoint, options)));
-    const order: HolderOrder = { endpoints: ways.map((way) => way.endpoint), renewer };
-    // Our packages as they were built: the thread that renews leases is a file of the build.
+    const proxies = await Promise.all(Array.from({ length: PROXIES }, () => StallingProxy.start(endpoint, options)));
+    const order: HolderOrder = { endpoints: proxies.map((proxy) => proxy.endpoint), renewer };
+    // Use the built packages, because the renewal worker thread is loaded from the build output.
     const child = fork(join(import.meta.dirname, 'holder.ts'), [JSON.stringify(order)], {
       execArgv: ['--import', 'tsx'],
       serialization: 'advanced',
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     });
-    const holder = new HolderProcess(child, ways, renewals);
+    const holder = new HolderProcess(child, proxies, renewals);
     await holder.#next('ready');
     return holder;
   }
 
-  /** When each renewal of a lease that was answered passed, in order. */
+  /** Returns when each successful renewal of the lease passed the proxy, in ascending order. */
   renewedAt(lease: string): readonly number[] {
     const id = BigInt.asIntN(64, BigInt(`0x${lease}`));
     const passed = this.#renewals.filter((renewal) => renewal.lease === id).map(({ passedAt }) => passedAt);
     return passed.toSorted((one, other) => one - other);
   }
 
-  /** Grants leases, does the harm, and tells what the holder relied on. */
-  async round(harm: Harm, leases: number, ttlMs: number): Promise<RoundTold> {
-    const { asks, settleMs, blockMs, stop, cut } = harm;
-    await this.#ask({ kind: 'grant', leases, ttlMs, asks }, 'granted');
+  /** Grants leases, injects the faults, and returns the holder's report of when it relied on each lease. */
+  async round(plan: FaultPlan, leases: number, ttlMs: number): Promise<RoundReport> {
+    const { checkMode, settleMs, blockMs, stop, cut } = plan;
+    await this.#request({ kind: 'grant', leases, ttlMs, checkMode }, 'granted');
     await delay(settleMs);
     const beganAt = monotonicMs();
-    const told = this.#ask({ kind: 'go', blockMs, roundMs: harmMs(harm) + ttlMs + EXPIRY_MS_MAX }, 'told');
-    const harms = Promise.all([
+    const told = this.#request({ kind: 'go', blockMs, roundMs: planDurationMs(plan) + ttlMs + EXPIRY_MS_MAX }, 'told');
+    const faults = Promise.all([
       stop === undefined ? undefined : this.#stop(stop.from, stop.ms),
       cut === undefined ? undefined : this.#cut(cut),
     ]);
-    const [{ told: round }] = await Promise.all([told, harms]);
+    const [{ told: round }] = await Promise.all([told, faults]);
     const endedAt = round.turns.at(-1) ?? 0;
     assert.ok(endedAt > beganAt && endedAt < monotonicMs(), 'the clocks of the processes are one');
-    await this.#ask({ kind: 'release' }, 'released');
+    await this.#request({ kind: 'release' }, 'released');
     return round;
   }
 
@@ -86,7 +86,7 @@ export class HolderProcess {
     const killing = setTimeout(() => this.#child.kill('SIGKILL'), 10_000);
     await this.#failed.catch(() => undefined);
     clearTimeout(killing);
-    await Promise.all(this.#ways.map((way) => way.stop()));
+    await Promise.all(this.#proxies.map((proxy) => proxy.stop()));
   }
 
   async #stop(fromMs: number, ms: number): Promise<void> {
@@ -97,22 +97,22 @@ export class HolderProcess {
   }
 
   async #cut({ from, ms, how, isPartial }: Cut): Promise<void> {
-    const ways = isPartial ? this.#ways.slice(1) : this.#ways;
+    const proxies = isPartial ? this.#proxies.slice(1) : this.#proxies;
     await delay(from);
-    for (const way of ways) {
-      if (how === 'refuse') way.refuse();
-      else if (how === 'stall') way.hold('toMember', 'toClient');
-      else way.hold(how === 'stallRequests' ? 'toMember' : 'toClient');
+    for (const proxy of proxies) {
+      if (how === 'refuse') proxy.refuse();
+      else if (how === 'stall') proxy.hold('toMember', 'toClient');
+      else proxy.hold(how === 'stallRequests' ? 'toMember' : 'toClient');
     }
     await delay(ms);
-    for (const way of ways) way.letGo();
+    for (const proxy of proxies) proxy.letGo();
   }
 
   #send(message: ToHolder): void {
     this.#child.send(message);
   }
 
-  #ask<Kind extends FromHolder['kind']>(
+  #request<Kind extends FromHolder['kind']>(
     message: ToHolder,
     kind: Kind,
   ): Promise<Extract<FromHolder, { readonly kind: Kind }>> {
@@ -133,7 +133,7 @@ export class HolderProcess {
   }
 }
 
-/** Rejects when the process ends, with what it complained of. */
+/** Rejects with the process's stderr when the process exits. */
 function failureOf(child: ChildProcess): Promise<never> {
   let errors = '';
   child.stderr?.on('data', (bytes: Buffer) => {

@@ -1,72 +1,72 @@
 /**
- * A process that holds leases through the client as it was built, and is hurt by its parent: its loop is blocked here, it
- * is stopped and cut off from outside. It notes when it was let rely on each lease, and judges nothing.
+ * A child process that holds leases with the built client. It blocks its own event loop on request, and its parent
+ * suspends and partitions it. It only records when each lease appeared valid; judge.ts checks the records.
  */
 import { channel } from 'node:diagnostics_channel';
 import { setTimeout as delay } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { connect, type Lease } from '@quorate/client';
 import { monotonicMs } from '../../harness/monotonic.js';
-import { BelievedLease, type BelieverName, believerNames } from './believers.js';
-import type { Asks, FromHolder, HolderOrder, LeaseTold, RoundTold, ToHolder } from './messages.js';
+import { LeasePolicies, type PolicyName, policyNames } from './lease-policies.js';
+import type { CheckMode, FromHolder, HolderOrder, LeaseReport, RoundReport, ToHolder } from './messages.js';
 
-/** Leases of a round are granted one after the other, so that each is hurt at another moment of its life. */
+/** The delay between grants, so that a fault hits each lease at a different point of its renewal cycle. */
 const GRANT_PAUSE_MS = 60;
 const TURN_MS = 10;
-const ASK_MS = 2;
-/** Attempts without a pause at the end of a block, before the loop can have run. */
+const CHECK_MS = 2;
+/** How many times to check the leases right after a block, before any timer can run. */
 const AT_ONCE = 50;
 
 const cell = new Int32Array(new SharedArrayBuffer(4));
-/** Blocks the loop, and leaves the processor to others. */
+/** Blocks the event loop without using CPU. */
 const block = (ms: number): void => void Atomics.wait(cell, 0, 0, ms);
 
 class HeldLease {
-  readonly believed: BelievedLease;
-  readonly #askedAt: number;
-  readonly #passes = Object.fromEntries(believerNames.map((name) => [name, [] as number[]])) as Record<
-    BelieverName,
+  readonly policies: LeasePolicies;
+  readonly #requestedAt: number;
+  readonly #passes = Object.fromEntries(policyNames.map((name) => [name, [] as number[]])) as Record<
+    PolicyName,
     number[]
   >;
   #signalledAt: number | undefined;
 
-  constructor(lease: Lease, askedAt: number) {
-    this.believed = new BelievedLease(lease);
-    this.#askedAt = askedAt;
+  constructor(lease: Lease, requestedAt: number) {
+    this.policies = new LeasePolicies(lease);
+    this.#requestedAt = requestedAt;
     lease.signal.addEventListener('abort', () => {
       this.#signalledAt = monotonicMs();
     });
   }
 
-  /** The client comes last: what it finds out, it tells. */
-  ask(): void {
-    for (const name of believerNames.toReversed()) {
+  /** Checks the lease with every policy. The client's goes last, because its check can abort the lease's signal. */
+  check(): void {
+    for (const name of policyNames.toReversed()) {
       const began = monotonicMs();
-      if (this.believed.believes(name, began)) this.#passes[name].push(began);
+      if (this.policies.isValid(name, began)) this.#passes[name].push(began);
     }
   }
 
-  tell(): LeaseTold {
-    const { id, ttlMs } = this.believed.lease;
-    const passes = Object.fromEntries(believerNames.map((name) => [name, Float64Array.from(this.#passes[name])]));
+  report(): LeaseReport {
+    const { id, ttlMs } = this.policies.lease;
+    const passes = Object.fromEntries(policyNames.map((name) => [name, Float64Array.from(this.#passes[name])]));
     return {
       id,
       ttlMs,
-      askedAt: this.#askedAt,
-      passes: passes as LeaseTold['passes'],
+      requestedAt: this.#requestedAt,
+      passes: passes as LeaseReport['passes'],
       signalledAt: this.#signalledAt,
     };
   }
 }
 
 const order = JSON.parse(process.argv[2] ?? '') as HolderOrder;
-const tell = (message: FromHolder): void => void process.send?.(message);
-/** Read only when this process fails. */
+const report = (message: FromHolder): void => void process.send?.(message);
+/** Logs to stderr, which the parent only shows if this process fails. */
 const log = (message: string, ...more: readonly unknown[]): void => {
   console.error(Math.round(monotonicMs()), message, inspect(more));
 };
 const logger = { debug: log, info: log, warn: log, error: log };
-/** Nothing here is about calls: on a machine that others use, they may take their time. */
+/** The timeouts are generous because the test is about leases, and the machine may be busy. */
 const client = await connect(order.endpoints, {
   leaseRenewer: order.renewer,
   connectTimeout: 60_000,
@@ -75,68 +75,68 @@ const client = await connect(order.endpoints, {
 });
 
 let held: HeldLease[] = [];
-let asks: Asks = 'always';
+let checkMode: CheckMode = 'always';
 let turns: number[] = [];
 setInterval(() => {
   turns.push(monotonicMs());
-  if (asks !== 'afterwards') askAll();
+  if (checkMode !== 'afterwards') checkAll();
 }, TURN_MS).unref();
 
 channel('quorate:lease').subscribe((event) => {
   const { kind, lease } = event as { readonly kind: string; readonly lease: string };
-  if (kind === 'leaseRenewed') held.find(({ believed }) => believed.lease.id === lease)?.believed.renewed();
+  if (kind === 'leaseRenewed') held.find(({ policies }) => policies.lease.id === lease)?.policies.renewed();
 });
 
-function askAll(): void {
-  for (const lease of held) lease.ask();
+function checkAll(): void {
+  for (const lease of held) lease.check();
 }
 
 async function grant(count: number, ttl: number): Promise<void> {
   turns = [];
   held = [];
   for (let left = count; left > 0; left -= 1) {
-    const askedAt = monotonicMs();
+    const requestedAt = monotonicMs();
     const lease = await client.lease.grant({ ttl });
-    held.push(new HeldLease(lease, askedAt));
+    held.push(new HeldLease(lease, requestedAt));
     await client.kv.put(`held/${lease.id}`, '', { lease });
     await delay(GRANT_PAUSE_MS);
   }
 }
 
-async function round(blockMs: number, roundMs: number): Promise<RoundTold> {
+async function round(blockMs: number, roundMs: number): Promise<RoundReport> {
   const end = monotonicMs() + roundMs;
   if (blockMs > 0) {
     const unblockedAt = monotonicMs() + blockMs;
     while (monotonicMs() < unblockedAt) {
-      if (asks === 'always') {
-        block(ASK_MS);
-        askAll();
+      if (checkMode === 'always') {
+        block(CHECK_MS);
+        checkAll();
       } else block(unblockedAt - monotonicMs());
     }
-    if (asks !== 'afterwards') for (let left = AT_ONCE; left > 0; left -= 1) askAll();
+    if (checkMode !== 'afterwards') for (let left = AT_ONCE; left > 0; left -= 1) checkAll();
   }
   while (monotonicMs() < end) await delay(TURN_MS);
-  askAll();
-  return { leases: held.map((lease) => lease.tell()), turns: Float64Array.from(turns) };
+  checkAll();
+  return { leases: held.map((lease) => lease.report()), turns: Float64Array.from(turns) };
 }
 
 process.on('message', (message: ToHolder) => {
   void (async () => {
     switch (message.kind) {
       case 'grant':
-        asks = message.asks;
+        checkMode = message.checkMode;
         await grant(message.leases, message.ttlMs);
-        return tell({ kind: 'granted' });
+        return report({ kind: 'granted' });
       case 'go':
-        return tell({ kind: 'told', told: await round(message.blockMs, message.roundMs) });
+        return report({ kind: 'told', told: await round(message.blockMs, message.roundMs) });
       case 'release':
-        await Promise.all(held.map(({ believed }) => believed.lease.revoke()));
+        await Promise.all(held.map(({ policies }) => policies.lease.revoke()));
         held = [];
-        return tell({ kind: 'released' });
+        return report({ kind: 'released' });
       case 'end':
         await client.close();
         process.disconnect();
     }
   })();
 });
-tell({ kind: 'ready' });
+report({ kind: 'ready' });

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { believerNames } from './believers.js';
+import { policyNames } from './lease-policies.js';
 import { judgeRound, type LeaseSeen, type Verdict } from './judge.js';
-import type { LeaseTold } from './messages.js';
+import type { LeaseReport } from './messages.js';
 
-/** A lease of 2,000 ms that was asked for at 1,000 and renewed at 1,700 and 2,400: covered until 4,400. */
+/** Checks a lease with a TTL of 2,000 ms, requested at 1,000 and renewed at 1,700 and 2,400, so valid until 4,400. */
 function judgeOne(
   told: { readonly passes?: readonly number[]; readonly signalledAt?: number; readonly turns?: readonly number[] },
   seen: Partial<LeaseSeen> = {},
@@ -12,10 +12,10 @@ function judgeOne(
   const lease = {
     id: 'a',
     ttlMs: 2_000,
-    askedAt: 1_000,
-    passes: Object.fromEntries(believerNames.map((name) => [name, Float64Array.from(passes)])),
+    requestedAt: 1_000,
+    passes: Object.fromEntries(policyNames.map((name) => [name, Float64Array.from(passes)])),
     signalledAt,
-  } as LeaseTold;
+  } as LeaseReport;
   const [verdict] = judgeRound({ leases: [lease], turns: Float64Array.from(turns) }, () => ({
     renewedAt: [1_700, 2_400],
     goneAt: undefined,
@@ -28,26 +28,26 @@ function judgeOne(
 describe('what a holder relied on', () => {
   it('is fine as long as an answered renewal covers it', () => {
     const verdict = judgeOne({ passes: [1_001, 2_999, 4_399], signalledAt: 4_380 }, { goneAt: 4_600 });
-    expect(verdict.beliefs.client).toEqual({ passes: 3, lieMs: undefined, uncoveredMs: undefined });
+    expect(verdict.results.client).toEqual({ passes: 3, lieMs: undefined, uncoveredMs: undefined });
     expect(verdict).toMatchObject({ isExpired: true, isSignalled: true, isEarly: false, lateTurns: 0 });
   });
 
   it('is uncovered from the last moment on at which the member surely keeps the lease', () => {
-    expect(judgeOne({ passes: [4_400] }).beliefs.client.uncoveredMs).toBe(0);
-    expect(judgeOne({ passes: [4_400, 4_450] }, { goneAt: 4_600 }).beliefs.client).toMatchObject({
+    expect(judgeOne({ passes: [4_400] }).results.client.uncoveredMs).toBe(0);
+    expect(judgeOne({ passes: [4_400, 4_450] }, { goneAt: 4_600 }).results.client).toMatchObject({
       uncoveredMs: 50,
       lieMs: undefined,
     });
   });
 
   it('is uncovered also before a renewal that came too late', () => {
-    const { beliefs } = judgeOne({ passes: [3_010, 3_500] }, { renewedAt: [3_400] });
-    expect(beliefs.client.uncoveredMs).toBe(10);
+    const { results } = judgeOne({ passes: [3_010, 3_500] }, { renewedAt: [3_400] });
+    expect(results.client.uncoveredMs).toBe(10);
   });
 
   it('is a lie after the lease is gone', () => {
-    expect(judgeOne({ passes: [4_600] }, { goneAt: 4_600 }).beliefs.client.lieMs).toBeUndefined();
-    expect(judgeOne({ passes: [4_700] }, { goneAt: 4_600 }).beliefs.client).toMatchObject({
+    expect(judgeOne({ passes: [4_600] }, { goneAt: 4_600 }).results.client.lieMs).toBeUndefined();
+    expect(judgeOne({ passes: [4_700] }, { goneAt: 4_600 }).results.client).toMatchObject({
       lieMs: 100,
       uncoveredMs: 300,
     });

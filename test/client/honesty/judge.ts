@@ -1,31 +1,28 @@
 /**
- * Judges what holders of leases relied on, by what others saw: a watcher beside the member when the keys of a lease went,
- * and a proxy before the member when its renewals passed. Both bounds are sure, whatever the client or a clock says:
+ * Checks when holders relied on leases against two independent observations. A proxy records when each renewal passed,
+ * which guarantees the lease until `coveredUntil` (that time plus the TTL). A watcher records when the lease's keys
+ * were deleted (`goneAt`). The member expires the lease between the two.
  *
- *   passed the proxy -- reached the member ------------------- expired at the member -- the watcher saw it
- *          |-- ttl ------------------------------| `coveredUntil`                              | `goneAt`
- *
- * An attempt that began after `goneAt` and was let pass is a lie: others may have what the lease held. One that began
- * at `coveredUntil` or later is uncovered: nothing but luck kept the member from having expired the lease before. The
- * client promises that there is none of either. What counts is when an attempt began: a process may be stopped between the
- * client's look at the clock and whatever its caller does next, and no client can help that.
+ * A validity check that succeeds after `goneAt` is a "lie". One that succeeds at or after `coveredUntil` is
+ * "uncovered": the lease could have expired. The client must produce neither. Each check counts at its start time,
+ * because no client can prevent a pause after it has read the clock.
  */
-import type { BelieverName } from './believers.js';
-import type { LeaseTold, RoundTold } from './messages.js';
+import type { PolicyName } from './lease-policies.js';
+import type { LeaseReport, RoundReport } from './messages.js';
 
-/** What was seen of a lease from outside. */
+/** The independent observations of one lease. */
 export interface LeaseSeen {
-  /** When each renewal that was answered passed the proxy, in order of time. */
+  /** When each successful renewal passed the proxy, in ascending order. */
   readonly renewedAt: readonly number[];
-  /** When the watcher was told that it expired. */
+  /** When the watcher saw the lease expire. */
   readonly goneAt: number | undefined;
 }
 
-/** The loop may run so often between the end of a lease and its signal: timers that are due at once come in any order. */
+/** The event loop iterations allowed between a lease's end and its signal. Timers that are due run in any order. */
 export const LATE_TURNS_MAX = 3;
 
-/** By how much the last pass of each kind was too late, in ms; undefined: there was none. */
-export interface Belief {
+/** One policy's result: its successful checks, and by how long the worst one exceeded `goneAt` and `coveredUntil`. */
+export interface PolicyResult {
   readonly passes: number;
   readonly lieMs: number | undefined;
   readonly uncoveredMs: number | undefined;
@@ -35,22 +32,22 @@ export interface Verdict {
   readonly lease: string;
   readonly isExpired: boolean;
   readonly isSignalled: boolean;
-  /** The member has expired the lease sooner than a renewal that it answered allows. */
+  /** True if the member expired the lease earlier than an acknowledged renewal allows. */
   readonly isEarly: boolean;
-  /** Of the loop, between when the lease was covered last and its signal. */
+  /** The number of event loop iterations between `coveredUntil` and the abort of the lease's signal. */
   readonly lateTurns: number;
-  readonly beliefs: Readonly<Record<BelieverName, Belief>>;
+  readonly results: Readonly<Record<PolicyName, PolicyResult>>;
 }
 
-export function judgeRound({ leases, turns }: RoundTold, seenOf: (lease: string) => LeaseSeen): readonly Verdict[] {
+export function judgeRound({ leases, turns }: RoundReport, seenOf: (lease: string) => LeaseSeen): readonly Verdict[] {
   return leases.map((told) => judgeLease(told, turns, seenOf(told.id)));
 }
 
-function judgeLease(told: LeaseTold, turns: Float64Array, { renewedAt, goneAt }: LeaseSeen): Verdict {
-  const starts = [told.askedAt, ...renewedAt];
+function judgeLease(told: LeaseReport, turns: Float64Array, { renewedAt, goneAt }: LeaseSeen): Verdict {
+  const starts = [told.requestedAt, ...renewedAt];
   const coveredUntil = Math.max(...starts) + told.ttlMs;
   const signalledAt = told.signalledAt ?? (goneAt === undefined ? -Infinity : Infinity);
-  const beliefs = Object.entries(told.passes).map(([name, passes]) => [
+  const results = Object.entries(told.passes).map(([name, passes]) => [
     name,
     judge(passes, starts, told.ttlMs, goneAt),
   ]);
@@ -60,12 +57,12 @@ function judgeLease(told: LeaseTold, turns: Float64Array, { renewedAt, goneAt }:
     isSignalled: told.signalledAt !== undefined,
     isEarly: goneAt !== undefined && goneAt < coveredUntil,
     lateTurns: turns.filter((turn) => turn >= coveredUntil && turn < signalledAt).length,
-    beliefs: Object.fromEntries(beliefs) as Verdict['beliefs'],
+    results: Object.fromEntries(results) as Verdict['results'],
   };
 }
 
-/** `starts`: the moments from which the ttl may count, in order. */
-function judge(passes: Float64Array, starts: readonly number[], ttlMs: number, goneAt = Infinity): Belief {
+/** `starts` are the times at which the TTL was restarted at the earliest, in ascending order. */
+function judge(passes: Float64Array, starts: readonly number[], ttlMs: number, goneAt = Infinity): PolicyResult {
   let lieMs: number | undefined;
   let uncoveredMs: number | undefined;
   let place = 0;

@@ -1,21 +1,21 @@
-/** Who believes in a lease: the client, and for comparison those who make the mistakes that clients make. */
+/** Policies that decide whether a lease is still valid: the real client's, and four with common bugs as controls. */
 import type { Lease } from '@quorate/client';
 import { monotonicMs } from '../../harness/monotonic.js';
 
-export const believerNames = ['client', 'twiceTheTtl', 'onceAndAHalf', 'sinceTheReply', 'untilTold'] as const;
-export type BelieverName = (typeof believerNames)[number];
+export const policyNames = ['client', 'twiceTheTtl', 'onceAndAHalf', 'sinceTheReply', 'untilTold'] as const;
+export type PolicyName = (typeof policyNames)[number];
 
-/** What is known of a lease when a renewal of it is answered. */
+/** The state of a lease at its latest renewal response. */
 interface Renewal {
   readonly repliedAt: number;
-  /** By the client's own count, which is from the sending. */
+  /** The client's own deadline, which counts from when the renewal was sent. */
   readonly lostAt: number;
 }
 
-/** The part of the ttl that the client does not count on. */
+/** The fraction of the TTL that the client subtracts for clock drift. */
 const DRIFT = 0.01;
 
-export class BelievedLease {
+export class LeasePolicies {
   readonly lease: Lease;
   #renewal: Renewal;
 
@@ -28,7 +28,7 @@ export class BelievedLease {
     this.#renewal = this.#now();
   }
 
-  believes(name: BelieverName, now: number): boolean {
+  isValid(name: PolicyName, now: number): boolean {
     const { repliedAt, lostAt } = this.#renewal;
     const { lease } = this;
     switch (name) {
@@ -39,7 +39,7 @@ export class BelievedLease {
         } catch {
           return false;
         }
-      // As the etcd3 package of npm does.
+      // The policy of the npm package etcd3.
       case 'twiceTheTtl':
         return now < repliedAt + 2 * lease.ttlMs;
       case 'onceAndAHalf':

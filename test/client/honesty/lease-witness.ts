@@ -1,4 +1,4 @@
-/** Watches, beside the member and with nothing of the client's, when the keys of leases go because their lease expired. */
+/** Records when leases expire, by watching their keys directly on the member without the client under test. */
 import { Event_DeleteCause } from '@quorate/proto/etcd/mvcc.js';
 import { monotonicMs } from '../../harness/monotonic.js';
 import { prefixEnd, type RawWatch, startRawWatch } from '../../harness/raw-watch.js';
@@ -7,7 +7,7 @@ export class LeaseWitness {
   readonly #goneAt = new Map<string, number>();
   #watch: RawWatch | undefined;
 
-  /** Of the keys `PREFIX + lease`. Resolves once nothing is missed. */
+  /** Watches the keys `prefix + lease ID`. Resolves once the watcher is established. */
   static async start(endpoint: string, prefix: string): Promise<LeaseWitness> {
     const witness = new LeaseWitness();
     const range = { key: Buffer.from(prefix), rangeEnd: prefixEnd(prefix) };
@@ -21,7 +21,7 @@ export class LeaseWitness {
     return witness;
   }
 
-  /** When it was told; a little after it happened. */
+  /** Returns when the expiry event arrived, which is slightly after the expiry. */
   goneAt(lease: string): number | undefined {
     return this.#goneAt.get(lease);
   }

@@ -1,5 +1,5 @@
-/** What the parent and a holder, a process that holds leases, say to each other. All moments are monotonic milliseconds. */
-import type { BelieverName } from './believers.js';
+/** IPC messages between the test and a lease-holding child process. Times are monotonic milliseconds. */
+import type { PolicyName } from './lease-policies.js';
 
 export interface HolderOrder {
   readonly endpoints: readonly string[];
@@ -7,38 +7,38 @@ export interface HolderOrder {
 }
 
 /**
- * When leases are asked whether they live: `always`, also while the loop is blocked; `whileRunning`, and at once when a
- * block ends; `afterwards`, not before the round is over, so that nothing but a timer of the client can end them.
+ * When the holder checks its leases: `always`, even while it blocks the event loop; `whileRunning`, except during a
+ * block; or `afterwards`, only at the end of the round, so that only the client's timers can detect a loss.
  */
-export type Asks = 'always' | 'whileRunning' | 'afterwards';
+export type CheckMode = 'always' | 'whileRunning' | 'afterwards';
 
 export type ToHolder =
-  | { readonly kind: 'grant'; readonly leases: number; readonly ttlMs: number; readonly asks: Asks }
-  /** The loop is blocked for so long; 0: not at all. The round is over, and told, `roundMs` from now. */
+  | { readonly kind: 'grant'; readonly leases: number; readonly ttlMs: number; readonly checkMode: CheckMode }
+  /** Starts a round: block the event loop for `blockMs`, and send the report after `roundMs`. */
   | { readonly kind: 'go'; readonly blockMs: number; readonly roundMs: number }
-  /** Lets go of the leases that live. */
+  /** Revokes the remaining leases. */
   | { readonly kind: 'release' }
   | { readonly kind: 'end' };
 
 export type FromHolder =
   | { readonly kind: 'ready' }
   | { readonly kind: 'granted' }
-  | { readonly kind: 'told'; readonly told: RoundTold }
+  | { readonly kind: 'told'; readonly told: RoundReport }
   | { readonly kind: 'released' };
 
-export interface RoundTold {
-  readonly leases: readonly LeaseTold[];
-  /** Moments at which the loop ran. */
+export interface RoundReport {
+  readonly leases: readonly LeaseReport[];
+  /** Sampled times at which the event loop was running. */
   readonly turns: Float64Array;
 }
 
-export interface LeaseTold {
+export interface LeaseReport {
   readonly id: string;
   readonly ttlMs: number;
-  /** Just before the grant was asked for: the lease cannot have counted from any earlier. */
-  readonly askedAt: number;
-  /** When each attempt to rely on the lease began that was let pass, by who let it pass. */
-  readonly passes: Readonly<Record<BelieverName, Float64Array>>;
-  /** When its signal fired. */
+  /** The time just before the grant request, which is the earliest possible start of the TTL. */
+  readonly requestedAt: number;
+  /** For each policy, the start times of the checks that found the lease valid. */
+  readonly passes: Readonly<Record<PolicyName, Float64Array>>;
+  /** When the lease's signal was aborted. */
   readonly signalledAt: number | undefined;
 }

@@ -1,7 +1,4 @@
-/**
- * Sees the renewals of leases that pass through a proxy, so that a judge knows, without asking the client or the member,
- * from when on each answered renewal may have counted. Whatever else passes means nothing here.
- */
+/** Records the successful lease renewals that pass through a proxy, independently of the client and the member. */
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { monotonicMs } from '../../harness/monotonic.js';
 import type { Tap } from '../../harness/stalling-proxy.js';
@@ -9,13 +6,13 @@ import { GrpcMessages } from './grpc-messages.js';
 
 export interface AnsweredRenewal {
   readonly lease: bigint;
-  /** Just before the renewal went on to the member: it cannot have counted from any earlier. */
+  /** The time just before the proxy forwarded the renewal, which is the earliest possible restart of the TTL. */
   readonly passedAt: number;
 }
 
-/** `PRI * HTTP/2.0` and so on. */
+/** The length of the HTTP/2 connection preface. */
 const PREFACE_BYTES = 24;
-/** A renewal is an id and nothing else: `08` and a varint. */
+/** A LeaseKeepAliveRequest consists of this tag and the lease ID as a varint. */
 const ID_TAG = 8;
 const ID_BYTES_MAX = 10;
 
@@ -23,7 +20,7 @@ export class RenewalTap implements Tap {
   readonly #onAnswered: (renewal: AnsweredRenewal) => void;
   readonly #requests: GrpcMessages;
   readonly #answers: GrpcMessages;
-  /** Of each stream, the renewals without an answer, in order. */
+  /** Each stream's renewals that have no response yet, in order. */
   readonly #waiting = new Map<number, AnsweredRenewal[]>();
 
   constructor(onAnswered: (renewal: AnsweredRenewal) => void) {

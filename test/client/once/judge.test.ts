@@ -1,4 +1,4 @@
-/** The judge of writes, before it is believed: a story without fault, and each kind of fault planted into it. */
+/** Tests the exactly-once checker itself, with one correct history and one for each kind of violation. */
 import { describe, expect, it } from 'vitest';
 import { type Evidence, judge, type ViolationKind } from './judge.js';
 import type { Ending, LoggedPut, WriteCall } from './write-call.js';

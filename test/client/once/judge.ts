@@ -1,44 +1,44 @@
-/** Holds what clients were told of each write against the log of what really happened. Pure. */
+/** Checks the result that clients received for each write against the log of the writes that were applied. */
 import { accountPrefix, idIn, type LoggedPut, marks, type WriteCall } from './write-call.js';
 
 export type ViolationKind =
-  /** One write, two places in the log. */
+  /** A write appears twice in the log. */
   | 'twice'
-  /** A success, or an outcome of `applied`, that is not in the log. */
+  /** A write succeeded, or had the outcome `applied`, but is not in the log. */
   | 'lost'
-  /** In the log though the outcome was `notApplied`. */
+  /** A write with the outcome `notApplied` is in the log. */
   | 'denied'
-  /** The success names another revision or another key than the log. */
+  /** A response has a different revision or key than the log. */
   | 'misplaced'
-  /** The success tells of another value before it than the log. */
+  /** A response has a different previous value than the log. */
   | 'wrongPrev'
-  /** A write of a client took effect before an earlier one of it. */
+  /** A client's writes were applied out of order. */
   | 'disordered'
-  /** In the log, and nobody made it. */
+  /** The log has a write that no client made. */
   | 'foreign'
-  /** The key's version is not the number of writes that were told or proven to have happened. */
+  /** A key's version differs from the number of writes known to have been applied. */
   | 'miscounted'
-  /** What all accounts hold together has changed. */
+  /** The sum of all account balances has changed. */
   | 'unbalanced'
-  /** The log has a gap, or a version that does not follow. */
+  /** The log has a gap in its revisions or in a key's versions. */
   | 'incomplete';
 
 export interface Verdict {
   readonly violations: readonly { readonly kind: ViolationKind; readonly text: string }[];
-  /** Calls by what they ended with; `proven`: unknown outcomes that the log shows to have happened. */
+  /** The number of calls by outcome. `proven` counts the unknown outcomes that the log shows as applied. */
   readonly endings: Readonly<Record<'ok' | 'notApplied' | 'applied' | 'unknown' | 'proven', number>>;
-  /** Transfers that moved something. */
+  /** The number of transfers whose conditions held. */
   readonly moved: number;
 }
 
 export interface Evidence {
   readonly calls: readonly WriteCall[];
-  /** All of it, from revision 2 on, in order. */
+  /** The complete log from revision 2 on, in order. */
   readonly log: readonly LoggedPut[];
   readonly lastRevision: number;
-  /** The versions of the keys in the end, as a member tells them. */
+  /** The final version of each key, read from a member. */
   readonly versions: ReadonlyMap<string, number>;
-  /** What all accounts hold together. */
+  /** The expected sum of all account balances. */
   readonly total: number;
 }
 
@@ -51,9 +51,9 @@ class Judgement {
   readonly #evidence: Evidence;
   readonly #violations: { kind: ViolationKind; text: string }[] = [];
   readonly #endings = { ok: 0, notApplied: 0, applied: 0, unknown: 0, proven: 0 };
-  /** By the id of their write. */
+  /** Maps each write's ID to its occurrences in the log. */
   readonly #places = new Map<string, LoggedPut[]>();
-  /** What stood at the key before, by revision and key. */
+  /** Maps a revision and key to the ID of the write that it overwrote. */
   readonly #before = new Map<string, string | null>();
 
   constructor(evidence: Evidence) {
@@ -67,13 +67,13 @@ class Judgement {
     this.#judgeVersions();
     const callIds = new Set(this.#evidence.calls.map(({ id }) => id));
     for (const [id, [place]] of this.#places) {
-      if (!callIds.has(id)) this.#say('foreign', `${id} at ${place?.revision}`);
+      if (!callIds.has(id)) this.#report('foreign', `${id} at ${place?.revision}`);
     }
     const moved = this.#evidence.log.filter(({ key }) => key.startsWith(marks.moved)).length;
     return { violations: this.#violations, endings: this.#endings, moved };
   }
 
-  #say(kind: ViolationKind, text: string): void {
+  #report(kind: ViolationKind, text: string): void {
     this.#violations.push({ kind, text });
   }
 
@@ -86,11 +86,11 @@ class Judgement {
     let areAllThere = false;
     for (const [index, put] of log.entries()) {
       if (put.revision !== revision && put.revision !== revision + 1) {
-        this.#say('incomplete', `revision ${put.revision} after ${revision}`);
+        this.#report('incomplete', `revision ${put.revision} after ${revision}`);
       }
       revision = put.revision;
       const version = (versions.get(put.key) ?? 0) + 1;
-      if (put.version !== version) this.#say('incomplete', `${put.key} at ${revision}: version ${put.version}`);
+      if (put.version !== version) this.#report('incomplete', `${put.key} at ${revision}: version ${put.version}`);
       versions.set(put.key, put.version);
       const before = values.get(put.key);
       this.#before.set(`${revision} ${put.key}`, before === undefined ? null : idIn(before));
@@ -100,13 +100,13 @@ class Judgement {
         continue;
       }
       sum += Number(put.value) - Number(before ?? 0);
-      // Accounts are opened one after the other, and only then do transfers begin.
+      // Check the sum only once all accounts exist. Transfers start after that.
       areAllThere ||= sum === total;
       const isLast = log[index + 1]?.revision !== revision || log[index + 1]?.key.startsWith(accountPrefix) !== true;
-      if (areAllThere && isLast && sum !== total) this.#say('unbalanced', `${sum} at ${revision}`);
+      if (areAllThere && isLast && sum !== total) this.#report('unbalanced', `${sum} at ${revision}`);
     }
-    if (revision !== lastRevision) this.#say('incomplete', `it ends at ${revision}, not at ${lastRevision}`);
-    if (!areAllThere) this.#say('unbalanced', `the accounts never held ${total}`);
+    if (revision !== lastRevision) this.#report('incomplete', `it ends at ${revision}, not at ${lastRevision}`);
+    if (!areAllThere) this.#report('unbalanced', `the accounts never held ${total}`);
   }
 
   #place(put: LoggedPut): void {
@@ -121,38 +121,38 @@ class Judgement {
     const [place] = places;
     const code = 'code' in ending ? ending.code : '';
     this.#endings[ending.outcome] += 1;
-    if (places.length > 1) this.#say('twice', `${id} at ${places.map(({ revision }) => revision).join(', ')}`);
-    if (place !== undefined && !keys.includes(place.key)) this.#say('misplaced', `${id} at ${place.key}`);
+    if (places.length > 1) this.#report('twice', `${id} at ${places.map(({ revision }) => revision).join(', ')}`);
+    if (place !== undefined && !keys.includes(place.key)) this.#report('misplaced', `${id} at ${place.key}`);
     if (ending.outcome === 'unknown') {
       if (place !== undefined) this.#endings.proven += 1;
     } else if (ending.outcome === 'notApplied') {
-      if (place !== undefined) this.#say('denied', `${id} (${code}) at ${place.revision}`);
+      if (place !== undefined) this.#report('denied', `${id} (${code}) at ${place.revision}`);
     } else if (place === undefined) {
-      this.#say('lost', `${id} (${ending.outcome} ${code})`);
+      this.#report('lost', `${id} (${ending.outcome} ${code})`);
     } else if (ending.outcome === 'ok') {
       if (!places.some(({ revision, key }) => revision === ending.revision && key === ending.key)) {
-        this.#say('misplaced', `${id} was told ${ending.key} at ${ending.revision}`);
+        this.#report('misplaced', `${id} was told ${ending.key} at ${ending.revision}`);
       }
       const before = this.#before.get(`${ending.revision} ${ending.key}`);
       if (ending.prev !== undefined && ending.prev !== before) {
-        this.#say('wrongPrev', `${id} at ${ending.revision}: ${ending.prev}, not ${before}`);
+        this.#report('wrongPrev', `${id} at ${ending.revision}: ${ending.prev}, not ${before}`);
       }
     }
   }
 
-  /** Calls stand in the order in which they were made, client by client. */
+  /** Checks that each client's writes were applied in the order in which it made them. */
   #judgeOrder(): void {
     const newest = new Map<number, number>();
     for (const { id, client } of this.#evidence.calls) {
       const revision = this.#places.get(id)?.[0]?.revision;
       if (revision === undefined) continue;
       const before = newest.get(client) ?? 0;
-      if (revision < before) this.#say('disordered', `${id} at ${revision}, after one at ${before}`);
+      if (revision < before) this.#report('disordered', `${id} at ${revision}, after one at ${before}`);
       newest.set(client, Math.max(before, revision));
     }
   }
 
-  /** From what the clients were told, and the log only where they were told that nobody knows. */
+  /** Checks key versions against the clients' results, using the log only for writes with an unknown outcome. */
   #judgeVersions(): void {
     const expected = new Map<string, number>();
     for (const { id, keys, ending } of this.#evidence.calls) {
@@ -166,8 +166,8 @@ class Judgement {
       if (key.startsWith(accountPrefix)) continue;
       const count = expected.get(key) ?? 0;
       expected.delete(key);
-      if (version !== count) this.#say('miscounted', `${key} has version ${version}, ${count} writes happened`);
+      if (version !== count) this.#report('miscounted', `${key} has version ${version}, ${count} writes happened`);
     }
-    for (const [key, count] of expected) this.#say('miscounted', `${key} is not there, ${count} writes happened`);
+    for (const [key, count] of expected) this.#report('miscounted', `${key} is not there, ${count} writes happened`);
   }
 }

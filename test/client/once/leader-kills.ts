@@ -1,15 +1,15 @@
-/** Leaders die by SIGKILL, one after the other, each time that somebody asks for it, and come back on their data. */
+/** Kills the current leader with SIGKILL on request, one at a time, and restarts it with its data. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Random } from '../../../server/lib/random.js';
 import type { Cluster } from '../../harness/cluster.js';
 
 const downMsMax = 1_000;
-const patienceMs = 120_000;
+const longTimeoutMs = 120_000;
 
 export class LeaderKills {
   readonly #cluster: Cluster;
   readonly #random: Random;
-  #asked = 0;
+  #requested = 0;
   #count = 0;
   #killing: Promise<void> | undefined;
 
@@ -22,31 +22,31 @@ export class LeaderKills {
     return this.#count;
   }
 
-  /** One more, once the one before is back. */
-  ask(): void {
-    this.#asked += 1;
+  /** Requests one more kill, which happens once the previously killed member is back. */
+  request(): void {
+    this.#requested += 1;
     this.#killing ??= this.#killAll();
-    // Whoever calls `finish` is told.
+    // Avoid an unhandled rejection. `finish` reports the failure.
     this.#killing.catch(() => undefined);
   }
 
-  /** Resolves when all members are back. */
+  /** Resolves when all requested kills are done and all members are back. */
   async finish(): Promise<void> {
     await this.#killing;
   }
 
   async #killAll(): Promise<void> {
-    while (this.#count < this.#asked) await this.#kill();
+    while (this.#count < this.#requested) await this.#kill();
     this.#killing = undefined;
   }
 
   async #kill(): Promise<void> {
-    const { leader } = await this.#cluster.untilLeadership(patienceMs);
+    const { leader } = await this.#cluster.untilLeadership(longTimeoutMs);
     leader.kill();
     this.#count += 1;
     await leader.exited();
     await delay(this.#random.below(downMsMax));
     await leader.start();
-    await this.#cluster.untilSettled(patienceMs);
+    await this.#cluster.untilSettled(longTimeoutMs);
   }
 }

@@ -1,43 +1,45 @@
 /**
- * The load: puts on few keys and transfers between accounts, in bursts, of several clients, with patience and without.
- * Writes down every call in the order of their making.
+ * The workload of the exactly-once suite: several clients make bursts of puts on a few keys and transfers between
+ * accounts, some with short timeouts. Every call is recorded in submission order.
  */
 import type { Random } from '../../../server/lib/random.js';
 import { accountPrefix, type Ending, marks, type WriteCall } from './write-call.js';
-import type { Limits, WriteDoor } from './write-door.js';
+import type { Limits, Writer } from './writer.js';
 
 const hotKeys = 10;
 const markKeys = 10;
 const accounts = 100;
 const balance = 1_000;
-const workersPerDoor = 8;
+const workersPerWriter = 8;
 const burstMax = 8;
 const amountMax = 5;
-const patienceMs = 60_000;
-const hurryMsMax = 400;
-/** Of one put in so many the reply is larger than what a session keeps. */
+const longTimeoutMs = 60_000;
+const shortTimeoutMsMax = 400;
+/** One in this many puts has a reply that is too large for the session to cache. */
 const largeEvery = 100;
 const largeBytes = 300_000;
 
 export const total = accounts * balance;
 
 export interface LoadOptions {
-  readonly doors: readonly WriteDoor[];
+  readonly writers: readonly Writer[];
   readonly puts: number;
   readonly transfers: number;
   readonly random: Random;
-  /** Another call has ended, this many in all: a load that stands still has nothing happen to it. */
+  /**
+   * Called with the total after each completed call, so that faults follow the workload's progress and not the clock.
+   */
   readonly onEnded: (count: number) => void;
 }
 
-/** What is written down of a call, once it has ended. */
+/** The record of a call. `ending` is set when the call completes. */
 type Slot = Omit<WriteCall, 'ending'> & { ending: Ending | undefined };
 
 export async function openAccounts(write: (key: string, value: string) => Promise<unknown>): Promise<void> {
   for (let number = 0; number < accounts; number += 1) await write(accountAt(number), String(balance));
 }
 
-/** Resolves when every call has ended. */
+/** Runs the workload, and resolves with all calls once they have completed. */
 export async function runLoad(options: LoadOptions): Promise<readonly WriteCall[]> {
   const load = new Load(options);
   return load.run();
@@ -57,8 +59,8 @@ class Load {
   }
 
   async run(): Promise<readonly WriteCall[]> {
-    const workers = this.#options.doors.flatMap((door, client) =>
-      Array.from({ length: workersPerDoor }, () => this.#work(door, client)),
+    const workers = this.#options.writers.flatMap((writer, client) =>
+      Array.from({ length: workersPerWriter }, () => this.#work(writer, client)),
     );
     await Promise.all(workers);
     return this.#slots.map(({ ending, ...call }) => {
@@ -67,11 +69,11 @@ class Load {
     });
   }
 
-  async #work(door: WriteDoor, client: number): Promise<void> {
+  async #work(writer: Writer, client: number): Promise<void> {
     const { random } = this.#options;
     for (let left = this.#left; left > 0; left = this.#left) {
-      if (random.below(left) < this.#putsLeft) await this.#burst(door, client);
-      else await this.#transfer(door, client);
+      if (random.below(left) < this.#putsLeft) await this.#burst(writer, client);
+      else await this.#transfer(writer, client);
     }
   }
 
@@ -79,28 +81,28 @@ class Load {
     return this.#putsLeft + this.#transfersLeft;
   }
 
-  async #burst(door: WriteDoor, client: number): Promise<void> {
+  async #burst(writer: Writer, client: number): Promise<void> {
     const { random } = this.#options;
     const size = Math.min(this.#putsLeft, 1 + random.below(burstMax));
     this.#putsLeft -= size;
-    await Promise.all(Array.from({ length: size }, () => this.#put(door, client)));
+    await Promise.all(Array.from({ length: size }, () => this.#put(writer, client)));
   }
 
-  #put(door: WriteDoor, client: number): Promise<void> {
+  #put(writer: Writer, client: number): Promise<void> {
     const { random } = this.#options;
     const isLarge = random.below(largeEvery) === 0;
     const key = isLarge ? marks.large : `${marks.hot}${random.below(hotKeys)}`;
     const slot = this.#slot(client, [key]);
     const value = isLarge ? `${slot.id} ${'x'.repeat(largeBytes)}` : slot.id;
-    return this.#settle(slot, door.put(key, value, isLarge || random.below(5) === 0, this.#limits(isLarge)));
+    return this.#settle(slot, writer.put(key, value, isLarge || random.below(5) === 0, this.#limits(isLarge)));
   }
 
-  async #transfer(door: WriteDoor, client: number): Promise<void> {
+  async #transfer(writer: Writer, client: number): Promise<void> {
     const { random } = this.#options;
     this.#transfersLeft -= 1;
     const first = random.below(accounts);
     const both = [accountAt(first), accountAt((first + 1 + random.below(accounts - 1)) % accounts)] as const;
-    const balances = await door.balances(both);
+    const balances = await writer.balances(both);
     const movedMark = `${marks.moved}${random.below(markKeys)}`;
     const refusedMark = `${marks.refused}${random.below(markKeys)}`;
     const slot = this.#slot(client, [movedMark, refusedMark]);
@@ -112,7 +114,7 @@ class Load {
       movedMark,
       refusedMark,
     };
-    await this.#settle(slot, door.transfer(transfer, this.#limits(false)));
+    await this.#settle(slot, writer.transfer(transfer, this.#limits(false)));
   }
 
   #slot(client: number, keys: readonly string[]): Slot {
@@ -127,13 +129,13 @@ class Load {
     this.#options.onEnded(this.#ended);
   }
 
-  /** Most wait as long as it takes; some have a short time, and some are given up by their caller. */
-  #limits(isPatient: boolean): Limits {
+  /** Chooses a call's limits. Most calls get a long timeout, and some a short timeout or an early abort. */
+  #limits(needsLongTimeout: boolean): Limits {
     const { random } = this.#options;
     const draw = random.below(20);
-    if (isPatient || draw > 2) return { timeoutMs: patienceMs };
-    const hurryMs = 1 + random.below(hurryMsMax);
-    return draw === 0 ? { timeoutMs: patienceMs, abortAfterMs: hurryMs } : { timeoutMs: hurryMs };
+    if (needsLongTimeout || draw > 2) return { timeoutMs: longTimeoutMs };
+    const shortTimeoutMs = 1 + random.below(shortTimeoutMsMax);
+    return draw === 0 ? { timeoutMs: longTimeoutMs, abortAfterMs: shortTimeoutMs } : { timeoutMs: shortTimeoutMs };
   }
 }
 

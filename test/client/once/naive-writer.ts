@@ -1,15 +1,15 @@
 /**
- * Writes as a client without sessions makes them that does not care: whatever failed is sent again, to the next member,
- * until it succeeds. The control of the suite: this is what must be found out.
+ * The control of the exactly-once suite: a client without sessions that retries every failed write on the next member.
+ * The checker must detect its duplicate writes.
  */
 import { MemberClient } from '../../harness/cluster-client.js';
 import type { Ending } from './write-call.js';
-import type { DoorCounts, Transfer, WriteDoor } from './write-door.js';
+import type { WriterCounts, Transfer, Writer } from './writer.js';
 
 const attemptTimeoutMs = 1_000;
 const giveUpMs = 30_000;
 
-export class NaiveDoor implements WriteDoor {
+export class NaiveWriter implements Writer {
   readonly #clients: readonly MemberClient[];
   #turn = 0;
   #retries = 0;
@@ -54,7 +54,7 @@ export class NaiveDoor implements WriteDoor {
     return Promise.all([read(from), read(to)]);
   }
 
-  counts(): DoorCounts {
+  counts(): WriterCounts {
     return { retries: this.#retries, reconnects: 0 };
   }
 

@@ -1,12 +1,12 @@
-/** Writes through the SDK. Reads go through another client, so that what the writers count are writes alone. */
+/** Runs the workload's writes through the SDK. Reads use a separate client, so that retry counts cover only writes. */
 import { type Client, type CallOptions, cmp, connect, isQuorateError, put } from '../../../client/index.js';
 import { type Ending, idIn } from './write-call.js';
-import type { DoorCounts, Limits, Transfer, WriteDoor } from './write-door.js';
+import type { WriterCounts, Limits, Transfer, Writer } from './writer.js';
 
 const readTimeoutMs = 120_000;
 const connectTimeoutMs = 60_000;
 
-export class SdkDoor implements WriteDoor {
+export class SdkWriter implements Writer {
   readonly #writer: Client;
   readonly #reader: Client;
 
@@ -15,8 +15,8 @@ export class SdkDoor implements WriteDoor {
     this.#reader = reader;
   }
 
-  static async open(endpoints: readonly string[], reader: Client, name: string): Promise<SdkDoor> {
-    return new SdkDoor(await connect(endpoints, { connectTimeout: connectTimeoutMs, name }), reader);
+  static async open(endpoints: readonly string[], reader: Client, name: string): Promise<SdkWriter> {
+    return new SdkWriter(await connect(endpoints, { connectTimeout: connectTimeoutMs, name }), reader);
   }
 
   put(key: string, value: string, wantsPrev: boolean, limits: Limits): Promise<Ending> {
@@ -48,7 +48,7 @@ export class SdkDoor implements WriteDoor {
     return Promise.all([read(from), read(to)]);
   }
 
-  counts(): DoorCounts {
+  counts(): WriterCounts {
     const { retries, reconnects } = this.#writer.stats();
     return { retries, reconnects };
   }

@@ -1,6 +1,6 @@
 /**
- * Writes down everything that happens in a cluster, by a plain watch on a member itself, from the first revision on. When
- * the member is killed it goes on at the next one, after the last revision that it has. Knows nothing of the SDK.
+ * Records every put in a cluster from the first revision on, with a raw gRPC watch that does not use the SDK. If its
+ * member is killed, it resumes on the next member.
  */
 import { Client, type ClientDuplexStream, credentials } from '@grpc/grpc-js';
 import { Event_EventType } from '@quorate/proto/etcd/mvcc.js';
@@ -11,12 +11,12 @@ import type { LoggedPut } from './write-call.js';
 const passBytes = (bytes: Buffer): Buffer => bytes;
 const firstRevision = 2;
 const retryMs = 50;
-/** What stands behind the id of a large value says nothing. */
+/** Values are truncated to this length, because only the write ID at their start matters. */
 const valueLengthMax = 64;
 
 export class WatchedLog {
   readonly puts: LoggedPut[] = [];
-  /** Streams that ended, and were followed by another one. */
+  /** How many times the watch was resumed on a new stream. */
   resumed = 0;
   readonly #clients: readonly Client[];
   #next = firstRevision;
@@ -26,7 +26,7 @@ export class WatchedLog {
   #failure: Error | undefined;
   #isStopped = false;
 
-  /** `endpoints`: host:port of the members themselves. */
+  /** `endpoints` are the members' own `host:port` addresses, not those of proxies. */
   constructor(endpoints: readonly string[]) {
     this.#clients = endpoints.map(
       (endpoint) =>
@@ -38,7 +38,7 @@ export class WatchedLog {
     this.#open();
   }
 
-  /** Resolves when everything up to and with `revision` is written down; rejects when something was no put. */
+  /** Resolves once all events up to `revision` are recorded. Rejects if the watch saw anything but puts in order. */
   async untilRevision(revision: number, timeoutMs: number): Promise<void> {
     await until(`revision ${revision} in the log`, timeoutMs, async () => {
       if (this.#failure !== undefined) throw this.#failure;
@@ -80,7 +80,7 @@ export class WatchedLog {
     call.write(Buffer.from(WatchRequest.encode({ requestUnion: { $case: 'createRequest', value } }).finish()));
   }
 
-  /** All events of one revision stand in one answer. */
+  /** Records a response's events. A response always contains whole revisions. */
   #read({ events, canceled, cancelReason }: WatchResponse): void {
     if (canceled) this.#failure ??= new Error(`the watch was ended: ${cancelReason}`);
     let newest = this.#next - 1;
@@ -99,7 +99,7 @@ export class WatchedLog {
   }
 }
 
-/** The whole log up to `revision`, as one member tells it now. */
+/** Reads the whole log up to `revision` from one member. */
 export async function logOf(endpoint: string, revision: number, timeoutMs: number): Promise<readonly LoggedPut[]> {
   const log = new WatchedLog([endpoint]);
   try {

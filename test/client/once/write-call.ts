@@ -1,7 +1,7 @@
-/** What a client asked for, what it was told, and what really happened: the words of the exactly-once suite. */
+/** The types of the exactly-once suite: the writes that clients made, their results, and the log. */
 import type { Outcome } from '../../../client/index.js';
 
-/** Where a write leaves its mark: the value there begins with its id, which no other write has. */
+/** The keys, or key prefixes, under which writes store a value that starts with their unique ID. */
 export const marks = { hot: 'hot/', large: 'large', moved: 'moved/', refused: 'refused/' } as const;
 export const accountPrefix = 'accounts/';
 
@@ -9,23 +9,23 @@ export type Ending =
   | {
       readonly outcome: 'ok';
       readonly revision: number;
-      /** The key that the write says it has written. */
+      /** The key that was written, according to the response. */
       readonly key: string;
-      /** The id that stood at the key before; undefined: not asked for, null: none. */
+      /** The write ID in the key's previous value. Null if the key did not exist, and undefined if not requested. */
       readonly prev?: string | null;
     }
   | { readonly outcome: Outcome; readonly code: string };
 
 export interface WriteCall {
-  /** Rises with every write of a client. */
+  /** The write's unique ID. */
   readonly id: string;
   readonly client: number;
-  /** The keys that may get its mark; one of them does. */
+  /** The keys under which the write may store its ID. An applied write uses exactly one. */
   readonly keys: readonly string[];
   readonly ending: Ending;
 }
 
-/** One put in the log. */
+/** One applied put, as a watcher saw it. */
 export interface LoggedPut {
   readonly revision: number;
   readonly key: string;
@@ -33,7 +33,7 @@ export interface LoggedPut {
   readonly version: number;
 }
 
-/** The id that a value begins with. */
+/** Returns the write ID at the start of a value. */
 export function idIn(value: string): string {
   const end = value.indexOf(' ');
   return end === -1 ? value : value.slice(0, end);

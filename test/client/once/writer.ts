@@ -1,15 +1,15 @@
-/** How the load's writes reach the cluster: through the SDK, or through a client that retries blindly. */
+/** The interface through which the workload writes: either the SDK, or a client that retries blindly. */
 import type { Ending } from './write-call.js';
 
 export interface Limits {
   readonly timeoutMs: number;
-  /** The caller gives up by a signal. */
+  /** Aborts the call's signal after this many milliseconds. */
   readonly abortAfterMs?: number;
 }
 
-/** Moves units if both accounts are still as they were read, and leaves a mark whether it did or not. */
+/** A transaction that moves `amount` if both balances are unchanged, and stores its ID in either case. */
 export interface Transfer {
-  /** What is written at the mark. */
+  /** The write ID to store under `movedMark` or `refusedMark`. */
   readonly id: string;
   readonly accounts: readonly [from: string, to: string];
   readonly balances: readonly [from: number, to: number];
@@ -18,18 +18,18 @@ export interface Transfer {
   readonly refusedMark: string;
 }
 
-export interface DoorCounts {
-  /** Times that writes were sent again. */
+export interface WriterCounts {
+  /** The number of retried writes. */
   readonly retries: number;
-  /** Connections that were lost under writes. */
+  /** The number of connections that the writer lost. */
   readonly reconnects: number;
 }
 
-export interface WriteDoor {
+export interface Writer {
   put(key: string, value: string, wantsPrev: boolean, limits: Limits): Promise<Ending>;
   transfer(transfer: Transfer, limits: Limits): Promise<Ending>;
-  /** As they are now. */
+  /** Reads the current balances of two accounts. */
   balances(accounts: readonly [string, string]): Promise<readonly [number, number]>;
-  counts(): DoorCounts;
+  counts(): WriterCounts;
   close(): Promise<void>;
 }

@@ -1,19 +1,19 @@
-/** Counts, for each member, the answers to reads that come over a session's streams, and those that were held back. */
+/** A transport that counts each member's read replies on session streams, and how many of them were delayed. */
 import { GrpcTransport } from '../../../client/transport/grpc-transport.js';
 import type { Connection, Stream, StreamHandler, Transport } from '../../../client/transport/transport.js';
 import { eachReply, serverFrame } from '../../../client/wire/server-frames.js';
 
-/** Where the answer to a read stands among the alternatives of Reply. */
+/** The field number of `Reply.range`. */
 const rangeField = 3;
 
 export interface ReadCounts {
   answers: number;
-  /** Of these, the ones that a later request of the same stream has overtaken: they had to wait at the member. */
+  /** The replies that arrived after the reply to a later request, which shows that the read waited on the member. */
   overtaken: number;
 }
 
 export class CountingTransport implements Transport {
-  /** By host:port. */
+  /** The counts by member address. */
   readonly counts = new Map<string, ReadCounts>();
   readonly #transport = new GrpcTransport();
 

@@ -1,6 +1,6 @@
 /**
- * Members that fall behind: one after the other is told late what the others write, stopped and continued, or killed and
- * started again. Never two at once out of office, so that the cluster goes on.
+ * Makes members lag by delaying replication to them, pausing them, and restarting them. At most one member is down at a
+ * time, so the cluster stays available.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Random } from '../../../server/lib/random.js';
@@ -13,12 +13,12 @@ const lagMs = 1_500;
 const stopMsMin = 200;
 const stopMsMax = 1_500;
 const downMsMax = 500;
-const patienceMs = 120_000;
+const longTimeoutMs = 120_000;
 
 export interface LagCounts {
-  /** Each of a delay, a stop and a restart. */
+  /** Completed rounds. Each has one delay, one pause and one restart. */
   rounds: number;
-  /** Of the restarts, those that hit the leader. */
+  /** The number of restarts that hit the leader. */
   leaders: number;
 }
 
@@ -28,14 +28,14 @@ export class LaggingMembers {
   readonly #links: DelayedLinks;
   readonly #random: Random;
 
-  /** `links`: before the members' peer ports, in their order. */
+  /** `links` are the delaying proxies in front of the members' peer ports, in member order. */
   constructor(cluster: Cluster, links: DelayedLinks, random: Random) {
     this.#cluster = cluster;
     this.#links = links;
     this.#random = random;
   }
 
-  /** Resolves when all members are well again. */
+  /** Injects faults until `isOver` returns true, then waits until all members are healthy. */
   async run(isOver: () => boolean): Promise<void> {
     while (!isOver()) {
       const slow = await this.#slowDown();
@@ -45,12 +45,12 @@ export class LaggingMembers {
       this.counts.rounds += 1;
     }
     for (const place of this.#cluster.members.keys()) this.#links.delay(place, 0);
-    await this.#cluster.untilSettled(patienceMs);
+    await this.#cluster.untilSettled(longTimeoutMs);
   }
 
-  /** Another one of the followers is told late, from now on until the next round. */
+  /** Delays peer traffic to a random follower until the next round, and returns that follower. */
   async #slowDown(): Promise<ClusterMember> {
-    const { followers } = await this.#cluster.untilLeadership(patienceMs);
+    const { followers } = await this.#cluster.untilLeadership(longTimeoutMs);
     const slow = followers[this.#random.below(followers.length)];
     if (slow === undefined) throw new Error('there is no follower');
     for (const [place, member] of this.#cluster.members.entries()) {
@@ -67,7 +67,7 @@ export class LaggingMembers {
   }
 
   async #restartOne(): Promise<void> {
-    const { leader, followers } = await this.#cluster.untilLeadership(patienceMs);
+    const { leader, followers } = await this.#cluster.untilLeadership(longTimeoutMs);
     const isLeader = this.counts.rounds % 2 === 0;
     const member = isLeader ? leader : followers[this.#random.below(followers.length)];
     if (member === undefined) throw new Error('there is nobody to restart');
@@ -76,6 +76,6 @@ export class LaggingMembers {
     await member.exited();
     await delay(this.#random.below(downMsMax));
     await member.start();
-    await this.#cluster.untilSettled(patienceMs);
+    await this.#cluster.untilSettled(longTimeoutMs);
   }
 }

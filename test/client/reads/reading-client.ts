@@ -1,6 +1,6 @@
 /**
- * A client that writes its own keys and reads everybody's, many reads at a time, of two kinds: `session`, and now and then
- * `serializable`, so that both are asked of the same members at the same moment. Counts the promises that each broke.
+ * A client that writes its own keys and concurrently reads all clients' keys. Most reads use `session` consistency, and
+ * some `serializable` as a control. It counts the consistency violations of each kind of read.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Client, isQuorateError } from '../../../client/index.js';
@@ -12,17 +12,17 @@ export type ReadKind = (typeof readKinds)[number];
 
 export type Broken = Record<BrokenPromise, number>;
 
-/** Of each client; each writes two keys of its own, one write after the other. */
+/** Concurrent writers per client. Each writes two keys of its own, sequentially. */
 const writersPerClient = 4;
 const keysPerClient = 2 * writersPerClient;
-/** One read in so many is of what was just written. */
+/** One in this many reads is of the key that the client wrote last. */
 const ownEvery = 4;
 const batchSize = 64;
 const batches = 4;
 const serializableEvery = 8;
-/** Between two writes. */
+/** The longest pause between two writes of a writer. */
 const writePauseMsMax = 10;
-/** Longer than any member is away. */
+/** The call timeout, longer than any outage of a member. */
 const timeoutMs = 120_000;
 
 export interface ReadingOptions {
@@ -36,9 +36,9 @@ export interface ReadingOptions {
 export class ReadingClient {
   readonly reads: Record<ReadKind, number> = { session: 0, serializable: 0 };
   readonly broken: Record<ReadKind, Broken> = { session: nothingBroken(), serializable: nothingBroken() };
-  /** The first few of what no session read may do. */
+  /** Descriptions of the first few violations by session reads. */
   readonly examples: string[] = [];
-  /** Acknowledged. */
+  /** The number of acknowledged writes. */
   writes = 0;
   readonly #options: ReadingOptions;
   readonly #state: SeenState;
@@ -50,7 +50,7 @@ export class ReadingClient {
     this.#state = new SeenState(options.clients * keysPerClient);
   }
 
-  /** Resolves when everything has been answered. */
+  /** Reads and writes until `isOver` returns true and all calls have completed. */
   async run(): Promise<void> {
     const reading = Array.from({ length: batches }, async () => {
       while (!this.#options.isOver()) await Promise.all(Array.from({ length: batchSize }, () => this.#read()));
@@ -69,7 +69,7 @@ export class ReadingClient {
         this.writes += 1;
         this.#lastWritten = key;
       } catch (error) {
-        // What became of it nobody knows: it is not held against any read.
+        // A write with an unknown outcome is not recorded, because reads need not show it.
         if (!isQuorateError(error) || error.outcome !== 'unknown') throw error;
       }
       await delay(random.below(writePauseMsMax));
@@ -102,7 +102,7 @@ function nameOf(key: number): string {
   return `k/${key}`;
 }
 
-/** Of all clients together. */
+/** Sums the violations of one kind of read over all clients. */
 export function brokenBy(clients: readonly ReadingClient[], kind: ReadKind): Broken {
   const sum = nothingBroken();
   for (const { broken } of clients) for (const promise of brokenPromises) sum[promise] += broken[kind][promise];

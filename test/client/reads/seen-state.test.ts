@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { type BrokenPromise, SeenState } from './seen-state.js';
 
-/** A client that has written its key at 5, and was shown another key as of revision 8, last written at 7. */
+/** Returns a client that wrote its key at revision 5, and read another key (mod revision 7) at revision 8. */
 function state(): SeenState {
   const seen = new SeenState(2);
   seen.wrote(0, 5);

@@ -1,18 +1,18 @@
-/** What one client has written and seen so far, and so what no `session` read of it may fall behind. Pure. */
+/** Tracks what one client has written and read, to check that its `session` reads never return an older state. */
 
-/** What a read promises, or not. */
+/** The ways in which a read can violate session consistency. */
 export const brokenPromises = [
-  /** It does not show what this client had written before it asked. */
+  /** The read misses a write that this client completed before the read. */
   'ownWrite',
-  /** It shows an older state, of the key or of the store, than this client had been shown before it asked. */
+  /** The read returns an older key or store revision than this client had already seen. */
   'backwards',
-  /** It does not show what the revision that it names holds. */
+  /** The key's state does not match the revision in the response header. */
   'torn',
 ] as const;
 
 export type BrokenPromise = (typeof brokenPromises)[number];
 
-/** The state when a read was made. */
+/** The lowest revisions that a read may return, captured when the read starts. */
 export interface Floor {
   readonly key: number;
   readonly storeRevision: number;
@@ -21,9 +21,9 @@ export interface Floor {
 }
 
 export class SeenState {
-  /** By key: the newest revision of it that any answer showed. */
+  /** The highest mod revision that any read returned, by key. */
   readonly #seen: number[];
-  /** By key: the revision of this client's last write to it that was acknowledged. */
+  /** The revision of this client's last acknowledged write, by key. */
   readonly #written: number[];
   #storeRevision = 0;
 
@@ -37,7 +37,7 @@ export class SeenState {
     this.#storeRevision = Math.max(this.#storeRevision, revision);
   }
 
-  /** To be taken when the read is made. */
+  /** Returns the lower bounds for a read of `key`. Call it when the read starts. */
   floor(key: number): Floor {
     return {
       key,
@@ -47,7 +47,9 @@ export class SeenState {
     };
   }
 
-  /** `modRevision` of the key, 0 when it does not exist; `revision` as of which the answer is. */
+  /**
+   * Records a read and returns its violations. `modRevision` is 0 for a missing key, and `revision` is the header's.
+   */
   read(floor: Floor, modRevision: number, revision: number): readonly BrokenPromise[] {
     const { key } = floor;
     const broken: BrokenPromise[] = [];

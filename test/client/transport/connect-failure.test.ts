@@ -1,4 +1,4 @@
-/** What is said of a connection that failed, from the words of grpc-js and OpenSSL. */
+/** Tests how connection errors from grpc-js and OpenSSL are reworded. */
 import { expect, it } from 'vitest';
 import { plainText } from '../../../client/transport/connect-failure.js';
 

@@ -26,7 +26,7 @@ describe('a transport that is used by itself', () => {
       stream?.finish?.();
     });
     expect(status.name).toBe('OK');
-    // Whole pages, and the checksum.
+    // A backup consists of whole pages and a 32-byte checksum.
     expect(Buffer.concat(pieces).length % 4_096).toBe(32);
   });
 });

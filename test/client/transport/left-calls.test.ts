@@ -4,18 +4,18 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { GrpcTransport } from '../../../client/transport/grpc-transport.js';
 import type { Connection, StatusName, Stream } from '../../../client/transport/transport.js';
 
-/** Beyond 1,000 resets at once, Node.js closes the connection of a client. */
+/** More than the burst of 1,000 stream resets after which a Node.js server closes the connection. */
 const CALLS = 1_200;
 const BATCH = 300;
 const IN_TIME = { timeout: 15_000 };
 
-/** Ends each call once the client has said everything. Counts the open calls and the connections. */
+/** A server that ends each call once the client half-closes it, and counts open calls and connections. */
 class CountingServer {
   readonly #http2: Http2Server = createServer();
   readonly sessions = new Set<ServerHttp2Session>();
   open = 0;
   connections = 0;
-  /** Whether calls are ended at all. */
+  /** If false, the server never ends a call. */
   ends = true;
 
   async start(): Promise<string> {
@@ -123,7 +123,7 @@ function leftStream(connection: Connection): Promise<StatusName> {
   });
 }
 
-/** Given up once it is under way. */
+/** Starts a unary call, cancels it once it is in flight, and returns its status. */
 function leftUnary(connection: Connection): Promise<StatusName> {
   return new Promise((resolve) => {
     const cancel = connection.unary('/test/Unary', Buffer.from('hello'), { timeoutMs: 60_000 }, ({ name }) =>

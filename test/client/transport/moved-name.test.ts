@@ -1,20 +1,20 @@
-/** A name that leads to another address from one moment on, as that of a pod does after each of its restarts. */
+/** Tests reconnecting when a host name resolves to a new address, as after a pod restart. */
 import { promises as dns } from 'node:dns';
 import { createServer, type Http2Server, type ServerHttp2Session } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
 import { GrpcTransport } from '../../../client/transport/grpc-transport.js';
 
-/** grpc-js would wait for half a minute by itself. */
+/** The time allowed to reconnect. By default, grpc-js would wait 30 s before it resolves the name again. */
 const SOON_MS = 15_000;
 const { lookup } = dns;
 
-/** Refuses every call: that is an answer, too. */
+/** A server that rejects every call, which is enough to show that it was reached. */
 class RefusingServer {
   readonly #http2: Http2Server = createServer();
   readonly #sessions: ServerHttp2Session[] = [];
 
-  /** Gives the port. */
+  /** Starts listening and returns the port. */
   async start(host: string, port = 0): Promise<number> {
     this.#http2.on('session', (session) => this.#sessions.push(session));
     this.#http2.on('stream', (stream) => {

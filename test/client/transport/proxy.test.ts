@@ -1,4 +1,4 @@
-/** Members are reached directly, whatever the environment says, or through the proxy that a program names. */
+/** Tests that the client ignores proxy environment variables, and only uses a proxy that is configured explicitly. */
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import { type AddressInfo, connect as connectTcp } from 'node:net';
@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { connect } from '../../../client/index.js';
 import { createConfig, type RunningServer, startServer } from '../../../server/index.js';
 
-/** Carries every connection that is asked for, and keeps what was asked. */
+/** An HTTP CONNECT proxy that tunnels every request and records it. */
 class Proxy {
   readonly asked: { readonly target: string | undefined; readonly user: string | undefined }[] = [];
   readonly #server: Server = createServer();

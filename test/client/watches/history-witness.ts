@@ -1,4 +1,4 @@
-/** Records everything that happens, beside a member that is left in peace and with nothing of the client's. */
+/** Records the store's full history with a raw watch on a member without faults, independently of the client. */
 import { type Event as EventMessage, Event_DeleteCause, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
 import type { Event, KeyValue } from '../../../server/state/model/result.js';
 import { type RawWatch, startRawWatch } from '../../harness/raw-watch.js';
@@ -25,7 +25,7 @@ export class HistoryWitness {
     return witness;
   }
 
-  /** Of all events, in order. */
+  /** All recorded events, in order. */
   get events(): readonly Event[] {
     return this.#events;
   }
@@ -34,7 +34,7 @@ export class HistoryWitness {
     return this.#events.at(-1)?.revision.main ?? 1;
   }
 
-  /** What speaks against its record being complete: that of a store has every revision from the second on. */
+  /** Returns the reasons why the record is incomplete: a canceled watch, or missing revisions from 2 on. */
   complaints(): readonly string[] {
     const revisions = new Set(this.#events.map(({ revision }) => revision.main));
     const missing = Array.from({ length: this.revision - 1 }, (_, place) => place + 2).filter(

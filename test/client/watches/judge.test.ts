@@ -3,7 +3,7 @@ import type { Event, KeyValue } from '../../../server/state/model/result.js';
 import { judgeWatched } from './judge.js';
 import { mutations } from './mutations.js';
 import { StoreHistory } from './store-history.js';
-import type { Asked, Told, ToldEvent } from './watched.js';
+import type { WatchParams, RecordedBatch, RecordedEvent } from './watched.js';
 
 function put(key: string, main: number, prevKv?: KeyValue, sub = 0): Event {
   const [createRevision, version] = prevKv === undefined ? [main, 1] : [prevKv.createRevision, prevKv.version + 1];
@@ -20,19 +20,19 @@ const a6 = put('a', 6, a4.kv);
 const b7 = put('b', 7, b4.kv);
 const history = new StoreHistory([a2, b3, a4, b4, c5, a6, b7]);
 
-const told = ({ type, kv, prevKv }: Event): ToldEvent => ({ type, kv, prevKv });
-const events = (...list: readonly Event[]): Told => ({
+const told = ({ type, kv, prevKv }: Event): RecordedEvent => ({ type, kv, prevKv });
+const events = (...list: readonly Event[]): RecordedBatch => ({
   kind: 'events',
   revision: list.at(-1)?.revision.main ?? 0,
   events: list.map(told),
   compactedRevision: -1,
 });
-const word = (kind: 'synced' | 'resync', revision: number, compactedRevision = -1): Told => ({
+const word = (kind: 'synced' | 'resync', revision: number, compactedRevision = -1): RecordedBatch => ({
   kind,
   revision,
   compactedRevision,
 });
-const state = (revision: number, ...entries: readonly Event[]): Told => ({
+const state = (revision: number, ...entries: readonly Event[]): RecordedBatch => ({
   kind: 'initial',
   revision,
   entries: entries.map(({ kv }) => kv),
@@ -40,9 +40,9 @@ const state = (revision: number, ...entries: readonly Event[]): Told => ({
 });
 
 const all = { name: 'w', key: 'a', rangeEnd: 'z', prevKv: true };
-const fromTheFirst: Asked = { ...all, from: 1, initial: false };
-const live: Asked = { ...all, from: 0, initial: false };
-const withState: Asked = { ...all, from: 0, initial: true };
+const fromTheFirst: WatchParams = { ...all, from: 1, initial: false };
+const live: WatchParams = { ...all, from: 0, initial: false };
+const withState: WatchParams = { ...all, from: 0, initial: true };
 
 const whole = [events(a2), events(b3, a4, b4), events(c5), events(a6), events(b7)];
 const torn = [
@@ -55,11 +55,11 @@ const torn = [
   word('synced', 6, 6),
   events(b7),
 ];
-/** Half of its batches stand before a compaction, which may have taken them. */
+/** A watch whose first two batches precede a compaction, so they are allowed to be missing. */
 const compacted = [events(a2), events(b3, a4, b4), word('resync', 6, 6), events(a6, b7)];
 
-const judge = (asked: Asked, list: readonly Told[]): readonly string[] =>
-  judgeWatched(history, { asked, told: list }, 7);
+const judge = (params: WatchParams, list: readonly RecordedBatch[]): readonly string[] =>
+  judgeWatched(history, { params, told: list }, 7);
 
 describe('a watch of the client that told the truth', () => {
   it.each([
@@ -72,8 +72,8 @@ describe('a watch of the client that told the truth', () => {
       withState,
       [state(3, a2), word('resync', 3, 4), state(6, a6, b4, c5), word('synced', 6, 4), events(b7)],
     ],
-  ] as const)('%s', (_, asked, list) => {
-    expect(judge(asked, list)).toEqual([]);
+  ] as const)('%s', (_, params, list) => {
+    expect(judge(params, list)).toEqual([]);
   });
 });
 
@@ -84,9 +84,9 @@ describe('a watch of the client that was spoiled', () => {
       [withState, torn],
       [fromTheFirst, compacted],
     ] as const;
-    const spoiled = records.flatMap(([asked, list]) => {
+    const spoiled = records.flatMap(([params, list]) => {
       const bad = mutations[name]?.(list);
-      return bad === undefined ? [] : [judge(asked, bad)];
+      return bad === undefined ? [] : [judge(params, bad)];
     });
     expect(spoiled.length).toBeGreaterThan(0);
     for (const complaints of spoiled) expect(complaints).not.toEqual([]);
@@ -101,7 +101,7 @@ describe('a watch of the client that was spoiled', () => {
     ['an event before any mark', live, [events(c5), events(a6), events(b7)]],
     ['a state that nobody asked for', live, [state(4, a4, b4), word('synced', 4), events(c5, a6, b7)]],
     ['a state without its mark', withState, [state(7, a6, b7, c5)]],
-  ] as const)('%s', (_, asked, list) => {
-    expect(judge(asked, list)).not.toEqual([]);
+  ] as const)('%s', (_, params, list) => {
+    expect(judge(params, list)).not.toEqual([]);
   });
 });

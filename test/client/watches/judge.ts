@@ -1,63 +1,62 @@
 /**
- * Judges what the client's watch gave its reader against the full history of the store: the nine properties of the watch
- * checker, over all the streams that the client may have used; that the state it begins with is the store's; and that a
- * reader who folds all of it ends with what the store holds.
+ * Checks the output of a client's watch against the store's full history. It checks the nine properties of the watch
+ * checker across reconnects, the initial state, and that applying all events yields the store's final state.
  *
- * To the checker a watch is one record from its beginning to the first `resync`, and one more after each: the client must
- * hide that its streams broke, but not that a compaction took what its reader needed.
+ * Each `resync` starts a new record for the watch checker, because the client must hide broken streams but must report
+ * a compaction that lost events.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Event, KeyValue } from '../../../server/state/model/result.js';
 import { checkWatches, isWatched } from '../../checkers/watch-checker.js';
 import type { WatchRecord, WatchSaid } from '../../checkers/watch-record.js';
 import { applyTo, type Contents, type StoreHistory } from './store-history.js';
-import type { Asked, Told, ToldEvent, Watched } from './watched.js';
+import type { WatchParams, RecordedBatch, RecordedEvent, Watched } from './watched.js';
 
-/** `property: what is wrong`; empty when all is well. Everything up to `demandedUpTo` must have been told. */
+/** Returns one message per violation. The watch must have delivered all events up to `demandedUpTo`. */
 export function judgeWatched(history: StoreHistory, watched: Watched, demandedUpTo: number): readonly string[] {
   const { records, complaints } = new RecordMaker(history, watched, demandedUpTo).run();
   const compactedRevision = Math.max(-1, ...watched.told.map((told) => told.compactedRevision));
   const violations = checkWatches({ events: history.events, compactedRevision }, records);
   return [
-    ...violations.map(({ property, detail }) => `${property}: ${watched.asked.name}: ${detail}`),
-    ...complaints.map((complaint) => `${watched.asked.name}: ${complaint}`),
+    ...violations.map(({ property, detail }) => `${property}: ${watched.params.name}: ${detail}`),
+    ...complaints.map((complaint) => `${watched.params.name}: ${complaint}`),
   ];
 }
 
 class RecordMaker {
   readonly #history: StoreHistory;
-  readonly #asked: Asked;
-  readonly #told: readonly Told[];
+  readonly #params: WatchParams;
+  readonly #batches: readonly RecordedBatch[];
   readonly #demandedUpTo: number;
   readonly #records: WatchRecord[] = [];
   readonly #complaints: string[] = [];
-  /** Of the record under way; undefined: none has begun. */
+  /** The responses of the current record, or undefined between records. */
   #said: WatchSaid[] | undefined;
   #from = 0;
-  /** The state that is being told. */
+  /** The initial state, while its batches are being delivered. */
   #state: { readonly revision: number; readonly entries: KeyValue[] } | undefined;
-  /** What a reader knows who folds all that it is given; undefined: it does not know everything. */
+  /** The state that results from applying all batches so far, or undefined if the reader lacks a complete state. */
   #contents: Map<string, KeyValue> | undefined;
 
-  constructor(history: StoreHistory, { asked, told }: Watched, demandedUpTo: number) {
+  constructor(history: StoreHistory, { params, told }: Watched, demandedUpTo: number) {
     this.#history = history;
-    this.#asked = asked;
-    this.#told = told;
+    this.#params = params;
+    this.#batches = told;
     this.#demandedUpTo = demandedUpTo;
   }
 
   run(): { readonly records: readonly WatchRecord[]; readonly complaints: readonly string[] } {
-    const { from } = this.#asked;
-    if (from > 0) this.#begin(from, from - 1, this.#told[0]?.compactedRevision ?? -1);
+    const { from } = this.#params;
+    if (from > 0) this.#begin(from, from - 1, this.#batches[0]?.compactedRevision ?? -1);
     if (from === 1) this.#contents = new Map();
-    for (const told of this.#told) this.#take(told);
+    for (const told of this.#batches) this.#take(told);
     if (this.#said === undefined) this.#complaints.push('protocol: it ends before it has begun');
     else this.#end(this.#demandedUpTo);
     if (this.#contents !== undefined) this.#compare('fold', this.#contents, this.#demandedUpTo);
     return { records: this.#records, complaints: this.#complaints };
   }
 
-  #take(told: Told): void {
+  #take(told: RecordedBatch): void {
     switch (told.kind) {
       case 'initial':
         return this.#takeState(told);
@@ -70,17 +69,17 @@ class RecordMaker {
     }
   }
 
-  #takeState({ revision, entries }: Extract<Told, { readonly kind: 'initial' }>): void {
-    if (!this.#asked.initial) this.#complaints.push('protocol: a state that nobody asked for');
+  #takeState({ revision, entries }: Extract<RecordedBatch, { readonly kind: 'initial' }>): void {
+    if (!this.#params.initial) this.#complaints.push('protocol: a state that nobody asked for');
     if (this.#said !== undefined) this.#complaints.push('protocol: a state amid events');
     this.#state ??= { revision, entries: [] };
     if (this.#state.revision !== revision) this.#complaints.push('state: of more than one revision');
     this.#state.entries.push(...entries);
   }
 
-  #takeMark({ revision, compactedRevision }: Told): void {
-    if (this.#said !== undefined || this.#asked.from > 0) this.#complaints.push('protocol: a mark amid events');
-    if (this.#asked.initial) {
+  #takeMark({ revision, compactedRevision }: RecordedBatch): void {
+    if (this.#said !== undefined || this.#params.from > 0) this.#complaints.push('protocol: a mark amid events');
+    if (this.#params.initial) {
       const { entries = [], revision: read = revision } = this.#state ?? {};
       if (read !== revision) this.#complaints.push(`state: read at ${read}, complete at ${revision}`);
       const contents = new Map(entries.map((entry) => [entry.key, entry]));
@@ -92,7 +91,7 @@ class RecordMaker {
     this.#begin(revision + 1, revision, compactedRevision);
   }
 
-  #takeEvents({ events, revision, compactedRevision }: Extract<Told, { readonly kind: 'events' }>): void {
+  #takeEvents({ events, revision, compactedRevision }: Extract<RecordedBatch, { readonly kind: 'events' }>): void {
     if (this.#said === undefined) return void this.#complaints.push('protocol: events before a mark');
     const placed = events.map((event) => this.#placed(event));
     this.#said.push({ kind: 'events', revision, events: placed, compactedRevision });
@@ -100,21 +99,21 @@ class RecordMaker {
       this.#complaints.push(`bookmarkable: a batch says ${revision} and ends elsewhere`);
     }
     for (const event of placed) if (this.#contents !== undefined) applyTo(this.#contents, event);
-    if (!this.#asked.prevKv && events.some(({ prevKv }) => prevKv !== undefined)) {
+    if (!this.#params.prevKv && events.some(({ prevKv }) => prevKv !== undefined)) {
       this.#complaints.push(`prevKv: at ${revision}, though nobody asked for it`);
     }
   }
 
-  #takeResync({ revision, compactedRevision }: Told): void {
+  #takeResync({ revision, compactedRevision }: RecordedBatch): void {
     this.#contents = undefined;
     if (this.#said !== undefined) {
       this.#said.push({ kind: 'canceled', compactRevision: revision, compactedRevision });
       this.#end(undefined);
     } else if (this.#state === undefined) this.#complaints.push('protocol: nothing was lost');
-    // The state was torn by a compaction while it was read.
+    // A resync during the initial state is only valid if a compaction interrupted the read.
     else if (revision > compactedRevision) this.#complaints.push(`protocol: nothing was compacted at ${revision}`);
     this.#state = undefined;
-    if (!this.#asked.initial) this.#begin(revision, revision - 1, compactedRevision);
+    if (!this.#params.initial) this.#begin(revision, revision - 1, compactedRevision);
   }
 
   #begin(from: number, revision: number, compactedRevision: number): void {
@@ -123,7 +122,7 @@ class RecordMaker {
   }
 
   #end(demandedUpTo: number | undefined): void {
-    const { name, key, rangeEnd, prevKv } = this.#asked;
+    const { name, key, rangeEnd, prevKv } = this.#params;
     const never = { noPut: false, noDelete: false, progressNotify: false, fragment: false };
     const spec = { key, rangeEnd, prevKv, startRevision: this.#from, ...never };
     const said = this.#said ?? [];
@@ -131,13 +130,13 @@ class RecordMaker {
     this.#said = undefined;
   }
 
-  #placed(event: ToldEvent): Event {
+  #placed(event: RecordedEvent): Event {
     const main = event.kv.modRevision;
     return { ...event, revision: { main, sub: this.#history.placeOf(main, event.kv.key) } };
   }
 
   #compare(what: string, contents: Contents, revision: number): void {
-    const stored = [...this.#history.contentsAt(revision)].filter(([key]) => isWatched(this.#asked, key));
+    const stored = [...this.#history.contentsAt(revision)].filter(([key]) => isWatched(this.#params, key));
     if (!isDeepStrictEqual(new Map(stored), contents)) {
       this.#complaints.push(`${what}: is not what the store held at ${revision}`);
     }

@@ -1,23 +1,23 @@
-/** What a client that loses its place may do to what it gives its reader: each must be found out by the judge. */
-import type { Told } from './watched.js';
+/** Corruptions of a watch's output that a buggy client could cause. The judge must detect each one. */
+import type { RecordedBatch } from './watched.js';
 
-type Batch = Extract<Told, { readonly kind: 'events' }>;
+type Batch = Extract<RecordedBatch, { readonly kind: 'events' }>;
 
-/** Undefined: there is nothing in it that could be spoiled that way. */
-export type Mutation = (told: readonly Told[]) => readonly Told[] | undefined;
+/** Returns a corrupted copy of the batches, or undefined if the corruption does not apply to them. */
+export type Mutation = (told: readonly RecordedBatch[]) => readonly RecordedBatch[] | undefined;
 
-/** In the middle of all that fit. */
-function placeOf(told: readonly Told[], fits: (one: Told, next: Told | undefined) => boolean): number {
+/** Returns the index of the middle one of the matching batches, or -1. */
+function placeOf(told: readonly RecordedBatch[], fits: (one: RecordedBatch, next: RecordedBatch | undefined) => boolean): number {
   const places = told.flatMap((one, place) => (fits(one, told[place + 1]) ? [place] : []));
   return places[Math.floor(places.length / 2)] ?? -1;
 }
 
-function changed<Kind extends Told['kind']>(
+function changed<Kind extends RecordedBatch['kind']>(
   kind: Kind,
-  fits: (one: Extract<Told, { readonly kind: Kind }>, next: Told | undefined) => boolean,
-  change: (one: Extract<Told, { readonly kind: Kind }>) => readonly Told[],
+  fits: (one: Extract<RecordedBatch, { readonly kind: Kind }>, next: RecordedBatch | undefined) => boolean,
+  change: (one: Extract<RecordedBatch, { readonly kind: Kind }>) => readonly RecordedBatch[],
 ): Mutation {
-  type One = Extract<Told, { readonly kind: Kind }>;
+  type One = Extract<RecordedBatch, { readonly kind: Kind }>;
   return (told) => {
     const place = placeOf(told, (one, next) => one.kind === kind && fits(one as One, next));
     return place < 0 ? undefined : told.flatMap((one, at) => (at === place ? change(one as One) : [one]));
@@ -25,10 +25,10 @@ function changed<Kind extends Told['kind']>(
 }
 
 const always = (): boolean => true;
-/** What comes right before a `resync` may be missing: the compaction may have taken it. */
-const isOwed = (_: Batch, next: Told | undefined): boolean => next?.kind !== 'resync';
+/** Whether the batch must be delivered. A compaction may drop the batch directly before a `resync`. */
+const isRequired = (_: Batch, next: RecordedBatch | undefined): boolean => next?.kind !== 'resync';
 const isMultiple = ({ events }: Batch): boolean => events.length > 1;
-/** More than one change of its last revision. */
+/** Whether the batch's last revision has more than one event. */
 const isTxn = ({ events }: Batch): boolean => events.at(-1)?.kv.modRevision === events.at(-2)?.kv.modRevision;
 
 const swapped: Mutation = (told) => {
@@ -38,7 +38,7 @@ const swapped: Mutation = (told) => {
 };
 
 export const mutations: Readonly<Record<string, Mutation>> = {
-  'a batch is lost': changed('events', isOwed, () => []),
+  'a batch is lost': changed('events', isRequired, () => []),
   'a batch comes twice': changed('events', always, (batch) => [batch, batch]),
   'two batches change places': swapped,
   'the first event of a batch is lost': changed('events', isMultiple, (batch) => [

@@ -1,16 +1,16 @@
-/** A reader of one watch of the client, and what it notes. */
+/** Reads one watch of the client and records every batch. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Client } from '../../../client/client.js';
 import type { WatchBatch, WatchOptions } from '../../../client/api/watch.js';
 import { revision } from '../../../client/core/ids.js';
 import type { KeyRange } from '../../../client/wire/key-range.js';
-import { type Asked, type Told, toldOf, type Watched } from './watched.js';
+import { type WatchParams, type RecordedBatch, recordBatch, type Watched } from './watched.js';
 
 export interface ReaderOptions {
-  readonly asked: Asked;
-  /** Ends the watch after so many batches, and begins another behind the last one that it was given. */
+  readonly params: WatchParams;
+  /** Closes the watch after this many batches, and starts a new one after the last delivered revision. */
   readonly hopsAfter?: number;
-  /** Takes up to so long over a batch. */
+  /** Simulates a slow reader, which takes up to this long per batch. */
   readonly slowMs?: number;
 }
 
@@ -18,7 +18,7 @@ export class Reader {
   readonly #client: Client;
   readonly #options: ReaderOptions;
   readonly #compactedRevision: () => number;
-  readonly #told: Told[] = [];
+  readonly #batches: RecordedBatch[] = [];
   readonly #abort = new AbortController();
   readonly #done: Promise<void>;
   #last = Infinity;
@@ -33,15 +33,15 @@ export class Reader {
   }
 
   get watched(): Watched {
-    return { asked: this.#options.asked, told: this.#told };
+    return { params: this.#options.params, told: this.#batches };
   }
 
-  /** How far it has been told everything: a state is nothing before its mark. */
+  /** The revision up to which the reader has everything. An initial state only counts once `synced` has arrived. */
   get revision(): number {
-    return this.#told.findLast(({ kind }) => kind !== 'initial')?.revision ?? 0;
+    return this.#batches.findLast(({ kind }) => kind !== 'initial')?.revision ?? 0;
   }
 
-  /** Takes nothing more until it goes on. */
+  /** Stops reading until `goOn` is called. */
   pause(): void {
     let open = (): void => undefined;
     const opens = new Promise<void>((resolve) => {
@@ -59,7 +59,7 @@ export class Reader {
     this.#gate = undefined;
   }
 
-  /** Resolves once it has been told of `last`, which concerns it; rejects when that takes too long. */
+  /** Reads until revision `last`, which must change a watched key, or until the timeout. */
   async until(last: number, timeoutMs: number): Promise<void> {
     this.#last = last;
     if (this.revision >= last) this.#abort.abort();
@@ -69,15 +69,15 @@ export class Reader {
   }
 
   async #read(): Promise<void> {
-    const { asked, hopsAfter = Infinity } = this.#options;
-    let from = asked.from;
+    const { params, hopsAfter = Infinity } = this.#options;
+    let from = params.from;
     for (let isFirst = true; ; isFirst = false) {
       let count = 0;
       for await (const batch of this.#watch(isFirst, from)) {
         await this.#take(batch);
         if (this.revision >= this.#last || this.#abort.signal.aborted) return;
         count += 1;
-        // Only what has been told up to a revision can be gone on behind.
+        // Only an `events` batch provides a revision to resume after.
         if (count >= hopsAfter && batch.kind === 'events') break;
       }
       if (count < hopsAfter) return;
@@ -86,14 +86,14 @@ export class Reader {
   }
 
   #watch(isFirst: boolean, from: number): AsyncIterable<WatchBatch> {
-    const { key, rangeEnd, initial, prevKv } = this.#options.asked;
+    const { key, rangeEnd, initial, prevKv } = this.#options.params;
     const range: KeyRange = rangeEnd === '' ? key : rangeEnd === '\0' ? { start: key } : { start: key, end: rangeEnd };
     const start: WatchOptions = isFirst && initial ? { initial } : from > 0 ? { from: revision(from) } : {};
     return this.#client.watch(range, { ...start, prevKv, signal: this.#abort.signal });
   }
 
   async #take(batch: WatchBatch): Promise<void> {
-    this.#told.push(toldOf(batch, this.#compactedRevision()));
+    this.#batches.push(recordBatch(batch, this.#compactedRevision()));
     const { slowMs = 0 } = this.#options;
     if (slowMs > 0) await delay((this.revision * 7919) % slowMs);
     await this.#gate?.opens;

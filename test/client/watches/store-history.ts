@@ -1,4 +1,4 @@
-/** The history of a store: what it held at any revision, and where in a revision each change stands. */
+/** Reconstructs a store's contents at any revision from its full event history. */
 import type { Event, KeyValue } from '../../../server/state/model/result.js';
 
 export type Contents = ReadonlyMap<string, KeyValue>;
@@ -12,7 +12,7 @@ export class StoreHistory {
     for (const { kv, revision } of events) this.#places.set(`${revision.main} ${kv.key}`, revision.sub);
   }
 
-  /** Which of the changes of `revision` is that of `key`: no request changes a key twice. Infinity: there is none. */
+  /** Returns the sub-revision at which `revision` changed `key`, or Infinity if it did not. */
   placeOf(revision: number, key: string): number {
     return this.#places.get(`${revision} ${key}`) ?? Infinity;
   }

@@ -1,48 +1,48 @@
-/** What a reader of the client's watch asked for and was given, as plain data. */
+/** The parameters and the output of a client's watch, as plain data. */
 import type { WatchBatch } from '../../../client/api/watch.js';
 import { leaseIdNumber } from '../../../client/core/ids.js';
 import type { KeyValue as ClientKeyValue } from '../../../client/wire/key-value.js';
 import type { WatchEvent } from '../../../client/wire/watch-wire.js';
 import type { Event, KeyValue } from '../../../server/state/model/result.js';
 
-export interface Asked {
+export interface WatchParams {
   readonly name: string;
   readonly key: string;
-  /** Exclusive; '': that key alone. */
+  /** The exclusive end of the range, or '' for a single key. */
   readonly rangeEnd: string;
-  /** 0: from now on. */
+  /** The start revision, or 0 to start at the current revision. */
   readonly from: number;
   readonly initial: boolean;
   readonly prevKv: boolean;
 }
 
-/** An event as it was told: nobody says where in its revision it stands. */
-export type ToldEvent = Omit<Event, 'revision'>;
+/** An event as the client delivers it, without a sub-revision. */
+export type RecordedEvent = Omit<Event, 'revision'>;
 
-type Word =
+type BatchData =
   | { readonly kind: 'initial'; readonly revision: number; readonly entries: readonly KeyValue[] }
-  | { readonly kind: 'events'; readonly revision: number; readonly events: readonly ToldEvent[] }
+  | { readonly kind: 'events'; readonly revision: number; readonly events: readonly RecordedEvent[] }
   | { readonly kind: 'synced'; readonly revision: number }
   | { readonly kind: 'resync'; readonly revision: number };
 
-export type Told = Word & {
-  /** The highest revision that anybody had asked to compact when it was given. */
+export type RecordedBatch = BatchData & {
+  /** The highest revision for which a compaction had been requested when the batch was delivered. */
   readonly compactedRevision: number;
 };
 
 export interface Watched {
-  readonly asked: Asked;
-  readonly told: readonly Told[];
+  readonly params: WatchParams;
+  readonly told: readonly RecordedBatch[];
 }
 
-export function toldOf(batch: WatchBatch, compactedRevision: number): Told {
+export function recordBatch(batch: WatchBatch, compactedRevision: number): RecordedBatch {
   const { kind, revision } = batch;
   if (kind === 'initial') return { kind, revision, entries: batch.entries.map(keyValue), compactedRevision };
-  if (kind === 'events') return { kind, revision, events: batch.events.map(toldEvent), compactedRevision };
+  if (kind === 'events') return { kind, revision, events: batch.events.map(recordEvent), compactedRevision };
   return { kind, revision, compactedRevision };
 }
 
-function toldEvent(event: WatchEvent): ToldEvent {
+function recordEvent(event: WatchEvent): RecordedEvent {
   const prevKv = event.prev === undefined ? undefined : keyValue(event.prev);
   if (event.kind === 'put') return { type: 'put', kv: keyValue(event.kv), prevKv };
   const { keyBytes, revision: modRevision, cause } = event;

@@ -1,20 +1,20 @@
-/** Writes of every kind, without a pause to speak of, until it is told to stop. */
+/** Continuously makes random puts, deletes and transactions until it is stopped. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Client } from '../../../client/client.js';
 import { del, type Op, put } from '../../../client/api/txn.js';
 import { isQuorateError } from '../../../client/core/quorate-error.js';
 import { seededRandom } from '../../../server/lib/random.js';
 
-/** The keys that watchers watch, and others beside them. */
+/** The prefix of the watched keys. Keys under OTHERS lie outside it. */
 export const WATCHED = 'w/';
 export const ONE_KEY = 'w/07';
 const OTHERS = 'x/';
 const KEYS = 24;
 const BURST = 4;
 const PAUSE_MS = 8;
-/** Of values, in bytes: a cut comes in the middle of many. */
+/** The maximum value size in bytes, large enough that connections are often cut in the middle of a value. */
 const VALUE_MAX = 1_200;
-/** As the client retries: members are killed meanwhile. */
+/** The call timeout, long enough to retry through a killed member. */
 const TIMEOUT_MS = 30_000;
 
 export class Workload {
@@ -38,14 +38,14 @@ export class Workload {
     await this.#running;
   }
 
-  /** So many writes, one burst after the other. */
+  /** Makes `count` writes in consecutive bursts. */
   async write(count: number): Promise<void> {
     for (let left = count; left > 0; left -= BURST) {
       await Promise.all(Array.from({ length: Math.min(left, BURST) }, () => this.#one()));
     }
   }
 
-  /** One revision that concerns every watcher. */
+  /** Writes one final revision that every watcher receives, and returns it. */
   async last(): Promise<number> {
     const ops = [put(ONE_KEY, 'last'), put(`${WATCHED}last`, 'last'), put(`${OTHERS}last`, 'last')];
     const { revision } = await this.#client
@@ -66,7 +66,7 @@ export class Workload {
     try {
       await this.#write();
     } catch (error) {
-      // What became of it, the history shows.
+      // Ignore a failed write, because the recorded history shows whether it was applied.
       if (!isQuorateError(error)) throw error;
     }
   }
@@ -91,7 +91,7 @@ export class Workload {
     return prefix + String(this.#below(KEYS)).padStart(2, '0');
   }
 
-  /** No two are alike. */
+  /** Returns a unique value of random length. */
   #value(): string {
     this.#count += 1;
     return `${this.#count} ${'v'.repeat(this.#below(VALUE_MAX))}`;

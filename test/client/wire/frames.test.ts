@@ -199,7 +199,7 @@ describe('frames of members', () => {
       kind: 'goodbye',
       refusal: { code: 'SESSION_EXPIRED', outcome: 'unknown', retryable: false },
     });
-    expect(() => serverFrame(encoded({ $case: 'goodbye', value: {} }))).toThrow('without a reason');
+    expect(() => serverFrame(encoded({ $case: 'goodbye', value: {} }))).toThrow('Failure message is missing');
     expect(serverFrame(encoded(undefined))).toEqual({ kind: 'other' });
   });
 });

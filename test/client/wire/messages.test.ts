@@ -1,4 +1,4 @@
-/** The hand-written codec beside the generated one: each reads what the other writes. */
+/** Tests the hand-written protobuf codec against the generated one: each must read what the other writes. */
 import {
   Compare_CompareResult,
   Compare_CompareTarget,
@@ -250,7 +250,7 @@ describe('answers', () => {
 
   it('txn: an answer that does not fit what was asked is malformed', () => {
     const bytes = TxnResponse.encode(answered).finish();
-    expect(() => readTxn(reader(bytes), success.slice(1), [])).toThrow('for each operation');
+    expect(() => readTxn(reader(bytes), success.slice(1), [])).toThrow('one response per operation');
     expect(() => readTxn(reader(bytes), success.toReversed(), [])).toThrow('does not match its operation');
   });
 

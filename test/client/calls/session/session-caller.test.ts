@@ -83,13 +83,13 @@ class Setup {
     return this.cluster.store.get(key)?.version ?? 0;
   }
 
-  /** Sequence numbers and kinds of what a member got. */
+  /** Returns the sequence numbers and types of the requests that a member received. */
   arrivals(address: string): readonly string[] {
     return this.cluster.member(address).requests.map(({ sequence, request }) => `${request?.$case} ${sequence}`);
   }
 }
 
-/** Has asked for nothing, and lost all members for as long as its session lives without them. */
+/** Returns an idle client that has been unable to reach any member for the TTL of its session. */
 async function inOutage(): Promise<Setup> {
   const setup = new Setup(['a:1'], (bound) => bound - 1);
   setup.cluster.sessionTtlMs = 30_000;
@@ -101,7 +101,7 @@ async function inOutage(): Promise<Setup> {
   return setup;
 }
 
-/** The error that a call ends with. */
+/** Returns the error that a call rejects with. */
 const errorOf = (call: Promise<unknown>): Promise<QuorateError> =>
   call.then(
     () => {
@@ -147,7 +147,7 @@ describe('a session', () => {
     };
     expect(await timeAfterPut()).toBeUndefined();
     cluster.member('a:1').wallTimeMs = 5_000_000n;
-    // Heard 2 ms after the request was sent.
+    // The reply arrives 2 ms after the request was sent.
     expect(await timeAfterPut()).toBe(5_000_008);
     cluster.member('b:1').wallTimeMs = 4_000_000n;
     cluster.elect('b:1');
@@ -358,7 +358,7 @@ describe('the outcome of a failure', () => {
     await setup.clock.advance(10);
     await opening;
     const isTooLate = (timeoutMs: number): boolean => timeoutMs > 0 && timeoutMs < 100;
-    // A member ends its wait for the log with the time that it was given, and then cannot tell.
+    // A member stops waiting for the commit when the request's timeout passes, and reports an unknown outcome.
     setup.cluster.member('a:1').fault = ({ timeoutMs }) =>
       isTooLate(timeoutMs) ? { refuse: failure('OUTCOME_UNKNOWN', Outcome.UNKNOWN, true) } : undefined;
     const lost = errorOf(setup.put('k', 'v', { timeout: 50 }));
@@ -635,8 +635,8 @@ describe('members in trouble', () => {
     const cutOff = setup.cluster.member('a:1');
     cutOff.knowsLeader = false;
     cutOff.fault = () => ({ refuse: failure('LEADER_CHANGED', Outcome.NOT_APPLIED, true) });
-    cutOff.tellLeadership();
-    // The next one that is asked says nothing.
+    cutOff.sendLeadership();
+    // The next member does not respond.
     setup.cluster.member('b:1').isSilent = true;
     setup.cluster.leader = 'c:1';
     const done = setup.put('k', 'v', { timeout: 20_000 });
@@ -650,10 +650,10 @@ describe('members in trouble', () => {
     const setup = await Setup.open();
     const member = setup.cluster.member('a:1');
     member.knowsLeader = false;
-    member.tellLeadership();
+    member.sendLeadership();
     await setup.clock.advance(2_900);
     member.knowsLeader = true;
-    member.tellLeadership();
+    member.sendLeadership();
     await setup.clock.advance(20_000);
     expect(setup.events.filter(({ kind }) => kind === 'connected')).toHaveLength(1);
   });
@@ -701,7 +701,7 @@ describe('members in trouble', () => {
   it('that tell nonsense are left', async () => {
     const setup = await Setup.open();
     for (const stream of setup.cluster.member('a:1').streams) {
-      stream.say({ $case: 'goodbye', value: {} });
+      stream.deliver({ $case: 'goodbye', value: {} });
     }
     await setup.clock.advance(10);
     expect(setup.events).toContainEqual({
@@ -734,7 +734,7 @@ describe('an expired session', () => {
   it('is left on every stream when the leader, who is turned to, is the first to say so', async () => {
     const setup = await Setup.open();
     setup.cluster.sessions.clear();
-    // The move begins with the session that is over; the present stream has nothing to say of its own accord.
+    // The client moves to the new leader with its expired session, and the current stream reports nothing.
     setup.cluster.elect('b:1');
     await setup.clock.advance(20);
     expect(setup.events).toContainEqual({ kind: 'sessionExpired' });

@@ -7,10 +7,10 @@ import { StreamRotation } from '../../../../client/core/stream-rotation.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';
 import { ScriptedMembers, type ScriptedStream } from '../../scripted-streams.js';
 
-/** A clock whose wall runs ahead when the machine has slept. */
+/** A virtual clock that can simulate a suspend, after which the wall clock is ahead of the monotonic clock. */
 class SleepingClock extends VirtualClock {
   sleptMs = 0;
-  /** Time in which the loop was blocked, so that no timer could run. */
+  /** Time during which the event loop was blocked, so that no timer ran. */
   blockedMs = 0;
   override now(): number {
     return super.now() + this.blockedMs;
@@ -55,7 +55,7 @@ class Setup {
 
   answer(id: bigint, ttl = 9n, stream: ScriptedStream = this.members.last): void {
     const answer = { header: { clusterId: this.clusterId }, ID: id, TTL: ttl };
-    stream.say(LeaseKeepAliveResponse.encode(LeaseKeepAliveResponse.fromPartial(answer)).finish());
+    stream.deliver(LeaseKeepAliveResponse.encode(LeaseKeepAliveResponse.fromPartial(answer)).finish());
   }
 }
 
@@ -93,7 +93,7 @@ describe('the lease keeper', () => {
     expect(setup.members.streams.map(({ member }) => member)).toEqual(['a:1', 'b:1']);
     expect(setup.asked()).toEqual([1n]);
     setup.answer(1n);
-    // Nothing is taken from a stream that was left.
+    // Responses on an abandoned stream are ignored.
     expect(setup.events).toEqual(['4500 1 renewed, 4410 left']);
   });
 
@@ -112,7 +112,7 @@ describe('the lease keeper', () => {
     setup.keep(1n);
     await setup.clock.advance(3_000);
     setup.answer(1n);
-    // Never renewed by the cluster that has granted it.
+    // This lease is never renewed by the cluster that granted it.
     setup.keep(2n);
     setup.clusterId = 8n;
     setup.keep(3n);
@@ -173,7 +173,7 @@ describe('the lease keeper', () => {
     setup.answer(1n, 0n);
     expect(lease.state).toBe('lost');
     expect(setup.events).toEqual(['3000 1 lost']);
-    // Nothing is left to keep.
+    // No lease is left, so the stream is closed.
     expect(setup.members.last.isOver).toBe(true);
   });
 
@@ -234,7 +234,7 @@ describe('the lease keeper', () => {
     const setup = new Setup();
     setup.keep();
     await setup.clock.advance(3_000);
-    setup.members.last.say(Uint8Array.of(0xff));
+    setup.members.last.deliver(Uint8Array.of(0xff));
     await setup.clock.advance(100);
     expect(setup.members.last.member).toBe('b:1');
     expect(setup.asked()).toEqual([1n]);

@@ -24,15 +24,15 @@ class Setup {
     onReconnect: () => undefined,
   });
 
-  /** The last change that the newest stream says it has seen. */
+  /** The `change` that the client sent on the latest stream. */
   get seen(): number {
     return Number(GrantObserveRequest.decode(this.members.last.sent[0] ?? new Uint8Array(0)).change);
   }
 
-  say(change: number, ...tokens: readonly number[]): void {
+  deliver(change: number, ...tokens: readonly number[]): void {
     const granted = tokens.map((token) => ({ attempt: `a${token}`, token: BigInt(token) }));
     const queue = { name: Buffer.from('n'), change: BigInt(change), granted };
-    this.members.last.say(GrantObserveResponse.encode(GrantObserveResponse.fromPartial({ queue })).finish());
+    this.members.last.deliver(GrantObserveResponse.encode(GrantObserveResponse.fromPartial({ queue })).finish());
   }
 
   async next(): Promise<string> {
@@ -44,23 +44,23 @@ class Setup {
 describe('an observer', () => {
   it('is told the newest state alone, and none that is older than what it was told', async () => {
     const setup = new Setup();
-    setup.say(3, 1);
-    setup.say(5, 2);
+    setup.deliver(3, 1);
+    setup.deliver(5, 2);
     expect(await setup.next()).toBe('5: 2');
-    setup.say(4, 1);
-    setup.say(5, 2);
-    setup.say(6);
+    setup.deliver(4, 1);
+    setup.deliver(5, 2);
+    setup.deliver(6);
     expect(await setup.next()).toBe('6: ');
   });
 
   it('goes on elsewhere, and says what it has seen', async () => {
     const setup = new Setup();
-    setup.say(7, 1);
+    setup.deliver(7, 1);
     setup.members.last.end();
     await setup.clock.advance(10);
     expect(setup.members.streams.map(({ member }) => member)).toEqual(['a:1', 'b:1']);
     expect(setup.seen).toBe(7);
-    setup.members.last.say(Uint8Array.of(0xff));
+    setup.members.last.deliver(Uint8Array.of(0xff));
     await setup.clock.advance(2_000);
     expect(setup.members.streams).toHaveLength(3);
   });
@@ -71,7 +71,7 @@ describe('an observer', () => {
     setup.members.last.end(end);
     await setup.clock.settle();
     expect(setup.members.streams.map(({ member }) => member)).toEqual(['a:1', 'a:1']);
-    // Nobody can be asked for one at the moment.
+    // No member is reachable for a token refresh.
     setup.refresh = () => Promise.reject(new QuorateError('UNAVAILABLE'));
     setup.members.last.end(end);
     await setup.clock.advance(10);

@@ -51,27 +51,27 @@ class Setup {
     return this.stream.open({ range: { prefix: 'k' }, from, prevKv: false });
   }
 
-  /** What was asked on the newest stream: `+` and the start revision of a watch, `-` and the id of one that was canceled. */
+  /** The requests on the latest stream: `+` and a start revision for a create, `-` and a watcher ID for a cancel. */
   get asked(): string {
     return this.members.last.sent.map((bytes) => asked(WatchRequest.decode(bytes))).join(' ');
   }
 
-  say(answer: Parameters<typeof WatchResponse.fromPartial>[0]): void {
-    this.members.last.say(WatchResponse.encode(WatchResponse.fromPartial(answer)).finish());
+  deliver(answer: Parameters<typeof WatchResponse.fromPartial>[0]): void {
+    this.members.last.deliver(WatchResponse.encode(WatchResponse.fromPartial(answer)).finish());
   }
 
   created(revision: number, watchId = 0, clusterId = 0): void {
     const header = { revision: BigInt(revision), clusterId: BigInt(clusterId) };
-    this.say({ header, created: true, watchId: BigInt(watchId) });
+    this.deliver({ header, created: true, watchId: BigInt(watchId) });
   }
 
-  /** One put for each revision. */
+  /** Sends one put event for each revision. */
   events(...revisions: readonly number[]): void {
     this.eventsOf(0, ...revisions);
   }
 
   eventsOf(watchId: number, ...revisions: readonly number[]): void {
-    this.say({
+    this.deliver({
       header: { revision: BigInt(revisions.at(-1) ?? 0) },
       watchId: BigInt(watchId),
       events: revisions.map((revision) => ({
@@ -97,7 +97,9 @@ function told(news: WatchNotification | undefined): string {
   return news.events.map((event) => (event.kind === 'put' ? event.kv.key : event.key)).join(' ');
 }
 
-/** Its stream has broken, and another cluster answers next. `newest`: the revision that this one tells when it is asked. */
+/**
+ * Sets up a watch whose stream breaks and reconnects to a different cluster. `newest` supplies that cluster's revision.
+ */
 async function watchOfFormerCluster() {
   const setup = new Setup();
   const newest = createDeferred<Revision>();
@@ -163,7 +165,7 @@ describe('a watch stream', () => {
     const setup = new Setup(5);
     expect(setup.asked).toBe('+5');
     setup.created(7);
-    setup.say({ header: { revision: 1_000n } });
+    setup.deliver({ header: { revision: 1_000n } });
     setup.members.last.end();
     await setup.clock.advance(10);
     expect(setup.asked).toBe('+1001');
@@ -179,11 +181,11 @@ describe('a watch stream', () => {
 
   it('tells of a compaction, and goes on where history begins', async () => {
     const setup = new Setup(5);
-    setup.say({ header: { revision: 50n }, created: true, canceled: true, compactRevision: 30n });
+    setup.deliver({ header: { revision: 50n }, created: true, canceled: true, compactRevision: 30n });
     expect(await setup.next()).toBe('compacted 30');
     expect(setup.asked).toBe('+5 +30');
     setup.created(50, 1);
-    setup.say({ header: { revision: 90n }, watchId: 1n, canceled: true, compactRevision: 80n });
+    setup.deliver({ header: { revision: 90n }, watchId: 1n, canceled: true, compactRevision: 80n });
     expect([await setup.next(), await setup.next()]).toEqual(['began 50', 'compacted 80']);
     expect(setup.asked).toBe('+5 +30 +80');
   });
@@ -209,7 +211,7 @@ describe('a watch stream', () => {
     await setup.clock.advance(3_000);
     expect(setup.members.streams.map(({ member }) => member)).toEqual(['a:1', 'b:1']);
     setup.created(7);
-    setup.members.last.say(Uint8Array.of(0xff));
+    setup.members.last.deliver(Uint8Array.of(0xff));
     await setup.clock.advance(10);
     expect(setup.members.streams.length).toBe(3);
   });
@@ -239,7 +241,7 @@ describe('a watch stream', () => {
   it('ends with what no member can mend', async () => {
     const refused = new Setup();
     const cancelReason = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied';
-    refused.say({ created: true, canceled: true, cancelReason });
+    refused.deliver({ created: true, canceled: true, cancelReason });
     await expect(refused.next()).rejects.toMatchObject({ code: 'PERMISSION_DENIED' });
     const unknown = new Setup();
     unknown.members.last.end({ name: 'UNIMPLEMENTED', text: 'x', wasSent: true });
@@ -272,7 +274,7 @@ describe('a watch stream', () => {
     setup.created(7);
     setup.open();
     const cancelReason = 'rpc error: code = Unauthenticated desc = etcdserver: invalid auth token';
-    setup.say({ created: true, canceled: true, watchId: -1n, cancelReason });
+    setup.deliver({ created: true, canceled: true, watchId: -1n, cancelReason });
     await setup.clock.settle();
     expect(setup.members.streams.length).toBe(2);
     expect(setup.asked).toBe('+8 +0');
@@ -330,7 +332,7 @@ describe('a watch stream', () => {
   it('asks again for a watch that the member refuses for now, and disturbs no other', async () => {
     const setup = new Setup();
     const other = setup.open();
-    setup.say({ created: true, canceled: true, cancelReason: 'etcdserver: too many requests' });
+    setup.deliver({ created: true, canceled: true, cancelReason: 'etcdserver: too many requests' });
     setup.created(3, 1);
     await setup.clock.advance(10);
     expect(setup.asked).toBe('+0 +0 +0');
@@ -369,10 +371,10 @@ describe('a watch stream', () => {
   it('that has gone over to a restored cluster already does not begin anew there once more', async () => {
     const { setup, newest } = await watchOfFormerCluster();
     setup.created(100, 0, 2);
-    setup.say({ watchId: 0n, canceled: true, compactRevision: 100n });
+    setup.deliver({ watchId: 0n, canceled: true, compactRevision: 100n });
     setup.created(100, 1, 2);
     setup.eventsOf(1, 101, 102);
-    // Asked before the second event, and told after it.
+    // The revision is read before the second event, but the response arrives after it.
     newest.resolve(revision(101));
     await setup.clock.advance(10);
     expect(setup.asked).toBe('+103');
