@@ -35,7 +35,7 @@ async function rounds(endpoint: string, witness: LeaseWitness, number: number): 
   try {
     for (let round = 0; round < ROUNDS; round += 1) {
       const place = round * HOLDERS + number;
-      const plan = drawFaultPlan(place, TTL_MS, seededRandom(SEED * 1_000_003 + place).below);
+      const plan = drawFaultPlan(place, TTL_MS, seededRandom(SEED * 1_000_003 + place));
       const told = await holder.round(plan, LEASES, TTL_MS);
       const judged = judgeRound(told, (lease) => ({
         renewedAt: holder.renewedAt(lease),
@@ -56,10 +56,7 @@ function isBroken({ results: { client }, isExpired, isSignalled, isEarly, lateTu
 }
 
 /** Counts the trials in which a policy relied on a lease that had expired, or could have. */
-function count(
-  verdicts: readonly Verdict[],
-  name: PolicyName,
-): { readonly lies: number; readonly uncovered: number } {
+function count(verdicts: readonly Verdict[], name: PolicyName): { readonly lies: number; readonly uncovered: number } {
   return {
     lies: verdicts.filter(({ results }) => results[name].lieMs !== undefined).length,
     uncovered: verdicts.filter(({ results }) => results[name].uncoveredMs !== undefined).length,

@@ -1,7 +1,7 @@
 /** Tests the client's guarantees on a virtual clock, while leaders crash and connections break. */
 import { describe, expect, it } from 'vitest';
 import { type Client, cmp, isQuorateError, put, type QuorateError, type WatchBatch } from '../../client/index.js';
-import { seededRandom } from '../../server/lib/random.js';
+import { type Random, seededRandom } from '../../server/lib/random.js';
 import { SdkCluster } from './sdk-cluster.js';
 
 /** The tests use virtual time, but need a long real timeout on a busy machine. */
@@ -14,8 +14,8 @@ async function started(seed: number): Promise<{ readonly cluster: SdkCluster; re
 }
 
 /** Randomly breaks connections, before or after a message is delivered. */
-function breakThings(cluster: SdkCluster, below: (bound: number) => number, oneIn: number): void {
-  cluster.network.fault = () => (below(oneIn) > 0 ? 'none' : below(2) === 0 ? 'cutBefore' : 'cutAfter');
+function breakThings(cluster: SdkCluster, random: Random, oneIn: number): void {
+  cluster.network.fault = () => (random.below(oneIn) > 0 ? 'none' : random.below(2) === 0 ? 'cutBefore' : 'cutAfter');
 }
 
 async function killTheLeader(cluster: SdkCluster): Promise<void> {
@@ -29,8 +29,8 @@ async function killTheLeader(cluster: SdkCluster): Promise<void> {
 describe('exactly once', patient, () => {
   it.each([1, 2, 3])('puts on hot keys, while leaders die and connections break (seed %i)', async (seed) => {
     const { cluster, client } = await started(seed);
-    const below = seededRandom(seed).below;
-    breakThings(cluster, below, 40);
+    const random = seededRandom(seed);
+    breakThings(cluster, random, 40);
     const keys = ['k0', 'k1', 'k2'];
     const sure = new Map(keys.map((key) => [key, 0]));
     const unknown = new Map(keys.map((key) => [key, 0]));
@@ -40,9 +40,9 @@ describe('exactly once', patient, () => {
     let isOver = false;
     const worker = async (): Promise<void> => {
       while (!isOver) {
-        const key = keys[below(keys.length)] ?? 'k0';
+        const key = keys[random.below(keys.length)] ?? 'k0';
         try {
-          await client.kv.put(key, 'v', { timeout: 200 + below(4_000) });
+          await client.kv.put(key, 'v', { timeout: 200 + random.below(4_000) });
           add(sure, key);
         } catch (error) {
           if (!isQuorateError(error)) throw error;
@@ -73,16 +73,16 @@ describe('exactly once', patient, () => {
 
   it('moves between accounts: what one loses another gets, and nothing twice', async () => {
     const { cluster, client } = await started(7);
-    const below = seededRandom(7).below;
+    const random = seededRandom(7);
     const accounts = ['a', 'b', 'c', 'd'];
     await cluster.run(Promise.all(accounts.map((account) => client.kv.put(account, '100'))));
-    breakThings(cluster, below, 60);
+    breakThings(cluster, random, 60);
     let isOver = false;
     let moved = 0;
     const worker = async (): Promise<void> => {
       while (!isOver) {
-        const from = accounts[below(4)] ?? 'a';
-        const to = accounts.filter((account) => account !== from)[below(3)] ?? 'b';
+        const from = accounts[random.below(4)] ?? 'a';
+        const to = accounts.filter((account) => account !== from)[random.below(3)] ?? 'b';
         try {
           const [source, target] = await Promise.all([client.kv.get(from), client.kv.get(to)]);
           if (source === null || target === null) throw new Error('an account is gone');
@@ -162,7 +162,7 @@ describe('a watch', patient, () => {
     'tells every event once and in order while leaders die and connections break (seed %i)',
     async (seed) => {
       const { cluster, client } = await started(seed);
-      const below = seededRandom(seed).below;
+      const random = seededRandom(seed);
       const writer = await cluster.connect();
       const revisions: number[] = [];
       let synced: number | undefined;
@@ -177,7 +177,7 @@ describe('a watch', patient, () => {
         }
       })();
       await cluster.nodes.until(() => synced !== undefined);
-      breakThings(cluster, below, 50);
+      breakThings(cluster, random, 50);
       const written: number[] = [];
       for (let round = 0; round < 3; round += 1) {
         for (let count = 0; count < 40; count += 1) {

@@ -99,7 +99,7 @@ describe.skipIf(!requirePeer('quorate'))('watches of the client', () => {
   it('tell everything once, in order and whole, whatever happens to their connections', {
     timeout: 500_000,
   }, async () => {
-    const below = seededRandom(SEED).below;
+    const random = seededRandom(SEED);
     const startedAt = performance.now();
     const workload = new Workload(writer, SEED);
     await workload.write(100);
@@ -137,8 +137,8 @@ describe.skipIf(!requirePeer('quorate'))('watches of the client', () => {
         for (const reader of slow) reader.pause();
       }
       if (at(PAUSE.to, count)) for (const reader of slow) reader.goOn();
-      await cut(1 + below(CUT_BYTES_MAX[count % CUT_BYTES_MAX.length] ?? 1));
-      await delay(below(60));
+      await cut(1 + random.below(CUT_BYTES_MAX[count % CUT_BYTES_MAX.length] ?? 1));
+      await delay(random.below(60));
       // Let some events through between every other pair of cuts.
       if (count % 2 === 1) await hasGoneOn(watching[0]);
     }

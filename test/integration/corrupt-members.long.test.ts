@@ -16,7 +16,7 @@ import { FatalError } from '../../server/host/exit-codes.js';
 import { silentLogger } from '../../server/lib/logger.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
-import { seededRandom } from '../../server/lib/random.js';
+import { type Random, seededRandom } from '../../server/lib/random.js';
 import { freePort } from '../harness/ports.js';
 import { firstSeed, runs } from '../harness/seed.js';
 import { ask, untilVoting } from './members-client.js';
@@ -50,16 +50,16 @@ async function start(name: string): Promise<RunningServer> {
 }
 
 /** Answers which one. */
-async function flipBit(directory: string, random: (bound: number) => number, pattern = /./): Promise<string> {
+async function flipBit(directory: string, random: Random, pattern = /./): Promise<string> {
   const files = [];
   const all = await readdir(directory, { recursive: true });
   for (const name of all.filter((one) => pattern.test(one)).toSorted()) {
     const { size } = await stat(join(directory, name));
     if (size > 0 && (await stat(join(directory, name))).isFile()) files.push(name);
   }
-  const name = files[random(files.length)] ?? '';
+  const name = files[random.below(files.length)] ?? '';
   const bytes = await readFile(join(directory, name));
-  const [at, bit] = [random(bytes.length), random(8)];
+  const [at, bit] = [random.below(bytes.length), random.below(8)];
   bytes[at] = (bytes[at] ?? 0) ^ (1 << bit);
   await writeFile(join(directory, name), bytes);
   return `${name}, bit ${bit} of byte ${at}`;
@@ -80,7 +80,7 @@ async function startedAnyhow(name: string): Promise<RunningServer | undefined> {
 
 it(`${TRIALS} flipped bits are never served`, async () => {
   const seed = firstSeed();
-  const random = seededRandom(seed).below;
+  const random = seededRandom(seed);
   const [a] = await Promise.all(names.map(start));
   if (a === undefined) throw new Error('nobody was started');
   const client = await connect(a);
@@ -106,7 +106,7 @@ it(`${TRIALS} flipped bits are never served`, async () => {
 }, 1_800_000);
 
 it(`${RUNNING_TRIALS} bits that flip while the member runs are found within a minute, and not served until then`, async () => {
-  const random = seededRandom(firstSeed()).below;
+  const random = seededRandom(firstSeed());
   const [a] = await Promise.all(names.map(async (name) => running.get(name) ?? start(name)));
   if (a === undefined) throw new Error('nobody was started');
   const client = await connect(a);

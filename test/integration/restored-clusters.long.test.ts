@@ -93,7 +93,7 @@ async function load(client: Client, witness: Witness, signal: AbortSignal): Prom
 
 it(`${RESTORES} restores give out nothing twice, and lose nothing that was saved`, async () => {
   const seed = firstSeed();
-  const random = seededRandom(seed).below;
+  const random = seededRandom(seed);
   const witness = new Witness();
   const file = join(folder, 'backup.db');
   let [a, b] = await Promise.all([start('a', 'a0'), start('b', 'b0')]);
@@ -102,9 +102,9 @@ it(`${RESTORES} restores give out nothing twice, and lose nothing that was saved
     const stopping = new AbortController();
     const client = await connect([a, b].flatMap(({ clientUrls }) => clientUrls));
     const loaded = load(client, witness, stopping.signal);
-    await delay(50 + random(400));
-    await writeFile(file, await backUp(random(2) === 0 ? a : b));
-    await delay(random(300));
+    await delay(50 + random.below(400));
+    await writeFile(file, await backUp(random.below(2) === 0 ? a : b));
+    await delay(random.below(300));
     stopping.abort();
     await Promise.all([a.stop(), b.stop()]);
     await Promise.all([loaded, client.close({ timeout: 1_000 })]);

@@ -188,7 +188,7 @@ export class KeptLease implements HeldLease {
     this.#events.onLost();
   }
 
-  /** Cancels the lease's timers for good, without reporting a loss. */
+  /** Cancels the lease's timers permanently, without reporting a loss. */
   stop(): void {
     this.#isOver = true;
     this.#renewTimer?.cancel();

@@ -47,15 +47,15 @@ describe('the deadline wheel', () => {
   });
 
   it('finds each entry once, not before its deadline and within a slot after it', () => {
-    const below = seededRandom(3).below;
+    const random = seededRandom(3);
     const wheel = new DeadlineWheel();
     const waiting = new Set<WheelEntry>();
-    for (let now = 0; now < 10_000; now += below(10)) {
-      const entry = entryAt(now + below(3_000) + 1);
+    for (let now = 0; now < 10_000; now += random.below(10)) {
+      const entry = entryAt(now + random.below(3_000) + 1);
       wheel.add(entry);
       waiting.add(entry);
-      if (below(3) === 0) {
-        const gone = [...waiting][below(waiting.size)] ?? entry;
+      if (random.below(3) === 0) {
+        const gone = [...waiting][random.below(waiting.size)] ?? entry;
         wheel.remove(gone);
         waiting.delete(gone);
       }

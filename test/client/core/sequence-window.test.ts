@@ -50,7 +50,7 @@ describe('the sequence window', () => {
   });
 
   it('agrees with a plain list over 5,000 random steps', () => {
-    const below = seededRandom(7).below;
+    const random = seededRandom(7);
     const size = 5;
     const window = new SequenceWindow(size);
     const open = new Set<number>();
@@ -59,13 +59,13 @@ describe('the sequence window', () => {
       const settled = Math.min(next, ...open) - 1;
       expect(window.settled).toBe(settled);
       expect(window.isFull).toBe(next - settled > size);
-      if (!window.isFull && below(2) === 0) {
+      if (!window.isFull && random.below(2) === 0) {
         open.add(window.assign());
         next += 1;
       } else if (open.size > 0) {
-        const sequence = [...open][below(open.size)] ?? 0;
+        const sequence = [...open][random.below(open.size)] ?? 0;
         open.delete(sequence);
-        if (below(3) === 0) window.abandoned(sequence);
+        if (random.below(3) === 0) window.abandoned(sequence);
         else window.applied(sequence);
       }
     }

@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Outcome } from '../../../client/core/outcome.js';
 import { LedgerEntry, type Refusal, SessionLedger } from '../../../client/core/session-ledger.js';
-import { seededRandom } from '../../../server/lib/random.js';
+import { type Random, seededRandom } from '../../../server/lib/random.js';
 
 type Kind = 'plain' | 'refusedByStore' | 'refusedAtDoor' | 'read';
 
@@ -68,7 +68,7 @@ class Session {
 }
 
 class World {
-  readonly #below: (bound: number) => number;
+  readonly #random: Random;
   readonly #ledger: SessionLedger<Entry>;
   readonly entries: Entry[] = [];
   #session = new Session();
@@ -79,8 +79,8 @@ class World {
   #withFaults = true;
 
   constructor(seed: number) {
-    this.#below = seededRandom(seed).below;
-    this.#ledger = new SessionLedger({ below: this.#below });
+    this.#random = seededRandom(seed);
+    this.#ledger = new SessionLedger(this.#random);
     this.#ledger.begin({ windowReplies: 6, requestsInFlight: 9 });
   }
 
@@ -102,9 +102,9 @@ class World {
     ];
     const rare = new Set([actions.length - 1, actions.length - 2]);
     for (let step = 0; step < steps; step += 1) {
-      const chosen = this.#below(actions.length);
-      this.#now += this.#below(20);
-      if (!rare.has(chosen) || this.#below(10) === 0) actions[chosen]?.();
+      const chosen = this.#random.below(actions.length);
+      this.#now += this.#random.below(20);
+      if (!rare.has(chosen) || this.#random.below(10) === 0) actions[chosen]?.();
     }
     this.#withFaults = false;
     this.#lose();
@@ -128,7 +128,7 @@ class World {
 
   #submit(): void {
     const kinds: readonly Kind[] = ['plain', 'plain', 'plain', 'refusedByStore', 'refusedAtDoor', 'read'];
-    const entry = new Entry(this.entries.length, kinds[this.#below(kinds.length)] ?? 'plain');
+    const entry = new Entry(this.entries.length, kinds[this.#random.below(kinds.length)] ?? 'plain');
     this.entries.push(entry);
     this.#ledger.submit(entry);
   }
@@ -136,7 +136,7 @@ class World {
   #send(): void {
     const stream = this.#stream;
     this.#ledger.takeCancels();
-    for (const entry of this.#ledger.take(this.#now, 10 * (1 + this.#below(5)))) {
+    for (const entry of this.#ledger.take(this.#now, 10 * (1 + this.#random.below(5)))) {
       const { number, sequence, isVoid } = entry;
       this.#messages.push({ entry, number, sequence, isVoid, settled: this.#ledger.settled, stream });
     }
@@ -144,7 +144,7 @@ class World {
 
   /** Delivers one message, usually the oldest. The member may reject it, or apply it with or without a reply. */
   #arrive(): void {
-    const place = this.#withFaults && this.#below(4) === 0 ? this.#below(this.#messages.length || 1) : 0;
+    const place = this.#withFaults && this.#random.below(4) === 0 ? this.#random.below(this.#messages.length || 1) : 0;
     const [message] = this.#messages.splice(place, 1);
     if (message === undefined) return;
     const reply = (what: Reply): void => {
@@ -153,16 +153,16 @@ class World {
     if (message.entry.kind === 'read') return reply('applied');
     if (message.entry.kind === 'refusedAtDoor' && !message.isVoid) return reply(atDoor);
     if (!this.#withFaults) return reply(this.#session.apply(message));
-    switch (this.#below(8)) {
+    switch (this.#random.below(8)) {
       case 0:
         return reply(refusal('NO_LEADER', 'notApplied', true));
       case 1:
         // The write was proposed, and is applied later or never.
-        if (this.#below(2) === 0) this.#messages.push({ ...message, number: -1, stream: -1 });
+        if (this.#random.below(2) === 0) this.#messages.push({ ...message, number: -1, stream: -1 });
         return reply(refusal('OUTCOME_UNKNOWN', 'unknown', true));
       case 2:
         // The member is killed while it handles the request.
-        if (this.#below(2) === 0) this.#session.apply(message);
+        if (this.#random.below(2) === 0) this.#session.apply(message);
         return this.#lose();
       default:
         return reply(this.#session.apply(message));
@@ -170,7 +170,7 @@ class World {
   }
 
   #reply(): void {
-    const [one] = this.#replies.splice(this.#withFaults ? this.#below(this.#replies.length || 1) : 0, 1);
+    const [one] = this.#replies.splice(this.#withFaults ? this.#random.below(this.#replies.length || 1) : 0, 1);
     if (one === undefined || one.message.stream !== this.#stream) return;
     const { message, reply } = one;
     if (typeof reply === 'string') {
@@ -191,7 +191,7 @@ class World {
 
   #giveUp(): void {
     const waiting = this.entries.filter(({ told }) => told === undefined);
-    const entry = waiting[this.#below(waiting.length || 1)];
+    const entry = waiting[this.#random.below(waiting.length || 1)];
     if (entry !== undefined) this.#tell(entry, this.#ledger.giveUp(entry));
   }
 

@@ -94,7 +94,7 @@ interface Work {
  * however old. So a write can arrive after any number of later grants, and before or after writes that were sent later.
  */
 async function anySchedule(register: Register, seed: number, claimsFirst: boolean): Promise<Tally> {
-  const random = seededRandom(seed).below;
+  const random = seededRandom(seed);
   const underWay: Work[] = [];
   let newest = 0;
   let acknowledged = 0;
@@ -117,12 +117,12 @@ async function anySchedule(register: Register, seed: number, claimsFirst: boolea
     }
   };
   for (let turn = 0; turn < 30 || underWay.length > 0; turn += 1) {
-    const place = random(underWay.length + 1);
+    const place = random.below(underWay.length + 1);
     const work = underWay[place];
     if (work === undefined) {
       if (turn < 30 && underWay.length < 2 * holders) {
-        newest += 1 + random(3);
-        underWay.push({ token: newest, left: 1 + random(3), value: undefined });
+        newest += 1 + random.below(3);
+        underWay.push({ token: newest, left: 1 + random.below(3), value: undefined });
       }
       continue;
     }
@@ -133,8 +133,8 @@ async function anySchedule(register: Register, seed: number, claimsFirst: boolea
 }
 
 async function atOnce(register: TransactionalRegister, seed: number, claimsFirst: boolean): Promise<Tally> {
-  const random = seededRandom(seed).below;
-  const pause = (): Promise<void> => delay(random(6));
+  const random = seededRandom(seed);
+  const pause = (): Promise<void> => delay(random.below(6));
   let newest = 0;
   let acknowledged = 0;
   let fenced = 0;

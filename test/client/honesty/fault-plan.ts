@@ -1,4 +1,5 @@
 /** The faults to inject into a lease holder in one round. Times are in milliseconds from the start of the round. */
+import type { Random } from '../../../server/lib/random.js';
 import type { CheckMode } from './messages.js';
 
 export interface Span {
@@ -29,19 +30,19 @@ const hows = ['stallRequests', 'stallReplies', 'stall', 'refuse'] as const;
 const KINDS = 7;
 
 /** Returns the faults of round `place`. The combinations rotate, and each fault lasts a random 0.5 to 1.8 TTLs. */
-export function drawFaultPlan(place: number, ttlMs: number, below: (bound: number) => number): FaultPlan {
+export function drawFaultPlan(place: number, ttlMs: number, random: Random): FaultPlan {
   const kinds = 1 + (place % KINDS);
-  const lengthMs = (): number => ttlMs / 2 + below(ttlMs * 1.3);
-  const span = (): Span => ({ from: below(ttlMs / 2), ms: lengthMs() });
+  const lengthMs = (): number => ttlMs / 2 + random.below(ttlMs * 1.3);
+  const span = (): Span => ({ from: random.below(ttlMs / 2), ms: lengthMs() });
   return {
-    checkMode: checkModes[below(checkModes.length)] ?? 'always',
-    settleMs: below(ttlMs),
+    checkMode: checkModes[random.below(checkModes.length)] ?? 'always',
+    settleMs: random.below(ttlMs),
     blockMs: (kinds & 1) === 0 ? 0 : lengthMs(),
     stop: (kinds & 2) === 0 ? undefined : span(),
     cut:
       (kinds & 4) === 0
         ? undefined
-        : { ...span(), how: hows[below(hows.length)] ?? 'refuse', isPartial: below(4) === 0 },
+        : { ...span(), how: hows[random.below(hows.length)] ?? 'refuse', isPartial: random.below(4) === 0 },
   };
 }
 

@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { type Client, type Grant, isQuorateError } from '../../../client/index.js';
-import { seededRandom } from '../../../server/lib/random.js';
+import { type Random, seededRandom } from '../../../server/lib/random.js';
 import { SdkCluster } from '../sdk-cluster.js';
 
 /** Nothing here waits for real time, but a busy machine may take its own. */
@@ -15,7 +15,7 @@ const TTL_MS = 5_000;
 interface Rig {
   readonly cluster: SdkCluster;
   readonly clients: readonly Client[];
-  readonly below: (bound: number) => number;
+  readonly random: Random;
 }
 
 async function rigged(seed: number): Promise<Rig> {
@@ -26,7 +26,7 @@ async function rigged(seed: number): Promise<Rig> {
     // Attempts are named by chance: each client has its own.
     clients.push(await cluster.connect({ random: seededRandom(seed * 1_000 + place) }));
   }
-  return { cluster, clients, below: seededRandom(seed).below };
+  return { cluster, clients, random: seededRandom(seed) };
 }
 
 /** What all holders of one name say of themselves, and what must hold of it. */
@@ -66,12 +66,12 @@ async function untilGranted(client: Client, name: string, onLoss: () => void): P
   }
 }
 
-async function killTheLeader({ cluster, below }: Rig): Promise<void> {
+async function killTheLeader({ cluster, random }: Rig): Promise<void> {
   let leader = cluster.nodes.leader();
   for (; leader === undefined; leader = cluster.nodes.leader()) await delay(cluster, 10);
   const { id } = leader.node;
   cluster.crash(id);
-  await delay(cluster, 50 + below(400));
+  await delay(cluster, 50 + random.below(400));
   await cluster.start(id);
 }
 
@@ -79,24 +79,24 @@ describe('a leader that dies', patient, () => {
   /** Each trial is one round of all clients, with a death at a moment of it that the seed draws. */
   const trialsOf = async (seed: number, trials: number): Promise<{ kills: number; grants: number; lost: number }> => {
     const rig = await rigged(seed);
-    const { cluster, clients, below } = rig;
+    const { cluster, clients, random } = rig;
     const sum = { kills: 0, grants: 0, lost: 0 };
     for (let trial = 0; trial < trials; trial += 1) {
       const name = `n${trial % 3}`;
       const watchdog = new Watchdog();
       const round = clients.map(async (client, place) => {
-        await delay(cluster, place * below(12));
+        await delay(cluster, place * random.below(12));
         const grant = await untilGranted(client, name, () => {
           sum.lost += 1;
         });
         watchdog.enter(grant);
-        await delay(cluster, below(25));
+        await delay(cluster, random.below(25));
         watchdog.leave(grant);
         if (grant.state === 'lost') sum.lost += 1;
         else await grant.release().catch(() => undefined);
         sum.grants += 1;
       });
-      const death = delay(cluster, below(60)).then(async () => {
+      const death = delay(cluster, random.below(60)).then(async () => {
         await killTheLeader(rig);
         sum.kills += 1;
       });
@@ -132,7 +132,7 @@ describe('a leader that dies', patient, () => {
 describe('a lease that dies in the queue', patient, () => {
   it('takes its place along at once, and the next one that lives gets the lock: 200 times', async () => {
     const rig = await rigged(99);
-    const { cluster, clients, below } = rig;
+    const { cluster, clients, random } = rig;
     const [one, two, three] = clients as [Client, Client, Client];
     const codeOf = (work: Promise<unknown>): Promise<string> =>
       work.then(
@@ -147,7 +147,7 @@ describe('a lease that dies in the queue', patient, () => {
       const dead = codeOf(two.mutex(name).acquire({ lease })).then((code) => ({ code, at: cluster.clock.now() }));
       await cluster.clock.advance(5);
       const alive = three.mutex(name).acquire();
-      await cluster.clock.advance(5 + below(30));
+      await cluster.clock.advance(5 + random.below(30));
       // By another hand, so that its own client hears of it from the cluster alone.
       await cluster.run(cluster.nodes.member(1n).leases.revoke(BigInt.asIntN(64, BigInt(`0x${lease.id}`))));
       diedAt = cluster.clock.now();

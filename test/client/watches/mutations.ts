@@ -7,7 +7,10 @@ type Batch = Extract<RecordedBatch, { readonly kind: 'events' }>;
 export type Mutation = (told: readonly RecordedBatch[]) => readonly RecordedBatch[] | undefined;
 
 /** Returns the index of the middle one of the matching batches, or -1. */
-function placeOf(told: readonly RecordedBatch[], fits: (one: RecordedBatch, next: RecordedBatch | undefined) => boolean): number {
+function placeOf(
+  told: readonly RecordedBatch[],
+  fits: (one: RecordedBatch, next: RecordedBatch | undefined) => boolean,
+): number {
   const places = told.flatMap((one, place) => (fits(one, told[place + 1]) ? [place] : []));
   return places[Math.floor(places.length / 2)] ?? -1;
 }

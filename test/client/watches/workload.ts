@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Client } from '../../../client/client.js';
 import { del, type Op, put } from '../../../client/api/txn.js';
 import { isQuorateError } from '../../../client/core/quorate-error.js';
-import { seededRandom } from '../../../server/lib/random.js';
+import { type Random, seededRandom } from '../../../server/lib/random.js';
 
 /** The prefix of the watched keys. Keys under OTHERS lie outside it. */
 export const WATCHED = 'w/';
@@ -19,14 +19,14 @@ const TIMEOUT_MS = 30_000;
 
 export class Workload {
   readonly #client: Client;
-  readonly #below: (bound: number) => number;
+  readonly #random: Random;
   #count = 0;
   #isOver = false;
   #running: Promise<void> | undefined;
 
   constructor(client: Client, seed: number) {
     this.#client = client;
-    this.#below = seededRandom(seed).below;
+    this.#random = seededRandom(seed);
   }
 
   start(): void {
@@ -74,12 +74,12 @@ export class Workload {
   async #write(): Promise<unknown> {
     const { kv } = this.#client;
     const options = { timeout: TIMEOUT_MS };
-    const dice = this.#below(100);
+    const dice = this.#random.below(100);
     if (dice < 55) return kv.put(this.#key(), this.#value(), options);
     if (dice < 65) return kv.delete(this.#key(), options);
     if (dice < 68) return kv.delete({ prefix: `${WATCHED}1` }, options);
-    const keys = new Set(Array.from({ length: 2 + this.#below(5) }, () => this.#key()));
-    const ops = [...keys].map((key): Op<unknown> => (this.#below(4) === 0 ? del(key) : put(key, this.#value())));
+    const keys = new Set(Array.from({ length: 2 + this.#random.below(5) }, () => this.#key()));
+    const ops = [...keys].map((key): Op<unknown> => (this.#random.below(4) === 0 ? del(key) : put(key, this.#value())));
     return this.#client
       .txn()
       .then(...ops)
@@ -87,13 +87,13 @@ export class Workload {
   }
 
   #key(): string {
-    const prefix = this.#below(5) === 0 ? OTHERS : WATCHED;
-    return prefix + String(this.#below(KEYS)).padStart(2, '0');
+    const prefix = this.#random.below(5) === 0 ? OTHERS : WATCHED;
+    return prefix + String(this.#random.below(KEYS)).padStart(2, '0');
   }
 
   /** Returns a unique value of random length. */
   #value(): string {
     this.#count += 1;
-    return `${this.#count} ${'v'.repeat(this.#below(VALUE_MAX))}`;
+    return `${this.#count} ${'v'.repeat(this.#random.below(VALUE_MAX))}`;
   }
 }

@@ -18,7 +18,7 @@ import { writePutRequest, writeRangeRequest } from '../../../../client/wire/kv-r
 import type { Consistency, Request } from '../../../../client/wire/request.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';
 import { FakeCluster, failure } from '../../fake-cluster.js';
-import { seededRandom } from '../../../../server/lib/random.js';
+import { type Random, seededRandom } from '../../../../server/lib/random.js';
 
 const writer = new ByteWriter();
 
@@ -48,20 +48,20 @@ class Setup {
   readonly memberTime = new MemberTime();
   readonly caller: SessionCaller;
 
-  constructor(addresses: readonly string[] = ['a:1', 'b:1', 'c:1'], below: (bound: number) => number = () => 0) {
+  constructor(addresses: readonly string[] = ['a:1', 'b:1', 'c:1'], random: Random = { below: () => 0 }) {
     this.cluster = new FakeCluster(this.clock, addresses);
     this.caller = new SessionCaller({
-      rotation: new MemberRotation(addresses, { below }),
+      rotation: new MemberRotation(addresses, random),
       connectionTo: (address) => this.cluster.connect(address),
       tokens: noTokens,
       clientName: 'test',
       namespaceLength: 0,
       timeoutMs: 5_000,
       clock: this.clock,
-      random: { below },
+      random,
       logger: silentLogger,
       stats: this.stats,
-      history: new History({ clock: this.clock, random: { below }, stats: this.stats, onReplaced: () => undefined }),
+      history: new History({ clock: this.clock, random, stats: this.stats, onReplaced: () => undefined }),
       memberTime: this.memberTime,
       onEvent: (event) => this.events.push(event),
     });
@@ -91,7 +91,7 @@ class Setup {
 
 /** Returns an idle client that has been unable to reach any member for the TTL of its session. */
 async function inOutage(): Promise<Setup> {
-  const setup = new Setup(['a:1'], (bound) => bound - 1);
+  const setup = new Setup(['a:1'], { below: (bound) => bound - 1 });
   setup.cluster.sessionTtlMs = 30_000;
   const opening = setup.caller.start(5_000);
   await setup.clock.advance(10);
@@ -281,8 +281,8 @@ describe('exactly once', () => {
   });
 
   it('over random faults: every error says the truth', async () => {
-    const below = seededRandom(11).below;
-    const setup = new Setup(['a:1', 'b:1', 'c:1'], below);
+    const random = seededRandom(11);
+    const setup = new Setup(['a:1', 'b:1', 'c:1'], random);
     const opening = setup.caller.start(5_000);
     await setup.clock.advance(10);
     await opening;
@@ -290,7 +290,7 @@ describe('exactly once', () => {
     for (const member of setup.cluster.members.values()) {
       member.fault = () => {
         if (!isFaulty) return undefined;
-        switch (below(80)) {
+        switch (random.below(80)) {
           case 0:
             return { cut: 'beforeApply' };
           case 1:
@@ -300,7 +300,7 @@ describe('exactly once', () => {
           case 3:
             return { refuse: failure('OUTCOME_UNKNOWN', Outcome.UNKNOWN, true) };
           case 4:
-            return { delayMs: below(400) };
+            return { delayMs: random.below(400) };
           default:
             return undefined;
         }
@@ -310,17 +310,17 @@ describe('exactly once', () => {
     const keys = ['k0', 'k1', 'k2'];
     const known = new Map(keys.map((key) => [key, { sure: 0, unknown: 0 }]));
     for (let round = 0; round < 150; round += 1) {
-      for (let count = below(6); count >= 0; count -= 1) {
-        const key = keys[below(keys.length)] ?? 'k0';
+      for (let count = random.below(6); count >= 0; count -= 1) {
+        const key = keys[random.below(keys.length)] ?? 'k0';
         const counts = known.get(key) ?? tally;
-        const call = setup.put(key, 'v', { timeout: 20 + below(1_000) });
+        const call = setup.put(key, 'v', { timeout: 20 + random.below(1_000) });
         call.then(
           () => (counts.sure += 1),
           (error: QuorateError) => (counts.unknown += error.outcome === 'unknown' ? 1 : 0),
         );
       }
-      await setup.clock.advance(below(40));
-      if (below(10) === 0) setup.cluster.elect(`${'abc'[below(3)] ?? 'a'}:1`);
+      await setup.clock.advance(random.below(40));
+      if (random.below(10) === 0) setup.cluster.elect(`${'abc'[random.below(3)] ?? 'a'}:1`);
     }
     await setup.clock.advance(2_000);
     isFaulty = false;
@@ -353,7 +353,7 @@ describe('the outcome of a failure', () => {
   });
 
   it('is settled in as much time as it takes: that of the caller is over', async () => {
-    const setup = new Setup(['a:1'], (bound) => bound - 1);
+    const setup = new Setup(['a:1'], { below: (bound) => bound - 1 });
     const opening = setup.caller.start(5_000);
     await setup.clock.advance(10);
     await opening;
@@ -387,7 +387,7 @@ describe('the outcome of a failure', () => {
   });
 
   it('is notApplied for a write that was surely refused until its time was over', async () => {
-    const setup = new Setup(['a:1'], (bound) => bound - 1);
+    const setup = new Setup(['a:1'], { below: (bound) => bound - 1 });
     const opening = setup.caller.start(5_000);
     await setup.clock.advance(10);
     await opening;

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import type { StateMachine } from '../../../../server/state/state-machine.js';
 import type { MemberStore } from '../../../../server/storage/member-store.js';
-import { seededRandom } from '../../../../server/lib/random.js';
+import { type Random, seededRandom } from '../../../../server/lib/random.js';
 import { firstSeed, runs } from '../../../harness/seed.js';
 import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
 import { compact, del, getAll, put, txn } from '../../node/requests.js';
@@ -12,24 +12,23 @@ import { readerOf, restoredFrom } from './backup-kit.js';
 const HISTORIES = runs({ always: 10, exploring: 3_000 });
 const STEPS = 120;
 const BACKUPS = 3;
-type Random = (bound: number) => number;
 
 async function step({ kv, leases, grants, node }: RunningMember, random: Random, attempt: string): Promise<unknown> {
-  const key = (): string => `k${random(12)}`;
-  const id = BigInt(1 + random(5));
+  const key = (): string => `k${random.below(12)}`;
+  const id = BigInt(1 + random.below(5));
   const { machine } = node;
-  const lease = machine.leases.get(id) !== undefined && random(3) === 0 ? id : 0n;
-  switch (random(10)) {
+  const lease = machine.leases.get(id) !== undefined && random.below(3) === 0 ? id : 0n;
+  switch (random.below(10)) {
     case 0:
-      return kv.deleteRange(del(key(), random(4) === 0 ? 'k5' : ''));
+      return kv.deleteRange(del(key(), random.below(4) === 0 ? 'k5' : ''));
     case 1:
       return kv.txn(txn({ success: [put('a', attempt, { lease }), del(key()), put('b', attempt)] }));
     case 2:
       return machine.leases.get(id) === undefined ? leases.grant({ id, ttl: 600n }) : leases.revoke(id);
     case 3:
-      return lease === 0n ? undefined : grants.acquire(acquire(attempt, lease, { names: [`m${random(3)}`] }));
+      return lease === 0n ? undefined : grants.acquire(acquire(attempt, lease, { names: [`m${random.below(3)}`] }));
     case 4: {
-      const revision = machine.revision - random(20);
+      const revision = machine.revision - random.below(20);
       return revision > Math.max(machine.compactedRevision, 0) ? kv.compact(compact(revision), false) : undefined;
     }
     default:
@@ -63,7 +62,7 @@ async function seen(machine: StateMachine, store: MemberStore): Promise<unknown>
 
 it(`restores what was there in ${HISTORIES} histories`, async () => {
   for (let seed = firstSeed(), last = seed + HISTORIES; seed < last; seed += 1) {
-    const random = seededRandom(seed).below;
+    const random = seededRandom(seed);
     const cluster = new NodeCluster(1, { seed });
     await cluster.startAll();
     const member = await cluster.untilLeader();

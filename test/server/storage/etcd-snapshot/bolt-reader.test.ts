@@ -50,14 +50,14 @@ describe('a backup', async () => {
   });
 
   it('with any other damage ends in an error that says so, or in no damage to what was read', () => {
-    const random = seededRandom(20_261_221).below;
+    const random = seededRandom(20_261_221);
     let refused = 0;
     for (let trial = 0; trial < 1_000; trial += 1) {
       const damaged = Buffer.from(file);
       // Headers, elements and the list of buckets: what leads the reader.
-      const page = random(file.length / 4_096) * 4_096;
-      const at = page + random(100);
-      damaged[at] = (damaged[at] ?? 0) ^ (1 << random(8));
+      const page = random.below(file.length / 4_096) * 4_096;
+      const at = page + random.below(100);
+      damaged[at] = (damaged[at] ?? 0) ^ (1 << random.below(8));
       try {
         readAll(damaged);
       } catch (error) {
