@@ -1,4 +1,4 @@
-/** What `@quorate/client/cron` offers. */
+/** The entry point of `@quorate/client/cron`. */
 import type { Client } from './client.js';
 import type { ClusterCron as Coordinated } from './cron/cluster-cron.js';
 import { loadParser } from './cron/rule-parser.js';
@@ -7,18 +7,23 @@ import { type CronOptions, specFrom } from './cron/spec.js';
 export type { RunCoordinator } from './cron/cluster-cron.js';
 export type { CronRun } from './cron/run.js';
 
-/** As for `client.cron`. What is missing there is the rule: `node-cron` keeps it. */
+/** Options of {@link clusterCron}. They mean the same as for `client.cron`, but the rule is passed to `node-cron`. */
 export interface ClusterCronOptions extends Pick<CronOptions, 'timezone' | 'overlap' | 'startWithin' | 'keep'> {
-  /** The same on every instance, and of one task in each. */
+  /** The name of the schedule. It must be the same on every instance, and used by only one task per instance. */
   readonly name: string;
 }
 
-/** What `schedule` of `node-cron` takes as its options, or a part of them. No class, so that linters let it be spread. */
+/** Task options for `schedule` of `node-cron`. It is not a class type, so that linters allow spreading it. */
 export type ClusterCron = Pick<Coordinated, keyof Coordinated>;
 
 /**
- * The options for a task of `node-cron` that is to run on one instance at a time: `schedule(rule, job, await clusterCron(client, …))`.
- * Rejects with UNSUPPORTED where `node-cron` is missing or too old, and says what to install.
+ * Returns options that make a `node-cron` task run each scheduled time on only one instance. Rejects with UNSUPPORTED
+ * if `node-cron` is missing or too old, and with INVALID_ARGUMENT for an invalid option.
+ *
+ * @example
+ * ```ts
+ * cron.schedule('0 3 * * *', sendReport, await clusterCron(client, { name: 'report', timezone: 'UTC' }));
+ * ```
  */
 export async function clusterCron(client: Client, options: ClusterCronOptions): Promise<ClusterCron> {
   await loadParser();

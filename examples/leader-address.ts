@@ -1,6 +1,6 @@
 /**
- * A service with one instance that answers. Whoever leads opens its door and proclaims its address; everybody else, here the
- * same program, follows the address from leader to leader.
+ * A service with one active instance. The elected leader starts an HTTP server and proclaims its address. Every
+ * instance also observes the election and prints the address of each new leader.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -17,7 +17,7 @@ async function serve(term: Term): Promise<void> {
   const server = createServer((_, response) => response.end(`${me} answers in term ${term.token}\n`));
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
-  // Only now: before, nobody would be there.
+  // Proclaim the address only once the server is listening.
   await term.proclaim(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
   const over = AbortSignal.any([term.signal, ending.signal]);
   if (!over.aborted) await once(over, 'abort');

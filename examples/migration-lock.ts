@@ -1,6 +1,6 @@
 /**
- * Every instance of an app runs this before it serves: one of them brings the schema up to date, the others wait and find
- * it done. An instance that dies in the middle loses the lock within its ttl, and the next one goes on where it stopped.
+ * Every instance of an app runs this at startup. One instance migrates the schema while the others wait for the lock.
+ * If it dies, its lock expires within the TTL, and the next instance resumes at the first unfinished migration.
  */
 import { connect, put } from 'quorate';
 
@@ -14,7 +14,7 @@ await client.mutex('app/migrations').run(
     for (const [place, migration] of migrations.entries()) {
       if (place < done) continue;
       lock.assertHeld();
-      console.log(`${me} runs: ${migration}`); // here the database is asked, with lock.token where it can check it
+      console.log(`${me} runs: ${migration}`); // Run the migration here, fenced by lock.token if possible.
       await client
         .txn()
         .require(lock)

@@ -1,6 +1,6 @@
 /**
- * Start it as often as you like: each run of the schedule happens on one of them. The rule is for every two seconds, so that there is
- * something to see; at three every night it would be `0 3 * * *`.
+ * Start any number of copies: each scheduled run happens on only one of them. The rule fires every two seconds for this
+ * demo. For 03:00 every night, use `0 3 * * *`.
  */
 import { connect, put } from 'quorate';
 
@@ -9,7 +9,7 @@ const client = await connect(process.env['QUORATE_ENDPOINTS'] ?? '127.0.0.1:2379
 
 const schedule = await client.cron('app/report', { rule: '*/2 * * * * *', timezone: 'Europe/Berlin' }, async (run) => {
   const slot = run.scheduledAt.toISOString();
-  // Whoever was stopped for too long and wakes up writes nothing: FENCED.
+  // If this process was paused and lost the lock, require() makes the commit fail instead of writing.
   await client
     .txn()
     .require(run)
@@ -20,7 +20,7 @@ const schedule = await client.cron('app/report', { rule: '*/2 * * * * *', timezo
 
 for (const signal of ['SIGTERM', 'SIGINT'] as const) {
   process.once(signal, () => {
-    // Lets a report that has begun come to its end.
+    // Let a running report finish before closing the client.
     void schedule
       .close()
       .then(() => client.close())

@@ -1,6 +1,6 @@
 /**
- * Start it as often as you like: one of them works, the others stand by. When the one that works dies, another takes over
- * within the ttl and a little; when it is told to end (SIGTERM, Ctrl-C), at once.
+ * Start any number of copies: one works while the others stand by. If the active copy dies, another takes over shortly
+ * after the TTL. On SIGTERM or Ctrl-C, another takes over immediately.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, isQuorateError, put } from 'quorate';
@@ -17,7 +17,7 @@ try {
       const over = AbortSignal.any([term.signal, ending.signal]);
       while (!over.aborted) {
         const done = Number((await client.kv.get('app/done'))?.text() ?? 0);
-        // Whoever was stopped for too long and wakes up writes nothing: FENCED.
+        // If this process was paused and lost the leadership, require() makes the commit fail instead of writing.
         await client
           .txn()
           .require(term)
@@ -29,7 +29,7 @@ try {
     { ttl: 3_000, signal: ending.signal },
   );
 } catch (error) {
-  // Who stands by and is told to end has not led at all.
+  // CANCELED means that the process was asked to stop while it was standing by.
   if (!isQuorateError(error, 'CANCELED')) throw error;
 }
 await client.close();

@@ -1,4 +1,6 @@
-/** Tells code inside which running calls it is. What a call has started goes on when the call is over, and is inside no more. */
+/**
+ * Tracks which running calls enclose the current async code, so that a nested call can avoid waiting for its caller.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks';
 
 interface Surrounding<What> {
@@ -9,12 +11,12 @@ interface Surrounding<What> {
 export class Surroundings<What> {
   readonly #stored = new AsyncLocalStorage<readonly Surrounding<What>[]>();
 
-  /** Around the present code, the outermost first. */
+  /** The values of the enclosing calls that are still running, outermost first. */
   get present(): readonly What[] {
     return this.#running().map(({ what }) => what);
   }
 
-  /** Runs `body`, and all that it starts, inside `what`. */
+  /** Runs `body` with `value` added to `active`. Async work that outlives `body` no longer sees the value. */
   async run<Result>(what: What, body: () => Promise<Result> | Result): Promise<Result> {
     const own: Surrounding<What> = { what, isOver: false };
     try {

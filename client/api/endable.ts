@@ -1,6 +1,6 @@
 /**
- * A generator whose `return` works also while `next` waits: by itself a generator would first wait for what may never
- * come. `end` must make the waiting `next` return.
+ * Wraps a generator so that `return()` also works while `next()` is pending. A plain generator queues `return()` behind
+ * that `next()`, which may never resolve. `end` must make the pending `next()` resolve.
  */
 export function endable<Item>(
   generator: AsyncGenerator<Item, void, undefined>,

@@ -1,4 +1,4 @@
-/** The keys below a prefix, typed: values are checked on their way in and out. */
+/** Typed access to the keys under a prefix, with schema validation on every read and write. */
 import type { LeaseId, Revision } from '../core/ids.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { CallOptions } from '../calls/caller.js';
@@ -12,27 +12,31 @@ import type { SchemaIssue, SchemaResult, StandardSchema } from './standard-schem
 import type { PutOptions } from './txn.js';
 import type { Watch, WatchBatch, WatchOptions } from './watch.js';
 
-/** How values stand in the store. Default: JSON. */
+/** Serializes the values of a keyspace. */
 export interface Codec {
   encode(value: unknown): Bytes;
-  /** May throw for what it cannot read. */
+  /** May throw for malformed input, which the keyspace reports as INVALID_VALUE. */
   decode(bytes: Uint8Array): unknown;
 }
 
-/** How the part of a key below the prefix is made, and read back. */
+/** Converts between a typed key and the text that follows the prefix of a keyspace. */
 export interface KeyCodec<Key> {
   encode(key: Key): string;
-  /** May throw for what it cannot read. */
+  /** May throw for a malformed key, which the keyspace reports as INVALID_VALUE. */
   decode(text: string): Key;
 }
 
+/** Options of `client.keyspace`. */
 export interface KeyspaceOptions<Input, Output, Key> {
+  /** The schema of the values, from zod, valibot or another Standard Schema library. */
   readonly value: StandardSchema<Input, Output>;
-  /** Default: keys are text. */
+  /** Encodes and decodes typed keys. Default: keys are strings. */
   readonly key?: KeyCodec<Key>;
+  /** Serializes the values. Default: JSON. */
   readonly codec?: Codec;
 }
 
+/** A decoded key with its validated value. The other fields are those of {@link KeyValue}. */
 export interface Entry<Key, Value> {
   readonly key: Key;
   readonly value: Value;
@@ -42,6 +46,7 @@ export interface Entry<Key, Value> {
   readonly lease: LeaseId | undefined;
 }
 
+/** The result of {@link Keyspace.list}. `more`, `count` and `revision` are those of {@link RangeResult}. */
 export interface EntryList<Key, Value> {
   readonly entries: readonly Entry<Key, Value>[];
   readonly more: boolean;
@@ -49,7 +54,7 @@ export interface EntryList<Key, Value> {
   readonly revision: Revision;
 }
 
-/** Takes keys and values that do not fit for what they are, instead of rejecting the whole. */
+/** Makes a keyspace read return invalid entries separately, instead of rejecting with INVALID_VALUE. */
 export interface Reporting {
   readonly invalid: 'report';
 }
@@ -59,39 +64,47 @@ export interface KeysOnly {
   readonly keysOnly: true;
 }
 
-/** A key or a value in the store that does not fit. */
+/** A stored entry whose key cannot be decoded, or whose value fails decoding or schema validation. */
 export interface InvalidEntry {
   readonly kv: KeyValue;
-  /** INVALID_VALUE, and why. */
+  /** The INVALID_VALUE error that describes the problem. */
   readonly error: QuorateError;
 }
 
-/** With what does not fit beside what does. */
+/** The result of {@link Keyspace.list} with `invalid: 'report'`: valid and invalid entries in separate lists. */
 export interface EntryReport<Key, Value> extends EntryList<Key, Value> {
   readonly invalid: readonly InvalidEntry[];
 }
 
+/** An item of {@link Keyspace.scan} with `invalid: 'report'`. */
 export type ScannedEntry<Key, Value> =
   | { readonly kind: 'entry'; readonly entry: Entry<Key, Value> }
   | ({ readonly kind: 'invalid' } & InvalidEntry);
 
+/** The precondition of {@link Keyspace.compareAndSwap}: the key is absent, or was last modified at this revision. */
 export type EntryExpected = 'absent' | { readonly modRevision: Revision };
 
+/**
+ * The result of {@link Keyspace.compareAndSwap}. On failure, `current` is the stored entry, or null if there is none.
+ */
 export type EntrySwapResult<Key, Value> =
   | { readonly ok: true; readonly revision: Revision }
   | { readonly ok: false; readonly revision: Revision; readonly current: Entry<Key, Value> | null };
 
+/** A change to one key of a keyspace, decoded and validated. */
 export type EntryEvent<Key, Value> =
   | { readonly kind: 'put'; readonly entry: Entry<Key, Value>; readonly prev?: Entry<Key, Value> }
   | { readonly kind: 'delete'; readonly key: Key; readonly revision: Revision; readonly cause?: DeleteCause }
-  /** Somebody wrote a key or a value that does not fit. */
+  /** The key or value of the event failed decoding or schema validation. */
   | { readonly kind: 'invalid'; readonly event: WatchEvent; readonly error: QuorateError };
 
+/** An item of {@link Keyspace.watch}. The kinds mean the same as in {@link WatchBatch}. */
 export type EntryBatch<Key, Value> =
   | { readonly kind: 'initial'; readonly entries: readonly Entry<Key, Value>[]; readonly revision: Revision }
   | { readonly kind: 'synced' | 'resync'; readonly revision: Revision }
   | { readonly kind: 'events'; readonly events: readonly EntryEvent<Key, Value>[]; readonly revision: Revision };
 
+/** An {@link EntryBatch} whose `initial` batches also list the invalid entries. */
 export type ReportingBatch<Key, Value> =
   | Exclude<EntryBatch<Key, Value>, { readonly kind: 'initial' }>
   | ({ readonly kind: 'initial' } & Omit<EntryReport<Key, Value>, 'more' | 'count'>);
@@ -102,6 +115,16 @@ const json: Codec = {
 };
 const text: KeyCodec<string> = { encode: (key) => key, decode: (key) => key };
 
+/**
+ * The keys under a prefix, with values that a schema validates on every read and write. See `client.keyspace`.
+ *
+ * @example
+ * ```ts
+ * const users = client.keyspace('users/', { value: z.object({ name: z.string() }) });
+ * await users.put('17', { name: 'Ada' });
+ * const name = (await users.get('17'))?.value.name;
+ * ```
+ */
 export class Keyspace<Input, Output, Key> {
   readonly #kv: Kv;
   readonly #watch: (range: { readonly prefix: string }, options: WatchOptions) => Watch;
@@ -121,20 +144,22 @@ export class Keyspace<Input, Output, Key> {
     this.#watch = watch;
     this.#prefix = prefix;
     this.#schema = value;
-    // Without a codec of keys the type says that they are text.
+    // Without a key codec, the type parameter `Key` defaults to string.
     this.#keys = key ?? (text as unknown as KeyCodec<Key>);
     this.#codec = codec;
   }
 
-  /** Rejects with INVALID_VALUE when the value in the store does not fit. */
+  /**
+   * Returns the entry, or null if the key does not exist. Rejects with INVALID_VALUE if the stored value is invalid.
+   */
   async get(key: Key, options: ReadOptions = {}): Promise<Entry<Key, Output> | null> {
     const found = await this.#kv.get(this.#path(key), options);
     return found === null ? null : this.#entry(found);
   }
 
   /**
-   * Lists the entries. With `keysOnly`, values are neither fetched nor validated, and each `value` is undefined. Rejects with
-   * INVALID_VALUE when a key or value does not fit, unless `invalid` is 'report'.
+   * Lists the entries. With `keysOnly`, values are neither fetched nor validated, and each `value` is undefined.
+   * Rejects with INVALID_VALUE if a key or value is invalid, unless `invalid` is 'report'.
    */
   list(options: ListOptions & KeysOnly & Reporting): Promise<EntryReport<Key, undefined>>;
   list(options: ListOptions & KeysOnly): Promise<EntryList<Key, undefined>>;
@@ -146,7 +171,7 @@ export class Keyspace<Input, Output, Key> {
     return { ...rest, ...(await (options.keysOnly ? this.#withoutValues() : this).#entries(entries, options)) };
   }
 
-  /** Ends with INVALID_VALUE at the first value that does not fit, unless `invalid` is 'report'. */
+  /** Iterates like {@link Kv.scan}. Throws INVALID_VALUE at the first invalid entry, unless `invalid` is 'report'. */
   scan(options: Omit<ScanOptions, 'keysOnly'> & Reporting): AsyncGenerator<ScannedEntry<Key, Output>, void, undefined>;
   scan(options?: Omit<ScanOptions, 'keysOnly'>): AsyncGenerator<Entry<Key, Output>, void, undefined>;
   async *scan(
@@ -162,15 +187,17 @@ export class Keyspace<Input, Output, Key> {
     }
   }
 
-  /** Rejects with INVALID_VALUE, and sends nothing, when the value does not fit. */
+  /** Validates and writes a value. Rejects with INVALID_VALUE, without sending anything, if the value is invalid. */
   async put(key: Key, value: Input, options: Omit<PutOptions, 'prevKv'> & CallOptions = {}): Promise<PutResult> {
     return this.#kv.put(this.#path(key), await this.#encoded(value), options);
   }
 
+  /** Deletes a key. A missing key is not an error. */
   delete(key: Key, options: CallOptions = {}): Promise<DeleteResult> {
     return this.#kv.delete(this.#path(key), options);
   }
 
+  /** Writes `next` only if the key matches `expected`. Rejects with INVALID_VALUE if `next` or `current` is invalid. */
   async compareAndSwap(
     key: Key,
     expected: EntryExpected,
@@ -183,7 +210,9 @@ export class Keyspace<Input, Output, Key> {
     return { ok: false, revision, current: current === null ? null : await this.#entry(current) };
   }
 
-  /** As `kv.update`: `change` is called again when somebody else was faster; undefined leaves things as they are. */
+  /**
+   * Like {@link Kv.update}, with validated values: calls `change` again after a conflicting write by another client.
+   */
   update(
     key: Key,
     change: (current: Entry<Key, Output> | null) => Input | undefined | Promise<Input | undefined>,
@@ -197,8 +226,8 @@ export class Keyspace<Input, Output, Key> {
   }
 
   /**
-   * Ends with INVALID_VALUE when a value of the initial state does not fit, unless `invalid` is 'report'. An event that does
-   * not fit is always told, as `invalid`.
+   * Watches the keyspace. Throws INVALID_VALUE if the initial state has an invalid entry, unless `invalid` is 'report'.
+   * A later invalid write never ends the watch: it arrives as an event of kind `invalid`.
    */
   watch(options: WatchOptions & Reporting): AsyncIterableIterator<ReportingBatch<Key, Output>>;
   watch(options?: WatchOptions): AsyncIterableIterator<EntryBatch<Key, Output>>;
@@ -237,7 +266,7 @@ export class Keyspace<Input, Output, Key> {
       }
       const entry = await this.#entry(event.kv);
       const prev = event.prev === undefined ? undefined : await this.#scanned(event.prev);
-      // A good value that takes the place of a bad one is good news.
+      // An invalid previous value is omitted, because it must not hide the valid value that replaces it.
       return prev?.kind === 'entry' ? { kind: 'put', entry, prev: prev.entry } : { kind: 'put', entry };
     } catch (error) {
       if (error instanceof QuorateError) return { kind: 'invalid', event, error };
@@ -245,7 +274,7 @@ export class Keyspace<Input, Output, Key> {
     }
   }
 
-  /** The same keys, with every value read as undefined. */
+  /** Returns a view of this keyspace that decodes the keys and reads every value as undefined. */
   #withoutValues(): Keyspace<Input, undefined, Key> {
     const value = { '~standard': { version: 1, vendor: 'quorate', validate: () => ({ value: undefined }) } } as const;
     const codec = { encode: () => '', decode: () => undefined };
@@ -260,7 +289,7 @@ export class Keyspace<Input, Output, Key> {
     try {
       return this.#keys.decode(path.slice(this.#prefix.length));
     } catch (error) {
-      throw new QuorateError('INVALID_VALUE', { detail: `the key ${path} does not fit`, cause: error });
+      throw new QuorateError('INVALID_VALUE', { detail: `cannot decode the key ${path}`, cause: error });
     }
   }
 
@@ -298,16 +327,16 @@ export class Keyspace<Input, Output, Key> {
     try {
       return this.#codec.decode(value);
     } catch (error) {
-      throw new QuorateError('INVALID_VALUE', { detail: `the value of ${key} cannot be read`, cause: error });
+      throw new QuorateError('INVALID_VALUE', { detail: `cannot decode the value of ${key}`, cause: error });
     }
   }
 
   async #encoded(value: Input): Promise<Bytes> {
-    await this.#checked(value, 'what is to be written');
+    await this.#checked(value, 'the value to write');
     try {
       return this.#codec.encode(value);
     } catch (error) {
-      throw new QuorateError('INVALID_VALUE', { detail: 'the codec cannot write the value', cause: error });
+      throw new QuorateError('INVALID_VALUE', { detail: 'the codec cannot encode the value', cause: error });
     }
   }
 
@@ -322,7 +351,7 @@ export class Keyspace<Input, Output, Key> {
     try {
       return await this.#schema['~standard'].validate(value);
     } catch (error) {
-      throw new QuorateError('INVALID_VALUE', { detail: `${what}: the schema has failed`, cause: error });
+      throw new QuorateError('INVALID_VALUE', { detail: `${what}: the schema threw an error`, cause: error });
     }
   }
 }

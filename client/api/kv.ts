@@ -1,4 +1,4 @@
-/** Keys and values. */
+/** The key-value API, `client.kv`. */
 import { backoffMs } from '../core/backoff.js';
 import type { Revision } from '../core/ids.js';
 import { checkInteger, deadlineAfter } from '../core/numbers.js';
@@ -27,41 +27,48 @@ import { checkKey, type Requests } from './requests.js';
 import { Surroundings } from './call-context.js';
 import { cmp, type Condition, get, put, putFields, type PutOptions, Txn } from './txn.js';
 
+/** Options of a key-value read. */
 export interface ReadOptions extends CallOptions {
-  /** Default: 'linearizable'. */
+  /** How up to date the result must be. Default: 'linearizable'. */
   readonly consistency?: Consistency;
-  /** Read the store as it was at this revision. Short for `consistency: { revision }`, and overrides a named consistency. */
+  /** Reads at this past revision. Short for `consistency: { revision }`; overrides a named consistency level. */
   readonly revision?: Revision;
 }
 
+/** Options of {@link Kv.list}. */
 export interface ListOptions extends ReadOptions {
-  /** Most keys to return. */
+  /** The maximum number of keys to return. Default: no limit. */
   readonly limit?: number;
-  /** Leave the values out. */
+  /** Returns the keys with empty values. Default: false. */
   readonly keysOnly?: boolean;
+  /** The order of the entries. Default: ascending by key. */
   readonly sort?: Sort;
 }
 
+/** Options of {@link Kv.scan}. */
 export interface ScanOptions extends ReadOptions {
-  /** Keys that are fetched at a time. Default: 1,000. */
+  /** The number of keys to fetch per request. Default: 1,000. */
   readonly pageSize?: number;
   readonly keysOnly?: boolean;
 }
 
-/** What becomes of the lease of a key that is written. */
+/** Selects the lease of a written key: attach it to `lease`, or keep its current lease. */
 export type LeaseOptions = Pick<PutOptions, 'lease' | 'keepLease'>;
 
-/** What a key must be like to be written. */
+/** The precondition of {@link Kv.compareAndSwap}: the key is absent, has this `modRevision`, or has this value. */
 export type Expected = 'absent' | { readonly modRevision: Revision } | { readonly value: Bytes };
 
+/** The result of {@link Kv.compareAndSwap}. `ok` is true if the key was written. */
 export type SwapResult =
   | { readonly ok: true; readonly revision: Revision }
-  /** `current`: what stood in the way; null: the key does not exist. */
+  /** The precondition failed. `current` is the stored entry, or null if the key does not exist. */
   | { readonly ok: false; readonly current: KeyValue | null; readonly revision: Revision };
 
+/** The result of {@link Kv.update}. */
 export interface UpdateResult {
-  /** Of the write; when nothing was written, of what was read. */
+  /** The revision of the write, or of the read if nothing was written. */
   readonly revision: Revision;
+  /** False if `change` returned undefined. */
   readonly isWritten: boolean;
 }
 
@@ -71,7 +78,7 @@ interface Update {
   readonly lease: LeaseOptions;
 }
 
-/** Who writes `ttl` here, as other stores have it, would else find the key there for ever. */
+/** The options that `put` accepts. It rejects `ttl`, which other stores have, because the key would never expire. */
 const PUT_OPTIONS: NamesOf<PutOptions & CallOptions> = { lease: true, prevKv: true, keepLease: true, ...CALL_OPTIONS };
 const READ_OPTIONS: NamesOf<ReadOptions> = { consistency: true, revision: true, ...CALL_OPTIONS };
 const LIST_OPTIONS: NamesOf<ListOptions> = { limit: true, keysOnly: true, sort: true, ...READ_OPTIONS };
@@ -81,9 +88,9 @@ const SWAP_OPTIONS: NamesOf<LeaseOptions & CallOptions> = { lease: true, keepLea
 const COMPACT_OPTIONS = { physical: true, ...CALL_OPTIONS } as const;
 const NONE = {};
 const PAGE_SIZE = 1_000;
-/** As many as calls of a client can wait. */
+/** The maximum number of queued `update` calls per client. It equals the client's limit of pending calls. */
 const UPDATES_WAITING_MAX = 65_536;
-/** Of updates: each is inside its `change`. */
+/** Tracks the updates whose `change` callback encloses the current code. */
 const changing = new Surroundings<Update>();
 
 interface KvPorts {
@@ -92,6 +99,7 @@ interface KvPorts {
   readonly logger: Logger;
 }
 
+/** Reads and writes keys. Reads at a past revision reject with COMPACTED or FUTURE_REVISION if it is unavailable. */
 export class Kv {
   readonly #caller: Caller;
   readonly #requests: Requests;
@@ -112,7 +120,7 @@ export class Kv {
     this.#updates = new KeyedQueue(ports.clock, UPDATES_WAITING_MAX);
   }
 
-  /** Null: the key does not exist. */
+  /** Returns the entry of a key, or null if the key does not exist. */
   get(key: Bytes, options: ReadOptions = NONE): Promise<KeyValue | null> {
     return this.#call(() => {
       this.#lookAt('get', options, READ_OPTIONS);
@@ -120,7 +128,10 @@ export class Kv {
     }, options);
   }
 
-  /** All keys of a range at one moment. */
+  /**
+   * Returns the entries of a range, all read at one revision. Rejects with RESPONSE_TOO_LARGE if they exceed the
+   * member's response limit: use `limit` or {@link Kv.scan}.
+   */
   list(range: KeyRange, options: ListOptions = NONE): Promise<RangeResult> {
     return this.#call(() => {
       this.#lookAt('list', options, LIST_OPTIONS);
@@ -128,7 +139,7 @@ export class Kv {
     }, options);
   }
 
-  /** How many keys a range has. */
+  /** Returns the number of keys in a range. */
   async count(range: KeyRange, options: ReadOptions = NONE): Promise<number> {
     this.#lookAt('count', options, READ_OPTIONS);
     const wanted = { countOnly: true };
@@ -137,9 +148,13 @@ export class Kv {
   }
 
   /**
-   * The keys of a range one by one, in their order, all as they were at one moment. Fetches pages as they are needed; a
-   * compaction of that moment in between ends the scan with COMPACTED. Pages are smaller where the values are so large that a member does
-   * not send as many.
+   * Iterates over a range in key order, fetching one page at a time. All pages are read at the revision of the first.
+   * Throws COMPACTED if that revision is compacted during the scan. The page size shrinks when a response is too large.
+   *
+   * @example
+   * ```ts
+   * for await (const kv of client.kv.scan({ prefix: 'jobs/' })) console.log(kv.key, kv.text());
+   * ```
    */
   async *scan(range: KeyRange, options: ScanOptions = NONE): AsyncGenerator<KeyValue, void, undefined> {
     this.#lookAt('scan', options, SCAN_OPTIONS, ['limit', 'sort']);
@@ -168,6 +183,7 @@ export class Kv {
     }
   }
 
+  /** Writes a key. To make it expire, pass a `lease`. Rejects with LEASE_LOST or LEASE_NOT_FOUND if that has ended. */
   put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = NONE): Promise<PutResult> {
     return this.#call(() => {
       this.#lookAt('put', options, PUT_OPTIONS, MISLEADING_IN_WRITES);
@@ -175,7 +191,7 @@ export class Kv {
     }, options);
   }
 
-  /** Deletes a key, or a range of them, in one step. */
+  /** Atomically deletes a key or a range of keys. With `prevKv`, the result includes the deleted entries. */
   delete(range: KeyRange, options: { readonly prevKv?: boolean } & CallOptions = NONE): Promise<DeleteResult> {
     return this.#call(() => {
       this.#lookAt('delete', options, DELETE_OPTIONS, ['revision', 'limit']);
@@ -183,7 +199,7 @@ export class Kv {
     }, options);
   }
 
-  /** Writes the key if it is as expected. */
+  /** Writes `next` only if the key matches `expected`. A mismatch resolves with `ok: false` and the current entry. */
   async compareAndSwap(
     key: Bytes,
     expected: Expected,
@@ -200,12 +216,17 @@ export class Kv {
   }
 
   /**
-   * Writes what `change` makes of the key. `change` is given null when the key does not exist, and returns undefined to
-   * leave things as they are. Another client may write the key meanwhile: then `change` is called again.
+   * Reads a key, passes it to `change` and writes the result, calling `change` again after a conflicting write.
+   * `change` receives null if the key does not exist, and returns undefined to write nothing.
    *
-   * Updates of one key through one client run one after the other, in the order in which they were made. The timeout
-   * covers everything: the wait for the turn, `change`, and all attempts. The key keeps its lease unless `lease` names
-   * another one or `keepLease` is false.
+   * One client runs its updates of a key one at a time, in call order. The timeout covers that queue, `change` and all
+   * attempts; the call then rejects with DEADLINE_EXCEEDED. The key keeps its lease unless `lease` names another one or
+   * `keepLease` is false.
+   *
+   * @example
+   * ```ts
+   * await client.kv.update('visits', (current) => String(Number(current?.text() ?? 0) + 1));
+   * ```
    */
   async update(
     key: Bytes,
@@ -226,22 +247,22 @@ export class Kv {
         await this.#pause(count, deadlineAt, signal);
       }
     };
-    // An update that `change` makes does not queue: it could wait for the very update that waits for it.
+    // An update called from inside a `change` callback skips the queue, where it could deadlock with its caller.
     return changing.present.length > 0
       ? attempts()
       : this.#updates.run(bufferFrom(key).toString('latin1'), attempts, { signal, timeout });
   }
 
-  /** Undefined: another client has written the key meanwhile. */
+  /** Runs one read-modify-write cycle. Returns undefined if another client wrote the key in between. */
   async #attempt(update: Update, left: () => CallOptions): Promise<UpdateResult | undefined> {
     const { key, change, lease } = update;
     const { entries, revision } = await this.list(key, left());
     const current = entries[0] ?? null;
     const changed = changing.run(update, () => change(current));
-    const next = await withTimeout(this.#clock, left(), changed, '`change` takes too long');
+    const next = await withTimeout(this.#clock, left(), changed, '`change` did not return in time');
     if (next === undefined) return { revision, isWritten: false };
     const expected: Expected = current === null ? 'absent' : { modRevision: current.modRevision };
-    // A key that is new, or whose lease has ended since it was read, has none to keep.
+    // A key that does not exist, for example because its lease has expired, has no lease to keep.
     const options = current === null ? { ...lease, keepLease: false } : lease;
     const result = await this.compareAndSwap(key, expected, next, { ...left(), ...options });
     return result.ok ? { revision: result.revision, isWritten: true } : undefined;
@@ -250,13 +271,13 @@ export class Kv {
   async #pause(attempts: number, deadlineAt: number, signal: AbortSignal | undefined): Promise<void> {
     const pauseMs = backoffMs(attempts, this.#random);
     if (this.#clock.now() + pauseMs >= deadlineAt) {
-      const detail = `other clients were faster ${attempts} times`;
+      const detail = `the update conflicted with other writes ${attempts} times`;
       throw new QuorateError('DEADLINE_EXCEEDED', { outcome: 'notApplied', retryable: true, attempts, detail });
     }
     await pause(this.#clock, pauseMs, signal);
   }
 
-  /** Gives up the history before a revision. */
+  /** Discards the history before `revision`. With `physical`, also waits until it is removed from storage. */
   compact(revision: Revision, options: { readonly physical?: boolean } & CallOptions = {}): Promise<CompactResult> {
     return this.#call(() => {
       this.#lookAt('compact', options, COMPACT_OPTIONS);
@@ -276,7 +297,7 @@ export class Kv {
     if (unread !== undefined) warnOnce(this.#logger, unread);
   }
 
-  /** What makes no sense is a rejection like everything else. */
+  /** Builds and sends a request. A validation error from `make` becomes a rejection instead of a synchronous throw. */
   #call<Answer>(make: () => Request<Answer>, options: CallOptions): Promise<Answer> {
     let request: Request<Answer>;
     try {

@@ -1,29 +1,29 @@
-/** What happens to the leases of a client, and what its log says about it. */
+/** The lifecycle events of a client's leases, and the warnings that the client logs for them. */
 import type { LeaseId } from '../core/ids.js';
 
 export type LeaseEvent =
-  /** `askedMs`: what the caller asked for. */
+  /** `ttlMs` is the TTL that the cluster granted, and `requestedMs` is the TTL that the caller passed. */
   | { readonly kind: 'leaseGranted'; readonly lease: LeaseId; readonly ttlMs: number; readonly askedMs: number }
   | { readonly kind: 'leaseRenewed'; readonly lease: LeaseId; readonly remainingMs: number }
   | { readonly kind: 'leaseAtRisk'; readonly lease: LeaseId; readonly remainingMs: number }
   | { readonly kind: 'leaseLost'; readonly lease: LeaseId };
 
-/** A shorter ttl is likely meant in seconds: no cluster grants so little. */
+/** A requested TTL below this was probably meant in seconds, since no cluster grants such a short lease. */
 const ASKED_MS_MIN = 1_000;
 
-/** Undefined: all is well. */
+/** Returns the warning to log for a lease event, or undefined if the event needs none. */
 export function leaseWarning(event: LeaseEvent): string | undefined {
   switch (event.kind) {
     case 'leaseGranted': {
       const { askedMs, ttlMs } = event;
       if (askedMs >= ASKED_MS_MIN) return undefined;
-      return `a lease was asked for with a ttl of ${askedMs} ms and has ${ttlMs} ms: for ${askedMs} s, pass ${askedMs * 1_000}`;
+      return `a lease was requested with a ttl of ${askedMs} ms and granted with ${ttlMs} ms: for ${askedMs} s, pass ${askedMs * 1_000}`;
     }
     case 'leaseRenewed':
       return undefined;
     case 'leaseAtRisk':
-      return `lease ${event.lease} is at risk: no member has renewed it in time, ${Math.round(event.remainingMs)} ms are left`;
+      return `lease ${event.lease} is at risk: its keepalive is overdue, and it expires in ${Math.round(event.remainingMs)} ms`;
     case 'leaseLost':
-      return `lease ${event.lease} is lost: it was not renewed in time, revoked elsewhere, or another cluster answers. Its keys end with it`;
+      return `lease ${event.lease} is lost: it expired, was revoked elsewhere, or the cluster was replaced. Its keys are deleted with it`;
   }
 }

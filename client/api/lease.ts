@@ -1,4 +1,4 @@
-/** Leases: keys that live as long as their owner does. */
+/** The lease API, `client.lease`. */
 import { setMaxListeners } from 'node:events';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { checkMs } from '../core/numbers.js';
@@ -13,23 +13,26 @@ import type { Namespace } from '../wire/key-range.js';
 import { leaseGrant, leaseRevoke, leaseTimeToLive } from '../wire/lease-wire.js';
 import type { LeaseEvent } from './lease-event.js';
 
+/** Options of {@link Leases.grant}. */
 export interface GrantOptions extends CallOptions {
-  /** How long the lease lives without a renewal, in milliseconds. The cluster counts in whole seconds. */
+  /** How long the lease lives without a keepalive, in milliseconds. The cluster counts in whole seconds. */
   readonly ttl: number;
 }
 
+/** The result of {@link Leases.timeToLive}. */
 export interface LeaseInfo {
-  /** Undefined: there is no such lease. */
+  /** The time until the lease expires, or undefined if the lease does not exist. */
   readonly remainingMs: number | undefined;
+  /** The TTL that the lease was granted with. */
   readonly grantedMs: number;
-  /** What hangs on it in the namespace of the client, if that was asked for, in no particular order. */
+  /** The attached keys within the client's namespace, unordered. Empty unless the call passed `keys: true`. */
   readonly keys: readonly Uint8Array[];
 }
 
-/** A lease of this client, renewed until it is revoked, lost, or the client is closed. */
+/** A lease that the client keeps alive until it is revoked or lost, or the client closes. */
 export class Lease implements AsyncDisposable {
   readonly id: LeaseId;
-  /** Of the grant. */
+  /** The store revision at which the lease was granted. */
   readonly revision: Revision;
   readonly #kept: HeldLease;
   readonly #ended: AbortController;
@@ -51,28 +54,29 @@ export class Lease implements AsyncDisposable {
     this.#revoke = hooks.revoke;
   }
 
-  /** Aborted when the lease is over; its reason is a LEASE_LOST. Fires only when the loop runs: see `assertAlive`. */
+  /** Aborts with LEASE_LOST when the lease ends. A blocked event loop delays it: see {@link Lease.assertAlive}. */
   get signal(): AbortSignal {
     return this.#ended.signal;
   }
 
-  /** What the cluster has granted. */
+  /** The TTL that the cluster granted, which can differ from the requested one. */
   get ttlMs(): number {
     return this.#kept.ttlMs;
   }
 
-  /** How long the lease may surely still be relied on. */
+  /** How much longer the lease is guaranteed to live without another keepalive; 0 once it is lost. */
   get remainingMs(): number {
     return this.#ended.signal.aborted ? 0 : this.#kept.remainingMs;
   }
 
+  /** The current state, computed from the clock on each access. */
   get state(): LeaseState {
     return this.#ended.signal.aborted ? 'lost' : this.#kept.state;
   }
 
   /**
-   * Throws LEASE_LOST, or LEASE_AT_RISK after what looks like a sleep of the machine, unless the lease surely lives at
-   * this moment. Looks at the clock, so it tells the truth even when the loop was blocked and the signal is late.
+   * Throws unless the lease is certainly alive now. It reads the clock, so it is correct even when a blocked event loop
+   * has delayed `signal`. Throws LEASE_LOST, or LEASE_AT_RISK if the machine appears to have been suspended.
    */
   assertAlive(): void {
     const { state } = this;
@@ -82,7 +86,7 @@ export class Lease implements AsyncDisposable {
     throw new QuorateError('LEASE_AT_RISK', { detail: `lease ${this.id}` });
   }
 
-  /** Ends the lease now, and with it its keys. Resolves also when it was over before. */
+  /** Revokes the lease, which deletes its keys. Also resolves if the lease has already ended. */
   async revoke(options: CallOptions = {}): Promise<void> {
     checkOptions('lease.revoke', options, CALL_OPTIONS);
     return this.#revoke(options);
@@ -102,6 +106,7 @@ export class Lease implements AsyncDisposable {
   }
 }
 
+/** Grants, revokes and inspects leases. */
 export class Leases {
   readonly #caller: Caller;
   readonly #namespace: Namespace;
@@ -127,18 +132,26 @@ export class Leases {
     this.#onEvent = onEvent;
   }
 
-  /** Grants a lease and keeps it alive. */
+  /**
+   * Grants a lease and keeps it alive in the background. Rejects with LEASE_LOST if the response took the whole TTL.
+   *
+   * @example
+   * ```ts
+   * const lease = await client.lease.grant({ ttl: 10_000 });
+   * await client.kv.put('workers/1', 'up', { lease });
+   * ```
+   */
   async grant({ ttl, ...options }: GrantOptions): Promise<Lease> {
     checkOptions('client.lease.grant', options, { ttl: true, ...CALL_OPTIONS });
     checkMs('ttl', ttl);
-    // Before the first sending, whichever sending it is that the cluster heard.
+    // The TTL counts from before the first attempt, because any of the attempts may be the one that was applied.
     const sent = momentOf(this.#clock);
     const granted = { ...(await this.#caller.call(leaseGrant(ttl), options)), sent };
     const { id, ttlMs, revision } = granted;
-    // Nobody would renew it or take it back.
+    // A closed client would neither renew nor revoke the lease.
     if (this.#isClosed) throw new QuorateError('CLOSED', { outcome: 'applied' });
     const ended = new AbortController();
-    // Whatever hangs on the lease listens, and nothing of that is a leak.
+    // Every grant on the lease adds a listener, so Node's listener leak warning would be a false alarm.
     setMaxListeners(0, ended.signal);
     const kept: HeldLease = this.#keeper.keep(granted, {
       onRenewed: (marginMs) => this.#onRenewed(kept, marginMs),
@@ -160,18 +173,18 @@ export class Leases {
     });
     this.#held.add(lease);
     this.#onEvent({ kind: 'leaseGranted', lease: id, ttlMs, askedMs: ttl });
-    // The grant itself may have taken too long.
+    // The lease may have expired while the response was on its way.
     try {
       lease.assertAlive();
     } catch (error) {
-      // Nobody gets it, so nobody would ever end it.
+      // The caller never receives this lease and so cannot revoke it.
       lease.revoke().catch(() => undefined);
       throw error;
     }
     return lease;
   }
 
-  /** Ends any lease, by its id. Resolves also when there is none. */
+  /** Revokes any lease by its ID, which deletes its keys. Also resolves if the lease does not exist. */
   async revoke(id: LeaseId, options: CallOptions = {}): Promise<void> {
     checkOptions('client.lease.revoke', options, CALL_OPTIONS);
     try {
@@ -181,14 +194,14 @@ export class Leases {
     }
   }
 
-  /** What is left of any lease, by its id. */
+  /** Returns the remaining time of any lease by its ID and, with `keys: true`, its attached keys. */
   async timeToLive(id: LeaseId, options: { readonly keys?: boolean } & CallOptions = {}): Promise<LeaseInfo> {
     checkOptions('client.lease.timeToLive', options, { keys: true, ...CALL_OPTIONS });
     const info = await this.#caller.call(leaseTimeToLive(this.#namespace, id, options.keys ?? false), options);
     return withJson(info, () => ({ ...info, keys: info.keys.map(printedBytes) }));
   }
 
-  /** @internal The least that was ever left of a lease when a renewal was answered; Infinity: none was. */
+  /** @internal The least remaining time of any lease when a keepalive response arrived. Infinity before the first. */
   get marginMsMin(): number {
     return this.#marginMsMin;
   }
@@ -198,7 +211,7 @@ export class Leases {
     return this.#held.size;
   }
 
-  /** @internal Ends all leases that this client keeps, as far as the cluster can be reached. */
+  /** @internal Revokes all leases of this client, ignoring failures, and stops the keepalives. */
   async revokeAll(timeoutMs: number): Promise<void> {
     this.#isClosed = true;
     await Promise.allSettled([...this.#held].map((lease) => lease.revoke({ timeout: timeoutMs })));
@@ -212,5 +225,5 @@ export class Leases {
 }
 
 function lost(id: LeaseId): QuorateError {
-  return new QuorateError('LEASE_LOST', { detail: `lease ${id} is over` });
+  return new QuorateError('LEASE_LOST', { detail: `lease ${id} has ended` });
 }

@@ -2,7 +2,7 @@ import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import { onAbort } from '../lib/on-abort.js';
 
-/** Resolves after `ms`; rejects with CANCELED when the signal is aborted first. */
+/** Resolves after `ms`, or rejects with CANCELED if the signal aborts first. */
 export function pause(clock: Clock, ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve, reject) => {
     const timer = clock.setTimer(() => {

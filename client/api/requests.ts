@@ -1,4 +1,4 @@
-/** Makes requests out of what callers ask for: checks it, writes it, and knows how to read the answer. */
+/** Builds key-value requests: validates the arguments, encodes the message and selects the response decoder. */
 import type { Revision } from '../core/ids.js';
 import { checkInteger } from '../core/numbers.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
@@ -46,7 +46,7 @@ export interface RangeWanted {
   readonly sort?: RangeFields['sort'];
 }
 
-/** Throws INVALID_ARGUMENT or EMPTY_KEY for what makes no sense; then nothing was written. */
+/** Builds key-value requests. Each method throws INVALID_ARGUMENT or EMPTY_KEY for an invalid argument. */
 export class Requests {
   readonly namespace: Namespace;
   readonly #writer = new ByteWriter();
@@ -55,10 +55,10 @@ export class Requests {
     this.namespace = namespace;
   }
 
-  /** What has no keys is fine to read, but a watch of it would wait for ever. */
+  /** Validates the range of a watch. An empty range is valid for a read, but a watch on it would wait forever. */
   checkWatched(range: KeyRange): void {
     checkRange(range);
-    if (isEmptyRange(this.namespace, range)) throw invalid('no key is in a range that ends where it begins, or before');
+    if (isEmptyRange(this.namespace, range)) throw invalid('the range is empty: end must be greater than start');
   }
 
   get(key: Bytes, consistency: Consistency): Request<KeyValue | null> {
@@ -110,7 +110,10 @@ export class Requests {
     };
   }
 
-  /** The answer is undefined when some guard was not current. Nested, it goes through the log also where it only reads. */
+  /**
+   * Builds a transaction that runs only if all guards (fencing tokens) are current; otherwise it decodes to undefined.
+   * It is sent as a nested transaction, which goes through the Raft log even if it only reads.
+   */
   guardedTxn(
     guards: readonly Guard[],
     conditions: readonly Condition[],
@@ -193,19 +196,19 @@ function checkOp(op: TxnOp): void {
 function checkRange(range: KeyRange): void {
   if (isSingleKey(range)) return checkKey(range);
   if (typeof range === 'object' && 'prefix' in range) return checkBytes('prefix', range.prefix);
-  if (typeof range !== 'object' || !('start' in range)) throw invalid('a range is a key, { prefix } or { start, end }');
+  if (typeof range !== 'object' || !('start' in range)) throw invalid('a range must be a key, { prefix } or { start, end }');
   checkBytes('start', range.start);
   if (range.end === undefined) return;
   checkBytes('end', range.end);
-  // On the wire that is no end but a single key.
-  if (range.end.length === 0) throw invalid('no key is below an empty end: leave it out to go on to the last key');
+  // In etcd's protocol, an empty range end selects the single key `start`.
+  if (range.end.length === 0) throw invalid('end is empty: omit it to include all keys from start on');
 }
 
-/** An end that somebody has forgotten to fill in must not delete everything behind the start. */
+/** Validates a range to delete. Rejects `end: undefined`, a likely bug that would delete every key from `start` on. */
 function checkDeleted(range: KeyRange): void {
   checkRange(range);
   if (!isSingleKey(range) && 'end' in range && range.end === undefined)
-    throw invalid('end is undefined: leave it out to delete up to the last key');
+    throw invalid('end is undefined: omit it to delete all keys from start on');
 }
 
 export function checkKey(key: Bytes): void {
@@ -215,10 +218,10 @@ export function checkKey(key: Bytes): void {
 
 function checkBytes(name: string, value: unknown): void {
   if (typeof value !== 'string' && !(value instanceof Uint8Array))
-    throw invalid(`${name} must be text or a Uint8Array`);
+    throw invalid(`${name} must be a string or a Uint8Array`);
 }
 
-/** Members would take another order for it, and with a limit that gives other keys. */
+/** Rejects unknown sort options. The member would use another order, which with a `limit` returns different keys. */
 function checkSort(sort: RangeFields['sort']): void {
   if (sort === undefined) return;
   checkOneOf('sort.by', sort.by, Object.keys(sortTargets));

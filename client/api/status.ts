@@ -1,35 +1,36 @@
-/** What happens to a client besides its calls, told to whoever listens. For people and programs that watch over it. */
+/** Delivers a client's connection and lease events to the iterators of `client.status()`. */
 import type { LeaseId } from '../core/ids.js';
 import type { HistoryChange } from '../calls/history.js';
 import { onAbort } from '../lib/on-abort.js';
 import { endable } from './endable.js';
 
+/** A connection or lease event from `client.status()`, for monitoring. */
 export type Status =
-  /** A stream of the session stands. */
+  /** The client has opened a session stream to `member`. */
   | { readonly kind: 'connected'; readonly member: string }
   /**
-   * A connection broke, or a member was left; the client turns to the next one by itself. In an outage each attempt that fails says so, of
-   * the session and of each stream of watches or leaders: up to several a second.
+   * The connection to `member` broke or was abandoned, and the client is failing over. During an outage, every failed
+   * attempt of the session stream and of each watch or observe stream emits this event, up to several per second.
    */
   | { readonly kind: 'reconnecting'; readonly member: string; readonly reason: string }
-  /** `leader`: where clients reach it. Undefined: nobody leads, as far as is known. */
+  /** The Raft leader changed. `leader` is its client address, or undefined if no leader is known. */
   | { readonly kind: 'leaderChanged'; readonly leader: string | undefined; readonly term: number }
-  /** Writes that were under way are of unknown outcome; a new session has begun. */
+  /** The session expired and the client began a new one. Writes that were in flight have an unknown outcome. */
   | { readonly kind: 'sessionExpired' }
   /**
-   * The members have another history than before: a backup was restored, they were started anew on empty disks, or are another cluster.
-   * Watches resync; `seenRevision` is the highest that this client had seen, `revision` the newest there is now.
+   * The cluster's history was replaced: a backup was restored, the members restarted on empty disks, or this is another
+   * cluster. Watches resync. `seenRevision` is the highest revision this client saw, `revision` the current one.
    */
   | HistoryChange
-  /** Two thirds of the ttl passed without a renewal that was answered. */
+  /** Two thirds of the lease's TTL passed without a keepalive response. */
   | { readonly kind: 'leaseAtRisk'; readonly lease: LeaseId; readonly remainingMs: number }
   | { readonly kind: 'leaseLost'; readonly lease: LeaseId }
-  /** The listener was too slow: so many were dropped before the next one. */
+  /** The consumer was too slow, and `count` events were dropped before the next one. */
   | { readonly kind: 'missed'; readonly count: number }
-  /** The last one. */
+  /** The client has closed. This is the last event. */
   | { readonly kind: 'closed' };
 
-/** A listener that does not listen costs so much and no more. */
+/** The maximum number of events buffered per listener. Beyond it, the oldest event is dropped. */
 const WAITING_MAX = 256;
 
 export class StatusBoard {
@@ -40,7 +41,7 @@ export class StatusBoard {
     for (const listener of this.#listeners) listener.tell(status);
   }
 
-  /** Ends every listener's loop. */
+  /** Emits `closed` and ends all iterators. */
   close(): void {
     if (this.#isClosed) return;
     this.tell({ kind: 'closed' });
@@ -48,7 +49,7 @@ export class StatusBoard {
     for (const listener of this.#listeners) listener.end();
   }
 
-  /** Hears everything from now on; nothing when the client is closed already. */
+  /** Returns an iterator over future events. It ends immediately if the client is already closed. */
   listen(signal: AbortSignal | undefined): AsyncIterableIterator<Status> {
     const listener = new Listener();
     if (this.#isClosed) listener.end();

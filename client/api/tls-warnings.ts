@@ -1,4 +1,6 @@
-/** What works in the option `tls`, and is hardly meant: to refuse it would stop programs that run today. */
+/**
+ * Detects `tls` settings that are probably mistakes. They only cause warnings, so that existing programs keep running.
+ */
 import { type NamesOf, unknownOptionsWarning } from '../core/option-names.js';
 import type { TlsOptions } from '../transport/tls-credentials.js';
 
@@ -12,7 +14,9 @@ const NAMES: NamesOf<TlsOptions> = {
   serverName: true,
 };
 
-/** `isSecure`: what the endpoints say; undefined: nothing. */
+/**
+ * Returns one warning or undefined per check. `isSecure`: the endpoints use https; undefined if they have no scheme.
+ */
 export function tlsWarnings(
   tls: TlsOptions | boolean | undefined,
   isSecure: boolean | undefined,
@@ -20,15 +24,15 @@ export function tlsWarnings(
   if (tls === undefined) return [];
   if (tls === false) {
     return [
-      isSecure === true ? 'the endpoints say https, but tls is false: everything is sent in plain text' : undefined,
+      isSecure === true ? 'the endpoints use https, but tls is false: all traffic is unencrypted' : undefined,
     ];
   }
   const { cert, certFile, key, keyFile }: TlsOptions = tls === true ? {} : tls;
   return [
-    isSecure === false ? 'the endpoints say http, but tls is set: only members that speak TLS are reached' : undefined,
+    isSecure === false ? 'the endpoints use http, but tls is set: the client connects with TLS only' : undefined,
     unknownOptionsWarning('tls', tls, NAMES),
     ((certFile ?? cert) === undefined) === ((keyFile ?? key) === undefined)
       ? undefined
-      : 'tls needs the certificate of this client and its key together: with one of them it shows none',
+      : 'tls needs both the client certificate and its key: with only one, no certificate is presented',
   ];
 }

@@ -1,7 +1,7 @@
 /**
- * Diagnostics channels, for whoever measures: `tracing:quorate:request:*` around every request, `quorate:retry`,
- * `quorate:lease`, `quorate:history` and `quorate:watch` for single moments. `quorate:grant` is told by grant/grant-trace.ts.
- * Keys and values are not told. Nothing is computed while nobody has subscribed.
+ * Publishes to Node's diagnostics channels: `tracing:quorate:request:*` around every request, and single events on
+ * `quorate:retry`, `quorate:lease`, `quorate:history` and `quorate:watch`. For `quorate:grant`, see grant-trace.ts.
+ * Messages contain no keys or values, and are built only if the channel has a subscriber.
  */
 import { channel, tracingChannel } from 'node:diagnostics_channel';
 import type { Caller, CallerEvent, CallOptions, Writes } from '../calls/caller.js';
@@ -13,30 +13,31 @@ import { type RequestSubject, subjectOf } from '../wire/request-subject.js';
 import type { LeaseEvent } from './lease-event.js';
 
 /**
- * What subscribers of `quorate:request` are given; with the channel's own `result` and `error`. `attempts`, `member`,
- * `revision` and `outcome` are known at its end.
+ * The message of the `quorate:request` tracing channel, to which Node adds `result` or `error`. `attempts`, `member`,
+ * `revision` and `outcome` are final only when the request has ended.
  */
 export interface RequestTrace extends RequestSubject, CallTrace {
-  /** As the members call it. */
+  /** The type of the request in the protocol. */
   readonly kind: RequestKind;
   readonly isWrite: boolean;
-  /** Bytes of the request. */
+  /** The size of the encoded request. */
   readonly bytes: number;
   /**
-   * The span that the members are told, as in W3C Trace Context. Subscribers of `start` set it; what makes no sense is left
-   * out. Set already: the request belongs to the span of a lock.
+   * The W3C `traceparent` that is sent to the member. A `start` subscriber sets it; a malformed value is not sent. It
+   * is already set if the request belongs to the span of a lock acquisition.
    */
   traceparent: string | undefined;
 }
 
-/** What subscribers of `quorate:watch` are given. */
+/** The message of the `quorate:watch` diagnostics channel. */
 export interface WatchTrace {
   /**
-   * `opened`: everything after `revision` will be told. `behind`: its reader is so slow that the client has stopped to fetch
-   * events at `revision`. `resynced`: what happened before `revision` and was not told is lost.
+   * - `opened`: the watch delivers all events after `revision`.
+   * - `behind`: the consumer is too slow, so the client paused fetching events at `revision`.
+   * - `resynced`: undelivered events before `revision` are lost.
    */
   readonly kind: 'opened' | 'behind' | 'resynced';
-  /** Tells the watches of this process apart. */
+  /** Identifies the watch within this process. */
   readonly watch: number;
   readonly revision: Revision;
 }
@@ -57,7 +58,7 @@ export class TracedCaller implements Caller {
   call<Answer>(request: Request<Answer>, options: CallOptions): Promise<Answer> {
     if (!requests.hasSubscribers) return this.#caller.call(request, options);
     const trace = traceOf(request);
-    // By then the subscribers of `start` have been called.
+    // `tracePromise` calls this after the `start` subscribers, which may have set `trace.traceparent`.
     const call = (): Promise<Answer> =>
       this.#caller.call({ ...request, traceparent: checkedTraceparent(trace.traceparent), trace }, options);
     return requests.tracePromise(call, trace);

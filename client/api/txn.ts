@@ -1,4 +1,4 @@
-/** Transactions: conditions, and one of two lists of operations, in one step. What comes back is typed by its place. */
+/** The transaction builder, with a result type for each operation. */
 import type { LeaseId, Revision } from '../core/ids.js';
 import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES, type NamesOf } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
@@ -13,10 +13,13 @@ import { type LeaseLike, leaseIdOf } from './lease-like.js';
 import type { Requests } from './requests.js';
 
 declare const resultType: unique symbol;
-/** Known to every copy of this package in a process: `import` and `require` may load one each. */
+/** Marks an `Op` across copies of this package, where `instanceof` fails: `import` and `require` may each load one. */
 const brand = Symbol.for('@quorate/client/Op');
 
-/** An operation of a transaction, and what comes of it. */
+/**
+ * A transaction operation that yields a `Result`. Create it with {@link put}, {@link get}, {@link del} or {@link
+ * fence}.
+ */
 export class Op<Result> {
   declare readonly [resultType]: Result;
   /** @internal */
@@ -33,16 +36,17 @@ export class Op<Result> {
   }
 }
 
+/** Options of a write. */
 export interface PutOptions {
-  /** Deletes the key when it ends. */
+  /** Attaches the key to this lease, so that the key is deleted when the lease ends. Default: no lease. */
   readonly lease?: LeaseLike;
-  /** Return the key as it was before. */
+  /** Returns the previous entry in the result. Default: false. */
   readonly prevKv?: boolean;
-  /** Keep the lease that the key has. */
+  /** Keeps the key's current lease. The key must exist (KEY_NOT_FOUND), and `lease` must be unset (LEASE_PROVIDED). */
   readonly keepLease?: boolean;
 }
 
-/** Writes a key. With `keepValue` the key keeps its current value, and `value` must be empty. */
+/** Returns an operation that writes a key. With `keepValue`, the key keeps its value and `value` must be empty. */
 export function put(
   key: Bytes,
   value: Bytes,
@@ -60,6 +64,7 @@ export function putFields({ lease, prevKv, keepLease }: PutOptions): {
   return { lease: leaseIdOf(lease), prevKv, keepLease };
 }
 
+/** Options of a range read in a transaction. `limit`, `keysOnly` and `sort` are those of {@link ListOptions}. */
 export interface GetOptions {
   readonly limit?: number;
   readonly keysOnly?: boolean;
@@ -72,18 +77,18 @@ export interface GetOptions {
 
 const GET_OPTIONS: NamesOf<GetOptions> = { limit: true, keysOnly: true, sort: true, revision: true, countOnly: true };
 
-/** Reads a key, or a range of them, as it stands at this place of the transaction. */
+/** Returns an operation that reads a key or a range. It sees the earlier writes of its transaction. */
 export function get(key: Bytes): Op<KeyValue | null>;
 export function get(range: Exclude<KeyRange, Bytes>, options?: GetOptions): Op<RangeResult>;
 export function get(range: KeyRange, options: GetOptions = {}): Op<KeyValue | null> | Op<RangeResult> {
-  // The read of a single key has no options.
+  // A single-key read accepts no options.
   checkOptions('get', options, isSingleKey(range) ? {} : GET_OPTIONS, ['revision']);
   return isSingleKey(range)
     ? new Op<KeyValue | null>({ kind: 'getOne', key: range })
     : new Op<RangeResult>({ kind: 'getRange', range, options });
 }
 
-/** Deletes a key, or a range of them. */
+/** Returns an operation that deletes a key or a range. With `prevKv`, its result includes the deleted entries. */
 export function del(range: KeyRange, options: { readonly prevKv?: boolean } = {}): Op<DeleteResult> {
   checkOptions('del', options, { prevKv: true }, ['revision', 'limit']);
   const { prevKv = false } = options;
@@ -91,14 +96,19 @@ export function del(range: KeyRange, options: { readonly prevKv?: boolean } = {}
 }
 
 /**
- * Raises the mark at `key` to the token of a grant, and refuses the whole transaction with FENCED when it is higher already:
- * whoever holds a newer grant was here before. The mark is the value of the key, in decimal.
+ * Returns an operation that stores the grant's fencing token at `key`, in decimal. If the stored token is higher, a
+ * newer holder has written before, and the whole transaction is rejected with FENCED.
+ *
+ * @example
+ * ```ts
+ * await client.txn().then(fence('report/fence', lock), put('report/body', 'text')).commit();
+ * ```
  */
 export function fence(key: Bytes, grant: { readonly token: number }): Op<PutResult> {
   return new Op({ kind: 'fence', key, token: grant.token });
 }
 
-/** What must hold of a key. */
+/** A condition on one key, for {@link Txn.if}. Create it with {@link cmp}. */
 export class Condition {
   /** @internal */
   readonly wire: WireCondition;
@@ -109,7 +119,7 @@ export class Condition {
   }
 }
 
-/** Compares one property of a key. */
+/** Builds conditions that compare one property of a key with an operand. */
 export interface Property<Operand> {
   equals(operand: Operand): Condition;
   notEquals(operand: Operand): Condition;
@@ -117,20 +127,23 @@ export interface Property<Operand> {
   lessThan(operand: Operand): Condition;
 }
 
+/** The properties of a key that a transaction can compare. See {@link cmp}. */
 export interface Comparison {
-  /** No condition on the value of a key that does not exist is ever true. */
+  /** The value, compared bytewise. Every value condition is false if the key does not exist. */
   readonly value: Property<Bytes>;
-  /** 0: the key does not exist. */
+  /** The number of writes since the key was created; 0 if the key does not exist. */
   readonly version: Property<number>;
+  /** The revision that created the key; 0 if the key does not exist. */
   readonly createRevision: Property<Revision>;
+  /** The revision that last wrote the key; 0 if the key does not exist. */
   readonly modRevision: Property<Revision>;
-  /** Undefined: none. */
+  /** The lease of the key. Compare with undefined to test for a key without a lease. */
   readonly lease: Property<LeaseLike | undefined>;
   exists(): Condition;
   absent(): Condition;
 }
 
-/** Begins a condition: `cmp('key').modRevision.equals(revision)`. */
+/** Starts a transaction condition on a key, such as `cmp('key').modRevision.equals(revision)`. */
 export function cmp(key: Bytes): Comparison {
   const property = <Operand>(make: (is: Relation, operand: Operand) => WireCondition): Property<Operand> => ({
     equals: (operand) => new Condition(make('equal', operand)),
@@ -152,17 +165,19 @@ export function cmp(key: Bytes): Comparison {
 
 type Ops = readonly Op<unknown>[];
 
-/** What comes of each operation, by its place. */
+/** The tuple of results for a tuple of operations, in the same order. */
 export type Results<List extends Ops> = {
   -readonly [Place in keyof List]: List[Place] extends Op<infer R> ? R : never;
 };
 
-/** Which list ran, and what came of it. */
+/**
+ * The result of {@link Txn.commit}. `ok` is true if the `then` operations ran, and false if the `else` operations ran.
+ */
 export type TxnResult<Then extends Ops, Else extends Ops> =
   | { readonly ok: true; readonly revision: Revision; readonly results: Results<Then> }
   | { readonly ok: false; readonly revision: Revision; readonly results: Results<Else> };
 
-/** What a transaction may require: a grant or a term of this client. */
+/** An argument of {@link Txn.require}: a {@link Grant}, {@link Term} or {@link CronRun} of this client. */
 export interface Required {
   assertHeld(): void;
   /** @internal */
@@ -176,6 +191,15 @@ interface Parts {
   readonly failure: Ops;
 }
 
+/**
+ * An atomic if/then/else transaction. The builder is immutable: each method returns a new transaction.
+ *
+ * @example
+ * ```ts
+ * const result = await client.txn().if(cmp('owner').absent()).then(put('owner', 'me')).else(get('owner')).commit();
+ * if (!result.ok) console.log(result.results[0]?.text());
+ * ```
+ */
 export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []> {
   readonly #caller: Caller;
   readonly #requests: Requests;
@@ -193,43 +217,43 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
   }
 
   /**
-   * Neither list runs unless the grants are current when the cluster applies the transaction: `commit` rejects with FENCED
-   * then, or before anything is sent with GRANT_LOST where this client knows already. Together with those that were given
-   * before.
+   * Adds grants that must still be held when the cluster applies the transaction. Otherwise neither branch runs and
+   * `commit` rejects with FENCED, or with GRANT_LOST before sending if the client already knows of the loss.
    */
   require(...grants: readonly Required[]): Txn<Then, Else> {
     return this.#with({ required: [...this.#parts.required, ...grants] });
   }
 
-  /** All must hold, together with those that were given before. */
+  /** Adds conditions. The `then` operations run only if all conditions hold. */
   if(...conditions: readonly Condition[]): Txn<Then, Else> {
     return this.#with({ conditions: [...this.#parts.conditions, ...conditions] });
   }
 
-  /** Runs when all conditions hold. */
-  // Awaiting a transaction that is not committed ends in an error, because what `await` passes are no operations.
+  /** Sets the operations that run if all conditions hold. */
+  // `await txn` without `commit()` calls this method with callbacks, which `checkOps` rejects with a clear error.
   // oxlint-disable-next-line unicorn/no-thenable -- the pair to `if` and `else`
   then<const List extends Ops>(...ops: List): Txn<List, Else> {
     checkOps(ops);
     return this.#with({ success: ops });
   }
 
-  /** Runs when some condition does not hold. */
+  /** Sets the operations that run if any condition is false. */
   else<const List extends Ops>(...ops: List): Txn<Then, List> {
     checkOps(ops);
     return this.#with({ failure: ops });
   }
 
+  /** Sends the transaction. Rejects with FENCED, GRANT_LOST, DUPLICATE_KEY or TOO_MANY_OPS, among other codes. */
   async commit(options: CallOptions = {}): Promise<TxnResult<Then, Else>> {
     checkOptions('txn.commit', options, CALL_OPTIONS, ['revision']);
     const { required } = this.#parts;
     for (const grant of required) grant.assertHeld();
     const answer = await (required.length === 0 ? this.#plain(options) : this.#guarded(options));
     if (answer === undefined) {
-      throw new QuorateError('FENCED', { detail: 'a grant that the transaction requires is not current' });
+      throw new QuorateError('FENCED', { detail: 'a grant that the transaction requires is no longer held' });
     }
     const { succeeded, revision, results } = answer;
-    // The results were read as what the operations ask for, one for each.
+    // The cast is safe because the decoder produced one result of the matching type for each operation.
     return { ok: succeeded, revision, results } as TxnResult<Then, Else>;
   }
 
@@ -260,7 +284,7 @@ function wireOf<Wire>({ wire }: { readonly wire: Wire }): Wire {
 function checkOps(ops: Ops): void {
   for (const op of ops as readonly unknown[]) {
     if (typeof op === 'object' && op !== null && brand in op) continue;
-    const detail = 'a transaction is made of put(), get() and del(), and sent by commit()';
+    const detail = 'then() and else() take only put(), get(), del() and fence(); call commit() to send a transaction';
     throw new QuorateError('INVALID_ARGUMENT', { detail });
   }
 }

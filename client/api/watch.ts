@@ -1,4 +1,4 @@
-/** A watch as users see it: the state of a range first, if they like, and then everything that happens to it. */
+/** The public watch iterator: an optional snapshot of the range, followed by its events. */
 import type { Revision } from '../core/ids.js';
 import { checkInteger } from '../core/numbers.js';
 import type { NamesOf } from '../core/option-names.js';
@@ -13,23 +13,24 @@ import type { WatchEvent } from '../wire/watch-wire.js';
 import { endable } from './endable.js';
 import { traceWatch, type WatchTrace } from './tracing.js';
 
+/** Options of `client.watch`. */
 export interface WatchOptions {
-  /** The first revision of interest. Default: whatever happens from now on. Not together with `initial`. */
+  /** The first revision to deliver events for. Default: only future events. Cannot be combined with `initial`. */
   readonly from?: Revision;
   /**
    * Wait for a `from` that the cluster has not reached yet. Default: false, so a `from` beyond the next revision yields
    * `resync` and logs a warning, because it usually comes from a cluster that was since restored or rebuilt.
    */
   readonly allowFuture?: boolean;
-  /** Begin with the range as it is now. */
+  /** Delivers the current entries of the range before the events. Default: false. */
   readonly initial?: boolean;
-  /** Add to each event the key as it was before. */
+  /** Includes the previous entry of the key in each event. Default: false. */
   readonly prevKv?: boolean;
-  /** Ends the watch: the loop over it is left. */
+  /** Ends the watch. The loop over it then finishes without an error. */
   readonly signal?: AbortSignal;
 }
 
-/** The last one is that of keyspaces. Who misspells `from` would else miss events. */
+/** The accepted option names, checked because a misspelled `from` would lose events. `invalid` is for keyspaces. */
 export const WATCH_OPTIONS: NamesOf<WatchOptions & { readonly invalid: unknown }> = {
   from: true,
   allowFuture: true,
@@ -39,20 +40,23 @@ export const WATCH_OPTIONS: NamesOf<WatchOptions & { readonly invalid: unknown }
   invalid: true,
 };
 
+/** An item of a {@link Watch}. */
 export type WatchBatch =
-  /** A part of the range as it was at `revision`. Only with `initial`; the next `synced` says that it is complete. */
+  /** One page of the range's entries at `revision`, only with the `initial` option. `synced` follows the last page. */
   | { readonly kind: 'initial'; readonly entries: readonly KeyValue[]; readonly revision: Revision }
-  /** Everything up to and with `revision` has been told; what comes next happened after it. Not with `from`. */
+  /** The watch is up to date through `revision`, and all later batches are newer. Not emitted with `from`. */
   | { readonly kind: 'synced'; readonly revision: Revision }
-  /** In order; all events of one revision are in one batch. `revision` is that of the last. */
+  /**
+   * Events in order. The events of one revision are never split across batches. `revision` is that of the last event.
+   */
   | { readonly kind: 'events'; readonly events: readonly WatchEvent[]; readonly revision: Revision }
   /**
-   * What happened before `revision` and was not told is lost: a compaction was faster than this reader, or the members have
-   * another history than before. With `initial` the state follows anew; without, events go on from `revision`.
+   * Undelivered events before `revision` are lost, because they were compacted or the cluster's history was replaced.
+   * With `initial`, a new snapshot follows. Otherwise events continue from `revision`.
    */
   | { readonly kind: 'resync'; readonly revision: Revision };
 
-/** One stream of events under a watch. */
+/** The stream of events that feeds a watch. */
 export interface NewsSource {
   next(): Promise<WatchNotification | undefined>;
   end(): void;
@@ -60,8 +64,8 @@ export interface NewsSource {
 
 export interface WatchPorts {
   /**
-   * `isKnown`: `from` follows what was read. `onBehind` is called when the reader is so slow that no more events are fetched for
-   * now, with the revision up to which they were.
+   * Opens an event stream. `isKnown` is true if `from` directly follows a snapshot that this client read. `onBehind`
+   * receives the last fetched revision when a slow consumer makes the stream pause.
    */
   readonly open: (
     range: KeyRange,
@@ -71,25 +75,35 @@ export interface WatchPorts {
     onBehind: (revision: Revision) => void,
     allowFuture: boolean,
   ) => NewsSource;
-  /** Reads a page of the range. */
+  /** Reads one page of the range. */
   readonly read: (
     range: KeyRange,
     consistency: Consistency,
     limit: number,
     signal: AbortSignal,
   ) => Promise<RangeResult>;
-  /** Waits a while before what failed so many times in a row is tried again. Rejects when the signal is aborted first. */
+  /** Waits for the retry backoff after `failures` consecutive failures. Rejects if the signal aborts first. */
   readonly pause: (failures: number, signal: AbortSignal) => Promise<void>;
-  /** False: the client is closed. */
+  /** Registers the watch with its client. Returns false if the client is closed. */
   readonly onBegin: (watch: Watch) => boolean;
   readonly onOver: (watch: Watch) => void;
 }
 
 const PAGE_SIZE = 1_000;
-/** Of this process, so far. */
+/** The last watch ID assigned in this process, for tracing. */
 let watchCount = 0;
 
-/** Can be iterated once. Leaving the loop ends the watch; so does the end of its client. */
+/**
+ * An async iterable over the changes to a key or range. It resumes by itself after a connection failure, can be
+ * iterated only once, and ends when the loop exits or the client closes.
+ *
+ * @example
+ * ```ts
+ * for await (const batch of client.watch({ prefix: 'config/' })) {
+ *   if (batch.kind === 'events') console.log(batch.events);
+ * }
+ * ```
+ */
 export class Watch implements AsyncIterable<WatchBatch> {
   readonly #range: KeyRange;
   readonly #options: WatchOptions;
@@ -97,10 +111,10 @@ export class Watch implements AsyncIterable<WatchBatch> {
   readonly #ending = new AbortController();
   #source: NewsSource | undefined;
   #pageSize = PAGE_SIZE;
-  /** So many entries were not too many for one answer yet. */
+  /** The upper bound of the page size, lowered after each RESPONSE_TOO_LARGE. */
   #largestPage = PAGE_SIZE;
   #isTaken = false;
-  /** Among the watches of this process. 0: nobody wanted to know yet. */
+  /** The ID of this watch in traces; 0 until its first trace event. */
   #number = 0;
   #isOpened = false;
 
@@ -111,7 +125,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
     this.#ports = ports;
   }
 
-  /** Ends the watch from outside its loop. Safe to call again. */
+  /** Ends the watch from outside its loop. Idempotent. */
   close(): void {
     this.#ending.abort();
     this.#source?.end();
@@ -122,7 +136,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
     if (this.#isTaken) throw new QuorateError('INVALID_ARGUMENT', { detail: 'a watch can be iterated only once' });
     this.#isTaken = true;
     if (this.#options.initial === true && this.#options.from !== undefined) {
-      throw new QuorateError('INVALID_ARGUMENT', { detail: 'a watch begins with the state, or from a revision' });
+      throw new QuorateError('INVALID_ARGUMENT', { detail: 'the watch options initial and from cannot be combined' });
     }
     const first = firstOf(this.#options.from);
     if (!this.#ports.onBegin(this)) this.close();
@@ -137,7 +151,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
       if (initial) yield* this.#withState();
       else yield* this.#events(first, false);
     } catch (error) {
-      // Ended from here, in the middle of a read.
+      // Closing the watch aborts a pending read, which is not an error for the consumer.
       if (!this.#ending.signal.aborted) throw error;
     } finally {
       forget();
@@ -145,7 +159,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
     }
   }
 
-  /** The state and what follows it, and once more from the beginning whenever a compaction tears them apart. */
+  /** Yields a snapshot and then the events after it. Starts over whenever a compaction leaves a gap between the two. */
   async *#withState(): AsyncGenerator<WatchBatch, void, undefined> {
     for (;;) {
       const state = yield* this.#state();
@@ -175,7 +189,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
       try {
         page = await this.#page(rangeAfter(this.#range, last.keyBytes), { revision });
       } catch (error) {
-        // Of the future is a revision of a history that is gone.
+        // FUTURE_REVISION means that the cluster's history was replaced after the first page was read.
         const isGone = isQuorateError(error, 'COMPACTED') || isQuorateError(error, 'FUTURE_REVISION');
         if (isGone) return { revision, isComplete: false };
         throw error;
@@ -184,8 +198,8 @@ export class Watch implements AsyncIterable<WatchBatch> {
   }
 
   /**
-   * A watch waits for members that cannot be reached, in its state as in its events. A page of large values may be more than a member
-   * sends, or than comes in time: then this page and those after it are smaller.
+   * Reads one page of the snapshot, retrying while the cluster is unreachable. A failure halves the page size, because
+   * a page of large values may exceed the response limit or the timeout.
    */
   async #page(range: KeyRange, consistency: Consistency): Promise<RangeResult> {
     const { signal } = this.#ending;
@@ -209,7 +223,9 @@ export class Watch implements AsyncIterable<WatchBatch> {
     }
   }
 
-  /** Returns the revision at which history begins after a compaction, if the state is to be read anew then. */
+  /**
+   * Yields events. With `endsAtCompaction`, a compaction ends the generator, which returns the first retained revision.
+   */
   async *#events(
     from: number | undefined,
     endsAtCompaction: boolean,
@@ -232,7 +248,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
           case 'began':
             if (!this.#isOpened) this.#tell('opened', news.revision);
             this.#isOpened = true;
-            // From a revision on: how far back that lies, only the events themselves will show.
+            // With `from`, past events may still be pending, so the watch cannot report that it is up to date.
             if (from === undefined) yield { kind: 'synced', revision: news.revision };
             break;
           case 'events':
@@ -261,12 +277,12 @@ export class Watch implements AsyncIterable<WatchBatch> {
   }
 }
 
-/** The first revision to ask for. Programs in JavaScript may have it as text or as a bigint, as other clients give it. */
+/** Normalizes the `from` option. Also accepts a string or a bigint, which other etcd clients use for revisions. */
 function firstOf(from: unknown): number | undefined {
   if (from === undefined || from === null || from === '') return undefined;
   const isWritten = typeof from === 'string' || typeof from === 'bigint';
   const first = isWritten && Number.isSafeInteger(Number(from)) ? Number(from) : from;
   checkInteger('from', first, 0);
-  // History begins with 1. On the wire 0 means from now on.
+  // The first revision is 1. In the protocol, 0 would mean "only future events".
   return Math.max(1, Number(first));
 }

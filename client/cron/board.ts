@@ -1,34 +1,34 @@
-/** A schedule as its keys show it. Pure. */
+/** Derives the state of a schedule from its keys, without I/O. A slot is one scheduled time, in epoch milliseconds. */
 import type { Revision } from '../core/ids.js';
 import type { KeyValue } from '../wire/key-value.js';
 import { type Last, lastFrom, type RunRecord, runFrom, type StoredSpec, storedSpecFrom } from './records.js';
 import { type ScheduleKeys, slotIn, slotOfKey } from './schedule-keys.js';
 
-/** A slot that is to run, for the `attempt`th time. */
+/** One attempt to run a slot (a scheduled time). `attempt` counts from 1. */
 export interface Attempt {
   readonly slot: number;
   readonly attempt: number;
 }
 
 export interface Retry extends Attempt {
-  /** Not before. */
+  /** The earliest time for the retry, in epoch milliseconds. */
   readonly at: number;
-  /** Of its record: what is known of the attempt before. */
+  /** The `modRevision` of the run record that describes the previous attempt. */
   readonly noted: Revision;
 }
 
-/** With the revision at which it was given: claims hold as long as it is the newest. */
+/** The stored spec with its `modRevision`. A claim succeeds only while this revision is current. */
 export interface CurrentSpec extends StoredSpec {
   readonly revision: Revision;
 }
 
 export interface Board {
-  /** Undefined: nobody has said what the schedule is, or it cannot be read. */
+  /** Undefined if the schedule is not registered or its stored spec is unreadable. */
   readonly spec: CurrentSpec | undefined;
   readonly last: (Last & { readonly text: string }) | undefined;
-  /** Undefined: nobody has ever asked for a run by hand. */
+  /** The slot of the latest manually triggered run, or undefined if there has been none. */
   readonly asked: number | undefined;
-  /** Slots of the newest claim that are to be tried again, or have not begun, in order. */
+  /** The slots of the newest claim that need a retry or never started, in ascending order. */
   readonly retries: readonly Retry[];
 }
 
@@ -47,8 +47,9 @@ export function boardOf(keys: ReadonlyMap<string, KeyValue>, names: ScheduleKeys
 }
 
 /**
- * Of the newest claim alone that was not left out for the run before it: what is older has been followed by a newer run, and runs start in order. Its slots run one after the other, each
- * once the end of the one before is noted. So of those without an end only the first can have begun.
+ * Returns the retries for the newest claim that was not skipped as overlapping. Older claims get no retries, because
+ * runs must start in order. A claim runs each slot only after recording the end of the previous one, so only its first
+ * unfinished slot can have started.
  */
 function retriesOf(keys: ReadonlyMap<string, KeyValue>, names: ScheduleKeys, retriesMax: number): readonly Retry[] {
   const open: Retry[] = [];
@@ -70,7 +71,7 @@ function retriesOf(keys: ReadonlyMap<string, KeyValue>, names: ScheduleKeys, ret
   return [{ ...first, attempt: first.attempt + 1 }, ...others];
 }
 
-/** What can be read of the history, the newest first. */
+/** Returns the readable run records of a schedule, newest first. */
 export function newestRuns(
   keys: ReadonlyMap<string, KeyValue>,
   names: ScheduleKeys,

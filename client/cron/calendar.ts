@@ -1,10 +1,10 @@
-/** When the runs of a schedule are due, and until when they may start. Pure. */
+/** Computes when the slots (scheduled times) of a schedule are due, and how late their runs may start. */
 import { createHash } from 'node:crypto';
 import { slotText } from './schedule-keys.js';
 import type { Slots } from './slots.js';
 import type { Spec } from './spec.js';
 
-/** Whatever the rule, a run may start so late: the next one of a busy schedule would otherwise always be faster. */
+/** A run may always start this late. Otherwise a frequent rule's next slot could supersede every run. */
 export const LATE_MS = 10_000;
 
 export class Calendar {
@@ -20,7 +20,7 @@ export class Calendar {
     this.#asked = asked;
   }
 
-  /** The same, and a run that somebody has asked for: one slot more, which is treated as those of the rule are. */
+  /** Returns this calendar with one extra slot for a manually triggered run. */
   withAsked(asked: number | undefined): Calendar {
     return asked === undefined ? this : new Calendar(this.#name, this.#spec, this.#slots, asked);
   }
@@ -31,7 +31,7 @@ export class Calendar {
     return asked > after && asked < (next ?? Infinity) ? asked : next;
   }
 
-  /** With the delay that spreads schedules: the same on every instance, and always over before the next slot. */
+  /** Returns the slot plus its `spread` delay, which is equal on all instances and ends before the next slot. */
   dueAt(slot: number): number {
     const { spread } = this.#spec;
     if (spread === 0 || slot === this.#asked) return slot;
@@ -42,7 +42,7 @@ export class Calendar {
     return slot + Math.floor((hash.readUInt32BE(0) / 2 ** 32) * Math.min(spread, gap));
   }
 
-  /** When there may be something to do about what comes after `decided`; Infinity: never. */
+  /** Returns when the first slot after the slot `decided` is due, or Infinity if there is none. */
   wakeAt(decided: number): number {
     const next = this.#slots.next(decided);
     const asked = this.#asked !== undefined && this.#asked > decided ? this.#asked : Infinity;
@@ -50,8 +50,9 @@ export class Calendar {
   }
 
   /**
-   * Whether a run may still start: unless all missed ones are wanted, only as long as no newer one is due. One that is tried again was not
-   * missed, and those up to `decided` were left out for it.
+   * Returns whether the slot may still start: within `startWithin` and, unless `missed` is `{ all }`, before a newer
+   * slot is due. A retry passes `decided`. It is then exempt from `missed: 'skip'`, and newer slots up to `decided` are
+   * ignored because they were skipped for overlapping with it.
    */
   isInTime(slot: number, now: number, decided?: number): boolean {
     const { missed, startWithin } = this.#spec;
@@ -63,14 +64,14 @@ export class Calendar {
   }
 
   /**
-   * The slots after `decided` that are due and may still start, in order. Undefined: none is due. Empty: the newest one, `missed`, is too
-   * late.
+   * Returns the newest due slot after `decided`, and in `inTime` the due slots that may still start, in ascending
+   * order. Returns undefined if no slot is due.
    */
   due(decided: number, now: number): { readonly newest: number; readonly inTime: readonly number[] } | undefined {
     const asked = this.#asked !== undefined && this.#asked > decided && this.#asked <= now ? this.#asked : undefined;
     let newest = this.#slots.newest(decided, now);
-    // It may still wait for its own delay while the one before is due. A run that was asked for after it would decide it as well: it does
-    // not wait for its delay then.
+    // If the newest slot is still within its `spread` delay, use the slot before it. The exception is a later triggered
+    // run: its claim would pass over the newest slot, so that slot runs now without its delay.
     if (newest !== undefined && this.dueAt(newest) > now && (asked === undefined || asked < newest)) {
       newest = this.#slots.newest(decided, newest - 1);
     }
@@ -83,7 +84,7 @@ export class Calendar {
       inTime.unshift(slot);
       slot = this.#slots.newest(decided, slot - 1);
     }
-    // Beside the rule: neither takes the place of the other.
+    // A triggered run is added to the slots of the rule. Neither replaces the other.
     if (asked !== undefined && asked !== newest && this.isInTime(asked, now)) inTime.push(asked);
     return { newest: Math.max(newest ?? 0, asked ?? 0), inTime: inTime.sort((a, b) => a - b) };
   }

@@ -1,6 +1,7 @@
 /**
- * One instance's claim to some slots of a schedule. It is one transaction that raises `last` to the newest of them, so whoever comes
- * later, or with an older slot, is refused. Asked again it finds itself by its name: no slot is lost to an answer that was.
+ * A claim assigns slots of a schedule to one instance. One transaction advances the `last` key to the newest of them,
+ * so later claims for the same or older slots fail. A retry recognizes its claim ID in `last`, so a lost response does
+ * not lose the slots.
  */
 import { cmp, type Condition, del, get, type Op, put } from '../api/txn.js';
 import type { LeaseLike } from '../api/lease-like.js';
@@ -17,15 +18,15 @@ import { type ScheduleKeys, slotOfKey, slotText } from './schedule-keys.js';
 export interface ClaimParts {
   readonly ports: CronPorts;
   readonly keys: ScheduleKeys;
-  /** At least one, in order. */
+  /** The slots to claim, in ascending order. */
   readonly attempts: readonly [Attempt, ...Attempt[]];
-  /** Up to here everything is decided then. */
+  /** The new slot for the `last` key. No slot up to this one can be claimed afterwards, except as a retry. */
   readonly slot: number;
-  /** What must hold besides. */
+  /** Additional conditions of the claim transaction. */
   readonly conditions: readonly Condition[];
-  /** For a retry: `last` as it stands. Undefined: any older slot may stand there. */
+  /** For a retry, the exact value that `last` must have. If undefined, `last` may hold any older slot. */
   readonly after: string | undefined;
-  /** The slot that follows, for people. */
+  /** The following slot, stored only for display. */
   readonly next: number | undefined;
 }
 
@@ -46,15 +47,15 @@ export class Claim {
   }
 
   /**
-   * True: the slots are this claim's, and `lease` says that somebody runs them. Asked again under another lease, it takes what it has
-   * not ended. Waits until the cluster answers.
+   * Claims the slots and attaches a `live` key for each pending one to `lease`, retrying through outages. Returns false
+   * if another claim won. After a lost lease, call it again with a new lease to resume the pending slots.
    */
   async take(pending: readonly Attempt[], lease: LeaseLike, signal: AbortSignal): Promise<boolean> {
     const { keys, after, conditions, attempts } = this.#parts;
     const lives = pending.map(({ slot }) => put(keys.liveAt(slot), this.id, { lease }));
     const records = attempts.map((attempt) => put(keys.runAt(attempt.slot), this.#record(attempt)));
     const last = cmp(keys.last);
-    // Somebody else may have had some of them since this instance last looked.
+    // Compare `last` with the oldest slot, because another instance may have claimed some of the slots meanwhile.
     const [{ slot: oldest }] = attempts;
     let standing = after === undefined ? last.value.lessThan(slotText(oldest)) : last.value.equals(after);
     for (let isRepaired = false; ; ) {
@@ -64,18 +65,18 @@ export class Claim {
       const stands = lastFrom(found?.text() ?? '');
       if (found !== null && stands?.claim === this.id) {
         if ((await this.#commit([last.modRevision.equals(found.modRevision)], lives, signal)).ok) return true;
-        // Another registration has written there, or somebody has taken the slots over.
+        // A registration has rewritten `last`, or another instance has taken over the slots. Try again.
       } else if (isRepaired || stands !== undefined) {
         return false;
       } else {
-        // No value can be compared with one that is not there, and one that is no slot would stand in the way for ever.
+        // `last` is missing or malformed, so the value comparison could fail forever. Overwrite it once.
         standing = found === null ? last.absent() : last.modRevision.equals(found.modRevision);
         isRepaired = true;
       }
     }
   }
 
-  /** Notes that it is too late for the slots: nobody is to run them any more. */
+  /** Records the slots as missed and advances `last`, so that no instance runs them. */
   async miss(signal: AbortSignal): Promise<void> {
     const { keys, conditions, attempts, slot } = this.#parts;
     const records = attempts.map((attempt) =>
@@ -85,7 +86,7 @@ export class Claim {
     await this.#commit([isNewer, ...conditions], [put(keys.last, this.#last), ...records], signal);
   }
 
-  /** Notes what became of a slot, unless another instance has taken it over, and forgets the runs that are too old. */
+  /** Records the result of a run and deletes expired run records, unless another instance has taken over the slot. */
   async settle(attempt: Attempt, end: RunEnd, keep: number, signal: AbortSignal): Promise<void> {
     const { ports, keys } = this.#parts;
     const run = keys.runAt(attempt.slot);
@@ -97,7 +98,7 @@ export class Claim {
     await untilAnswered(ports, { signal, isDuty: true }, (options) => txn.commit(options));
   }
 
-  /** The run records to delete when the run with the key `settled` ends. */
+  /** Returns the key ranges of the run records that exceed `keep` when the run with the key `settled` ends. */
   async #expiredRuns(settled: string, keep: number, signal: AbortSignal): Promise<readonly KeyRange[]> {
     const { ports, keys } = this.#parts;
     const look = ports
@@ -108,11 +109,11 @@ export class Claim {
     const isRun = ({ key }: KeyValue): boolean => slotOfKey(keys.runs, key) !== undefined;
     const kept = runs?.entries.filter(isRun).at(-keep)?.key;
     if (runs === undefined || kept === undefined) return [];
-    // None since the first that has not ended: it looks for newer runs before it begins, and notes its end here.
+    // Keep all records from the oldest unfinished run on. That run checks for newer runs and still updates its record.
     const live = lives?.entries.find(({ key }) => slotOfKey(keys.live, key) !== undefined);
     const living = live?.key.replace(keys.live, keys.runs);
     const keptFrom = living !== undefined && living < kept ? living : kept;
-    // A late run may itself be older than all that are kept.
+    // Delete nothing if the run that is ending is itself older than the records to keep.
     if (keptFrom > settled) return [];
     return spansOf(runs.entries, (kv) => isRun(kv) && kv.key < keptFrom).slice(0, DELETES_MAX);
   }

@@ -1,6 +1,6 @@
 /**
- * Tasks of `node-cron` that run once in the whole cluster: its ticks, its rules, and a coordinator that asks the cluster before each run.
- * The keys are those of `client.cron`, so that one can take the place of the other.
+ * Coordinates `node-cron` tasks across instances: `node-cron` keeps the timers, and each run first claims its slot in
+ * the cluster. The keys are the same as for `client.cron`, so a schedule can move between the two APIs.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { pause } from '../api/pause.js';
@@ -24,7 +24,7 @@ import { StartedJobs, type TaskContext } from './started-jobs.js';
 import { APART_MS_MAX, TrustedTime } from './trusted-time.js';
 import { othersTurnMs } from './turn.js';
 
-/** What `node-cron` asks before and after each run. */
+/** The hooks that `node-cron` calls before and after each run. */
 export interface RunCoordinator {
   readonly shouldRun: (key: string, leaseMs: number) => Promise<boolean>;
   readonly onComplete: (key: string) => void;
@@ -32,23 +32,30 @@ export interface RunCoordinator {
 
 export type ClusterPolicy = Pick<Spec, 'timezone' | 'overlap' | 'startWithin' | 'keep'>;
 
-/** What `node-cron` has asked last on the way to the present code: a job follows from the question about its slot. */
+/**
+ * Carries the slot from `shouldRun` into the async context of the job, so that `close` can detect a call from a job.
+ */
 const question = new AsyncLocalStorage<{ readonly of: ClusterCron; readonly slot: number }>();
 
-const TWO_TASKS = 'two tasks ask for one slot: give each its own name and its own clusterCron';
+const TWO_TASKS = 'two tasks claim the same slot: give each its own name and its own clusterCron';
 
 /**
- * What `schedule` of `node-cron` takes as its options, or a part of them: `{ ...cluster, maxExecutions: 3 }`. The job must be a function.
- * Leave `maxRandomDelay` out: a task that is stopped during that delay says nothing, and keeps all instances waiting.
+ * Task options for `schedule` of `node-cron`, which can be extended: `{ ...cluster, maxExecutions: 3 }`. The job must
+ * be a function. Do not set `maxRandomDelay`: a task stopped during that delay never completes and blocks all
+ * instances.
  */
 export class ClusterCron implements AsyncDisposable {
   readonly name: string;
   readonly timezone: string;
-  /** Without it `node-cron` asks no coordinator. */
+  /** Makes `node-cron` call `runCoordinator`. */
   readonly distributed = true;
-  /** The cluster decides: a task that looks at this process alone would not even ask. */
+  /**
+   * Off because the cluster handles overlap. With it on, `node-cron` would skip slots without calling the coordinator.
+   */
   readonly noOverlap = false;
-  /** As long as the run takes. A job in a file gets another number: this one does not reach its process. */
+  /**
+   * A run has no time limit. Infinity does not survive the transfer to a file job's process, which reveals such jobs.
+   */
   readonly distributedLease = Infinity;
   readonly runCoordinator: RunCoordinator = {
     shouldRun: (key, leaseMs) => {
@@ -58,7 +65,7 @@ export class ClusterCron implements AsyncDisposable {
     },
     onComplete: (key) => this.#jobs.complete(slotOf(key)),
   };
-  /** How `node-cron` says that a job has failed. */
+  /** The logger through which `node-cron` reports failed jobs. */
   readonly logger: Logger;
   readonly #ports: CronPorts;
   readonly #policy: ClusterPolicy;
@@ -68,13 +75,13 @@ export class ClusterCron implements AsyncDisposable {
   readonly #jobs: StartedJobs;
   readonly #runs = new Set<Promise<void>>();
   readonly #closing = new AbortController();
-  /** The newest one that was due. */
+  /** The newest slot that has come due on this instance. */
   #slot = -Infinity;
-  /** Ends the wait for it when a newer one is due. */
+  /** Aborted when a newer slot comes due, to stop waiting for the previous one. */
   #waiting = new AbortController();
-  /** Settles with the answer to the newest claim. */
+  /** Resolves when the outcome of this instance's newest claim is known. */
   #decided: Promise<void> = Promise.resolve();
-  /** Whether the newest run was here, as far as this instance knows. */
+  /** True if this instance won its latest claim. It then claims the next slot without delay. */
   #isFirst = false;
 
   /** @internal Use `clusterCron`. */
@@ -87,7 +94,7 @@ export class ClusterCron implements AsyncDisposable {
     this.#keys = new ScheduleKeys(name);
     this.#time = new TrustedTime(ports);
     const { logger } = ports;
-    // Loggers may leave out what comes after the message.
+    // Put all arguments into the message, because some loggers drop the extra ones.
     const tellError = (...said: readonly unknown[]): void =>
       logger.error([`schedule ${JSON.stringify(name)}`, ...said].join(': '), ...said.slice(1));
     this.#jobs = new StartedJobs(tellError);
@@ -96,23 +103,26 @@ export class ClusterCron implements AsyncDisposable {
       info: (message, ...more) => logger.info(message, ...more),
       warn: (message, ...more) => logger.warn(message, ...more),
       error: (message: unknown, ...more) => {
-        // What a job has thrown comes alone, and is logged with its slot.
+        // A single argument may be a job's error, which is logged later together with its slot.
         if (more.length > 0 || !this.#jobs.hasThrown(message)) tellError(message, ...more);
       },
     };
   }
 
-  /** The run that a job was started for. `context`: what `node-cron` gives to the job. */
+  /**
+   * Returns the {@link CronRun} for the context that `node-cron` passes to a job. Throws INVALID_ARGUMENT if the
+   * cluster did not assign that run to this instance.
+   */
   runOf(context: TaskContext): CronRun {
     const run = this.#jobs.runOf(context);
     if (run !== undefined) return run;
-    const detail = `${slotText(context.date.getTime())} is no run that the cluster has given to this instance`;
+    const detail = `${slotText(context.date.getTime())} is not a run that the cluster assigned to this instance`;
     throw new QuorateError('INVALID_ARGUMENT', { detail });
   }
 
   /**
-   * Asks for no more slots; other instances go on. Resolves once the jobs that run here have ended, or after `timeout` ms; at once inside
-   * of one, which would wait for itself. Safe to call again; never rejects.
+   * Stops claiming slots on this instance, and waits up to `timeout` ms (default: Infinity) for its running jobs.
+   * Resolves immediately if called from one of those jobs. Idempotent; never rejects.
    */
   async close({ timeout = Infinity }: { readonly timeout?: number } = {}): Promise<void> {
     this.#closing.abort();
@@ -128,8 +138,9 @@ export class ClusterCron implements AsyncDisposable {
 
   async #shouldRun(slot: number, leaseMs: number): Promise<boolean> {
     if (leaseMs !== this.distributedLease) {
-      // The process of the file gives up after a while, and does not say so: the next run would wait for it for ever.
-      this.logger.error('does not run: the job must be a function, not a file, and distributedLease is not to be set');
+      // A file job's process stops waiting for the coordinator without notice, and its claim would block later runs
+      // forever.
+      this.logger.error('cannot run: the job must be a function, not a file, and distributedLease must not be set');
       return false;
     }
     const { signal: closing } = this.#closing;
@@ -150,7 +161,10 @@ export class ClusterCron implements AsyncDisposable {
     }
   }
 
-  /** Waits until it is, where this clock is ahead. False: it is so far ahead that somebody should look at it. */
+  /**
+   * Waits until the slot is due by the cluster's clock too. Returns false if that is over five minutes away, or on
+   * abort.
+   */
   async #isDue(slot: number, signal: AbortSignal): Promise<boolean> {
     for (let left = slot - this.#time.now(); left > 0; left = slot - this.#time.now()) {
       if (left > APART_MS_MAX) return false;
@@ -159,10 +173,13 @@ export class ClusterCron implements AsyncDisposable {
     return !signal.aborted;
   }
 
-  /** Whoever ran last goes first. The others let it, and look before they ask for the slot. */
+  /**
+   * Returns whether to claim the slot. The instance that ran last does so at once; others wait and check `last` first.
+   */
   async #isOurTurn(slot: number, signal: AbortSignal): Promise<boolean> {
     const { txn, clock, random } = this.#ports;
-    // A claim that is given up may have been granted all the same, and nobody would run its slot.
+    // Wait for the previous claim instead of canceling it: a canceled claim may still win, and its slot would never
+    // run.
     await orAborted(this.#decided, signal);
     if (this.#isFirst) return true;
     await pause(clock, othersTurnMs(random), signal);
@@ -174,7 +191,7 @@ export class ClusterCron implements AsyncDisposable {
     return last === undefined || last.slot < slot;
   }
 
-  /** Resolves as soon as the job may begin, or is not to. */
+  /** Claims the slot. Resolves with true as soon as the job may start, or with false if it must not run here. */
   #take(slot: number): Promise<boolean> {
     const { startWithin } = this.#policy;
     const decided = createDeferred<void>();
@@ -215,9 +232,11 @@ export class ClusterCron implements AsyncDisposable {
   }
 }
 
-/** The name before it may have colons, and so has the slot. */
+/**
+ * Parses the slot at the end of a `node-cron` key. It goes by length, because both name and slot may contain colons.
+ */
 function slotOf(key: string): number {
   const slot = slotIn(key.slice(-slotText(0).length));
-  if (slot === undefined) throw new QuorateError('INVALID_ARGUMENT', { detail: `${key} names no slot` });
+  if (slot === undefined) throw new QuorateError('INVALID_ARGUMENT', { detail: `${key} does not end with a scheduled time` });
   return slot;
 }

@@ -1,4 +1,4 @@
-/** What schedules need of their client. */
+/** The parts of the client that schedules depend on. */
 import type { Kv } from '../api/kv.js';
 import type { Leases } from '../api/lease.js';
 import type { Txn } from '../api/txn.js';
@@ -11,15 +11,15 @@ export interface CronPorts extends Pick<RangeWait, 'watch'>, SharedLeasePorts {
   readonly kv: Kv;
   readonly txn: () => Txn;
   readonly leases: Pick<Leases, 'timeToLive'>;
-  /** What excludes runs from each other. */
+  /** Returns the mutex that keeps the runs of a schedule from overlapping. */
   readonly lock: (name: string) => Mutex;
-  /** Whether the members keep grants: those of etcd do not. */
+  /** True for Quorate members, and false for etcd, which has neither sessions nor grants. */
   readonly isExactlyOnce: boolean;
-  /** By the clock of a member; undefined: none has told it. */
+  /** Estimates a member's wall clock in epoch milliseconds. Undefined until a member has reported its time. */
   readonly memberTime: () => number | undefined;
   readonly logger: Logger;
-  /** Of a call that does not say otherwise. */
+  /** The client's default call timeout. */
   readonly timeoutMs: number;
-  /** This process, for people. */
+  /** The name of this process in run records. */
   readonly instance: string;
 }

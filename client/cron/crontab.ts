@@ -1,4 +1,4 @@
-/** Bridges the differences between node-cron's rules and those of crontab and Kubernetes CronJobs. Pure. */
+/** Bridges the differences between node-cron's rules and those of crontab and Kubernetes CronJobs. */
 import { QuorateError } from '../core/quorate-error.js';
 import type { ParseRule } from './rule-parser.js';
 import { type Slots, slotsOf } from './slots.js';
@@ -27,7 +27,7 @@ export function portableRule(rule: string, parse: ParseRule): string {
   }
 }
 
-/** The slots that a rule names, with the day fields combined as `dayFields` selects. */
+/** Returns the scheduled times of a rule, combining its two day fields as `dayFields` selects. */
 export function ruleSlots({ rule, timezone, dayFields }: Spec, parse: ParseRule): Slots {
   // In crontab, a day field that begins with `*` counts as unrestricted, also with a step.
   const isEitherDay = dayFields === 'crontab' && dayFieldsOf(rule).every((field) => !/^[*?]/.test(field));

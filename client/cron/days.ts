@@ -1,22 +1,22 @@
-/** The days of the calendar that a rule names. A day is a number: 0 is 1 January 1970. */
+/** Finds the calendar days that match a cron rule. Days are numbered from 0, which is 1 January 1970. */
 import { QuorateError } from '../core/quorate-error.js';
 import type { RuleFields } from './rule-fields.js';
 
 export const DAY_MS = 86_400_000;
 
-/** To later times, or to earlier ones. */
+/** The direction of a search: 1 is forward in time, -1 is backward. */
 export type Direction = 1 | -1;
 
-/** All that the days of a month depend on. */
+/** The two properties of a month that determine which of its dates match a rule. */
 interface Month {
   readonly length: number;
-  /** The weekday of the first. 0 is Sunday. */
+  /** The weekday of the month's first day; 0 is Sunday. */
   readonly begins: number;
 }
 
 type Test = (date: number, month: Month) => boolean;
 
-/** After 400 years the calendar repeats itself, weekdays included: what did not come by then never comes. */
+/** The search limit. The Gregorian calendar repeats every 400 years, so a rule without a match by then has none. */
 const CYCLE_MONTHS = 400 * 12;
 
 export class Days {
@@ -24,7 +24,7 @@ export class Days {
   readonly #dayOfMonth: readonly Test[];
   readonly #dayOfWeek: readonly Test[];
   readonly #isEitherDay: boolean;
-  /** Months differ in 28 ways. */
+  /** Caches the matching dates for each of the 28 combinations of month length and first weekday. */
   readonly #dates = new Map<number, readonly number[]>();
 
   constructor(fields: RuleFields) {
@@ -34,7 +34,7 @@ export class Days {
     this.#isEitherDay = fields.isEitherDay ?? false;
   }
 
-  /** `day` itself or the nearest day in the direction. Undefined: there is none at all. */
+  /** Returns the nearest matching day in the direction, including `day` itself, or undefined if no day ever matches. */
   nearest(day: number, direction: Direction): number | undefined {
     const start = new Date(day * DAY_MS);
     let month = start.getUTCFullYear() * 12 + start.getUTCMonth();
@@ -69,12 +69,12 @@ export class Days {
   }
 }
 
-/** Months are counted from January of the year 0. */
+/** Returns the day number of a month's first day. Months are counted from January of the year 0. */
 function firstDayOf(month: number): number {
   return Date.UTC(Math.floor(month / 12), month % 12) / DAY_MS;
 }
 
-/** 1 January 1970 was a Thursday. */
+/** Returns the weekday of a day number, with 0 for Sunday. Day 0, 1 January 1970, was a Thursday. */
 function weekdayOf(day: number): number {
   return (((day + 4) % 7) + 7) % 7;
 }
@@ -93,7 +93,7 @@ function dayOfMonthTest(value: number | string): Test {
   };
 }
 
-/** Monday to Friday, and never in another month. Undefined: the month has no such date. */
+/** Returns the Monday-to-Friday date nearest to `date` in the same month, or undefined if the month is too short. */
 function nearestWorkday(month: Month, date: number): number | undefined {
   if (date > month.length) return undefined;
   const weekday = weekdayIn(month, date);
@@ -112,9 +112,11 @@ function dayOfWeekTest(value: number | string): Test {
   };
 }
 
-/** A later node-cron may know more. A schedule that silently leaves days out would be worse than none. */
+/**
+ * Returns the error for day syntax that only a newer node-cron knows. Ignoring that syntax would silently skip runs.
+ */
 function unknownDay(value: string): QuorateError {
   return new QuorateError('INVALID_ARGUMENT', {
-    detail: `the rule names a day that is unknown: ${JSON.stringify(value)}`,
+    detail: `the rule has an unsupported day: ${JSON.stringify(value)}`,
   });
 }

@@ -1,6 +1,6 @@
 /**
- * The readings of a clock that a rule names, whatever the zone. A local time is a number: the milliseconds since 1970 at
- * which a clock in UTC shows it.
+ * Finds the local times that match a cron rule, independent of any time zone. A local time is represented as the epoch
+ * milliseconds of the same date and time in UTC.
  */
 import { QuorateError } from '../core/quorate-error.js';
 import { DAY_MS, Days, type Direction } from './days.js';
@@ -13,7 +13,7 @@ export class LocalTimes {
   readonly #hours: readonly number[];
   readonly #minutes: readonly number[];
   readonly #seconds: readonly number[];
-  /** How many there are in a day. */
+  /** The number of matching times per day. */
   readonly #count: number;
 
   constructor(fields: RuleFields) {
@@ -22,10 +22,12 @@ export class LocalTimes {
     this.#minutes = inOrder(fields.minute);
     this.#seconds = inOrder(fields.second);
     this.#count = this.#hours.length * this.#minutes.length * this.#seconds.length;
-    if (this.#count === 0) throw new QuorateError('INVALID_ARGUMENT', { detail: 'the rule names no time of the day' });
+    if (this.#count === 0) throw new QuorateError('INVALID_ARGUMENT', { detail: 'the rule matches no time of day' });
   }
 
-  /** `local` itself or the nearest one in the direction. Undefined: there is none at all. */
+  /**
+   * Returns the nearest matching local time in the direction, including `local` itself, or undefined if there is none.
+   */
   nearest(local: number, direction: Direction): number | undefined {
     const today = Math.floor(local / DAY_MS);
     const day = this.#days.nearest(today, direction);
@@ -35,7 +37,9 @@ export class LocalTimes {
     return this.nearest(direction === 1 ? (today + 1) * DAY_MS : today * DAY_MS - SECOND_MS, direction);
   }
 
-  /** The first time of a day, or its last. */
+  /**
+   * Returns the index of a day's first matching time when searching forward, and of its last when searching backward.
+   */
   #outermost(direction: Direction): number {
     return direction === 1 ? 0 : this.#count - 1;
   }
@@ -44,7 +48,7 @@ export class LocalTimes {
     return direction === 1 ? this.#countBefore(time) : this.#countBefore(time + SECOND_MS) - 1;
   }
 
-  /** A rule for every second names 86,400 times of a day: they are numbered, not listed. */
+  /** Counts the matching times of day before `time`. It searches by index, to avoid listing up to 86,400 times. */
   #countBefore(time: number): number {
     let low = 0;
     let high = this.#count;

@@ -1,4 +1,4 @@
-/** Wakes one loop when something has happened, also when that was before it began to wait. */
+/** Wakes a single waiting loop on a change. A counter ensures that a change just before the wait is not missed. */
 import type { Clock } from '../lib/clock.js';
 import { onAbort } from '../lib/on-abort.js';
 
@@ -11,7 +11,7 @@ export class News {
     this.#clock = clock;
   }
 
-  /** How much there was so far. */
+  /** The number of changes so far. */
   get count(): number {
     return this.#count;
   }
@@ -21,7 +21,7 @@ export class News {
     this.#wake?.();
   }
 
-  /** Resolves once there was more than `count`, after `ms`, or when the signal is aborted. */
+  /** Resolves once there have been more than `count` changes, `ms` have passed, or the signal aborts. */
   after(count: number, ms: number, signal: AbortSignal): Promise<void> {
     if (this.#count > count || signal.aborted) return Promise.resolve();
     return new Promise((resolve) => {

@@ -1,4 +1,4 @@
-/** Distinguishes the records of a schedule from application keys that share its prefix. Pure. */
+/** Distinguishes the records of a schedule from application keys that share its prefix. */
 import { QuorateError } from '../core/quorate-error.js';
 import type { KeyRange } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';

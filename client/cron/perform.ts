@@ -1,4 +1,4 @@
-/** Runs the slots of a claim, from taking it to noting what became of each. */
+/** Executes a claim: takes it, runs the job for each of its slots, and records the results. */
 import { canceled } from '../calls/or-aborted.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Grant } from '../grant/grant.js';
@@ -15,21 +15,21 @@ import { withGrace } from './with-grace.js';
 export interface Performance extends ClaimParts {
   readonly name: string;
   readonly policy: Pick<Spec, 'overlap' | 'keep'>;
-  /** The time by which slots are due. */
+  /** Returns the current time as used for scheduling, in epoch milliseconds. */
   readonly now: () => number;
-  /** Whether the slot may still start. */
+  /** Returns whether the slot may still start, or is too late. */
   readonly isInTime: (attempt: Attempt) => boolean;
   readonly job: CronJob;
-  /** Called once it is known whether the slots are this instance's: with the name of the claim, or undefined. */
+  /** Called with the claim ID if this instance won the claim, or with undefined if it lost. */
   readonly onDecided: (claim: string | undefined) => void;
-  /** Begins nothing more: what is claimed by then runs to its end. */
+  /** Prevents a new claim. Slots that are already claimed get a grace period to run and record their results. */
   readonly signal: AbortSignal;
 }
 
 const TTL_MS = 10_000;
 const ERROR_LENGTH_MAX = 500;
 
-/** Resolves once every slot has its end. Rejects with CANCELED, and with what the cluster refuses. */
+/** Claims and runs the slots, and resolves when they have ended. Rejects with CANCELED or a permanent cluster error. */
 export async function perform(parts: Performance): Promise<void> {
   const { ports, attempts, signal, onDecided } = parts;
   if (signal.aborted) throw canceled(signal);
@@ -47,7 +47,7 @@ export async function perform(parts: Performance): Promise<void> {
       }
       isClean = isNoted;
     } catch (error) {
-      // The cluster knew before this client did.
+      // The lease ended in the cluster before the client noticed. LEASE_LOST causes a retry with a new lease.
       throw isQuorateError(error, 'LEASE_NOT_FOUND') ? new QuorateError('LEASE_LOST', { cause: error }) : error;
     } finally {
       use.end(isClean);
@@ -59,8 +59,8 @@ export async function perform(parts: Performance): Promise<void> {
 }
 
 /**
- * Rejects only if the job has not begun. False: its end could not be noted. Others then take the next slot for one that has not begun, so
- * it must not begin here.
+ * Runs one slot and records its result. Rejects only before the job starts. Returns false if the result could not be
+ * recorded. The caller must then stop, because other instances will assume that the next slot has not started.
  */
 async function performOne(
   parts: Performance,
@@ -87,13 +87,13 @@ async function performOne(
     await withGrace(ports, signal, (either) => claim.settle(attempt, end, policy.keep, either));
     isNoted = true;
   } catch (error) {
-    if (!isQuorateError(error, 'CLOSED')) warn(parts, attempt, 'its end could not be noted', error);
+    if (!isQuorateError(error, 'CLOSED')) warn(parts, attempt, 'could not record the result', error);
   }
   await grant?.leave(ports.timeoutMs).catch(() => undefined);
   return isNoted;
 }
 
-/** Rejects only if the job has not begun. */
+/** Runs the job and returns its result record. Rejects only before the job starts. */
 async function jobEnd(parts: Performance, attempt: Attempt, grant: Grant): Promise<RunEnd> {
   const { job, now } = parts;
   const { token } = grant;
@@ -102,7 +102,7 @@ async function jobEnd(parts: Performance, attempt: Attempt, grant: Grant): Promi
     const end = { state, startedAt, endedAt: now(), token };
     return error === undefined ? end : { ...end, error };
   };
-  // Between this look at the clock and the first step of the job nothing else can happen.
+  // There is no await between this check and the job, so the job starts while the grant is held.
   grant.assertHeld();
   try {
     await job(new CronRun(attempt, grant));

@@ -1,4 +1,4 @@
-/** Waits for the run before this one to end, for as long as the schedule wants that. */
+/** Acquires the lock that a cron run needs, waiting for the previous run as the `overlap` option requires. */
 import { get } from '../api/txn.js';
 import { withLinkedSignal } from '../calls/linked-signal.js';
 import { isQuorateError } from '../core/quorate-error.js';
@@ -17,13 +17,13 @@ export interface PlaceParts {
   readonly keys: ScheduleKeys;
   readonly overlap: Spec['overlap'];
   readonly slot: number;
-  /** The newest of the claim that the slot belongs to. */
+  /** The newest slot of the claim that `slot` belongs to. */
   readonly newestSlot: number;
   readonly use: LeaseUse;
   readonly signal: AbortSignal;
 }
 
-/** Null: the run before this one goes on, or a newer slot is claimed. Rejects when the lease is over. */
+/** Returns the run's lock, or null to skip the run because it overlaps or was superseded. Rejects if the lease ends. */
 export async function placeOf(parts: PlaceParts): Promise<Grant | null> {
   const { ports, name, overlap, slot, use, signal } = parts;
   const lock = ports.lock(overlap === 'allow' ? `${name} ${slotText(slot)}` : name);
@@ -46,7 +46,7 @@ export async function placeOf(parts: PlaceParts): Promise<Grant | null> {
   return grant === null ? null : unlessPassed(parts, grant);
 }
 
-/** A newer slot may have run between the claim and the grant: then this one comes too late. */
+/** Returns the grant, or releases it and returns null if a newer slot ran between the claim and the grant. */
 async function unlessPassed(parts: PlaceParts, grant: Grant): Promise<Grant | null> {
   let isPassed = true;
   try {
@@ -58,8 +58,8 @@ async function unlessPassed(parts: PlaceParts, grant: Grant): Promise<Grant | nu
 }
 
 /**
- * A newer slot that is claimed, and whose instance lives, has not begun: it needs the grant that this one has. Where the cluster takes long
- * to answer there always is such a slot, and nothing would ever run if each gave way to the next.
+ * Returns whether a newer slot has started. A claimed slot with a live instance does not count, because it still needs
+ * the caller's lock. On a slow cluster there is always such a slot, and no run would start if each yielded to the next.
  */
 async function hasNewerRun({ ports, keys, newestSlot, signal }: PlaceParts): Promise<boolean> {
   const look = ports.txn().then(get(keys.runsAfter(newestSlot)), get(keys.livesAfter(newestSlot)));
@@ -75,7 +75,7 @@ async function hasNewerRun({ ports, keys, newestSlot, signal }: PlaceParts): Pro
   });
 }
 
-/** Null as well when a newer slot is claimed first: that one waits now. */
+/** Runs `work`, but cancels it and returns null once a newer slot is claimed, which then waits for the lock instead. */
 async function whileNewest(
   { ports, keys, newestSlot, signal }: PlaceParts,
   work: (signal: AbortSignal) => Promise<Grant | null>,
@@ -98,7 +98,7 @@ async function whileNewest(
   }
 }
 
-/** Whether another run has an instance that renews its lease: one that has died is not waited for in vain. */
+/** Returns whether another run's instance is renewing its lease. If not, it has died and its lock will soon be free. */
 async function isUnderWay({ ports, keys, slot }: PlaceParts, signal: AbortSignal): Promise<boolean> {
   const { entries } = await untilAnswered(ports, { signal }, (options) =>
     ports.kv.list({ prefix: keys.live }, options),
@@ -106,7 +106,7 @@ async function isUnderWay({ ports, keys, slot }: PlaceParts, signal: AbortSignal
   for (const { key, lease } of entries) {
     if ((slotOfKey(keys.live, key) ?? slot) === slot || lease === undefined) continue;
     const info = await untilAnswered(ports, { signal }, (options) => ports.leases.timeToLive(lease, options));
-    // Renewals come three times in a ttl.
+    // A live client renews every third of the TTL, so its lease has more than half of the TTL left.
     if ((info.remainingMs ?? 0) > info.grantedMs / 2) return true;
   }
   return false;

@@ -1,20 +1,20 @@
-/** What an instance is to do about a schedule now. Pure: the time comes in, and instances that see the same decide the same. */
+/** Decides the next step for a schedule. The decision is pure, so instances with the same state and time agree. */
 import type { Attempt, Retry } from './board.js';
 import type { Calendar } from './calendar.js';
 
 export type Step =
-  /** Nothing, before `until`; Infinity: before the schedule changes. */
+  /** Do nothing before `until`. Infinity means waiting until the schedule's keys change. */
   | { readonly kind: 'wait'; readonly until: number }
-  /** Run these slots, in order. */
+  /** Claim and run these slots, in order. */
   | { readonly kind: 'run'; readonly attempts: readonly Attempt[] }
-  /** The same, once more. */
+  /** Claim these slots again, because their earlier attempt failed or did not finish. */
   | { readonly kind: 'retry'; readonly attempts: readonly Retry[] }
-  /** Note that it is too late for this slot. */
+  /** Record this slot as missed. */
   | { readonly kind: 'miss'; readonly attempts: readonly Attempt[] };
 
 export interface Situation {
   readonly calendar: Calendar;
-  /** Everything up to here is decided. */
+  /** The newest slot that has been claimed or recorded as missed. */
   readonly decided: number;
   readonly retries: readonly Retry[];
   readonly now: number;

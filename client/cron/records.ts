@@ -1,43 +1,45 @@
 /**
- * What the keys of a schedule hold, as text and back. Whatever cannot be read counts as absent: somebody may have written there by
- * hand, and the next instance writes it anew.
+ * Encodes and decodes the values of a schedule's keys. An unreadable value, as after a manual edit, counts as absent,
+ * and the next instance rewrites it.
  */
 import { MISSED_MAX, type Spec, specFrom } from './spec.js';
 import { slotIn, slotText } from './schedule-keys.js';
 
-/** The newest slot that was decided. */
+/** The value of a schedule's `last` key: the newest slot that has been claimed or recorded as missed. */
 export interface Last {
   readonly slot: number;
-  /** Names the claim among all others. Empty: nobody's, the schedule begins here. */
+  /** The ID of the claim that wrote this record. Empty if the record has none. */
   readonly claim: string;
-  /** The slot after it, for people who look at the schedule. */
+  /** The following slot, stored only for display. */
   readonly next: number | undefined;
 }
 
 /**
- * `running`: claimed, and not ended as far as the record says. `overlapped`: not started because the run before it had not ended.
- * `missed`: not started because it was too late.
+ * The recorded state of a scheduled run.
+ * - `running`: an instance claimed the run and has not recorded its end.
+ * - `overlapped`: skipped because the previous run had not ended.
+ * - `missed`: skipped because it was too late to start.
  */
 export type RunState = 'running' | 'succeeded' | 'failed' | 'overlapped' | 'missed';
 
 export interface RunRecord {
   readonly state: RunState;
   readonly claim: string;
-  /** From 1. */
+  /** The attempt number, starting at 1. */
   readonly attempt: number;
-  /** The instance, for people. */
+  /** The name of the instance that claimed the run, for display. */
   readonly by: string;
   readonly startedAt?: number;
   readonly endedAt?: number;
   readonly token?: number;
-  /** Of the error: the first line. */
+  /** The first line of the job's error. */
   readonly error?: string;
 }
 
 export interface StoredSpec extends Spec {
   /** When the rule was registered. Of the slots up to this time, only `carried` can still run. */
   readonly since: number;
-  /** Slots that were pending at a rule change and that both rules name, in ascending order. Older clients ignore them. */
+  /** Slots that were pending at a rule change and match both rules, in ascending order. Older clients ignore them. */
   readonly carried: readonly number[];
 }
 

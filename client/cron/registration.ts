@@ -1,4 +1,4 @@
-/** Tells the cluster what a schedule is. The latest registration counts, for every instance. */
+/** Stores the rule and options of a schedule in the cluster. All instances follow the stored version. */
 import { cmp, get, put } from '../api/txn.js';
 import { revision } from '../core/ids.js';
 import { isQuorateError } from '../core/quorate-error.js';
@@ -13,19 +13,19 @@ import { type ScheduleKeys, slotIn, slotText } from './schedule-keys.js';
 import type { Slots } from './slots.js';
 import { type Spec, specFrom } from './spec.js';
 
-/** Of a key that does not exist. */
+/** The `modRevision` of a key that does not exist. */
 const NEVER = revision(0);
 
 export interface Registration {
   readonly spec: Spec;
-  /** Of this instance: it goes first. */
+  /** The claim ID of this instance. A new schedule stores it in `last`, so this instance runs the first slot. */
   readonly claim: string;
-  /** No slot before that is made up for, unless the schedule is there already. */
+  /** Returns the current time. A new schedule does not catch up on slots before it. */
   readonly now: () => number;
   readonly parse: ParseRule;
 }
 
-/** Waits until the cluster answers. */
+/** Writes the schedule's spec, unless the stored one is equal or has a higher `version`. Retries through outages. */
 export async function register(
   ports: CronPorts,
   keys: ScheduleKeys,
@@ -41,9 +41,9 @@ export async function register(
     const last = lastFrom(lastEntry?.text() ?? '');
     const isKnown = stored !== undefined && (isSame(stored, spec) || stored.version > spec.version);
     if (isKnown && last !== undefined) return;
-    // Not before the first answer: the time of the members comes with it.
+    // Read the time only now, because the member's time arrives with the first response.
     const asOf = now();
-    // Another option is no other rule: what it has named and nobody has run yet is still to be made up for.
+    // If only other options changed, keep `since`, so that the rule's pending slots still run.
     const isSameRule =
       stored?.rule === spec.rule && stored.timezone === spec.timezone && stored.dayFields === spec.dayFields;
     const since = isSameRule ? stored.since : asOf;
@@ -52,7 +52,7 @@ export async function register(
     const carried = isSameRule ? stored.carried : pendingInBoth(stored, rule, parse, slot, asOf);
     const next = slotsInForce(rule, { since, carried }).next(slot);
     const standing = lastText({ slot, claim: last?.claim ?? claim, next });
-    // A run that was asked for is not forgotten with the rule.
+    // A pending triggered run must survive the rule change.
     const isAsked = (slotIn(askedEntry?.text() ?? '') ?? 0) > slot;
     const txn = ports
       .txn()
@@ -80,13 +80,13 @@ function pendingInBoth(
   try {
     return commonSlots(slotsInForce(ruleSlots(old, parse), old), rule, decided, now);
   } catch (error) {
-    // An invalid stored rule names no slots, and must not block its own replacement.
+    // An invalid stored rule has no slots, and must not block its own replacement.
     if (isQuorateError(error, 'INVALID_ARGUMENT')) return [];
     throw error;
   }
 }
 
-/** Whether the two ask for the same. */
+/** Returns whether two specs have the same rule and options. */
 export function isSame(a: Spec, b: Spec): boolean {
   return JSON.stringify(specFrom(a)) === JSON.stringify(specFrom(b));
 }

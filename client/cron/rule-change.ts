@@ -1,4 +1,4 @@
-/** Keeps the pending slots that both the old and the new rule name across a rule change. Pure. */
+/** Preserves, across a rule change, the pending slots that match both the old and the new rule. */
 import type { StoredSpec } from './records.js';
 import type { Slots } from './slots.js';
 import { MISSED_MAX } from './spec.js';
@@ -15,7 +15,7 @@ export function slotsInForce(rule: Slots, { since, carried }: Pick<StoredSpec, '
   };
 }
 
-/** The newest slots in `(after, until]` that both schedules name, in ascending order. */
+/** Returns the newest slots in `(after, until]` that both schedules contain, in ascending order. */
 export function commonSlots(a: Slots, b: Slots, after: number, until: number): readonly number[] {
   const common: number[] = [];
   let slot = a.newest(after, until);

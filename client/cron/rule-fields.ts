@@ -1,13 +1,13 @@
-/** What `parse` of node-cron 4.6 makes of a rule. */
+/** The expanded fields of a cron rule, as `parse` of node-cron 4.6 returns them. */
 export interface RuleFields {
   readonly second: readonly number[];
   readonly minute: readonly number[];
   readonly hour: readonly number[];
-  /** `'L'`, `'L-3'`, `'15W'` and `'LW'` too. */
+  /** Dates, or expressions such as `'L'`, `'L-3'`, `'15W'` and `'LW'`. */
   readonly dayOfMonth: readonly (number | string)[];
   readonly month: readonly number[];
-  /** 0 is Sunday; `'1#2'` and `'5L'` too. */
+  /** Weekdays with 0 for Sunday, or expressions such as `'1#2'` and `'5L'`. */
   readonly dayOfWeek: readonly (number | string)[];
-  /** Not set by node-cron. True: a day needs to match only one of the two day fields. */
+  /** If true, a day needs to match only one of the two day fields. Quorate sets this; node-cron does not. */
   readonly isEitherDay?: boolean;
 }

@@ -1,19 +1,16 @@
-/**
- * The grammar of rules is that of `node-cron`, read by that package itself. It is an optional peer: programs without schedules need
- * not install it.
- */
+/** Parses cron rules with `node-cron`, an optional peer dependency that is loaded on first use. */
 import { QuorateError } from '../core/quorate-error.js';
 import type { RuleFields } from './slots.js';
 
-/** Throws INVALID_ARGUMENT, with what the parser says of the rule. */
+/** Parses a cron rule. Throws INVALID_ARGUMENT with node-cron's message if the rule is invalid. */
 export type ParseRule = (rule: string) => RuleFields;
 
 const INSTALL = 'schedules need node-cron 4.6 or later: npm install node-cron@4';
 
-/** To import it once more would take its time as well. */
+/** Caches the module, because even a repeated dynamic import is asynchronous and takes time. */
 let loaded: NodeCron | undefined;
 
-/** Rejects with UNSUPPORTED, and says what to install, if there is no such package or an older one. */
+/** Loads the rule parser. Rejects with UNSUPPORTED and an install hint if `node-cron` is missing or too old. */
 export async function loadParser(): Promise<ParseRule> {
   loaded ??= await loadNodeCron();
   const { parse } = loaded;
@@ -41,7 +38,7 @@ export async function loadNodeCron(load: () => Promise<AnyNodeCron> = () => impo
     throw new QuorateError('UNSUPPORTED', { detail: isMissing(error) ? INSTALL : notLoaded(error), cause: error });
   }
   const { parse, setRunCoordinator } = nodeCron;
-  // Releases without coordinators run a shared task on every instance, and say nothing.
+  // A node-cron release without run coordinators would silently run the task on every instance.
   if (parse === undefined || setRunCoordinator === undefined) {
     throw new QuorateError('UNSUPPORTED', { detail: `the node-cron that is installed is too old; ${INSTALL}` });
   }
@@ -53,8 +50,10 @@ function isMissing(error: unknown): boolean {
   return code === 'ERR_MODULE_NOT_FOUND' || code === 'MODULE_NOT_FOUND';
 }
 
-/** It looks for its own files when it is loaded, and a bundle of the CommonJS format does not know where they are. */
+/**
+ * Returns the message for a failed import. node-cron locates its own files on load, which fails in a CommonJS bundle.
+ */
 function notLoaded(error: unknown): string {
   const reason = error instanceof Error ? error.message : String(error);
-  return `node-cron does not load (${reason}): leave it out of a bundle, as by esbuild --external:node-cron`;
+  return `node-cron failed to load (${reason}): exclude it from your bundle, for example with esbuild --external:node-cron`;
 }

@@ -1,13 +1,13 @@
-/** What a job is given: which slot it runs for, and the grant that keeps other runs of its schedule away. */
 import type { Grant, GrantState } from '../grant/grant.js';
 import { printAsJson } from '../lib/printing.js';
 import type { Guard } from '../wire/txn-wire.js';
 import type { Attempt } from './board.js';
 
+/** The argument of a cron job: its scheduled time and the lock that it runs under. Pass it to {@link Txn.require}. */
 export class CronRun {
-  /** The instant that the rule names, however late the run is. */
+  /** The scheduled time of this run, regardless of when it really started. */
   readonly scheduledAt: Date;
-  /** From 1; above it an earlier attempt has failed, or its instance has died. */
+  /** The attempt number, starting at 1. It is higher if an earlier attempt failed or its instance died. */
   readonly attempt: number;
   readonly #grant: Grant;
 
@@ -18,21 +18,25 @@ export class CronRun {
     this.#grant = grant;
   }
 
-  /** Higher than that of every run before it: a resource that checks it refuses what a run does after its time. */
+  /**
+   * The fencing token, higher than that of every earlier run. A resource can check it to reject a stale run's writes.
+   */
   get token(): number {
     return this.#grant.token;
   }
-  /** Aborted when another instance may run the schedule; its reason is a GRANT_LOST. */
+  /** Aborts with GRANT_LOST when the run loses its lock, after which another instance may run the schedule. */
   get signal(): AbortSignal {
     return this.#grant.signal;
   }
+  /** See {@link Grant.state}. */
   get state(): GrantState {
     return this.#grant.state;
   }
+  /** See {@link Grant.remainingMs}. */
   get remainingMs(): number {
     return this.#grant.remainingMs;
   }
-  /** As `Grant.assertHeld`. */
+  /** Throws GRANT_LOST or LEASE_AT_RISK unless the run still holds its lock. See {@link Grant.assertHeld}. */
   assertHeld(): void {
     this.#grant.assertHeld();
   }
@@ -49,4 +53,5 @@ export class CronRun {
   }
 }
 
+/** The job of a schedule. A returned promise is awaited. The run counts as failed if the job throws or rejects. */
 export type CronJob = (run: CronRun) => unknown;

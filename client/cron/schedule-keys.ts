@@ -1,20 +1,18 @@
 /**
- * Where a schedule lives in the store, below `cron/NAME/`:
+ * The keys of a schedule, under `cron/NAME/`. A slot is a scheduled time, written in ISO 8601 UTC so that slots sort.
  *
- *   spec          its rule and options
- *   last          the newest slot that was decided, and by whom. It rises and never falls: that is what makes each slot run once
- *   asked         the slot of a run that somebody has asked for by hand
- *   live/SLOT     on the lease of the instance that runs it
- *   runs/SLOT     what became of it
- *
- * Slots are instants in UTC, written so that they sort as text.
+ *   spec          the rule and options
+ *   last          the newest claimed or missed slot, with its claim ID. It never decreases, so each slot runs once
+ *   asked         the slot of the latest manually triggered run
+ *   live/SLOT     exists while the slot is claimed, attached to the lease of the claiming instance
+ *   runs/SLOT     the run record
  */
 import { QuorateError } from '../core/quorate-error.js';
 
 export const ROOT = 'cron/';
-/** The first key after all schedules. */
+/** The exclusive end of the key range that holds all schedules. */
 export const END = afterAll(ROOT);
-/** The text of every instant up to the year 9999. */
+/** The length of an ISO 8601 timestamp, which is constant through the year 9999. */
 const SLOT_LENGTH = '2026-01-01T00:00:00.000Z'.length;
 const NAME_BYTES_MAX = 512;
 
@@ -32,7 +30,7 @@ export class ScheduleKeys {
   readonly runs: string;
 
   constructor(name: string) {
-    // One name never begins with another one and a slash.
+    // Slashes in the name are escaped, so no schedule's prefix lies inside another's.
     this.prefix = `${ROOT}${escaped(name)}/`;
     this.spec = `${this.prefix}spec`;
     this.last = `${this.prefix}last`;
@@ -60,12 +58,12 @@ export class ScheduleKeys {
 
 export function checkName(name: unknown): asserts name is string {
   if (typeof name === 'string' && name !== '' && Buffer.byteLength(name) <= NAME_BYTES_MAX) return;
-  const said = typeof name === 'string' ? `one of ${Buffer.byteLength(name)}` : String(name);
+  const said = typeof name === 'string' ? `${Buffer.byteLength(name)} bytes` : String(name);
   const detail = `a schedule needs a name of 1 to ${NAME_BYTES_MAX} bytes, not ${said}`;
   throw new QuorateError('INVALID_ARGUMENT', { detail });
 }
 
-/** Undefined: no schedule's key. */
+/** Returns the name of the schedule whose prefix contains `key`, or undefined if there is none. */
 export function scheduleOf(key: string): string | undefined {
   const end = key.indexOf('/', ROOT.length);
   if (!key.startsWith(ROOT) || end === -1) return undefined;
@@ -76,29 +74,32 @@ export function slotText(slot: number): string {
   return new Date(slot).toISOString();
 }
 
-/** The slot that the text begins with. Undefined: it begins with none. */
+/** Parses the timestamp at the start of `text`. Returns undefined if there is none. */
 export function slotIn(text: string): number | undefined {
   const slot = Date.parse(text.slice(0, SLOT_LENGTH));
   return Number.isNaN(slot) || slotText(slot) !== text.slice(0, SLOT_LENGTH) ? undefined : slot;
 }
 
-/** The slot that is the whole text. */
+/** Parses `text` as a timestamp. Returns undefined if it contains anything else. */
 export function exactSlot(text: string): number | undefined {
   return text.length === SLOT_LENGTH ? slotIn(text) : undefined;
 }
 
-/** The slot of a key `FOLDER/SLOT`. Undefined for any other key, such as an application key in that folder. */
+/** Parses the slot of a key `PREFIX/SLOT`. Returns undefined for any other key, such as an application key. */
 export function slotOfKey(folder: string, key: string): number | undefined {
   return key.startsWith(folder) ? exactSlot(key.slice(folder.length)) : undefined;
 }
 
-/** The first possible key after the folder `cron/NAME/` that contains `key`. Works on bytes: application keys may be binary. */
+/**
+ * Returns the first key after the prefix `cron/NAME/` that contains `key`. Uses bytes, as application keys may be
+ * binary.
+ */
 export function afterFolderOf(key: Uint8Array): Uint8Array {
   const slash = Buffer.from(key).indexOf('/', ROOT.length);
   return Buffer.concat(slash === -1 ? [key, Buffer.from([0])] : [key.subarray(0, slash), Buffer.from('0')]);
 }
 
-/** The first key after all that begin with the prefix, which ends with a slash. */
+/** Returns the exclusive end of the key range for a prefix that ends with a slash. */
 function afterAll(prefix: string): string {
   return `${prefix.slice(0, -1)}0`;
 }

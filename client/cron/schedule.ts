@@ -1,4 +1,4 @@
-/** One schedule on one instance: looks at the board, sleeps until there is something to do, and does it. */
+/** The scheduler loop of one instance: watches a schedule's keys, sleeps until a slot is due, and claims it. */
 import { cmp, type Condition } from '../api/txn.js';
 import { pause } from '../api/pause.js';
 import { Surroundings } from '../api/call-context.js';
@@ -34,24 +34,25 @@ export interface ScheduleParts {
   readonly onClosed: () => void;
 }
 
-/** What the claims of a moment go by. */
+/** The state of the schedule on which a claim is based. */
 interface Standing {
   readonly spec: CurrentSpec;
   readonly calendar: Calendar;
   readonly last: string;
-  /** Everything up to here is decided. */
+  /** The newest slot that has been claimed or recorded as missed. */
   readonly decided: number;
 }
 
-/** Wall clocks are set, and machines sleep: so often they are looked at. */
+/** The longest sleep of the loop, because the wall clock can jump and the machine can be suspended. */
 const LOOK_MS = 60_000;
-/** How long the news of an own claim may take before it is looked at again. */
+/** How long the loop waits for the watch event of its own write before it evaluates the schedule again. */
 const CLAIM_NEWS_MS = 1_000;
-/** Before what the cluster has refused is tried again. */
+/** The base of the exponential backoff after an error. */
 const REFUSED_MS = 1_000;
-/** Of jobs: each is inside its schedule. */
+/** Tracks the schedules whose jobs enclose the current code, so that `close` can detect a call from a job. */
 const running = new Surroundings<Schedule>();
 
+/** This instance's participation in a schedule, returned by `client.cron`. */
 export class Schedule implements AsyncDisposable {
   readonly name: string;
   readonly #parts: ScheduleParts;
@@ -65,7 +66,7 @@ export class Schedule implements AsyncDisposable {
   readonly #registration = createDeferred<void>();
   #rule: { readonly spec: CurrentSpec; readonly calendar: Calendar } | undefined;
   #isRegistered = false;
-  /** The newest one of this instance. */
+  /** The ID of this instance's newest successful claim. */
   #claim: string;
   #turn = { what: '', at: 0 };
 
@@ -80,7 +81,7 @@ export class Schedule implements AsyncDisposable {
     this.#work = Promise.all([this.#watch(), this.#follow()]);
   }
 
-  /** When it runs next, on whichever instance. Undefined: never, or the cluster has not told yet. */
+  /** The time of the next run on any instance. Undefined if there is none, or the schedule has not been loaded yet. */
   get next(): Date | undefined {
     const { last } = boardOf(this.#mirror.keys, this.#keys);
     if (last === undefined || this.#rule === undefined) return undefined;
@@ -89,14 +90,14 @@ export class Schedule implements AsyncDisposable {
     return next === undefined ? undefined : new Date(calendar.dueAt(next));
   }
 
-  /** @internal Resolves once the cluster has heard of it, or when it is closed before. */
+  /** @internal Resolves once the schedule is registered in the cluster, or closed. */
   get registered(): Promise<void> {
     return this.#registration.promise;
   }
 
   /**
-   * Begins no more runs here; other instances go on. Resolves once the jobs that run here have ended, or after `timeout` ms; at once inside
-   * of one, which would wait for itself. Safe to call again; never rejects.
+   * Stops claiming runs on this instance, and waits up to `timeout` ms (default: Infinity) for its running jobs.
+   * Resolves immediately if called from one of those jobs. Idempotent; never rejects.
    */
   async close({ timeout = Infinity }: { readonly timeout?: number } = {}): Promise<void> {
     this.#closing.abort();
@@ -111,7 +112,7 @@ export class Schedule implements AsyncDisposable {
     return this.close();
   }
 
-  /** Until the schedule or its client is closed, whatever the cluster says meanwhile. */
+  /** Mirrors the schedule's keys until the schedule or the client closes, restarting the watch after any error. */
   async #watch(): Promise<void> {
     const { watch } = this.#parts.ports;
     const { signal } = this.#closing;
@@ -121,7 +122,7 @@ export class Schedule implements AsyncDisposable {
         this.#mirror.apply(batch);
         this.#news.tell();
       }
-      // Else the client is closed.
+      // The watch ended without our signal, which means that the client has closed.
       if (!signal.aborted) void this.close();
     });
   }
@@ -135,7 +136,9 @@ export class Schedule implements AsyncDisposable {
     });
   }
 
-  /** A schedule goes on after every error: an operator may mend what is behind it. */
+  /**
+   * Repeats `work` until the schedule closes. Every error is logged and retried, since an operator may fix its cause.
+   */
   async #untilClosed(work: () => Promise<void>): Promise<void> {
     const { clock, random } = this.#parts.ports;
     const { signal } = this.#closing;
@@ -146,14 +149,14 @@ export class Schedule implements AsyncDisposable {
       } catch (error) {
         if (signal.aborted || isQuorateError(error, 'CLOSED')) return;
         failures += 1;
-        this.#warn('cannot go on, and tries again', error);
+        this.#warn('failed and will retry', error);
         const pauseMs = Math.min(REFUSED_MS * 2 ** failures, LOOK_MS) + backoffMs(failures, random);
         await pause(clock, pauseMs, signal).catch(() => undefined);
       }
     }
   }
 
-  /** Does what there is to do now. Answers after how many milliseconds there may be more. */
+  /** Registers the schedule or claims its due slots. Returns the milliseconds to sleep before the next step. */
   async #step(signal: AbortSignal): Promise<number> {
     const { ports, spec: own } = this.#parts;
     if (!this.#mirror.isKnown) return LOOK_MS;
@@ -180,7 +183,7 @@ export class Schedule implements AsyncDisposable {
     return CLAIM_NEWS_MS;
   }
 
-  /** Of the rule that is in force. */
+  /** Returns the calendar of the stored spec, cached by revision. Warns if that spec differs from this instance's. */
   #calendar(spec: CurrentSpec): Calendar {
     if (this.#rule?.spec.revision === spec.revision) return this.#rule.calendar;
     const { spec: own, ports, name } = this.#parts;
@@ -193,7 +196,7 @@ export class Schedule implements AsyncDisposable {
     return calendar;
   }
 
-  /** How long to let others go first. */
+  /** Returns how much longer to delay the claim for these attempts, so that the instance that ran last can go first. */
   #turnMs(attempts: readonly Attempt[]): number {
     const { clock, random } = this.#parts.ports;
     const what = JSON.stringify(attempts);
@@ -203,13 +206,13 @@ export class Schedule implements AsyncDisposable {
     return this.#turn.at - clock.now();
   }
 
-  /** Resolves once it is known whose the slots are; their jobs go on. */
+  /** Claims the slots of a step. Resolves when the claim is won or lost; the jobs continue in the background. */
   async #take(step: Exclude<Step, { kind: 'wait' }>, { spec, calendar, last, decided }: Standing): Promise<void> {
     const { ports, name } = this.#parts;
     const job: CronJob = (run) => running.run(this, () => this.#parts.job(run));
     const [first, ...others] = step.attempts;
     if (first === undefined) return;
-    // What is tried again may be followed by runs that were left out for it.
+    // `last` must not decrease on a retry: newer slots may have been skipped for overlapping with the failed run.
     const slot = Math.max(decided, (others.at(-1) ?? first).slot);
     const claim: ClaimParts = {
       ports,
@@ -242,7 +245,7 @@ export class Schedule implements AsyncDisposable {
     });
   }
 
-  /** Nobody runs the slots any more, and nobody has noted an end since. */
+  /** Returns the conditions for a retry: no instance is running the slots, and their run records are unchanged. */
   #overIn(step: Step): readonly Condition[] {
     if (step.kind !== 'retry') return [];
     return step.attempts.flatMap(({ slot, noted }) => [

@@ -1,4 +1,4 @@
-/** The schedules of a cluster, and those that this client runs. */
+/** The schedule API, `client.schedules`. */
 import { cmp, del, get, put } from '../api/txn.js';
 import type { CallOptions } from '../calls/caller.js';
 import { withTimeout } from '../calls/with-timeout.js';
@@ -19,44 +19,50 @@ import { afterFolderOf, checkName, END, ROOT, ScheduleKeys, scheduleOf, slotText
 import { CRON_OPTIONS, type CronOptions, type Spec, specFrom } from './spec.js';
 import { timezoneWarning } from './zone.js';
 
+/** One entry in the history of a schedule. */
 export interface PastRun {
   readonly scheduledAt: Date;
-  /** `lost`: the instance died, or the cluster did not hear of the end. */
+  /** The recorded state, or `lost` if the instance died or failed to record the end of the run. */
   readonly state: RunState | 'lost';
   readonly attempt: number;
-  /** The instance: the `name` of its client, or its host and process. */
+  /** The instance that claimed the run: the `name` option of its client, or its host name and process ID. */
   readonly by: string;
-  /** Of the job; undefined: it has not begun, or has not ended. */
+  /**
+   * When the job started. Undefined if it was skipped or has not ended, because the end of a run records both times.
+   */
   readonly startedAt: Date | undefined;
   readonly endedAt: Date | undefined;
-  /** How late it began. */
+  /** The delay from `scheduledAt` to `startedAt`. */
   readonly lateMs: number | undefined;
+  /** The fencing token of the run, recorded when the job ends. */
   readonly token: number | undefined;
-  /** Its first line. */
+  /** The first line of the error, if the run failed. */
   readonly error: string | undefined;
 }
 
+/** A summary of one schedule, returned by {@link Schedules.list}. */
 export interface ScheduleInfo {
   readonly name: string;
-  /** Undefined: it is run by `node-cron`, which keeps its rules to itself. */
+  /** The cron rule. Undefined for a `clusterCron` task, whose rule is known only to `node-cron`. */
   readonly rule: string | undefined;
   readonly timezone: string | undefined;
-  /** The next slot. One that has passed is overdue: no instance is there. */
+  /** The next scheduled time. A time in the past means that no instance is running the schedule. */
   readonly next: Date | undefined;
   readonly lastRun: PastRun | undefined;
-  /** Of the runs that are kept, how many have failed or were lost. */
+  /** The number of failed or lost runs in the retained history. */
   readonly failures: number;
 }
 
 interface Closable {
-  /** Of one that tells the cluster its rule. */
+  /** Resolves once the rule is stored in the cluster. Absent for `clusterCron` tasks, which store no rule. */
   readonly registered?: Promise<void>;
   close(options: { readonly timeout: number }): Promise<void>;
 }
 
+/** Lists, triggers and removes the schedules of the cluster, whichever instances run them. */
 export class Schedules {
   readonly #ports: CronPorts;
-  /** What runs in this process, by name. */
+  /** The schedules that this client runs, by name. */
   readonly #open = new Map<string, Closable>();
   #isClosed = false;
 
@@ -65,11 +71,11 @@ export class Schedules {
     this.#ports = ports;
   }
 
-  /** Every schedule of the cluster, by name. */
+  /** Returns all schedules in the cluster, in the order of their keys. */
   async list(options: CallOptions = {}): Promise<readonly ScheduleInfo[]> {
     const { kv } = this.#ports;
     const infos: ScheduleInfo[] = [];
-    // From the first key of one schedule to that of the next one: histories are long.
+    // Jump from one schedule's prefix to the next, to avoid listing the long histories in between.
     for (let start: string | Uint8Array = ROOT; ; ) {
       const { entries }: RangeResult = await kv.list({ start, end: END }, { ...options, limit: 1, keysOnly: true });
       const [first] = entries;
@@ -82,7 +88,7 @@ export class Schedules {
     }
   }
 
-  /** What became of its slots, the newest first. */
+  /** Returns the retained runs of a schedule, newest first. The list is empty if the schedule does not exist. */
   async history(name: string, options: CallOptions = {}): Promise<readonly PastRun[]> {
     checkName(name);
     const keys = new ScheduleKeys(name);
@@ -91,8 +97,9 @@ export class Schedules {
   }
 
   /**
-   * Has one of the instances run it now, beside its rule. Resolves with the time under which the history will tell of it, and does not
-   * wait for the run. Asked again before it has begun, it runs once. Rejects with KEY_NOT_FOUND where no rule is known.
+   * Requests one extra run now, without waiting for it. Returns the `scheduledAt` that the run will have in the
+   * history. Repeated calls before the run starts cause only one run. Rejects with KEY_NOT_FOUND if the schedule does
+   * not exist.
    */
   async trigger(name: string, options: CallOptions = {}): Promise<Date> {
     checkName(name);
@@ -108,8 +115,8 @@ export class Schedules {
       const decided = lastFrom(last?.text() ?? '')?.slot;
       if (!spec || !last || decided === undefined || !scheduleExists(spec, last)) {
         if (own !== undefined) {
-          // It may just have been made: `cron` does not wait for the cluster.
-          await withTimeout(clock, left(), own, 'the cluster has not heard of the schedule yet');
+          // This client's own registration may still be in flight, because `client.cron` does not wait for it.
+          await withTimeout(clock, left(), own, 'the schedule is not registered in the cluster yet');
           own = undefined;
           continue;
         }
@@ -159,7 +166,7 @@ export class Schedules {
     return this.#admit(name, (onClosed) => new ClusterCron(this.#ports, name, policy, onClosed));
   }
 
-  /** @internal Lets the jobs of this client end, for at most `timeout` ms. */
+  /** @internal Closes this client's schedules and waits up to `timeout` ms for their jobs. */
   async close(timeout: number): Promise<void> {
     this.#isClosed = true;
     await Promise.all([...this.#open.values()].map((schedule) => schedule.close({ timeout })));
@@ -169,12 +176,14 @@ export class Schedules {
     if (warning !== undefined) this.#ports.logger.warn(`schedule ${JSON.stringify(name)}: ${warning}`);
   }
 
-  /** Two of one name would each take the other one's runs for its own. */
+  /**
+   * Creates and tracks a schedule. Rejects a duplicate name, as the two would mistake each other's runs for their own.
+   */
   #admit<Item extends Closable>(name: string, make: (onClosed: () => void) => Item): Item {
     if (this.#isClosed) throw new QuorateError('CLOSED');
     if (!this.#ports.isExactlyOnce) {
       throw new QuorateError('UNSUPPORTED', {
-        detail: 'schedules need members of Quorate: those of etcd keep no grants',
+        detail: 'schedules need a Quorate cluster: etcd does not support grants',
       });
     }
     if (this.#open.has(name)) {
@@ -188,7 +197,7 @@ export class Schedules {
     return item;
   }
 
-  /** Undefined: the keys below that name are no schedule's. */
+  /** Returns the summary of a schedule, or undefined if the keys under its prefix are not schedule records. */
   async #info(name: string, options: CallOptions): Promise<ScheduleInfo | undefined> {
     const keys = new ScheduleKeys(name);
     const { entries } = await this.#ports.kv.list({ prefix: keys.prefix }, options);

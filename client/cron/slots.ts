@@ -1,11 +1,10 @@
 /**
- * When a schedule is due, by its rule and the clock of its time zone.
+ * Computes the slots (scheduled times) of a cron rule in a time zone, including daylight saving changes.
  *
- * - A rule for every hour follows real time: it is due whenever the clock shows one of its times. Where the clock is set
- *   back it shows some times twice, and the rule is due both times. Where it is set forward it skips some, and so does
- *   the rule.
- * - A rule with fixed hours is due once for each of its times on each of its days: when the clock first shows that time,
- *   or a later one because it was set forward.
+ * - A rule that matches all 24 hours follows real time. It is due twice for a local time that repeats when the clock is
+ *   set back, and not at all for one that is skipped when the clock is set forward.
+ * - A rule with fixed hours is due exactly once per matching local time: at the first occurrence of a repeated time,
+ *   and directly after the jump for a skipped time.
  */
 import type { Direction } from './days.js';
 import { LocalTimes, SECOND_MS } from './local-times.js';
@@ -15,18 +14,18 @@ import { checkTimezone, STRETCH_MS, type Zone, zoneOf } from './zone.js';
 export type { RuleFields } from './rule-fields.js';
 export { checkTimezone } from './zone.js';
 
-/** Instants in milliseconds since 1970, whole seconds, up to the end of the year 9999. */
+/** The scheduled times of a rule, as epoch milliseconds in whole seconds, through the year 9999. */
 export interface Slots {
-  /** The first one after `after`. Undefined: none is left until the end of the year 9999. */
+  /** Returns the first slot later than `after`, or undefined if there is none through the year 9999. */
   next(after: number): number | undefined;
-  /** The last one that is after `after` and not after `until`. */
+  /** Returns the newest slot in `(after, until]`, or undefined if there is none. */
   newest(after: number, until: number): number | undefined;
 }
 
-/** Later instants are written with more digits, so that they would no longer sort as text. */
+/** The last supported slot. Later years have more digits, so their keys would not sort correctly. */
 const LAST_SLOT = Date.UTC(9999, 11, 31, 23, 59, 59);
 
-/** The slot at `instant` or the nearest one in the direction. */
+/** Returns the nearest slot in the direction, including `instant` itself. */
 type Search = (instant: number, direction: Direction) => number | undefined;
 
 export function slotsOf(fields: RuleFields, timezone: string): Slots {
@@ -51,7 +50,9 @@ function wholeSecond(instant: number): number {
   return Math.floor(instant / SECOND_MS) * SECOND_MS;
 }
 
-/** Later times never come due earlier, so that one look at the calendar is enough. */
+/**
+ * Returns the search for a rule with fixed hours. Slots are monotonic in local time, so one calendar lookup suffices.
+ */
 function oncePerTime(times: LocalTimes, zone: Zone): Search {
   return (instant, direction) => {
     const local =
@@ -62,7 +63,9 @@ function oncePerTime(times: LocalTimes, zone: Zone): Search {
   };
 }
 
-/** Takes the offset of `instant` for granted, and starts again where the clock changes before the slot that this gives. */
+/**
+ * Returns the search for a rule that matches all hours. It assumes a constant UTC offset, and restarts at any change.
+ */
 function inRealTime(times: LocalTimes, zone: Zone): Search {
   return (instant, direction) => {
     let start = instant;
@@ -76,7 +79,8 @@ function inRealTime(times: LocalTimes, zone: Zone): Search {
       const change = zone.changeWithin(Math.min(start, end), Math.max(start, end));
       if (change !== undefined) start = direction === 1 ? change : change - SECOND_MS;
       else if (isNear) return slot;
-      // The rule names nothing in between, and no offset differs by more than a stretch.
+      // Jump to one window before the candidate slot: nothing matches earlier, and offsets differ by less than a
+      // window.
       else start = direction * Math.max(direction * end, direction * (slot - direction * STRETCH_MS));
     }
   };

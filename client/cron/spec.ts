@@ -1,13 +1,14 @@
-/** What a schedule is asked to be: checked, with every default in place. */
+/** Validates the options of a schedule and fills in their defaults. */
 import { checkInteger } from '../core/numbers.js';
 import type { NamesOf } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
 import { checkTimezone } from './slots.js';
 
+/** Options of `client.cron`. An invalid option is rejected with INVALID_ARGUMENT. */
 export interface CronOptions {
-  /** When to run, in the words of `node-cron`: `minute hour day month weekday`, with seconds before them if there are six. */
+  /** The cron expression in `node-cron` syntax: `[second] minute hour day month weekday`. */
   readonly rule: string;
-  /** The zone whose clock the rule means, such as `Europe/Berlin` or `UTC`. */
+  /** The IANA time zone in which the rule is evaluated, such as `Europe/Berlin` or `UTC`. */
   readonly timezone: string;
   /**
    * How a rule that restricts both the day of the month and the weekday is read. `both`: a day must match both fields. `crontab`: a day
@@ -15,24 +16,26 @@ export interface CronOptions {
    */
   readonly dayFields?: 'both' | 'crontab';
   /**
-   * What becomes of slots at which no instance was there. `once`: the newest one runs late. `skip`: none does. `{ all: n }`: the last n
-   * run, one after the other. Default: `once`.
+   * How to catch up on scheduled times that passed while no instance was running. `once` runs the newest, `skip` runs
+   * none, and `{ all: n }` runs the last n in order (n is at most 50, and at most `keep`). Default: `once`.
    */
   readonly missed?: 'once' | 'skip' | { readonly all: number };
-  /** How late a run may start, in milliseconds, at least 10,000. Default: Infinity, so until the next slot. */
+  /** The maximum delay of a run's start in milliseconds, at least 10,000. Later runs are missed. Default: Infinity. */
   readonly startWithin?: number;
   /**
-   * What becomes of a slot while the run before it has not ended. `forbid`: it is left out. `queue`: it waits until that run has ended or
-   * the next slot comes. `allow`: both run. Default: `forbid`.
+   * What to do if the previous run has not ended. `forbid` skips the new run, `queue` delays it until the previous run
+   * ends or a newer one is due, and `allow` runs both concurrently. Default: `forbid`.
    */
   readonly overlap?: 'forbid' | 'queue' | 'allow';
-  /** How often a run may be tried again after it has failed or its instance has died. Default: 0, at most once. */
+  /** The maximum number of retries after a run fails or its instance dies, up to 100. Default: 0 (at most once). */
   readonly retries?: number;
-  /** Runs start up to so many milliseconds late, each by its own measure: for rules that many schedules share. Default: 0. */
+  /**
+   * Delays each run by a hash-based jitter of up to this many ms, so that schedules do not start together. Default: 0.
+   */
   readonly spread?: number;
-  /** How many runs the history keeps. Default: 50. */
+  /** The number of runs to retain in the history, from 1 to 1,000. Default: 50. */
   readonly keep?: number;
-  /** Of the schedule: instances with a lower one follow the rule of a higher one. Default: 0, the latest registration counts. */
+  /** The version of these options. The highest version wins, and among equals the latest registration. Default: 0. */
   readonly version?: number;
 }
 
@@ -51,7 +54,9 @@ export const CRON_OPTIONS: NamesOf<CronOptions> = {
 
 export type Spec = Required<CronOptions>;
 
-/** Shorter than a leader change or a slow start of a process takes, a limit would only lose runs. */
+/**
+ * The minimum of `startWithin`. A lower value would lose runs to an ordinary leader election or a slow process start.
+ */
 const START_WITHIN_MS_MIN = 10_000;
 export const MISSED_MAX = 50;
 const KEEP_MAX = 1_000;
@@ -59,14 +64,17 @@ const RETRIES_MAX = 100;
 const DAY_MS = 86_400_000;
 const RULE_LENGTH_MAX = 1_000;
 
-/** Throws INVALID_ARGUMENT, which names the option, its limit and the value. Whether the rule makes sense, its parser knows. */
+/**
+ * Returns the options with defaults, or throws INVALID_ARGUMENT. The syntax of the rule is checked later, by its
+ * parser.
+ */
 export function specFrom(options: Readonly<Record<string, unknown>> | CronOptions): Spec {
   const { rule, timezone, dayFields = 'both', missed = 'once', overlap = 'forbid' } = options;
   const { retries = 0, spread = 0, keep = 50, version = 0 } = options;
-  // JSON has no Infinity.
+  // A stored spec has null here, because JSON cannot represent Infinity.
   const startWithin = options.startWithin ?? Infinity;
   if (typeof rule !== 'string' || rule.length > RULE_LENGTH_MAX) {
-    throw invalid(`rule must be text of at most ${RULE_LENGTH_MAX} characters such as '0 3 * * *'`, rule);
+    throw invalid(`rule must be a string of at most ${RULE_LENGTH_MAX} characters such as '0 3 * * *'`, rule);
   }
   checkTimezone(timezone);
   if (dayFields !== 'both' && dayFields !== 'crontab')

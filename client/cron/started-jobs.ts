@@ -1,24 +1,24 @@
 /**
- * The jobs that `node-cron` runs for the cluster, and how each has ended. It tells a coordinator the end of a job, but not whether the
- * job has thrown: that stands in what it gives to the job, and a logger hears of it, which is not told of which job.
+ * Tracks the outcome of the jobs that `node-cron` runs. It notifies the coordinator when a job ends, but not whether
+ * the job threw. The error appears only in the job's context and in a logger call that does not identify the job.
  */
 import { createDeferred, type Deferred } from '../lib/deferred.js';
 import type { CronRun } from './run.js';
 
-/** What `node-cron` gives to a job, as far as it matters here. */
+/** The fields that Quorate uses of the context that `node-cron` passes to a job. */
 export interface TaskContext {
-  /** The slot. */
+  /** The scheduled time of the run. */
   readonly date: Date;
-  /** Gets an `error` when the job throws. */
+  /** `node-cron` sets an `error` property on this object when the job throws. */
   readonly execution?: object;
 }
 
 interface Started {
   readonly run: CronRun;
   readonly ended: Deferred<void>;
-  /** Undefined as long as the job has not asked for its run. */
+  /** The `execution` of the job's context. Undefined until the job calls `runOf`. */
   execution: object | undefined;
-  /** What the logger heard before that. */
+  /** An error that was logged while `execution` was unknown, and is presumed to come from this job. */
   thrown: { readonly error: unknown } | undefined;
 }
 
@@ -26,26 +26,26 @@ export class StartedJobs {
   readonly #bySlot = new Map<number, Started>();
   readonly #onOther: (error: unknown) => void;
 
-  /** `onOther`: hears late of what had been taken for a job's error. */
+  /** `onOther` receives a logged error that was attributed to a job but turned out to have another source. */
   constructor(onOther: (error: unknown) => void) {
     this.#onOther = onOther;
   }
 
-  /** Settles as the job does. */
+  /** Registers a run. The returned promise resolves when its job succeeds, and rejects when the job throws. */
   start(run: CronRun): Promise<void> {
     const ended = createDeferred<void>();
     this.#bySlot.set(run.scheduledAt.getTime(), { run, ended, execution: undefined, thrown: undefined });
     return ended.promise;
   }
 
-  /** Undefined: the cluster has not started it. */
+  /** Returns the run for a job's context, or undefined if the cluster did not start that run. */
   runOf({ date, execution }: TaskContext): CronRun | undefined {
     const started = this.#bySlot.get(date.getTime());
     if (started !== undefined) started.execution = execution;
     return started?.run;
   }
 
-  /** Whether it is a job that has thrown the error. Listeners of a task throw as well. */
+  /** Returns whether a logged error is attributed to a running job. Event listeners of a task can throw too. */
   hasThrown(error: unknown): boolean {
     const all = [...this.#bySlot.values()];
     if (all.some((started) => failureOf(started)?.error === error)) return true;

@@ -1,10 +1,10 @@
 /**
- * The time by which slots are due: the earlier one of this machine's clock and a member's. A machine that is a day ahead would
- * otherwise claim tomorrow's runs today, and nobody would run them tomorrow.
+ * The clock for scheduling: the earlier of the local wall clock and a member's. Otherwise a machine whose clock is a
+ * day ahead would claim tomorrow's runs today, and they would not run tomorrow.
  */
 import type { CronPorts } from './cron-ports.js';
 
-/** Further apart than that, somebody should look at the clocks. */
+/** The clock skew between client and member above which the client logs a warning. */
 export const APART_MS_MAX = 300_000;
 
 export class TrustedTime {
@@ -24,7 +24,7 @@ export class TrustedTime {
       const seconds = Math.round(apart / 1_000);
       const which = own > member ? 'ahead of' : 'behind';
       logger.warn(
-        `the clock of this machine is ${seconds} s ${which} that of the cluster: its schedules go by the one that is late`,
+        `the clock of this machine is ${seconds} s ${which} that of the cluster: schedules follow the clock that is behind`,
       );
     }
     this.#isApart = apart > APART_MS_MAX;

@@ -1,13 +1,13 @@
 /**
- * Whoever ran last goes first, so that 200 instances do not all ask for one slot. The others follow after a while, one by one: that is how
- * late a run is whose instance has gone.
+ * Staggers claims, so that hundreds of instances do not compete for each slot. The instance that ran last claims at
+ * once, and the others after a random delay. If that instance is gone, the run is late by this delay.
  */
 import type { Random } from '../lib/random.js';
 
 const OTHERS_AFTER_MS = 300;
 const OTHERS_WITHIN_MS = 500;
 
-/** How long an instance waits that did not run last. */
+/** Returns the claim delay for an instance that did not run the previous slot. */
 export function othersTurnMs(random: Random): number {
   return OTHERS_AFTER_MS + random.below(OTHERS_WITHIN_MS);
 }

@@ -1,14 +1,16 @@
-/** Work that the end of its schedule does not cut off at once: what was claimed would be lost. */
+/** Gives work a grace period after its schedule closes, because aborting at once would lose claimed slots. */
 import type { Clock, Timer } from '../lib/clock.js';
 import { onAbort } from '../lib/on-abort.js';
 
 export interface GracePorts {
   readonly clock: Clock;
-  /** How long the cluster may take to answer. */
+  /** The length of the grace period: the client's default call timeout. */
   readonly timeoutMs: number;
 }
 
-/** The signal that `work` is given is aborted `timeoutMs` after `closing`, or after the beginning if that came later. */
+/**
+ * Runs `work` with a signal that aborts `timeoutMs` after `closing` does, or after the call if `closing` already has.
+ */
 export async function withGrace<Result>(
   { clock, timeoutMs }: GracePorts,
   closing: AbortSignal,

@@ -1,12 +1,12 @@
-/** The clock of a time zone. Instants and local times are numbers; see local-times.ts. */
+/** Converts between instants and the local times of a time zone. See local-times.ts for their representation. */
 import { QuorateError } from '../core/quorate-error.js';
 import { assert } from '../lib/assert.js';
 import { DAY_MS } from './days.js';
 import { SECOND_MS } from './local-times.js';
 
 /**
- * A stretch of time in which a clock changes once at most: since 1970 no zone did so twice within six days. It is also
- * longer than any two offsets differ, which is 26 hours.
+ * A time span with at most one change of UTC offset: since 1970, no zone has changed twice within six days. It also
+ * exceeds the largest difference between two offsets, which is 26 hours.
  */
 export const STRETCH_MS = 2 * DAY_MS;
 
@@ -15,12 +15,12 @@ const OFFSET = /GMT(?:([+-])(\d\d):(\d\d)(?::(\d\d))?)?$/;
 export class Zone {
   readonly #format: Intl.DateTimeFormat;
 
-  /** Throws a RangeError for a name that is unknown. */
+  /** Throws a RangeError for an unknown zone name. */
   constructor(name: string) {
     this.#format = new Intl.DateTimeFormat('en-US', { timeZone: name, timeZoneName: 'longOffset' });
   }
 
-  /** What the clock shows, less the instant. */
+  /** Returns the UTC offset at `instant` in milliseconds: local time minus UTC. */
   offsetAt(instant: number): number {
     const shown = this.#format.format(instant);
     const match = OFFSET.exec(shown);
@@ -30,7 +30,9 @@ export class Zone {
     return sign === '-' ? -size : size;
   }
 
-  /** The first instant with the new offset, after `from` and not after `to`, which is at most a stretch later. */
+  /**
+   * Returns the instant in `(from, to]` at which the UTC offset changes, if any. The span must not exceed `WINDOW_MS`.
+   */
   changeWithin(from: number, to: number): number | undefined {
     const before = this.offsetAt(from);
     if (this.offsetAt(to) === before) return undefined;
@@ -43,7 +45,10 @@ export class Zone {
     return high;
   }
 
-  /** The latest local time that the clock has shown up to `instant`: more than it shows now, if it was set back. */
+  /**
+   * Returns the highest local time reached up to `instant`. It exceeds the current one just after the clock is set
+   * back.
+   */
   latestShown(instant: number): number {
     const shown = instant + this.offsetAt(instant);
     const change = this.changeWithin(instant - STRETCH_MS, instant);
@@ -52,7 +57,9 @@ export class Zone {
     return Math.max(shown, beforeChange + this.offsetAt(beforeChange));
   }
 
-  /** The first instant at which the clock shows `local`, or more because it was set forward. */
+  /**
+   * Returns the first instant whose local time is `local`, or the instant of the jump if that local time is skipped.
+   */
   reaches(local: number): number {
     const [from, to] = [local - DAY_MS, local + DAY_MS];
     const early = local - this.offsetAt(from);
@@ -61,7 +68,7 @@ export class Zone {
   }
 }
 
-/** A format is costly to make and to keep. */
+/** Caches zones by name, because an `Intl.DateTimeFormat` is expensive in both CPU time and memory. */
 const zones = new Map<string, Zone>();
 
 export function zoneOf(timezone: string): Zone {
@@ -76,9 +83,9 @@ export function zoneOf(timezone: string): Zone {
   }
 }
 
-/** Throws INVALID_ARGUMENT for what `Intl` does not take as a time zone, and for no zone at all. */
+/** Throws INVALID_ARGUMENT unless `timezone` is a string that `Intl` accepts as a time zone. */
 export function checkTimezone(timezone: unknown): asserts timezone is string {
-  // Intl would take undefined for the zone of the machine, and each machine may have another.
+  // Intl would treat undefined as the machine's own zone, which can differ between instances.
   if (typeof timezone !== 'string') throw noTimezone(timezone);
   zoneOf(timezone);
 }

@@ -1,39 +1,40 @@
-/** What a holder shows to whatever its grant guards: the name of the guarded thing and the token. Pure. */
+/** Defines and validates the claim that a lock holder presents to an external resource. */
 import { QuorateError } from '../core/quorate-error.js';
 
-/** As much of a `Grant` as fencing needs. A service that was sent a token has no more of it than that. */
+/** The part of a grant that fencing uses. A `Grant`, `Term` or `CronRun` satisfies it. */
 export interface FencingGrant {
   readonly token: number;
-  /** Throws unless the grant is surely held at this moment. */
+  /** Throws unless the grant is certainly held now. */
   assertHeld(): void;
 }
 
+/** A lock holder's claim to an external resource. The resource rejects it if it has already seen a higher token. */
 export interface Claim {
   /**
-   * Of what is guarded; need not be the name of the lock. Whatever is guarded by one name is guarded by tokens of one
-   * exclusive lock or election, or of one slot of a semaphore: tokens of two holders at a time would fence each other.
+   * The name of the protected resource, 1 to 255 bytes. It may differ from the lock's name. All tokens for one name
+   * must come from one exclusive lock, election or semaphore slot, because concurrent holders would fence each other.
    */
   readonly name: string;
   readonly grant: FencingGrant;
 }
 
-/** So that every resource can keep it in an index, byte for byte. */
+/** The maximum length of a fence name, short enough for every supported database to index it in full. */
 const NAME_BYTES_MAX = 255;
 
-/** Throws INVALID_ARGUMENT for what could not be told apart from another claim once it is stored. */
+/** Throws INVALID_ARGUMENT unless the name and token can be stored exactly, without colliding with another claim. */
 export function assertClaim({ name, grant }: Claim): void {
   const bytes = Buffer.from(name);
   if (bytes.length === 0 || bytes.length > NAME_BYTES_MAX) {
-    throw new QuorateError('INVALID_ARGUMENT', { detail: `the name of a fence has 1 to ${NAME_BYTES_MAX} bytes` });
+    throw new QuorateError('INVALID_ARGUMENT', { detail: `the name of a fence must have 1 to ${NAME_BYTES_MAX} bytes` });
   }
   if (name.includes('\0') || bytes.toString() !== name) {
-    throw new QuorateError('INVALID_ARGUMENT', { detail: 'the name of a fence is text without NUL' });
+    throw new QuorateError('INVALID_ARGUMENT', { detail: 'the name of a fence must be valid Unicode without NUL' });
   }
   if (!Number.isSafeInteger(grant.token) || grant.token <= 0) {
-    throw new QuorateError('INVALID_ARGUMENT', { detail: 'a fencing token is a whole number above 0' });
+    throw new QuorateError('INVALID_ARGUMENT', { detail: 'a fencing token must be a positive integer' });
   }
 }
 
 export function fencedOff({ name, grant }: Claim): QuorateError {
-  return new QuorateError('FENCED', { detail: `${name}: a newer token than ${grant.token} was here before` });
+  return new QuorateError('FENCED', { detail: `${name}: token ${grant.token} is stale: the resource has seen a higher token` });
 }

@@ -1,11 +1,18 @@
-/** A token on its way to a service, and the service's door. What `Fencing-Token: NAME;TOKEN` means stands here alone. */
+/** Sends and checks fencing tokens over HTTP, in the header `Fencing-Token: NAME;TOKEN`. */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import { assertClaim, type Claim } from './claim.js';
 
 const HEADER = 'Fencing-Token';
 
-/** For `fetch`: `{ headers: { ...fencingHeader({ name, grant }) } }`. Throws unless the grant is surely held now. */
+/**
+ * Returns the `Fencing-Token` header for a request. Throws GRANT_LOST or LEASE_AT_RISK unless the grant is held.
+ *
+ * @example
+ * ```ts
+ * await fetch(url, { method: 'PUT', body, headers: fencingHeader({ name: 'report', grant: lock }) });
+ * ```
+ */
 export function fencingHeader(claim: Claim): { readonly 'Fencing-Token': string } {
   assertClaim(claim);
   claim.grant.assertHeld();
@@ -13,14 +20,14 @@ export function fencingHeader(claim: Claim): { readonly 'Fencing-Token': string 
 }
 
 /**
- * The claim that came with a request, for the thing that the service itself knows as `name`. INVALID_ARGUMENT: there is
- * none, it cannot be read, or it is for something else; tokens of another lock say nothing here.
+ * Parses the `Fencing-Token` header of a request for the resource `name`. Throws INVALID_ARGUMENT if the header is
+ * missing, is malformed, or names another resource.
  */
 export function claimOf(headers: IncomingHttpHeaders, name: string): Claim {
   const value = headers[HEADER.toLowerCase()];
   const [, encoded = '', digits = ''] =
     /^([^;,\s]+);([1-9]\d{0,15})$/.exec(typeof value === 'string' ? value : '') ?? [];
-  // Whoever sent it has asserted; a service can only compare.
+  // The sender has checked that it holds the grant. The receiving service can only compare tokens.
   const claim: Claim = { name, grant: { token: Number(digits), assertHeld: () => undefined } };
   if (decoded(encoded) !== name) {
     throw new QuorateError('INVALID_ARGUMENT', { detail: `the request needs ${HEADER}: NAME;TOKEN for ${name}` });
@@ -37,28 +44,31 @@ function decoded(text: string): string | undefined {
   }
 }
 
-/** 409 for FENCED, 400 for INVALID_ARGUMENT; undefined: the error is none of fencing's. */
+/** Returns the HTTP status for a fencing error: 409 for FENCED, 400 for INVALID_ARGUMENT, and otherwise undefined. */
 export function fenceStatus(error: unknown): 400 | 409 | undefined {
   if (isQuorateError(error, 'FENCED')) return 409;
   if (isQuorateError(error, 'INVALID_ARGUMENT')) return 400;
   return undefined;
 }
 
+/** Options of {@link fenceRequests}. */
 export interface FenceOptions {
-  /** What the request is about to touch. */
+  /** The name of the resource that the request accesses, or a function that derives it from the request. */
   readonly name: string | ((request: IncomingMessage) => string);
-  /** Raises the mark in a store of the service's own, or throws FENCED: `(claim) => fenced(pool, claim, async () => {})`. */
+  /**
+   * Stores the token in the service's database or throws FENCED, as `(claim) => fenced(pool, claim, async () => {})`.
+   */
   readonly claim: (claim: Claim) => Promise<unknown>;
 }
 
 const claims = new WeakMap<IncomingMessage, Claim>();
 
 /**
- * A door for requests, as express, connect and plain `node:http` take it. Answers 409 below the mark and 400 without a
- * token that can be read, and lets all others pass once the mark is raised. What fails otherwise goes to `next`.
+ * Returns middleware for express, connect or `node:http` that checks each request's fencing token. It responds with 409
+ * to a stale token and with 400 to a missing or malformed one. Other errors go to `next`.
  *
- * A request that has passed may be overtaken while it is served: it must write by `fenced(pool, requestClaim(request),
- * ...)`, which looks again.
+ * A newer holder can overtake a request that has passed. The handler must therefore write through `fenced(pool,
+ * requestClaim(request), ...)`, which checks the token again.
  */
 export function fenceRequests(
   options: FenceOptions,
@@ -82,7 +92,7 @@ export function fenceRequests(
   };
 }
 
-/** The claim with which a request has passed `fenceRequests`. */
+/** Returns the claim that {@link fenceRequests} accepted for this request. Throws INVALID_ARGUMENT if there is none. */
 export function requestClaim(request: IncomingMessage): Claim {
   const claim = claims.get(request);
   if (claim === undefined) {

@@ -1,4 +1,4 @@
-/** The promise of `@quorate/client/fence`: what checks tokens where Quorate cannot, in databases and services of others. */
+/** The entry point of `@quorate/client/fence`: checks fencing tokens in SQL databases, Redis and HTTP services. */
 export type { Claim, FencingGrant } from './claim.js';
 export {
   claimOf,

@@ -1,18 +1,17 @@
-/** A connection as the body of a fence gets it: for statements of the fence's own transaction, and until the body ends. */
+/** Wraps the connection that the callback of `fenced` receives, to confine it to the fenced transaction. */
 import { QuorateError } from '../core/quorate-error.js';
 
 const senders: ReadonlySet<string | symbol> = new Set(['query', 'execute', 'prepare']);
 const boundaries: ReadonlySet<string | symbol> = new Set(['beginTransaction', 'commit', 'rollback']);
-/** ROLLBACK TO a savepoint stays inside. */
+/** Matches statements that begin or end a transaction. `ROLLBACK TO` a savepoint does neither. */
 const boundary = /^\s*(begin|start\s+transaction|commit|end|abort|rollback(?!\s+((work|transaction)\s+)?to\b))\b/i;
 
 /**
- * Runs `body` with the connection, and refuses what would write past the fence:
+ * Runs `body` with a proxy of the connection that rejects calls which would bypass the fence:
  *
- * - Statements after the body has ended. Work that it has begun and not awaited may go on, for instance when another part of
- *   a `Promise.all` failed.
- * - The end of the transaction, which would give the lock of the mark to the next holder.
- * - The return of the connection, by which the pool would lend it to somebody whose statements join this transaction.
+ * - Statements after `body` has settled. Unawaited work can outlive it, as when one branch of `Promise.all` fails.
+ * - Beginning or ending a transaction, which would release the lock on the fence's row.
+ * - Releasing the connection, after which another pool user's statements would join this transaction.
  */
 export async function lend<Connection extends object, Result>(
   connection: Connection,
@@ -22,11 +21,11 @@ export async function lend<Connection extends object, Result>(
   const refusal = (property: string | symbol, statement: unknown): QuorateError | undefined => {
     if (isOver && senders.has(property)) {
       return new QuorateError('CLOSED', {
-        detail: 'the fenced transaction is over: its body must await every statement',
+        detail: 'the fenced transaction has ended: its callback must await every statement',
       });
     }
     if (!boundaries.has(property) && !(senders.has(property) && boundary.test(textOf(statement)))) return undefined;
-    return invalid('a fenced transaction begins and ends by itself: use savepoints inside of it');
+    return invalid('fenced() begins and ends the transaction: use savepoints inside it');
   };
   const guarded = <Target extends object>(sender: Target): Target =>
     new Proxy(sender, {
@@ -34,12 +33,12 @@ export async function lend<Connection extends object, Result>(
         const value: unknown = Reflect.get(target, property, target);
         if (typeof value !== 'function' || property === 'constructor') return value;
         return (...args: readonly unknown[]): unknown => {
-          // Nobody awaits it, so that a promise that rejects would not be enough.
-          if (property === 'release') throw invalid('the fence gives its connection back by itself: do not release it');
+          // Throw synchronously, because callers do not await `release` and would miss a rejection.
+          if (property === 'release') throw invalid('fenced() returns the connection to the pool: do not release it');
           const error = refusal(property, args[0]);
           if (error !== undefined) return Promise.reject(error);
           const answer: unknown = Reflect.apply(value, target, args);
-          // A prepared statement sends by itself.
+          // A prepared statement can execute without the connection object, so it needs the same proxy.
           return property === 'prepare' && answer instanceof Promise ? answer.then(guarded) : answer;
         };
       },
@@ -56,7 +55,7 @@ function invalid(detail: string): QuorateError {
   return new QuorateError('INVALID_ARGUMENT', { detail });
 }
 
-/** `pg` calls it `text`, `mysql2` calls it `sql`. */
+/** Returns the SQL of a statement: a string, the `text` of a `pg` query, or the `sql` of a `mysql2` query. */
 function textOf(statement: unknown): string {
   if (typeof statement === 'string') return statement;
   if (typeof statement !== 'object' || statement === null) return '';

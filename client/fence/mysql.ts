@@ -1,39 +1,40 @@
-/** MySQL and MariaDB, by the driver `mysql2/promise`: known by its shape alone, never imported. */
+/** Fencing for MySQL and MariaDB. The `mysql2/promise` driver is typed structurally and never imported. */
 import { type SqlTransaction, wasOver } from './sql-transaction.js';
 
-/** A connection of `mysql2/promise`, checked out of its pool. */
+/** A connection checked out of a `mysql2/promise` pool. */
 export interface MysqlConnection {
   query(options: MysqlStatement): Promise<readonly [unknown, unknown]>;
   release(): void;
   destroy(): void;
 }
 
+/** The query options of `mysql2` that fencing uses. */
 export interface MysqlStatement {
   readonly sql: string;
   readonly values?: unknown[];
   readonly rowsAsArray?: boolean;
 }
 
-/** `createPool(...)` of `mysql2/promise`. */
+/** A pool from `createPool` of `mysql2/promise`. */
 export interface MysqlPool {
   getConnection(): Promise<MysqlConnection>;
 }
 
-/** Names are bytes: text would be compared without regard to case. Locks of rows need InnoDB. */
+/** Creates the fence table. Names are binary because text compares case-insensitively, and row locks need InnoDB. */
 const CREATE =
   'CREATE TABLE IF NOT EXISTS fences (name VARBINARY(255) PRIMARY KEY, token BIGINT NOT NULL) ENGINE = InnoDB';
 
 /**
- * Waits for the lock of the row and keeps it. It must come before every plain SELECT: the first of those decides which
- * state all of them see. Tokens are above 0, so a mark of 0 is one that this transaction is about to raise.
+ * Locks the fence's row, and sets its token to 0 unless the stored token is higher. `RAISE` then replaces the 0. This
+ * must precede any plain SELECT, because the first SELECT fixes the transaction's snapshot.
  *
- * The row changes even where the token stays the same. A Galera Cluster and a replication group lock rows on one node only:
- * of two holders that claim at once on two nodes they refuse one COMMIT, if both have changed the row.
+ * Going through 0 changes the row even if the token stays the same. Galera Cluster and Group Replication lock rows on
+ * one node only, and reject one of two concurrent commits only if both changed the row.
  */
 const TAKE = 'INSERT INTO fences (name, token) VALUES (?, 0) ON DUPLICATE KEY UPDATE token = IF(token <= ?, 0, token)';
 const RAISE = 'UPDATE fences SET token = ? WHERE name = ? AND token = 0';
 
-/** ER_SP_DOES_NOT_EXIST. */
+/** MySQL's ER_SP_DOES_NOT_EXIST, returned for an unknown savepoint. */
 const SAVEPOINT_NOT_FOUND = 1305;
 
 export async function createMysqlFences(pool: MysqlPool): Promise<void> {
@@ -54,8 +55,8 @@ export class MysqlTransaction implements SqlTransaction {
   }
 
   /**
-   * A deadlock rolls the transaction back, and a body that goes on writes without the lock of the mark. Without autocommit
-   * those writes wait for a COMMIT, which never comes.
+   * Starts the transaction with autocommit off. After a deadlock rolls it back, the callback may keep writing without
+   * the fence's row lock. With autocommit off, those writes are never committed.
    */
   async begin(): Promise<void> {
     if (this.#hasAutocommit) {
@@ -74,12 +75,12 @@ export class MysqlTransaction implements SqlTransaction {
     return true;
   }
 
-  /** DDL commits and a deadlock rolls back, the savepoint goes with either, and what comes after commits by itself. */
+  /** Throws if the savepoint is gone, which means that DDL committed the transaction or a deadlock rolled it back. */
   async assertOpen(): Promise<void> {
     try {
       await this.#connection.query({ sql: 'RELEASE SAVEPOINT quorate_fence' });
     } catch (error) {
-      // Of anything else, a broken connection above all, the driver has said what there is to say.
+      // Pass other errors through unchanged, such as a broken connection.
       throw isNoSavepoint(error) ? wasOver(error) : error;
     }
   }

@@ -1,8 +1,8 @@
-/** PostgreSQL, by the driver `pg`: known by its shape alone, never imported. */
+/** Fencing for PostgreSQL. The `pg` driver is typed structurally and never imported. */
 import { QuorateError } from '../core/quorate-error.js';
 import { type SqlTransaction, wasOver } from './sql-transaction.js';
 
-/** A client of `pg`, checked out of its pool. */
+/** A client checked out of a `pg` pool. */
 export interface PgConnection {
   query(text: string, values?: unknown[]): Promise<{ readonly rows: readonly unknown[]; readonly command: string }>;
   on(event: 'error', listener: (error: Error) => void): unknown;
@@ -10,36 +10,42 @@ export interface PgConnection {
   release(destroy?: boolean): void;
 }
 
-/** `new Pool(...)` of `pg`. */
+/** A `Pool` of `pg`. */
 export interface PgPool {
   connect(): Promise<PgConnection>;
 }
 
-/** What a pool hands out. Of the two ways to call `connect` in `pg`, the compiler by itself looks at the last alone. */
+/**
+ * The connection type of a `pg` pool. `ReturnType` alone would pick the last overload of `connect`, the callback form.
+ */
 export type PgConnectionOf<Pool extends PgPool> = Pool extends {
   connect: { (): Promise<infer Connection extends PgConnection>; (done: never): void };
 }
   ? Connection
   : Awaited<ReturnType<Pool['connect']>>;
 
-/** Two who create a table at once trip over each other, IF NOT EXISTS or not: so they take turns. */
+/** Creates the fence table. The advisory lock is needed because concurrent `CREATE TABLE IF NOT EXISTS` can fail. */
 const CREATE = `
   SELECT pg_advisory_xact_lock(hashtext('quorate fences'));
   CREATE TABLE IF NOT EXISTS fences (name text PRIMARY KEY, token bigint NOT NULL)`;
 
-/** No row comes back when the mark is higher. A concurrent claim is waited for, and its mark is the one compared. */
+/**
+ * Stores the token, or returns no row if the stored one is higher. It waits for a concurrent claim before comparing.
+ */
 const CLAIM = `
   INSERT INTO fences AS mark (name, token) VALUES ($1, $2)
   ON CONFLICT (name) DO UPDATE SET token = excluded.token WHERE mark.token <= excluded.token
   RETURNING token`;
 
-/** Both take one round trip. The savepoint ends with its transaction, so that a COMMIT in the body is noticed. */
+/**
+ * BEGIN and COMMIT each take one round trip. The savepoint dies with the transaction, which reveals an early COMMIT.
+ */
 const BEGIN = 'BEGIN; SAVEPOINT quorate_fence';
 const COMMIT = 'RELEASE SAVEPOINT quorate_fence; COMMIT';
 
-/** in_failed_sql_transaction: a statement has failed, and the caller has gone on. */
+/** SQLSTATE in_failed_sql_transaction: an earlier statement failed, and the callback ignored the error. */
 const FAILED = '25P02';
-/** no_active_sql_transaction, invalid_savepoint_specification. */
+/** SQLSTATEs no_active_sql_transaction and invalid_savepoint_specification: the transaction has already ended. */
 const OVER: readonly unknown[] = ['25P01', '3B001'];
 
 export async function createPgFences(pool: PgPool): Promise<void> {
@@ -59,7 +65,7 @@ export class PgTransaction implements SqlTransaction {
 
   constructor(connection: PgConnection) {
     this.#connection = connection;
-    // A connection that breaks while no statement runs tells only its listeners, and without any ends the process.
+    // `pg` emits 'error' when an idle connection breaks. Without a listener, that would crash the process.
     connection.on('error', this.#onError);
   }
 
@@ -76,7 +82,7 @@ export class PgTransaction implements SqlTransaction {
     return rows.length > 0;
   }
 
-  /** `commit` finds out about the rest. */
+  /** Throws if the connection broke. `commit` detects a transaction that ended early. */
   async assertOpen(): Promise<void> {
     if (this.#broken !== undefined) throw this.#broken;
   }
@@ -101,7 +107,7 @@ export class PgTransaction implements SqlTransaction {
   }
 
   discard(): void {
-    // The listener stays: the connection may break audibly while it is closed.
+    // Keep the error listener, because the connection may emit an error while it closes.
     this.#connection.release(true);
   }
 }

@@ -1,4 +1,4 @@
-/** The clients of `ioredis` and `redis`: known by their shapes alone, never imported. */
+/** Adapts the `ioredis` and `redis` clients, which are typed structurally and never imported. */
 import { QuorateError } from '../core/quorate-error.js';
 
 /** A client or cluster of `ioredis` (`call`), or a client or pool of `redis` (`sendCommand`). */
@@ -6,20 +6,20 @@ export type RedisClient =
   | { call(command: string, ...args: (string | Buffer)[]): Promise<unknown> }
   | { sendCommand(args: (string | Buffer)[]): Promise<unknown> };
 
-/** `createCluster()` of `redis`. The key decides which node is asked. */
+/** A client from `createCluster` of `redis`, which routes each command by its first key. */
 export interface RedisCluster {
   sendCommand(firstKey: string, isReadonly: boolean, args: (string | Buffer)[], options?: undefined): Promise<unknown>;
 }
 
-/** `createSentinel()` of `redis`. */
+/** A client from `createSentinel` of `redis`. */
 export interface RedisSentinel {
   sendCommand(isReadonly: boolean, args: (string | Buffer)[], options?: undefined): Promise<unknown>;
 }
 
-/** Of a call of `ioredis`, which takes them as parameters: V8's stack holds few more. */
+/** The maximum number of arguments in one `ioredis` call. They are spread onto V8's stack, which holds few more. */
 const CALL_WORDS_MAX = 100_000;
 
-/** Runs a script where its first key is. */
+/** Runs a Lua script with EVAL. On a cluster, it runs on the node that owns the first key. */
 export async function evaluate(
   redis: RedisClient | RedisCluster | RedisSentinel,
   script: string,
@@ -29,10 +29,10 @@ export async function evaluate(
   const words = [script, String(keys.length), ...keys, ...args];
   if ('call' in redis) {
     if (words.length > CALL_WORDS_MAX) {
-      const detail = `fenced commands have at most ${CALL_WORDS_MAX} words together, and these have ${words.length}`;
+      const detail = `fenced commands may have at most ${CALL_WORDS_MAX} arguments in total, but these have ${words.length}`;
       throw new QuorateError('INVALID_ARGUMENT', { detail: `${detail}: use several calls` });
     }
-    // In lower case: ioredis before 5.9 finds the keys of a command by that name alone.
+    // Lower case, because ioredis before 5.9 finds a command's keys only by the lower-case name.
     return redis.call('eval', ...words);
   }
   const command = ['EVAL', ...words];
@@ -41,7 +41,7 @@ export async function evaluate(
   return redis.sendCommand(command);
 }
 
-/** All three call it `sendCommand`: the number of parameters tells them apart. */
+/** Detects a cluster client of `redis`. Plain, cluster and sentinel clients differ in the arity of `sendCommand`. */
 function isCluster(
   redis: Exclude<RedisClient, { call: unknown }> | RedisCluster | RedisSentinel,
 ): redis is RedisCluster {

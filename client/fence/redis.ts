@@ -1,18 +1,18 @@
-/** Commands of Redis under a fence: one script compares the tokens, raises the mark and runs them. */
+/** Fencing for Redis: one Lua script compares the token, stores it and runs the commands. */
 import { type ErrorFacts, isQuorateError, QuorateError } from '../core/quorate-error.js';
 import { assertClaim, type Claim, fencedOff } from './claim.js';
 import { evaluate, type RedisClient, type RedisCluster, type RedisSentinel } from './redis-client.js';
 
-/** As in redis-cli: the command, the key, the other arguments. */
+/** A Redis command in redis-cli order: the command name, its key, and the remaining arguments. */
 export type RedisCommand = readonly [command: string, key: string, ...args: (string | Buffer)[]];
 
-/** Of one command, after its key. Lua's stack holds no more of them. */
+/** The maximum number of arguments after a command's key. Lua's stack cannot unpack more. */
 const COMMAND_ARGUMENTS_MAX = 7_997;
 
 /**
- * One step for everybody else. A command stands in ARGV without its key, which stands in KEYS: there a cluster finds it,
- * and a driver that is given a prefix puts it before the keys. Such a driver would leave further keys of a command as they
- * are, so the script refuses those commands before it writes anything.
+ * Checks the token and runs the commands atomically. Each command's key is passed in KEYS rather than ARGV, so that
+ * cluster routing and a driver's key prefix apply to it. The prefix would miss any further keys of a command, so with a
+ * prefix the script rejects multi-key commands before it writes.
  */
 const SCRIPT = `
 local mark = redis.call('GET', KEYS[1])
@@ -41,14 +41,17 @@ end)
 return replies`;
 
 /**
- * Raises the mark `fence:NAME` to the token, unless it is higher, and runs the commands, in one step. Returns their
- * replies. Without commands that write it is the claim: what it reads, no older holder can change any more.
+ * Atomically stores the claim's token at `fence:NAME`, runs the commands, and returns their replies. Use it for reads
+ * too: once it returns, no older holder can change what was read.
  *
- * Throws FENCED when the mark is higher and INVALID_ARGUMENT for commands that cannot run this way: then nothing was done.
- * Any other failure is OUTCOME_UNKNOWN and says why in `cause`: Redis takes back nothing, so what came before a command
- * that fails stays.
+ * Rejects with FENCED if the stored token is higher, with GRANT_LOST, or with INVALID_ARGUMENT; no command ran in these
+ * cases. Other failures are OUTCOME_UNKNOWN with a `cause`, because Redis does not roll back the commands before a
+ * failed one. On Redis Cluster, the name and all keys must share a hash tag, such as `{order-17}`.
  *
- * On a Redis Cluster the name and all keys need one hash tag, as in `{order-17}`.
+ * @example
+ * ```ts
+ * await fencedRedis(redis, { name: 'report', grant: lock }, [['SET', 'report:state', 'done']]);
+ * ```
  */
 export async function fencedRedis(
   redis: RedisClient | RedisCluster | RedisSentinel,
@@ -64,9 +67,9 @@ export async function fencedRedis(
   });
   claim.grant.assertHeld();
   const reply = await evaluate(redis, SCRIPT, keys, [String(claim.grant.token), mark, ...words]).catch(failed);
-  if (!Array.isArray(reply)) throw unknown('the client gave no reply: it must be one that returns promises');
+  if (!Array.isArray(reply)) throw unknown('the Redis client returned no reply: use a client that returns promises');
   const [verdict, ...replies]: readonly unknown[] = reply;
-  // Some clients are told to read numbers as text.
+  // Some clients are configured to return integers as strings.
   if (Number(verdict) === 1) return replies;
   if (Number(verdict) === 0) throw fencedOff(claim);
   throw invalid(`${String(replies[0])} has several keys, and this client puts its prefix before the first one only`);
@@ -78,17 +81,17 @@ function assertCommand([command, , ...{ length }]: RedisCommand): void {
   throw invalid(`a fenced command has ${limit}, and this ${command} has ${length}: use several commands`);
 }
 
-/** Programs in JavaScript pass numbers as well, which `ioredis` alone takes. */
+/** Converts an argument to a string or Buffer. JavaScript callers also pass numbers, which only `ioredis` accepts. */
 function wordOf(command: string, word: unknown): string | Buffer {
   if (typeof word === 'string' || Buffer.isBuffer(word)) return word;
   if (typeof word === 'number' || typeof word === 'bigint') return String(word);
-  throw invalid(`${command} takes text, buffers and numbers, and was given ${word === null ? 'null' : typeof word}`);
+  throw invalid(`${command} takes strings, buffers and numbers, but was given ${word === null ? 'null' : typeof word}`);
 }
 
 function failed(cause: unknown): never {
   if (isQuorateError(cause)) throw cause;
   const detail = cause instanceof Error ? cause.message : String(cause);
-  // A cluster says so before it runs the script.
+  // Redis Cluster returns CROSSSLOT before it runs the script, so nothing was written.
   if (!detail.startsWith('CROSSSLOT')) throw unknown(detail, { cause });
   throw invalid('on a Redis Cluster the fence and all keys need one hash tag, as in {order-17}', { cause });
 }

@@ -1,27 +1,27 @@
-/** One transaction as `fenced` drives it, whatever the database and its driver. */
+/** The driver-independent transaction interface that `fenced` uses. */
 import { QuorateError } from '../core/quorate-error.js';
 
-/** In this order: `begin`, `claim`, what the caller does, `assertOpen`, `commit`; `rollback` instead at any time. */
+/** Call `begin`, `claim`, the user's callback, `assertOpen` and `commit` in this order, or `rollback` at any point. */
 export interface SqlTransaction {
   begin(): Promise<void>;
   /**
-   * Raises the mark to the token unless it is higher: then false. True: the row of the mark is locked until the end of the
-   * transaction, and what is read from now on is at least as new as all that was committed under the mark before.
+   * Stores the token, or returns false if the stored one is higher. On success, the fence's row stays locked until the
+   * transaction ends, and later reads see everything that earlier holders committed.
    */
   claim(name: string, token: number): Promise<boolean>;
-  /** Throws when the transaction of the claim is over already, and its lock with it. */
+  /** Throws if the transaction has already ended, and so no longer locks the fence's row. */
   assertOpen(): Promise<void>;
   commit(): Promise<void>;
   rollback(): Promise<void>;
-  /** The connection may serve others. */
+  /** Returns the connection to the pool. */
   release(): void | Promise<void>;
-  /** The connection is closed: nobody knows what is going on in it. */
+  /** Destroys the connection, for when its state is unknown. */
   discard(): void;
 }
 
-/** The transaction of the claim ended inside the body, and the lock of the mark with it. */
+/** Returns the error for a transaction that ended inside the user's callback and so lost the fence's row lock. */
 export function wasOver(cause: unknown): QuorateError {
   const detail =
-    'the transaction of the claim was over before its end: a COMMIT in its body, DDL in MySQL, or a deadlock';
+    'the fenced transaction ended early, through a COMMIT in its callback, DDL in MySQL, or a deadlock';
   return new QuorateError('OUTCOME_UNKNOWN', { detail, retryable: false, cause });
 }

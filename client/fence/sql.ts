@@ -1,4 +1,4 @@
-/** A transaction that claims first and reads then: what it reads, no older holder can change any more. */
+/** Fenced SQL transactions. Each stores its token before it reads, so no older holder can change what it has read. */
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import { assertClaim, type Claim, fencedOff } from './claim.js';
 import { lend } from './lent-connection.js';
@@ -6,38 +6,46 @@ import { createMysqlFences, type MysqlConnection, type MysqlPool, MysqlTransacti
 import { createPgFences, type PgConnectionOf, type PgPool, PgTransaction } from './postgres.js';
 import type { SqlTransaction } from './sql-transaction.js';
 
-/** Of one claim, before its transaction gives up with the last one. */
+/** The maximum number of retries of a claim after serialization conflicts. */
 const CONFLICTS_MAX = 1_000;
 
-/** A ROLLBACK waits for whatever the body has left behind: for ever, if that is a cursor that nobody closes. */
+/** The timeout of a ROLLBACK, which would wait forever behind a cursor that the callback left open. */
 const ROLLBACK_MS = 5_000;
 
-/** ER_CHECKREAD, MariaDB's word for a conflict since 11.6. It has no SQLSTATE of its own. */
+/** ER_CHECKREAD, MariaDB's serialization conflict since 11.6. It has no SQLSTATE of its own. */
 const RECORD_CHANGED = 1020;
 
-/** A pool of `pg`, or of `mysql2/promise`. */
+/** A connection pool of `pg` or `mysql2/promise`. */
 export type SqlPool = PgPool | MysqlPool;
 
-/** Creates the table of the marks, `fences (name, token)`, unless it is there. Safe to call by many at once. */
+/** Creates the table `fences (name, token)` that {@link fenced} needs, unless it exists. Safe to call concurrently. */
 export async function createFences(pool: SqlPool): Promise<void> {
   assertPool(pool);
   return 'getConnection' in pool ? createMysqlFences(pool) : createPgFences(pool);
 }
 
 /**
- * Runs `body` in a transaction that no holder of a newer token has come before, and in which none can come until it is
- * committed. Throws FENCED when one has: then nothing was written. GRANT_LOST: the grant was over before the COMMIT was
- * sent, nothing was written. ROLLED_BACK: the database refused to commit, nothing was written. OUTCOME_UNKNOWN: nobody
- * heard what became of the COMMIT. What `body` throws is thrown, and what the database says of the statements before the
- * COMMIT, after a rollback.
+ * Runs `body` in a SQL transaction that commits only if the database has seen no higher token for `claim.name`. A newer
+ * holder's transaction waits until this one ends. `body` must send all reads and writes through `tx`, await them, and
+ * neither commit nor roll back. Call {@link createFences} once beforehand.
  *
- * `body` must do all of its reads and writes by `tx`, await them all, and neither commit nor roll back.
+ * Errors from `body` or from the database before the COMMIT are rethrown after a rollback. The call also rejects with:
+ * - FENCED if the stored token is higher. Nothing was written.
+ * - GRANT_LOST if the grant ended before the COMMIT was sent. Nothing was written.
+ * - ROLLED_BACK if the database refused the COMMIT. Nothing was written.
+ * - OUTCOME_UNKNOWN if the result of the COMMIT is unknown, or the transaction ended inside `body`.
+ *
+ * @example
+ * ```ts
+ * await fenced(pool, { name: 'report', grant: lock }, (tx) => tx.query("UPDATE reports SET state = 'done'"));
+ * ```
  */
 export function fenced<Pool extends PgPool, Result>(
   pool: Pool,
   claim: Claim,
   body: (tx: PgConnectionOf<Pool>) => Promise<Result>,
 ): Promise<Result>;
+/** Runs `body` in a fenced transaction on a `mysql2/promise` pool, with the same rules and errors as for `pg`. */
 export function fenced<Tx extends MysqlConnection, Result>(
   pool: { getConnection(): Promise<Tx> },
   claim: Claim,
@@ -51,7 +59,7 @@ export async function fenced<Result>(
   assertPool(pool);
   assertClaim(claim);
   claim.grant.assertHeld();
-  // Each driver's overload has paired its connection with a body that takes it.
+  // The casts are safe because each overload pairs a driver's pool with a callback for its connection type.
   if ('getConnection' in pool) {
     const connection = await pool.getConnection();
     return run(new MysqlTransaction(connection), claim, () => lend(connection, (lent) => body(lent as never)));
@@ -61,8 +69,8 @@ export async function fenced<Result>(
 }
 
 /**
- * Programs in JavaScript may pass a single connection, of `pg` or of `mysql2`, or the pool of `mysql2` that takes callbacks. These
- * fail late, and some where nobody waits for it.
+ * Rejects a single connection or a callback-style `mysql2` pool, which JavaScript callers can pass. They would
+ * otherwise fail later, sometimes as an unhandled error.
  */
 function assertPool(pool: SqlPool): void {
   const isConnection = 'escapeLiteral' in pool || 'beginTransaction' in pool;
@@ -87,12 +95,12 @@ async function run<Result>(transaction: SqlTransaction, claim: Claim, body: () =
 }
 
 /**
- * Begins the transaction with the claim. Above READ COMMITTED a database ends a claim that has waited for another one with a
- * conflict. Nothing has been read by then, so the claim begins anew.
+ * Begins the transaction and stores the token. Above READ COMMITTED, a claim that waited for another one fails with a
+ * serialization conflict. Nothing has been read at that point, so it is safe to retry.
  */
 async function begin(transaction: SqlTransaction, claim: Claim): Promise<void> {
   for (let conflicts = 0; ; conflicts += 1) {
-    // It may have waited long, for the connection or for another claim.
+    // Check the grant again, because waiting for the connection or for another claim may have taken long.
     claim.grant.assertHeld();
     await transaction.begin();
     try {
@@ -105,7 +113,7 @@ async function begin(transaction: SqlTransaction, claim: Claim): Promise<void> {
   }
 }
 
-/** Without a COMMIT nothing happens, whether the ROLLBACK arrives or the connection ends. */
+/** Rolls back and releases the connection. If the ROLLBACK fails, destroys the connection, which also rolls back. */
 async function abandon(transaction: SqlTransaction): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_resolve, reject) => {
@@ -138,21 +146,21 @@ async function commit(transaction: SqlTransaction): Promise<void> {
 }
 
 /**
- * Whether the database itself said so: a constraint checked late, an exception of a trigger (P0), a conflict. Of 40003 it says that it
- * does not know.
+ * Returns whether a COMMIT error proves a rollback: a deferred constraint (SQLSTATE class 23), a conflict (40) or a
+ * trigger's exception (P0). 40003 is excluded because it means "statement completion unknown".
  */
 function provesRollback(error: unknown): boolean {
   const state = sqlStateOf(error);
   return /^(23|40|P0)[0-9A-Z]{3}$/.test(state) && state !== '40003';
 }
 
-/** Two transactions got into each other's way, and the database has chosen this one to begin anew. */
+/** Returns whether the database aborted the transaction because of a serialization conflict or a deadlock. */
 function isConflict(error: unknown): boolean {
   if (['40001', '40P01'].includes(sqlStateOf(error))) return true;
   return typeof error === 'object' && error !== null && 'errno' in error && error.errno === RECORD_CHANGED;
 }
 
-/** Empty where a driver heard nothing. `mysql2` has its own word for the error in `code`. */
+/** Returns an error's SQLSTATE, or '' if it has no code. `mysql2` stores it in `sqlState`, and `pg` in `code`. */
 function sqlStateOf(error: unknown): string {
   if (typeof error !== 'object' || error === null) return '';
   const state = 'sqlState' in error ? error.sqlState : 'code' in error ? error.code : undefined;

@@ -1,6 +1,6 @@
 /**
- * Gets a grant. The attempt has a name before anything is sent, so that whatever is sent again finds itself; and however it
- * ends, nothing of it is left: what cannot be given back ends with its lease, which nobody new gets then.
+ * Acquires a grant. The client picks the attempt ID before it sends anything, so retries are idempotent. A failed
+ * attempt is released. If that release fails too, its lease is retired, and the attempt ends with the lease.
  */
 import type { Lease } from '../api/lease.js';
 import type { Caller } from '../calls/caller.js';
@@ -28,43 +28,47 @@ export interface GrantPorts {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** Of a call that does not say otherwise. */
+  /** The client's default call timeout. */
   readonly timeoutMs: number;
-  /** How many locks the mutexes of the client keep. */
+  /** The number of locks that the client's mutexes currently cache (`keepFor`). */
   readonly kept: { count: number };
-  /** The bodies of `run` that are at work, each by an object of its own. */
+  /** The running callbacks of `Mutex.run`, each under a unique key object. */
   readonly bodies: Map<object, Promise<unknown>>;
   readonly terms: Terms;
-  /** As the members have it. */
+  /** Returns the name under which the cluster stores a grant: the namespace, then `KIND/NAME`. */
   readonly nameOf: (kind: GrantKind, name: string) => Buffer;
 }
 
+/** Options for acquiring a lock or semaphore permits. */
 export interface AcquireOptions {
-  /** How long the grant outlives its holder, in milliseconds: it lives by a lease. Default: 10,000. */
+  /** The TTL of the grant's lease in milliseconds, which is how long a dead holder blocks others. Default: 10,000. */
   readonly ttl?: number;
-  /** A lease of the caller's own, instead. */
+  /** Attaches the grant to this lease instead of one that the client manages. `ttl` then has no effect. */
   readonly lease?: Lease;
-  /** How long to wait for the grant, in milliseconds. Default: Infinity. */
+  /** How long to wait for the grant, in milliseconds, before rejecting with DEADLINE_EXCEEDED. Default: Infinity. */
   readonly timeout?: number;
+  /** Cancels the wait with CANCELED. It does not release a grant that was already acquired. */
   readonly signal?: AbortSignal;
-  /** The highest goes first. Default: 0. */
+  /** Waiters with a higher priority go first, equal ones in arrival order. -1,000,000 to 1,000,000. Default: 0. */
   readonly priority?: number;
-  /** After a loss, for how many milliseconds nobody else gets it. Default: 0. */
+  /** If the grant is lost rather than released, blocks the next holder for this many ms, up to an hour. Default: 0. */
   readonly lockDelay?: number;
-  /** For people, at most 4,096 bytes. */
+  /** A description of the holder that operators see when they inspect the lock. At most 4,096 bytes. */
   readonly metadata?: Bytes;
 }
 
 export interface Wanted extends Pick<AcquireFields, 'names' | 'mode' | 'weight' | 'capacity' | 'value'> {
   readonly target: GrantKind;
-  /** Of an exclusive grant: what may become of it instead of its going back to the cluster. */
+  /**
+   * Called on release of an exclusive grant. Returns true if it cached the grant, which then stays held in the cluster.
+   */
   readonly keep?: (grant: GrantParts, options: AcquireOptions) => boolean;
 }
 
-/** Of a grant that may be kept: so often it can be used before it must go back. The most that the cluster gives. */
+/** The fencing tokens reserved for a cacheable grant, one per use. This is the cluster's maximum. */
 export const TOKENS_KEPT = 256;
 
-/** The last two are those of an election alone. */
+/** The accepted option names. `value` and `stopTimeout` apply only to elections. */
 const ACQUIRE_OPTIONS: NamesOf<AcquireOptions & { readonly value: unknown; readonly stopTimeout: unknown }> = {
   ttl: true,
   lease: true,
@@ -80,14 +84,14 @@ const ACQUIRE_OPTIONS: NamesOf<AcquireOptions & { readonly value: unknown; reado
 const TTL_MS = 10_000;
 const ATTEMPT_WORDS = 4;
 
-/** Waits for it. */
+/** Acquires a grant, waiting in the queue if necessary. */
 export async function acquireGrant(ports: GrantPorts, wanted: Wanted, options: AcquireOptions): Promise<Grant> {
   const grant = await attempted(ports, wanted, true, options);
-  if (grant === null) throw new QuorateError('UNRECOGNIZED', { detail: 'neither granted nor waiting' });
+  if (grant === null) throw new QuorateError('UNRECOGNIZED', { detail: 'the member neither granted nor queued the request' });
   return grant;
 }
 
-/** Null: it is taken, or others wait for it. */
+/** Acquires a grant without waiting. Returns null if it is held or has waiters. */
 export function tryGrant(ports: GrantPorts, wanted: Wanted, options: AcquireOptions): Promise<Grant | null> {
   return attempted(ports, wanted, false, options);
 }
@@ -104,7 +108,7 @@ function attempted(
   if (unread !== undefined) warnOnce(ports.logger, unread);
   checkMs('timeout', timeout);
   checkMs('ttl', ttl);
-  // Members know the limits. What the wire cannot hold would reach them as another number.
+  // The member enforces the real limits. These checks only keep the values from overflowing their protobuf fields.
   checkInteger('weight', wanted.weight, 1, UINT32_MAX);
   checkInteger('permits', wanted.capacity, 0, UINT32_MAX);
   checkInteger('lockDelay', options.lockDelay ?? 0, 0, UINT32_MAX);
@@ -160,8 +164,8 @@ async function attemptOnce(ports: GrantPorts, attempt: Attempt, use: LeaseUse): 
     lease.assertAlive();
     const { token, slots, change, hasWaited } = granted;
     const { names, keep } = wanted;
-    // Where it had to be waited for, others may wait still. And what its holder has left in doubt must not come later than the
-    // next grant: that is so when a release stands between them in the log.
+    // A grant that had to wait is not cached, because other waiters are likely. Nor is it cached after a write with an
+    // unknown outcome: only a release in the log guarantees that this write cannot apply after the next grant.
     const mayBeKept = keep !== undefined && !hasWaited;
     return new Grant({
       ports,
@@ -179,9 +183,9 @@ async function attemptOnce(ports: GrantPorts, attempt: Attempt, use: LeaseUse): 
       void giveBack(ports, id, use);
       throw error;
     }
-    // The cluster knew before this client did: nobody new gets the lease.
+    // The lease ended in the cluster before the client noticed. Retire it, so that no other grant uses it.
     use.end(false);
-    throw new QuorateError('LEASE_LOST', { detail: `lease ${lease.id} is over`, cause: error });
+    throw new QuorateError('LEASE_LOST', { detail: `lease ${lease.id} has ended`, cause: error });
   }
 }
 
@@ -189,7 +193,9 @@ interface Granted extends Omit<AcquireResponse, 'place' | 'holder'> {
   readonly hasWaited: boolean;
 }
 
-/** Undefined: it was not free, and is not waited for. */
+/**
+ * Sends the acquire request and waits for the grant. Returns undefined if it is unavailable and waiting is not allowed.
+ */
 async function queued(
   ports: GrantPorts,
   attempt: Attempt,
@@ -240,7 +246,7 @@ async function turn(
   for (;;) {
     const left = deadlineAt - clock.now();
     if (left <= 0) {
-      throw new QuorateError('DEADLINE_EXCEEDED', { outcome: 'notApplied', detail: 'somebody else holds it' });
+      throw new QuorateError('DEADLINE_EXCEEDED', { outcome: 'notApplied', detail: 'timed out waiting for the current holder to release' });
     }
     try {
       const options = { signal, timeout: left };
@@ -249,9 +255,9 @@ async function turn(
       if (answer.token > 0) return answer;
     } catch (error) {
       if (isQuorateError(error, 'GRANT_NOT_FOUND')) {
-        throw new QuorateError('GRANT_LOST', { detail: 'while it waited', cause: error });
+        throw new QuorateError('GRANT_LOST', { detail: 'the acquire request was removed from the queue while waiting', cause: error });
       }
-      // Where nothing else was in the way, the time is over because of the holder.
+      // A timeout without a detail means that the lock was still held. The next iteration reports that.
       if (!isQuorateError(error, 'DEADLINE_EXCEEDED') || error.detail !== '') throw error;
     }
   }

@@ -1,46 +1,46 @@
 /**
- * What becomes of each grant, for whoever measures: the channel `quorate:grant`. Names, metadata and values are not told.
- * Only grants that are asked for while somebody has subscribed are told at all.
+ * Publishes the lifecycle of grants on the diagnostics channel `quorate:grant`, without names, metadata or values. A
+ * grant is traced only if the channel had a subscriber when the grant was requested.
  */
 import { channel } from 'node:diagnostics_channel';
 import { checkedTraceparent, traceparentOf } from '../core/trace-context.js';
 import type { Request } from '../wire/request.js';
 
-/** What a name is for: names of different kinds have nothing to do with each other. */
+/** The type of a grant. Each type has its own names: a mutex and a semaphore with the same name are unrelated. */
 export type GrantKind = 'mutex' | 'rwLock' | 'semaphore' | 'election' | 'cron';
 
-/** One call for a grant, and the grant that came of it. */
+/** The trace data of one acquire call and of the resulting grant. */
 export interface GrantTrace {
   readonly target: GrantKind;
   readonly mode: 'exclusive' | 'shared';
-  /** How many names are taken together. */
+  /** The number of names acquired together. */
   readonly names: number;
   /**
-   * The span in which it is asked for, as in W3C Trace Context. Subscribers set it when they hear of `requested`; what makes no
-   * sense is left out. The cluster keeps it with the grant where it says that the trace is recorded.
+   * The W3C `traceparent` of the acquire call. A subscriber sets it on the `requested` event; a malformed value is
+   * dropped. If its sampled flag is set, the cluster stores it with the grant.
    */
   traceparent: string | undefined;
-  /** The same of others that held it while this call waited, as far as they are traced; at most the last 128. */
+  /** The `traceparent` values of the traced holders that this call waited for, at most the last 128. */
   readonly waitedFor: readonly string[];
-  /** The fencing token. Undefined: it was not granted. */
+  /** The fencing token, or undefined if the grant was not acquired. */
   readonly token: number | undefined;
-  /** Why it was refused or lost. Undefined after a `refused`: it was not free, and the call did not want to wait. */
+  /** Why the grant was refused or lost. Undefined after `refused` if `tryAcquire` found it unavailable. */
   readonly error: unknown;
 }
 
-/** What subscribers of `quorate:grant` are given: first `requested`, then `granted` or `refused`; at last `lost` or `released`. */
+/** The message of `quorate:grant`. The order is `requested`, `granted` or `refused`, then `lost` or `released`. */
 export interface GrantEvent {
   readonly kind: 'requested' | 'granted' | 'refused' | 'lost' | 'released';
-  /** The same object each time. */
+  /** The same object in all events of one grant. */
   readonly grant: GrantTrace;
 }
 
-/** A call may wait for days: the last ones are told. As many links as spans have by default. */
+/** Bounds `waitedFor`, since a call may wait for days. It equals OpenTelemetry's default limit of links per span. */
 const WAITED_FOR_MAX = 128;
 
 const grants = channel('quorate:grant');
 
-/** Undefined: nobody wants to know. */
+/** Starts tracing an acquire call. Returns undefined if the channel has no subscribers. */
 export function traceGrant(about: Pick<GrantTrace, 'target' | 'mode' | 'names'>): GrantTelling | undefined {
   return grants.hasSubscribers ? new GrantTelling(about) : undefined;
 }
@@ -61,7 +61,7 @@ export class GrantTelling {
     return this.#trace.traceparent;
   }
 
-  /** `attempt`: what holds it now. */
+  /** Records that the call is waiting for the holder with this attempt ID. */
   waitsFor(attempt: string): void {
     const holder = traceparentOf(attempt);
     if (holder === undefined || this.#waitedFor.includes(holder)) return;
@@ -86,7 +86,7 @@ export class GrantTelling {
     this.#end('released');
   }
 
-  /** Whatever is said of it after that is no news. */
+  /** Publishes the final event of the grant. Later calls do nothing. */
   #end(kind: GrantEvent['kind'], error?: unknown): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -99,7 +99,7 @@ export class GrantTelling {
   }
 }
 
-/** The request as a part of the span in which the grant is asked for. */
+/** Returns the request with the `traceparent` of the acquire call, if that call is traced. */
 export function inSpanOf<Answer>(telling: GrantTelling | undefined, request: Request<Answer>): Request<Answer> {
   return telling?.traceparent === undefined ? request : { ...request, traceparent: telling.traceparent };
 }

@@ -1,4 +1,3 @@
-/** What a holder has in hand: a token that others can check, and the truth about whether it still holds. */
 import type { Lease } from '../api/lease.js';
 import type { CallOptions } from '../calls/caller.js';
 import { isUnavailable } from '../core/is-unavailable.js';
@@ -15,46 +14,50 @@ import { underLease } from './under-lease.js';
 import { untilAnswered } from './retry.js';
 
 /**
- * `held`: it is surely held. `jeopardy`: renewals do not come through, and it will be lost unless one does soon. `lost`: it
- * may be somebody else's, for good. `released`: given back, or about to be.
+ * The state of a {@link Grant}.
+ * - `held`: the grant's lease is being renewed on time.
+ * - `jeopardy`: keepalives are failing, and the grant will be lost unless one succeeds soon.
+ * - `lost`: another client may hold the grant. This state is final.
+ * - `released`: the grant was released, or its release is in progress.
  */
 export type GrantState = 'held' | 'jeopardy' | 'lost' | 'released';
 
 export interface GrantParts {
   readonly ports: GiveBackPorts;
   readonly use: LeaseUse;
-  /** As the members have them. */
+  /** The names as the cluster stores them, including namespace and kind. */
   readonly names: readonly Buffer[];
   readonly attempt: string;
   readonly token: number;
   readonly slots: readonly number[];
   readonly change: number;
   readonly telling: GrantTelling | undefined;
-  /** What becomes of it when it is given back here; false: it goes back to the cluster. */
+  /** Called on release. Returns true if it cached the grant (`keepFor`), and false to release it in the cluster. */
   readonly keep: ((grant: GrantParts) => boolean) | undefined;
 }
 
-/** Before it is asked about for the first time: most are given back sooner, and cost their two entries and nothing else. */
+/** The delay before a grant starts polling for its loss. Most grants are released sooner and so never poll. */
 const WATCH_AFTER_MS = 100;
-/** Of the ttl: below it renewals are overdue by as much as they may be before the grant is lost. */
+/** A grant is in jeopardy when less than this fraction of its lease's TTL remains. */
 const JEOPARDY_SHARE = 1 / 3;
 
+/** One holder's ownership of a lock or of semaphore permits, with a fencing token. `await using` releases it. */
 export class Grant implements AsyncDisposable {
-  /** Higher than that of every grant of the same name before it, and without `keepFor` of whatever name. */
+  /** The fencing token: higher than all earlier tokens of this name and, without `keepFor`, of any name. */
   readonly token: number;
-  /** Which parts of a semaphore it holds, ascending: of each part the tokens rise. Empty: it is no semaphore's. */
+  /** The indexes of the semaphore permits held, ascending; empty for a lock. Tokens increase for each index. */
   readonly slots: readonly number[];
   readonly #parts: GrantParts;
   readonly #watchTimer: Timer;
-  readonly #onLeaseLost = (): void => this.#lose('its lease is over');
+  readonly #onLeaseLost = (): void => this.#lose('the lease of the grant has ended');
   #watching: AbortController | undefined;
-  /** Why it is lost. */
+  /** Set when the grant is lost, to the error that explains why. */
   #loss: QuorateError | undefined;
-  /** Only once somebody has asked for its signal: most grants come and go without. */
+  /** Created on the first access to `signal`, because most callers never use it. */
   #ended: AbortController | undefined;
   #onOver: () => void = () => undefined;
   #isReleased = false;
-  /** How many values observers were to be told. */
+  /** Counts the calls of `proclaim`, so that a retry can detect a newer call. */
   #proclaimed = 0;
   #releasing: Promise<boolean> | undefined;
 
@@ -70,12 +73,12 @@ export class Grant implements AsyncDisposable {
     else signal.addEventListener('abort', this.#onLeaseLost, { once: true });
   }
 
-  /** Names the attempt among all others: what `resign({ to })` of an election takes. */
+  /** The unique ID of the acquire request behind this grant. */
   get attempt(): string {
     return this.#parts.attempt;
   }
 
-  /** Aborted when the grant is lost; its reason is a GRANT_LOST. Fires only when the loop runs: see `assertHeld`. */
+  /** Aborts with GRANT_LOST when the grant is lost. A blocked event loop delays it: see {@link Grant.assertHeld}. */
   get signal(): AbortSignal {
     if (this.#ended === undefined) {
       this.#ended = new AbortController();
@@ -84,6 +87,7 @@ export class Grant implements AsyncDisposable {
     return this.#ended.signal;
   }
 
+  /** The current state, computed from the clock on each access. */
   get state(): GrantState {
     if (this.#isReleased) return 'released';
     if (this.#loss !== undefined) return 'lost';
@@ -91,32 +95,32 @@ export class Grant implements AsyncDisposable {
     return standingOf(this.#lease);
   }
 
-  /** How long it may surely still be relied on. */
+  /** How much longer the grant's lease is guaranteed to live without another keepalive; 0 once lost or released. */
   get remainingMs(): number {
     return this.#isLeaving || this.#loss !== undefined ? 0 : this.#lease.remainingMs;
   }
 
   /**
-   * Throws GRANT_LOST, or LEASE_AT_RISK after what looks like a sleep of the machine, unless the grant is surely held at
-   * this moment, as far as its lease goes. Looks at the clock, so it tells the truth even when the loop was blocked. That
-   * an operator took the grant away only `require` of a transaction can tell for sure.
+   * Throws GRANT_LOST if the grant was lost or released, or LEASE_AT_RISK if the machine appears to have been
+   * suspended. It reads the clock, so it is correct even after a blocked event loop. It can miss a recent forced
+   * release by an operator, which only {@link Txn.require} detects reliably.
    */
   assertHeld(): void {
-    if (this.#isReleased) throw new QuorateError('GRANT_LOST', { detail: 'it was released' });
+    if (this.#isReleased) throw new QuorateError('GRANT_LOST', { detail: 'the grant was released' });
     if (this.#loss !== undefined) throw this.#loss;
-    if (this.#isLeaving) throw new QuorateError('GRANT_LOST', { detail: 'it is being released' });
+    if (this.#isLeaving) throw new QuorateError('GRANT_LOST', { detail: 'the grant is being released' });
     try {
       this.#lease.assertAlive();
     } catch (error) {
       if (!isQuorateError(error, 'LEASE_LOST')) throw error;
-      throw new QuorateError('GRANT_LOST', { detail: 'its lease is over', cause: error });
+      throw new QuorateError('GRANT_LOST', { detail: 'the lease of the grant has ended', cause: error });
     }
   }
 
   /**
-   * Gives the grant back, or leaves it to the mutex that keeps it. False: it was lost before, or its lease ended before the
-   * cluster answered. Safe to call again. Without a timeout it waits for that answer. Where it rejects, the client goes on trying
-   * by itself, for as long as the lease lives.
+   * Releases the grant, or with `keepFor` returns it to the mutex's cache. Idempotent. Resolves with false if the grant
+   * was already lost, or its lease ended before the cluster responded. There is no default timeout. If the call
+   * rejects, the client keeps retrying the release in the background while the lease lives.
    */
   async release(options: CallOptions = {}): Promise<boolean> {
     checkOptions('grant.release', options, CALL_OPTIONS);
@@ -137,7 +141,7 @@ export class Grant implements AsyncDisposable {
     printAsJson(Grant);
   }
 
-  /** @internal Called once, as soon as it is given back or lost. */
+  /** @internal Sets a callback that runs once, when the release begins or the grant is lost. */
   whenOver(callback: () => void): void {
     if (this.#isLeaving || this.#loss !== undefined) callback();
     else this.#onOver = callback;
@@ -148,7 +152,9 @@ export class Grant implements AsyncDisposable {
     return this.#parts.names.map((name) => ({ name, token: this.token }));
   }
 
-  /** @internal Gives it back to one that waits. GRANT_NOT_FOUND: it does not wait, and nothing has happened. */
+  /**
+   * @internal Releases the grant to the waiter `to`. GRANT_NOT_FOUND: `to` is not waiting, and the grant stays held.
+   */
   async handOver(to: string, options: CallOptions): Promise<boolean> {
     checkOptions('term.resign', options, { to: true, ...CALL_OPTIONS });
     if (this.#releasing !== undefined) return this.#releasing;
@@ -162,7 +168,9 @@ export class Grant implements AsyncDisposable {
     }
   }
 
-  /** @internal For one whose work is done: in an outage the client goes on giving it back by itself. */
+  /**
+   * @internal Releases the grant, but resolves after `timeout` during an outage. Retries continue in the background.
+   */
   async leave(timeout: number): Promise<void> {
     await this.release({ timeout }).catch((error: unknown) => {
       if (!isUnavailable(error)) throw error;
@@ -180,18 +188,18 @@ export class Grant implements AsyncDisposable {
     try {
       await underLease(this.#lease, options.signal, (signal) =>
         untilAnswered(ports, { ...options, signal }, async (asking) => {
-          // Asked again, it must not follow a newer value.
+          // Skip the retry if a newer value was proclaimed meanwhile, because the retry would overwrite it.
           if (place === this.#proclaimed) await ports.caller.call(request, asking);
         }),
       );
     } catch (error) {
-      if (isQuorateError(error, 'GRANT_NOT_FOUND') && !this.#isLeaving) this.#lose('it was taken away');
+      if (isQuorateError(error, 'GRANT_NOT_FOUND') && !this.#isLeaving) this.#lose('the grant was removed in the cluster');
       if (isQuorateError(error, 'LEASE_LOST')) this.assertHeld();
       throw error;
     }
   }
 
-  /** The members may have given it to somebody else before they say so. */
+  /** True once a release has begun. The cluster may grant the lock to another client before it responds. */
   get #isLeaving(): boolean {
     return this.#releasing !== undefined;
   }
@@ -217,7 +225,7 @@ export class Grant implements AsyncDisposable {
       if (!wasHeld) this.#parts.telling?.lost();
       return wasHeld;
     } catch (error) {
-      // Whether it is given back is in doubt, and nobody here wants it any more.
+      // The outcome of the release is unknown, so keep retrying it in the background.
       if (!isQuorateError(error, 'GRANT_NOT_FOUND')) {
         this.#isReleased = true;
         void giveBack(ports, attempt, use);
@@ -232,7 +240,7 @@ export class Grant implements AsyncDisposable {
     }
   }
 
-  /** An operator may take it away while its lease lives. */
+  /** Long-polls for the loss of the grant, because an operator can force its release while its lease is alive. */
   async #watchLoss(): Promise<void> {
     const { ports, attempt, names, change } = this.#parts;
     const [name] = names;
@@ -244,14 +252,14 @@ export class Grant implements AsyncDisposable {
         await untilAnswered(ports, { signal, isDuty: true }, (asking) => ports.caller.call(question, asking));
       } catch (error) {
         if (!isQuorateError(error, 'GRANT_NOT_FOUND')) return;
-        if (!this.#isLeaving) return this.#lose('it was taken away');
-        // That is no loss, unless the giving back was refused: then it is asked about again.
+        if (!this.#isLeaving) return this.#lose('the grant was removed in the cluster');
+        // Our own release probably removed the grant. If that release is rejected, the loop resumes polling.
         await this.#releasing?.catch(() => undefined);
       }
     }
   }
 
-  /** It is of no interest any more what becomes of the lease, which others share, and of the attempt. */
+  /** Stops polling for the loss of the grant and stops listening to its lease, which other grants share. */
   #leaveLease(): void {
     this.#watchTimer.cancel();
     this.#watching?.abort();
@@ -269,7 +277,7 @@ export class Grant implements AsyncDisposable {
   }
 }
 
-/** Of what hangs on the lease. */
+/** Returns the state of a grant that is attached to this lease. */
 export function standingOf({ state, remainingMs, ttlMs }: Lease): 'held' | 'jeopardy' | 'lost' {
   if (state === 'lost') return 'lost';
   return state === 'atRisk' || remainingMs < ttlMs * JEOPARDY_SHARE ? 'jeopardy' : 'held';

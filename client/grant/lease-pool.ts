@@ -1,6 +1,6 @@
 /**
- * Leases that the grants of a client share: one for each ttl and 900 grants, so that taking a lock does not take a lease as
- * well. A lease that nobody uses for its ttl is revoked.
+ * Shares leases between the grants of a client, so that acquiring a lock does not also cost a lease request. There is
+ * one lease per TTL and 900 grants. A lease that stays unused for its TTL is revoked.
  */
 import type { Lease, Leases } from '../api/lease.js';
 import { withTimeout } from '../calls/with-timeout.js';
@@ -8,26 +8,30 @@ import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Timer } from '../lib/clock.js';
 import { type AskPorts, untilAnswered } from './retry.js';
 
-/** Of one lease: members take at most 1,000 grants on it. */
+/** The maximum number of grants per shared lease. It stays below the cluster's limit of 1,000. */
 const USERS_MAX = 900;
-/** Of a client: how many may wait for a lease, while the cluster is away. */
+/** The maximum number of calls per client that may wait for a lease, for example during an outage. */
 const WAITING_MAX = 65_536;
 
 interface Shared {
   readonly granted: Promise<Lease>;
   lease: Lease | undefined;
   users: number;
-  /** Nobody new gets it: something may hang on it that nobody knows of. */
+  /**
+   * True if an orphaned grant or key may be attached. The lease then gets no new users and is revoked after the last.
+   */
   isRetired: boolean;
   idle: Timer | undefined;
 }
 
-/** One use of a shared lease. */
+/** A reference to a shared lease, held by one grant, barrier participant or cron run. */
 export interface LeaseUse {
   readonly lease: Lease;
-  /** Something may hang on it that nobody knows of: it is to end soon. */
+  /** True if an orphaned grant or key may be attached to the lease, which should therefore end soon. */
   readonly isRetired: boolean;
-  /** `isClean`: nothing hangs on it any more on account of this use. Safe to call again. */
+  /**
+   * Drops the reference. Pass `isClean` false if a grant or key may remain on the lease, which retires it. Idempotent.
+   */
   end(isClean: boolean): void;
 }
 
@@ -35,7 +39,7 @@ export class LeasePool {
   readonly #leases: Pick<Leases, 'grant'>;
   readonly #ports: AskPorts;
   readonly #byTtl = new Map<number, Shared>();
-  /** How long one attempt to get a lease takes at most. */
+  /** The timeout of one lease grant request. */
   readonly #grantMs: number;
   #waiting = 0;
   #isClosed = false;
@@ -47,12 +51,12 @@ export class LeasePool {
   }
 
   /**
-   * Waits until the cluster grants one. Rejects with DEADLINE_EXCEEDED after `timeout`, with CANCELED when the signal is
-   * aborted first, with TOO_MANY_WAITING, and with what `Leases.grant` rejects with and no waiting mends.
+   * Returns a reference to a shared lease with this TTL, retrying until the cluster grants one. Rejects with
+   * DEADLINE_EXCEEDED, CANCELED, TOO_MANY_WAITING, or a permanent error of `Leases.grant`.
    */
   async take(ttl: number, timeout: number, signal: AbortSignal | undefined): Promise<LeaseUse> {
     if (this.#waiting >= WAITING_MAX) {
-      throw new QuorateError('TOO_MANY_WAITING', { detail: `at most ${WAITING_MAX} wait for a lease at a time` });
+      throw new QuorateError('TOO_MANY_WAITING', { detail: `at most ${WAITING_MAX} calls may wait for a lease` });
     }
     const shared = this.#shared(ttl);
     shared.users += 1;
@@ -70,7 +74,7 @@ export class LeasePool {
     }
   }
 
-  /** The client ends its leases itself: nothing is left to wait for, and no timer may keep the process alive. */
+  /** Cancels the idle timers, so that they do not keep the process alive. The client revokes the leases itself. */
   close(): void {
     this.#isClosed = true;
     for (const { idle } of this.#byTtl.values()) idle?.cancel();
@@ -83,7 +87,7 @@ export class LeasePool {
     const granted = untilAnswered(this.#ports, {}, () => {
       if (isAgain && shared.users === 0) {
         this.#forget(ttl, shared);
-        throw new QuorateError('CANCELED', { outcome: 'notApplied', detail: 'nobody waits for the lease any more' });
+        throw new QuorateError('CANCELED', { outcome: 'notApplied', detail: 'no call is waiting for the lease' });
       }
       isAgain = true;
       return this.#grant(ttl);
@@ -95,7 +99,7 @@ export class LeasePool {
         shared.lease = lease;
       },
       () => {
-        // There is nothing to revoke, and nobody to wait for.
+        // The grant request failed, so there is no lease to revoke and no idle timer is needed.
         shared.isRetired = true;
         this.#forget(ttl, shared);
       },
@@ -103,13 +107,13 @@ export class LeasePool {
     return shared;
   }
 
-  /** One that took its whole ttl to be granted is as good as none: then another one is asked for. */
+  /** Requests a lease. One that has expired by the time it arrives counts as a timeout, so that the caller retries. */
   async #grant(ttl: number): Promise<Lease> {
     try {
       return await this.#leases.grant({ ttl, timeout: Math.min(this.#grantMs, ttl) });
     } catch (error) {
       if (!isQuorateError(error, 'LEASE_LOST') && !isQuorateError(error, 'LEASE_AT_RISK')) throw error;
-      throw new QuorateError('DEADLINE_EXCEEDED', { detail: 'the lease was granted too late', cause: error });
+      throw new QuorateError('DEADLINE_EXCEEDED', { detail: 'the lease expired before the response arrived', cause: error });
     }
   }
 
@@ -135,14 +139,14 @@ export class LeasePool {
       this.#forget(ttl, shared);
     }
     if (shared.users > 0 || this.#isClosed) return;
-    // Nobody new gets one that was retired, lost or full.
+    // A lease that was retired, lost or full gets no new users, so revoke it without an idle period.
     if (this.#byTtl.get(ttl) !== shared) this.#revoke(ttl, shared);
     else shared.idle = this.#ports.clock.setTimer(() => this.#revoke(ttl, shared), ttl);
   }
 
   #revoke(ttl: number, shared: Shared): void {
     this.#forget(ttl, shared);
-    // It ends by itself where that fails.
+    // If the revocation fails, the lease expires by itself.
     shared.granted.then((lease) => lease.revoke()).catch(() => undefined);
   }
 

@@ -1,4 +1,4 @@
-/** The keys of a range as a watch with `initial` tells them. */
+/** Keeps a local copy of a key range from the batches of a watch with `initial: true`. */
 import type { WatchBatch } from '../api/watch.js';
 import type { KeyValue } from '../wire/key-value.js';
 
@@ -6,12 +6,12 @@ export class RangeMirror {
   readonly #keys = new Map<string, KeyValue>();
   #isKnown = false;
 
-  /** By their text. */
+  /** The current entries, by key. */
   get keys(): ReadonlyMap<string, KeyValue> {
     return this.#keys;
   }
 
-  /** False: a part of the state has still to be told. */
+  /** False while the initial snapshot, or the snapshot after a resync, is incomplete. */
   get isKnown(): boolean {
     return this.#isKnown;
   }

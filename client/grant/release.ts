@@ -1,4 +1,4 @@
-/** Gives attempts back: while somebody waits for that, and once nobody does. */
+/** Releases acquire attempts, whether they hold a grant or wait for one. */
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { QuorateError } from '../core/quorate-error.js';
 import { grantRelease } from '../wire/grant-wire.js';
@@ -11,8 +11,8 @@ export interface GiveBackPorts extends AskPorts {
 }
 
 /**
- * Asks until the cluster has said so, for as long as the lease lives; then rejects with LEASE_LOST. True: the attempt was there.
- * `to`: the attempt that is next.
+ * Releases an attempt, retrying until the cluster responds. Returns false if the attempt no longer existed. Rejects
+ * with LEASE_LOST if the lease ends first. `to` names a waiting attempt that gets the grant next.
  */
 export function release(
   ports: GiveBackPorts,
@@ -23,17 +23,17 @@ export function release(
 ): Promise<boolean> {
   return underLease(lease, options.signal, (signal) =>
     untilAnswered(ports, { ...options, signal, isDuty: true }, async (asking, isInDoubt) => {
-      if (lease.state === 'lost') throw new QuorateError('LEASE_LOST', { detail: `lease ${lease.id} is over` });
-      // What was there when it was asked for first is gone because of that.
+      if (lease.state === 'lost') throw new QuorateError('LEASE_LOST', { detail: `lease ${lease.id} has ended` });
+      // If an earlier try had an unknown outcome, assume that it was the one that removed the attempt.
       return (await ports.caller.call(grantRelease(attempt, to), asking)) || isInDoubt;
     }),
   );
 }
 
 /**
- * Sees to it that nothing is left of an attempt in the cluster, once nobody here wants it any more: others of this client may
- * keep its lease alive for ever, and may wait for this very attempt to go. In the order of the session a request comes after
- * the acquire, which by then was applied or never will be. Never rejects.
+ * Releases an abandoned attempt, and retires its lease if that fails. Never rejects. Waiting for the lease to expire is
+ * not enough, because other grants of this client may keep it alive forever. Session order guarantees that the acquire
+ * request cannot be applied after this release.
  */
 export async function giveBack(ports: GiveBackPorts, attempt: string, use: LeaseUse): Promise<void> {
   const isGone = await release(ports, attempt, use).then(

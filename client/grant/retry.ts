@@ -1,7 +1,4 @@
-/**
- * Asks the cluster until it answers, however long it is away: the deadline of one attempt is never that of the caller. Only
- * for requests that may be made again.
- */
+/** Retries idempotent requests through an outage of any length. Each attempt has its own timeout. */
 import { pause } from '../api/pause.js';
 import type { CallOptions } from '../calls/caller.js';
 import { BACKOFF_CAP_MS, backoffMs } from '../core/backoff.js';
@@ -16,18 +13,18 @@ export interface AskPorts {
   readonly random: Random;
 }
 
-/** `isInDoubt`: an earlier attempt may have taken effect. */
+/** Sends one attempt of a request. `isInDoubt` is true if an earlier attempt may have been applied. */
 export type Ask<Answer> = (options: CallOptions, isInDoubt: boolean) => Promise<Answer>;
 
 export interface AskOptions extends CallOptions {
-  /** Nobody else would do it: a client that has too many calls waiting is asked again as well. Default: false. */
+  /** Also retries after TOO_MANY_WAITING, for background work that no caller would repeat. Default: false. */
   readonly isDuty?: boolean;
 }
 
-/** How long one attempt may take. */
+/** The timeout of one attempt. */
 const ATTEMPT_MS = 30_000;
 
-/** Rejects with DEADLINE_EXCEEDED after `timeout` (default: never), with CANCELED, and with what no waiting mends. */
+/** Retries `send` until it succeeds. Rejects with a permanent error, CANCELED, or DEADLINE_EXCEEDED after `timeout`. */
 export async function untilAnswered<Answer>(
   { clock, random }: AskPorts,
   { timeout = Infinity, signal, isDuty = false }: AskOptions,
@@ -43,7 +40,7 @@ export async function untilAnswered<Answer>(
       const isPassing = isUnavailable(error) || (isDuty && isQuorateError(error, 'TOO_MANY_WAITING'));
       if (!isPassing) throw error;
       isInDoubt ||= error.outcome !== 'notApplied';
-      // What has waited that long for an answer need not wait before it asks again.
+      // No backoff is needed after an attempt that itself took as long as the maximum backoff.
       const pauseMs = clock.now() - askedAt < BACKOFF_CAP_MS ? backoffMs(failures, random) : 0;
       if (clock.now() + pauseMs >= deadlineAt) throw late(error, isInDoubt);
       await pause(clock, pauseMs, signal);

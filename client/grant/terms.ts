@@ -1,11 +1,11 @@
-/** The terms of a client: when it closes, their work ends first, and then somebody else leads. */
+/** Tracks the election terms of a client, so that `close` stops their callbacks before it gives up the leadership. */
 import { Surroundings } from '../api/call-context.js';
 import { withTimeout } from '../calls/with-timeout.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 
 interface Stoppable {
-  /** Tells the work of the term to end. */
+  /** Aborts the signal of the term, which asks its callback to return. */
   stop(): void;
 }
 
@@ -15,7 +15,7 @@ export class Terms {
   readonly #working = new Map<Stoppable, Promise<unknown>>();
   #areOver = false;
 
-  /** Throws CLOSED when no more terms may begin. */
+  /** Throws CLOSED once the client is closing. */
   assertOpen(): void {
     if (this.#areOver) throw new QuorateError('CLOSED');
   }
@@ -24,11 +24,11 @@ export class Terms {
     return this.#areOver;
   }
 
-  /** `work` ends the term. */
+  /** Runs and tracks `work`, which must resign the term before it settles. */
   async lead<Result>(term: Stoppable, work: () => Promise<Result>): Promise<Result> {
     const working = inside.run(term, work);
     this.#working.set(term, working);
-    // It may have closed the client at once.
+    // `work` may have closed the client synchronously, before the term was registered.
     if (this.#areOver) term.stop();
     try {
       return await working;
@@ -37,7 +37,7 @@ export class Terms {
     }
   }
 
-  /** Resolves once all terms have ended, or after `timeoutMs`. One around this call would wait for itself, and is not waited for. */
+  /** Stops all terms and waits up to `timeoutMs` for them, except a term whose own callback made this call. */
   async end(clock: Clock, timeoutMs: number): Promise<void> {
     this.#areOver = true;
     for (const term of this.#working.keys()) term.stop();

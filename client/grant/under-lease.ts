@@ -1,4 +1,4 @@
-/** Work that counts only as long as a lease lives. */
+/** Runs work that is valid only while a lease is alive. */
 import type { Lease } from '../api/lease.js';
 import { pause } from '../api/pause.js';
 import type { CallOptions } from '../calls/caller.js';
@@ -9,7 +9,7 @@ import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { LeasePool, LeaseUse } from './lease-pool.js';
 import type { AskPorts } from './retry.js';
 
-/** Rejects with LEASE_LOST as soon as the lease is over. The signal that `work` is given is aborted then, or with `signal`. */
+/** Runs `work` with a signal that aborts when `signal` does or the lease ends. The latter rejects with LEASE_LOST. */
 export async function underLease<Result>(
   { signal: ending }: Pick<Lease, 'signal'>,
   signal: AbortSignal | undefined,
@@ -32,9 +32,9 @@ export interface SharedLeaseOptions extends CallOptions {
 }
 
 /**
- * Does `work` under a lease that the client shares. While the cluster is away for longer than a lease lives, the lease is lost:
- * then all is done anew under another one, until `timeout` is over: then it rejects with DEADLINE_EXCEEDED. `work` ends its use
- * of the lease, unless it returns something that does.
+ * Runs `work` with a lease from the pool. If the lease is lost, as in an outage longer than its TTL, runs `work` again
+ * with a new one. Rejects with DEADLINE_EXCEEDED after `timeout`. `work`, or the object that it returns, must call
+ * `use.end`.
  */
 export async function underSharedLease<Result>(
   { pool, clock, random }: SharedLeasePorts,
@@ -56,7 +56,7 @@ export async function underSharedLease<Result>(
   }
 }
 
-/** Of the lease, or of what hangs on it. */
+/** Returns whether the error means that a lease, or a grant attached to it, is lost or at risk. */
 export function isLoss(error: unknown): boolean {
   return (['LEASE_LOST', 'LEASE_AT_RISK', 'GRANT_LOST'] as const).some((code) => isQuorateError(error, code));
 }

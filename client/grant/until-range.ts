@@ -1,4 +1,4 @@
-/** Waits until the keys of a range are as wanted, however the watch over them fares. */
+/** Waits for a condition on a key range, across reconnects and resyncs of the underlying watch. */
 import type { Watch, WatchOptions } from '../api/watch.js';
 import { withLinkedSignal } from '../calls/linked-signal.js';
 import { canceled } from '../calls/or-aborted.js';
@@ -12,12 +12,15 @@ export interface RangeWait {
   readonly watch: (range: KeyRange, options: WatchOptions) => Watch;
   readonly clock: Clock;
   readonly range: KeyRange;
-  /** Milliseconds; Infinity: none. */
+  /** The timeout in milliseconds, or Infinity. */
   readonly timeout: number;
   readonly signal: AbortSignal | undefined;
 }
 
-/** The keys as text. Undefined: not yet. Rejects with CANCELED, DEADLINE_EXCEEDED, and with what `look` throws. */
+/**
+ * Calls `check` with the entries of the range after every change, and returns its first result other than undefined.
+ * Rejects with CANCELED, DEADLINE_EXCEEDED, CLOSED, or the error that `check` throws.
+ */
 export async function untilRange<Result>(
   { watch, clock, range, timeout, signal }: RangeWait,
   look: (keys: ReadonlyMap<string, KeyValue>) => Result | undefined,
@@ -37,7 +40,7 @@ export async function untilRange<Result>(
   throw new QuorateError('CLOSED');
 }
 
-/** Undefined: the watch has ended. */
+/** Returns the first defined result of `check`, or undefined if the watch ends first. */
 async function found<Result>(
   batches: Watch,
   look: (keys: ReadonlyMap<string, KeyValue>) => Result | undefined,

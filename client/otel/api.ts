@@ -1,4 +1,4 @@
-/** OpenTelemetry's API, an optional peer: programs without traces need not install it. */
+/** Loads `@opentelemetry/api`, an optional peer dependency. */
 import type * as OpenTelemetry from '@opentelemetry/api';
 import { QuorateError } from '../core/quorate-error.js';
 
@@ -6,7 +6,7 @@ export type Api = typeof OpenTelemetry;
 
 const INSTALL = 'traces need @opentelemetry/api 1.9 or later: npm install @opentelemetry/api';
 
-/** Rejects with UNSUPPORTED, and says what to install, if there is no such package or an older one. */
+/** Imports the OpenTelemetry API. Rejects with UNSUPPORTED and an install hint if it is missing or too old. */
 export async function loadApi(load: () => Promise<Partial<Api>> = () => import('@opentelemetry/api')): Promise<Api> {
   let api: Partial<Api>;
   try {
@@ -18,7 +18,7 @@ export async function loadApi(load: () => Promise<Partial<Api>> = () => import('
   throw new QuorateError('UNSUPPORTED', { detail: `the @opentelemetry/api that is installed is too old; ${INSTALL}` });
 }
 
-/** A span of an older release cannot be linked to another one once it has begun. */
+/** Returns whether the API is version 1.9 or later, which can add links to a span that has already started. */
 function isRecent(api: Partial<Api>): api is Api {
   const { trace, INVALID_SPAN_CONTEXT, metrics } = api;
   if (trace === undefined || INVALID_SPAN_CONTEXT === undefined || metrics === undefined) return false;

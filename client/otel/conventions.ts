@@ -1,4 +1,4 @@
-/** The names that OpenTelemetry has for what a client of a database does, and spans as `traceparent` names them. */
+/** OpenTelemetry's semantic attributes for database clients, and conversions between spans and W3C `traceparent`. */
 import type { Attributes, Span, SpanContext } from '@opentelemetry/api';
 import { isQuorateError } from '../core/quorate-error.js';
 import type { Api } from './api.js';
@@ -6,7 +6,7 @@ import type { Instruments } from './instruments.js';
 
 export const SYSTEM: Attributes = { 'db.system.name': 'quorate' };
 
-/** `member`: host:port. */
+/** Returns the `server.*` attributes for a member address of the form host:port. */
 export function serverOf(member: string | undefined): Attributes {
   if (member === undefined) return {};
   const colon = member.lastIndexOf(':');
@@ -14,7 +14,7 @@ export function serverOf(member: string | undefined): Attributes {
   return { 'server.address': address, 'server.port': Number(member.slice(colon + 1)) };
 }
 
-/** The code alone: a message may name keys. Nothing where all went well. */
+/** Returns the span attributes for an error, if any. They omit the message, because it may contain keys. */
 export function failureOf(error: unknown): Attributes {
   if (error === undefined) return {};
   if (!isQuorateError(error)) return { 'error.type': error instanceof Error ? error.name : '_OTHER' };
@@ -31,7 +31,7 @@ export function endSpan(span: Span, error: unknown, { api: { SpanStatusCode }, u
   unended.delete(span);
 }
 
-/** Undefined: there is no trace. */
+/** Returns the W3C `traceparent` of a span, or undefined if the span is not part of a valid trace. */
 export function traceparentOf(span: Span, { isSpanContextValid }: Api): string | undefined {
   const context = span.spanContext();
   if (!isSpanContextValid(context)) return undefined;

@@ -1,7 +1,6 @@
-/** Listens to a diagnostics channel. */
 import { channel } from 'node:diagnostics_channel';
 
-/** Returns how to end it. */
+/** Subscribes to a diagnostics channel and returns a function that unsubscribes. */
 export function follow<Message>(name: string, listener: (message: Message) => void): () => void {
   const listen = (message: unknown): void => listener(message as Message);
   channel(name).subscribe(listen);

@@ -1,6 +1,6 @@
 /**
- * A span for each call for a lock, from the request until it is granted, with links to those that held it meanwhile. How long
- * calls wait and locks are held are measures of their own: others decide about that, not the cluster.
+ * Creates a span for each lock acquisition, with links to the holders that it waited for. Wait and hold times have
+ * their own histograms, because they depend on the application and not on the cluster's latency.
  */
 import type { Attributes, Span } from '@opentelemetry/api';
 import type { GrantEvent, GrantTrace } from '../grant/grant-trace.js';
@@ -10,11 +10,11 @@ import type { Instruments } from './instruments.js';
 
 interface Phase {
   readonly span: Span;
-  /** When it was asked for, or granted. */
+  /** When the current phase began: the request while waiting, or the grant while holding. */
   readonly since: number;
 }
 
-/** In seconds, up to twelve days. */
+/** Histogram buckets in seconds, from 1 ms to about 17 minutes. */
 const SECONDS = Array.from({ length: 11 }, (_, power) => 4 ** power / 1000);
 
 export function followGrants(instruments: Instruments): () => void {
@@ -23,14 +23,14 @@ export function followGrants(instruments: Instruments): () => void {
   const advice = { explicitBucketBoundaries: SECONDS };
   const waits = measured((meter) =>
     meter.createHistogram('quorate.client.lock.wait.duration', {
-      description: 'How long calls waited for a lock, permit or term.',
+      description: 'Time spent waiting for a lock, semaphore permit or election term.',
       unit: 's',
       advice,
     }),
   );
   const holds = measured((meter) =>
     meter.createHistogram('quorate.client.lock.hold.duration', {
-      description: 'How long locks, permits and terms were held.',
+      description: 'Time for which a lock, semaphore permit or election term was held.',
       unit: 's',
       advice,
     }),

@@ -1,4 +1,4 @@
-/** What `@quorate/client/otel` offers. */
+/** The entry point of `@quorate/client/otel`. */
 import type { MeterProvider, Span, TracerProvider } from '@opentelemetry/api';
 import { loadApi } from './api.js';
 import { followGrants } from './grants.js';
@@ -6,22 +6,23 @@ import { measuredBy } from './instruments.js';
 import { followRequests } from './requests.js';
 import { followWatches } from './watches.js';
 
+/** Options of {@link instrument}. */
 export interface InstrumentOptions {
-  /** Default: the global one. */
+  /** Creates the spans. Default: the global tracer provider. */
   readonly tracerProvider?: TracerProvider;
-  /** Default: the global one. */
+  /** Creates the metrics. Default: the global meter provider. */
   readonly meterProvider?: MeterProvider;
 }
 
 const NAME = '@quorate/client';
 
-/** Undefined: nothing is traced. */
+/** Resolves with the function that disables the active instrumentation. Undefined while there is none. */
 let ending: Promise<() => void> | undefined;
 
 /**
- * Makes spans and metrics of OpenTelemetry for all clients of this process, and tells the members which span each request belongs
- * to. Returns how to end that; until then another call changes nothing. Rejects with UNSUPPORTED where `@opentelemetry/api` is missing
- * or too old, and says what to install.
+ * Enables OpenTelemetry spans and metrics for all clients in this process, and propagates the trace context to the
+ * members. Resolves with a function that disables them; until then, further calls return the same function. Rejects
+ * with UNSUPPORTED if `@opentelemetry/api` is missing or older than 1.9.
  */
 export function instrument(options: InstrumentOptions = {}): Promise<() => void> {
   ending ??= begin(options).catch((error: unknown) => {
@@ -39,7 +40,7 @@ async function begin({ tracerProvider, meterProvider }: InstrumentOptions): Prom
   const instruments = { api, tracer, unended, measured };
   const ends = [followRequests(instruments), followGrants(instruments), followWatches(instruments)];
   return () => {
-    // Another one may have begun since the first time.
+    // A repeated call must do nothing, because a newer instrumentation may be active by now.
     if (ends.length === 0) return;
     for (const end of ends.splice(0)) end();
     for (const span of unended) span.end();

@@ -1,19 +1,21 @@
-/** What spans and measures are made with. */
+/** The tracer and metric factory that the OpenTelemetry subscribers share. */
 import type { Meter, MeterProvider, Span, Tracer } from '@opentelemetry/api';
 import type { Api } from './api.js';
 
 export interface Instruments {
   readonly api: Api;
   readonly tracer: Tracer;
-  /** Spans that have not ended. Those that are left when nobody listens any more would never be exported. */
+  /** The open spans. They are ended when the instrumentation is disabled, or they would never be exported. */
   readonly unended: Set<Span>;
   readonly measured: Measured;
 }
 
-/** Answers how to get what `make` makes, at the moment when something is measured. */
+/** Takes a factory for a metric instrument, and returns a getter that creates the instrument on first use. */
 export type Measured = <Instrument>(make: (meter: Meter) => Instrument) => () => Instrument;
 
-/** OpenTelemetry's SDK may start later. Tracers of the global provider wait for it by themselves, and meters do not. */
+/**
+ * Recreates instruments when the meter provider changes. Unlike global tracers, meters miss an SDK that starts later.
+ */
 export function measuredBy(provider: () => MeterProvider, name: string): Measured {
   return <Instrument>(make: (meter: Meter) => Instrument) => {
     let known: { readonly by: MeterProvider; readonly instrument: Instrument } | undefined;

@@ -1,4 +1,4 @@
-/** A span and a duration for each request, with all times that it is sent inside. Those of a call for a lock belong to its span. */
+/** Records one span and one duration per request, covering all retries. Lock acquisitions are traced in grants.ts. */
 import type { Attributes, Span } from '@opentelemetry/api';
 import type { RequestTrace } from '../api/tracing.js';
 import { endSpan, failureOf, serverOf, SYSTEM, traceparentOf } from './conventions.js';
@@ -10,9 +10,9 @@ interface Begun {
   readonly at: number;
 }
 
-/** They wait for others, and may be repeated for as long as a lock is held. */
+/** Request kinds without a span of their own: they wait for other clients and repeat for as long as a lock is held. */
 const PARTS_OF_LOCKS: ReadonlySet<string> = new Set(['grantAcquire', 'grantAwait']);
-/** As the conventions have them, in seconds. */
+/** The histogram buckets that OpenTelemetry's database conventions recommend, in seconds. */
 const SECONDS = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10];
 
 export function followRequests(instruments: Instruments): () => void {
@@ -20,7 +20,7 @@ export function followRequests(instruments: Instruments): () => void {
   const open = new WeakMap<RequestTrace, Begun>();
   const duration = measured((meter) =>
     meter.createHistogram('db.client.operation.duration', {
-      description: 'How long requests to the cluster took, with all their attempts.',
+      description: 'Duration of requests to the cluster, including retries.',
       unit: 's',
       advice: { explicitBucketBoundaries: SECONDS },
     }),

@@ -1,4 +1,4 @@
-/** Counts the watches that see old news, or have lost some. */
+/** Counts how often watches fall behind or lose events. Returns a function that stops counting. */
 import type { WatchTrace } from '../api/tracing.js';
 import { follow } from './follow.js';
 import type { Instruments } from './instruments.js';
@@ -6,7 +6,7 @@ import type { Instruments } from './instruments.js';
 export function followWatches({ measured }: Pick<Instruments, 'measured'>): () => void {
   const troubles = measured((meter) =>
     meter.createCounter('quorate.client.watch.troubles', {
-      description: 'How often a watch fell behind because of its reader, or lost events and began anew.',
+      description: 'Number of times a watch fell behind a slow consumer, or lost events and resynced.',
       unit: '{trouble}',
     }),
   );

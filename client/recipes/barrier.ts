@@ -1,6 +1,6 @@
 /**
- * So many meet before any goes on, and none is done before all are (a double barrier). Who is there has a key that hangs on
- * its lease; whoever sees that enough are there writes `ready`, so the death of the last one to come strands nobody.
+ * Each participant of a barrier has a key on its lease. Any participant that sees `count` such keys writes the `ready`
+ * key, so the others proceed even if the last one to arrive dies.
  */
 import type { Kv } from '../api/kv.js';
 import { cmp, del, get, put, type Txn } from '../api/txn.js';
@@ -22,12 +22,13 @@ export interface BarrierPorts extends Pick<RangeWait, 'watch'>, SharedLeasePorts
   readonly txn: () => Txn;
 }
 
+/** Options of {@link Barrier.enter}. */
 export interface EnterOptions {
-  /** How many must be there; the same for all. */
+  /** The number of participants to wait for. All participants must pass the same number. */
   readonly count: number;
-  /** How long one that dies is still counted, in milliseconds. Default: 10,000. */
+  /** The TTL of the participant's lease in milliseconds: a dead participant counts for this long. Default: 10,000. */
   readonly ttl?: number;
-  /** How long to wait for the others, in milliseconds. Default: Infinity. */
+  /** How long to wait for the other participants, in milliseconds. Default: Infinity. */
   readonly timeout?: number;
   readonly signal?: AbortSignal;
 }
@@ -36,7 +37,7 @@ const TTL_MS = 10_000;
 /** The last segment of a participant's key. */
 const PARTICIPANT_ID = /^[0-9a-f]{16}$/;
 
-/** One that has entered. */
+/** A participant's membership in a barrier that it has passed. `await using` leaves the barrier. */
 export class Presence implements AsyncDisposable {
   readonly #leave: (options: CallOptions) => Promise<void>;
   #hasLeft = false;
@@ -47,8 +48,8 @@ export class Presence implements AsyncDisposable {
   }
 
   /**
-   * Is done, and waits until all others are, or have died. Safe to call again: after one that ran out of time or was aborted it
-   * waits anew.
+   * Leaves the barrier and waits until all other participants have left or died. There is no default timeout. After
+   * DEADLINE_EXCEEDED or CANCELED, call it again to resume waiting.
    */
   async leave(options: CallOptions = {}): Promise<void> {
     checkOptions('presence.leave', options, CALL_OPTIONS);
@@ -62,14 +63,24 @@ export class Presence implements AsyncDisposable {
   }
 }
 
-/** One that enters or has entered. */
+/** The state of one participant in the barrier. */
 interface Visit {
-  /** Its key: the same under whichever lease, so that it is never counted twice. */
+  /** The participant's key. It stays the same when the lease is replaced, so the participant is never counted twice. */
   readonly own: string;
   readonly use: LeaseUse;
   readonly deadlineAt: number;
 }
 
+/**
+ * A double barrier: participants wait for each other on entering and again on leaving.
+ *
+ * @example
+ * ```ts
+ * const presence = await client.barrier('import').enter({ count: 3 });
+ * await importShard();
+ * await presence.leave();
+ * ```
+ */
 export class Barrier {
   readonly #ports: BarrierPorts;
   readonly #members: string;
@@ -83,8 +94,9 @@ export class Barrier {
   }
 
   /**
-   * Waits until `count` are there. Rejects with BARRIER_FULL when as many are there already, or have met and not all left; with
-   * DEADLINE_EXCEEDED, CANCELED. Then it is not there.
+   * Waits until `count` participants have entered. Rejects with BARRIER_FULL if `count` others entered first or the
+   * previous group has not fully left, or with DEADLINE_EXCEEDED or CANCELED. A rejected call withdraws the
+   * participant.
    */
   async enter(options: EnterOptions): Promise<Presence> {
     checkOptions('barrier.enter', options, { count: true, ttl: true, ...CALL_OPTIONS });
@@ -112,7 +124,7 @@ export class Barrier {
       () => true,
       () => false,
     );
-    // In doubt the lease ends, and the key with it.
+    // If the delete failed, this retires the lease, and the key is deleted when the lease ends.
     use.end(isGone);
   }
 
@@ -122,17 +134,18 @@ export class Barrier {
     const first = await this.#commit(begun, deadlineAt, signal);
     if (first.ok) return;
     checkMarker(first.results[0]);
-    // It may be one of those who have met: the answer to its registration was lost, or its lease.
+    // The barrier is open, but this participant may belong to the group: this can be a retry after a lost response or
+    // lease.
     const again = this.#ports.txn().if(cmp(own).exists()).then(present);
     if (!(await this.#commit(again, deadlineAt, signal)).ok) throw full();
   }
 
-  /** Answers the revision at which those who are here have met. */
+  /** Waits until the group is complete. Returns the revision at which the `ready` key was created. */
   async #meet({ own, deadlineAt }: Visit, count: number, signal: AbortSignal): Promise<Revision> {
     const range = { prefix: this.#members.slice(0, -'member/'.length) };
     const seen = await this.#until(range, deadlineAt, signal, (keys) => this.#look(keys, own, count));
     if (seen !== 'enough') return seen;
-    // Only one of them writes it; that all have seen enough is what counts.
+    // Every participant that sees a complete group tries to create `ready`. It does not matter which one succeeds.
     const met = this.#ports
       .txn()
       .if(cmp(this.#ready).absent(), cmp(own).exists())
@@ -156,18 +169,20 @@ export class Barrier {
     return keys.get(this.#ready)?.createRevision ?? (members.length >= count ? 'enough' : undefined);
   }
 
-  /** The last one to leave takes `ready` away, and the next ones may meet. */
+  /**
+   * Deletes the participant's key, waits for its group to leave, and deletes `ready` so that the next group can enter.
+   */
   async #leave({ own, use }: Visit, meeting: Revision, { timeout = Infinity, signal }: CallOptions): Promise<void> {
     const deadlineAt = deadlineAfter(this.#ports.clock.now(), timeout);
     try {
       await this.#commit(this.#ports.txn().then(del(own)), deadlineAt, signal);
       use.end(true);
     } catch (error) {
-      // In doubt the lease ends, and its key with it.
+      // The key may still exist. Retire the lease, so that the key is deleted when the lease ends.
       use.end(false);
       throw error;
     }
-    // Those of the next meeting may be there already.
+    // Ignore keys created after `ready`, which belong to the next group.
     const isOver = (keys: ReadonlyMap<string, KeyValue>): true | undefined =>
       this.#participants(keys).every(({ createRevision }) => createRevision > meeting) || undefined;
     await this.#until({ prefix: this.#members }, deadlineAt, signal, isOver);
@@ -178,7 +193,7 @@ export class Barrier {
     await this.#commit(over, deadlineAt, signal);
   }
 
-  /** Leaves out application keys, and the keys of barriers whose names extend this one. */
+  /** Returns the participants' keys, without application keys or those of barriers whose names extend this one. */
   #participants(keys: ReadonlyMap<string, KeyValue>): readonly KeyValue[] {
     return [...keys.values()].filter(
       ({ key, lease }) =>
@@ -196,7 +211,7 @@ export class Barrier {
     return untilRange({ ...this.#ports, range, timeout, signal }, look);
   }
 
-  /** Each of these transactions comes to the same when it is made again. */
+  /** Commits a transaction with retries. All transactions of the barrier are idempotent. */
   #commit<Result>(
     txn: { commit(options: CallOptions): Promise<Result> },
     deadlineAt: number,
@@ -215,9 +230,9 @@ function checkMarker(ready: KeyValue | null | undefined): void {
 }
 
 function full(): QuorateError {
-  return new QuorateError('BARRIER_FULL', { detail: 'as many as the barrier takes are there, or have not all left' });
+  return new QuorateError('BARRIER_FULL', { detail: 'the barrier has all its participants, or the last group has not left' });
 }
 
 function gone(): QuorateError {
-  return new QuorateError('LEASE_LOST', { detail: 'while it waited for the others' });
+  return new QuorateError('LEASE_LOST', { detail: 'the lease ended while waiting for the other participants' });
 }

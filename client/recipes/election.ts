@@ -1,4 +1,3 @@
-/** One leader at a time, chosen among whoever campaigns; and who it is, for everybody else. */
 import { endable } from '../api/endable.js';
 import { pause } from '../api/pause.js';
 import type { CallOptions } from '../calls/caller.js';
@@ -14,10 +13,11 @@ import type { Guard } from '../wire/txn-wire.js';
 import { acquireGrant, type AcquireOptions, type GrantPorts } from '../grant/acquire.js';
 import type { Grant, GrantState } from '../grant/grant.js';
 
+/** Options of {@link Election.lead}. `signal` cancels campaigning, but does not end a term in progress. */
 export interface LeadOptions extends Omit<AcquireOptions, 'timeout'> {
-  /** What observers are told of this leader, at most 4,096 bytes. Default: empty. */
+  /** The value that observers see while this candidate leads, at most 4,096 bytes. Default: empty. */
   readonly value?: Bytes;
-  /** How long the work of a term that was lost may take to settle, in milliseconds. Default: 5,000. */
+  /** How long the callback may keep running after its term is lost, in ms, before TERM_OVERRUN. Default: 5,000. */
   readonly stopTimeout?: number;
 }
 
@@ -25,7 +25,7 @@ const STOP_MS = 5_000;
 
 type Outcome<Result> = { readonly kind: 'done'; readonly result: Result } | { readonly kind: 'lost' };
 
-/** One leadership. */
+/** One period of leadership, passed to the callback of {@link Election.lead}. It is unrelated to Raft terms. */
 export class Term {
   readonly #grant: Grant;
   readonly #ending = new AbortController();
@@ -37,33 +37,42 @@ export class Term {
     onAbort(grant.signal, () => this.#ending.abort(grant.signal.reason));
   }
 
-  /** Higher than that of every term before it. */
+  /** The fencing token, which is higher than that of every earlier term. */
   get token(): number {
     return this.#grant.token;
   }
-  /** Aborted when the term is lost, and when the client closes: then it holds until the work has ended. Its reason is a GRANT_LOST. */
+  /**
+   * Aborts with GRANT_LOST when the term is lost or the client starts closing. A closing client keeps the leadership
+   * until the callback returns or the timeout of `close` passes.
+   */
   get signal(): AbortSignal {
     return this.#ending.signal;
   }
+  /** See {@link Grant.state}. */
   get state(): GrantState {
     return this.#grant.state;
   }
+  /** See {@link Grant.remainingMs}. */
   get remainingMs(): number {
     return this.#grant.remainingMs;
   }
-  /** Names this candidate: what another leader may resign to. */
+  /** The unique ID of this candidacy, in the form that {@link Term.resign} takes as `to`. */
   get attempt(): string {
     return this.#grant.attempt;
   }
-  /** As `Grant.assertHeld`. */
+  /** Throws GRANT_LOST or LEASE_AT_RISK unless this candidate still leads. See {@link Grant.assertHeld}. */
   assertHeld(): void {
     this.#grant.assertHeld();
   }
-  /** Tells observers something new. Rejects with GRANT_LOST or GRANT_NOT_FOUND when the term is over. */
+  /** Publishes a new value to observers. Rejects with GRANT_LOST or GRANT_NOT_FOUND if the term has ended. */
   proclaim(value: Bytes, options: CallOptions = {}): Promise<void> {
     return this.#grant.proclaim(bufferFrom(value), options);
   }
-  /** Ends the term; `to`: the attempt of a candidate that waits, which leads next. */
+  /**
+   * Gives up the leadership, and resolves with false if it was already lost. `to` is the attempt ID of a waiting
+   * candidate that should lead next; if it is not waiting, the call rejects with GRANT_NOT_FOUND and the term
+   * continues.
+   */
   resign({ to = '', ...options }: { readonly to?: string } & CallOptions = {}): Promise<boolean> {
     return to === '' ? this.#grant.release(options) : this.#grant.handOver(to, options);
   }
@@ -73,7 +82,7 @@ export class Term {
   static {
     printAsJson(Term);
   }
-  /** @internal The client closes. */
+  /** @internal Aborts `signal` because the client is closing. */
   stop(): void {
     this.#isStopped = true;
     this.#ending.abort(new QuorateError('GRANT_LOST', { detail: 'the client is closing' }));
@@ -82,7 +91,9 @@ export class Term {
   get isStopped(): boolean {
     return this.#isStopped;
   }
-  /** @internal Aborted when the term is lost, and not sooner: while it holds, its work may take its time to end. */
+  /**
+   * @internal Aborts only when the term is lost. Unlike `signal`, it ignores `close`, so `stopTimeout` does not start.
+   */
   get loss(): AbortSignal {
     return this.#grant.signal;
   }
@@ -96,19 +107,21 @@ export class Term {
   }
 }
 
-/** Who leads. */
+/** The leader of an election: its proclaimed value and the ID of its candidacy. */
 export interface Leader {
   readonly value: Uint8Array;
   readonly attempt: string;
 }
 
+/** An item of {@link Election.observe}: the leader with its fencing token as `term`, or null if there is no leader. */
 export type Observation = { readonly leader: Leader; readonly term: number } | null;
 
+/** Elects one leader at a time among the candidates that use the same name. */
 export class Election {
   readonly #ports: GrantPorts;
   readonly #name: Buffer;
   readonly #openStream: () => ObserveStream;
-  /** Work of a term that was lost and does not settle: until it does, no other term begins here. */
+  /** The callback of a lost term that outlived `stopTimeout`. `lead` is refused until it settles. */
   #overrun: Promise<unknown> | undefined;
   #isLeading = false;
 
@@ -120,16 +133,24 @@ export class Election {
   }
 
   /**
-   * Campaigns, runs `body` for as long as this candidate leads, and campaigns again when a term was lost, until `body`
-   * returns in a term that holds, throws, or the signal is aborted between terms. A term begins only when the body of the one before has
-   * settled: where that takes longer than `stopTimeout` it rejects with TERM_OVERRUN. Rejects with what `body` throws in a
-   * term that holds, with GRANT_OWNED while this object leads already, with CANCELED.
+   * Campaigns, runs `body` as the leader, then resigns and returns the result of `body`. If the term is lost, campaigns
+   * again and reruns `body`, once the previous run has settled.
+   *
+   * Rejects with the error that `body` throws while it leads, with TERM_OVERRUN if `body` outlives a lost term by
+   * `stopTimeout`, with GRANT_OWNED if this object is already in `lead`, or with CANCELED or CLOSED.
+   *
+   * @example
+   * ```ts
+   * await client.election('indexer').lead(async (term) => {
+   *   while (!term.signal.aborted) await indexNextBatch(term.token);
+   * });
+   * ```
    */
   async lead<Result>(body: (term: Term) => Promise<Result> | Result, options: LeadOptions = {}): Promise<Result> {
     if (this.#isLeading || this.#overrun !== undefined) {
       throw new QuorateError('GRANT_OWNED', {
         detail:
-          'this Election object already campaigns or leads, or the work of its last term has not ended: wait for that',
+          'this Election object is already campaigning or leading, or the callback of its last term is still running',
       });
     }
     if (options.stopTimeout !== undefined && options.stopTimeout !== 0) checkMs('stopTimeout', options.stopTimeout);
@@ -149,7 +170,7 @@ export class Election {
     terms.assertOpen();
     const term = await this.#campaign(options);
     if (!terms.areOver) return terms.lead(term, () => this.#work(term, body, options));
-    // Won while the client closes, which may not wait for work that begins now.
+    // The election was won while the client is closing. `close` would not wait for a callback that starts now.
     await term.leave(timeoutMs).catch(() => undefined);
     return { kind: 'lost' };
   }
@@ -164,10 +185,10 @@ export class Election {
       const result = await this.#settled(work, term, options);
       if (term.state === 'lost') return { kind: 'lost' };
       await term.leave(this.#ports.timeoutMs);
-      // One that was told to end may have done half of its work.
+      // A callback that was stopped by `close` may have returned early, so its result does not count.
       return term.isStopped ? { kind: 'lost' } : { kind: 'done', result };
     } catch (error) {
-      // What goes wrong in a body whose term was lost is most likely the loss itself.
+      // An error after the loss of the term was most likely caused by that loss, so campaign again.
       if (term.state === 'lost' && !isQuorateError(error, 'TERM_OVERRUN') && options.signal?.aborted !== true) {
         return { kind: 'lost' };
       }
@@ -190,7 +211,7 @@ export class Election {
       try {
         return new Term(await acquireGrant(this.#ports, wanted, options));
       } catch (error) {
-        // Other calls of the client pile up, as in an outage: no reason to stop being a candidate.
+        // TOO_MANY_WAITING means that the client's other calls have piled up, as in an outage. Keep campaigning.
         if (!isQuorateError(error, 'TOO_MANY_WAITING')) throw error;
         const { clock, random } = this.#ports;
         await pause(clock, backoffMs(failures, random), options.signal);
@@ -198,7 +219,7 @@ export class Election {
     }
   }
 
-  /** The work's own end; or after the loss of the term so much time and no more. */
+  /** Settles like `work`, but rejects with TERM_OVERRUN if `work` still runs `stopTimeout` after the term is lost. */
   #settled<Result>(work: Promise<Result>, term: Term, { stopTimeout = STOP_MS }: LeadOptions): Promise<Result> {
     const { clock } = this.#ports;
     return new Promise((resolve, reject) => {
@@ -207,7 +228,7 @@ export class Election {
           this.#overrun = undefined;
         };
         this.#overrun = work.then(forget, forget);
-        reject(new QuorateError('TERM_OVERRUN', { detail: `not settled ${stopTimeout} ms after the term was lost` }));
+        reject(new QuorateError('TERM_OVERRUN', { detail: `the callback was still running ${stopTimeout} ms after the term was lost` }));
       };
       let timer = { cancel: (): void => undefined };
       const onLost = (): void => {
@@ -221,7 +242,7 @@ export class Election {
     });
   }
 
-  /** Who leads now, and whoever does after that: the newest state, which never goes back. Null: nobody. */
+  /** Yields the current leader, then each change of leader or value. It may skip states but never goes back in time. */
   observe(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<Observation> {
     checkOptions('election.observe', options, { signal: true }, ['from', 'revision']);
     const { signal } = options;

@@ -1,10 +1,9 @@
 /**
- * The lock of a mutex between its uses: still this client's, and free for whoever takes it next through the mutex, which costs
- * no entry in the log. It goes back when somebody else waits for it, and when nobody has used it for a while.
+ * Caches the lock of a mutex between uses (`keepFor`). The client still holds the lock, so acquiring it again through
+ * the same mutex costs no log entry. The lock is released when another client waits for it, or after the idle time.
  *
- * Each use has a token of its own, higher than the one before: they came with the grant. And nothing that was written before
- * one begins takes effect later, as if a release and an acquire stood between them in the log: where a write was left in
- * doubt, they do.
+ * Each use gets the next fencing token of a range reserved with the grant. No write from before a use can be applied
+ * after that use begins: if a write has an unknown outcome, the lock is really released and acquired again.
  */
 import { withTimeout } from '../calls/with-timeout.js';
 import { isQuorateError } from '../core/quorate-error.js';
@@ -15,25 +14,25 @@ import { giveBack } from '../grant/release.js';
 import { Grant, type GrantParts, standingOf } from '../grant/grant.js';
 import { traceGrant } from '../grant/grant-trace.js';
 
-/** Of a client. Members bound what hangs on one lease, and what a client may leave open. */
+/** The maximum number of cached locks per client. Members limit the grants per lease and a client's open requests. */
 const KEPT_MAX = 100;
-/** How long one question whether somebody waits for it stays open. */
+/** The timeout of one long poll that detects a waiter for the cached lock. */
 const WANTED_MS = 30_000;
-/** Uses that wait for nothing leave no room for anything else in the process: after so long it gets some. */
+/** Back-to-back cached uses would starve the event loop, so they yield to it at this interval. */
 const BUSY_MS = 10;
-/** How long a use waits for what was being written when the one before ended. */
+/** How long an acquire waits for the writes that were in flight when the previous use ended. */
 const SETTLE_MS = 50;
 
-/** One attempt, from the first time that its grant was kept until it is gone. */
+/** The state of one grant, from when it is first cached until it is released in the cluster. */
 interface Tenure {
   readonly attempt: string;
   readonly wish: AcquireOptions;
   readonly lastToken: number;
-  /** Aborted when it goes. */
+  /** Aborted when the grant must no longer be cached. */
   readonly ended: AbortController;
-  /** Undefined: it is used. */
+  /** The grant with its next token while it is idle; undefined while it is in use. */
   idle: GrantParts | undefined;
-  /** Of its last release: until all has ended that was being written then, and what had been left in doubt. */
+  /** Resolves when the writes in flight at the last release have ended. `doubts` is `Writes.doubts` at that release. */
   settled: Promise<void> | undefined;
   unknownOutcomes: number;
 }
@@ -43,7 +42,7 @@ export class KeptLock {
   readonly #idleMs: number;
   #tenure: Tenure | undefined;
   #idleTimer: Timer | undefined;
-  /** When anything else of the process last had its turn. */
+  /** When this cache last yielded to the event loop. */
   #turnAt = 0;
 
   constructor(ports: GrantPorts, idleMs: number) {
@@ -51,16 +50,18 @@ export class KeptLock {
     this.#idleMs = idleMs;
   }
 
-  /** For somebody who asks as the one did whom the cluster gave it to. Undefined: it must be asked for. Never rejects. */
+  /**
+   * Returns the cached grant if it is usable and was acquired with the same options, or else undefined. Never rejects.
+   */
   async take(options: AcquireOptions): Promise<Grant | undefined> {
     const { timeout = Infinity } = options;
     const isAborted = (): boolean => options.signal?.aborted === true;
-    // Refused there, as ever.
+    // An aborted signal or an invalid timeout is left to the normal acquire path, which rejects it.
     if (this.#tenure?.idle === undefined || isAborted() || !(timeout > 0)) return undefined;
     const isSettled = await this.#isSettled(this.#tenure, timeout);
     await this.#takeTurns();
     const tenure = this.#tenure;
-    // Meanwhile somebody else was found to wait for it, or who asked does not want it any more.
+    // During the awaits above, a waiter may have appeared or the caller may have aborted.
     if (tenure.idle === undefined || isAborted()) return undefined;
     const { use } = tenure.idle;
     const isGood = isSettled && this.#ports.caller.writes.unknownOutcomes === tenure.unknownOutcomes && !use.isRetired;
@@ -75,7 +76,7 @@ export class KeptLock {
     return grant;
   }
 
-  /** Whether it is kept. */
+  /** Caches a grant that its user has released. Returns false if the grant must be released in the cluster instead. */
   keep(grant: GrantParts, options: AcquireOptions): boolean {
     const tenure = this.#tenure?.attempt === grant.attempt ? this.#tenure : this.#begin(grant, options);
     if (tenure === undefined) return false;
@@ -96,7 +97,7 @@ export class KeptLock {
     const [name] = names;
     if (kept.count >= KEPT_MAX || name === undefined) return undefined;
     kept.count += 1;
-    // It came with an answer of the cluster.
+    // The grant has just arrived over the network, so the event loop ran recently.
     this.#turnAt = clock.now();
     const ended = new AbortController();
     const lastToken = token + TOKENS_KEPT - 1;
@@ -122,7 +123,7 @@ export class KeptLock {
     return tenure;
   }
 
-  /** Who uses it is not disturbed. */
+  /** Long-polls until another client waits for the lock, then stops caching it. A current use is not interrupted. */
   async #untilWanted(tenure: Tenure, name: Buffer, change: number): Promise<void> {
     const { signal } = tenure.ended;
     while (!signal.aborted) {
@@ -131,14 +132,17 @@ export class KeptLock {
         const { isWanted } = await this.#ports.caller.call(question, { signal, timeout: WANTED_MS });
         if (isWanted) break;
       } catch (error) {
-        // It is gone, or nobody can be asked: either way it is not to be relied on.
+        // The grant is gone or the cluster is unreachable. Either way, the cached grant is no longer reliable.
         if (!isQuorateError(error, 'DEADLINE_EXCEEDED')) break;
       }
     }
     this.#end(tenure);
   }
 
-  /** Where it takes longer, a release and an acquire in the log are as good: they stand behind whatever was written. */
+  /**
+   * Waits briefly for the previous use's writes. On false, the caller falls back to a release, which follows them in
+   * the log.
+   */
   #isSettled({ settled }: Tenure, timeout: number): boolean | Promise<boolean> {
     if (settled === undefined) return true;
     return withTimeout(this.#ports.clock, { timeout: Math.min(timeout, SETTLE_MS) }, settled).then(
@@ -154,7 +158,7 @@ export class KeptLock {
     this.#turnAt = clock.now();
   }
 
-  /** At once, or as soon as whoever uses it gives it up. */
+  /** Stops caching the grant. An idle grant is released now, and one in use when its user releases it. */
   #end(tenure: Tenure): void {
     const { idle, attempt, ended } = tenure;
     ended.abort();

@@ -1,4 +1,4 @@
-/** Opens once each of those named at the beginning has counted down. Each has a key, so none counts twice. */
+/** A latch stores its participant list and one empty key per participant, which `countDown` deletes. */
 import { cmp, del, get, put, type Txn } from '../api/txn.js';
 import type { CallOptions } from '../calls/caller.js';
 import { revision } from '../core/ids.js';
@@ -13,9 +13,19 @@ export interface LatchPorts extends Pick<RangeWait, 'watch'>, AskPorts {
   readonly txn: () => Txn;
 }
 
-/** One transaction sets a latch up. */
+/** The maximum number of participants, limited because a single transaction creates all their keys. */
 const PARTICIPANTS_MAX = 100;
 
+/**
+ * A countdown latch that opens once each named participant has counted down. Its methods have no default timeout.
+ *
+ * @example
+ * ```ts
+ * const latch = client.latch('startup', ['db', 'cache']);
+ * await latch.countDown('db');
+ * await latch.wait();
+ * ```
+ */
 export class Latch {
   readonly #ports: LatchPorts;
   readonly #root: string;
@@ -26,7 +36,7 @@ export class Latch {
   constructor(ports: LatchPorts, name: string, ids: readonly string[]) {
     const distinct = [...new Set(ids)].sort();
     if (distinct.length === 0 || distinct.length > PARTICIPANTS_MAX) {
-      const detail = `a latch is for 1 to ${PARTICIPANTS_MAX} participants, not ${distinct.length}`;
+      const detail = `a latch needs 1 to ${PARTICIPANTS_MAX} participants, not ${distinct.length}`;
       throw new QuorateError('INVALID_ARGUMENT', { detail });
     }
     this.#ports = ports;
@@ -36,20 +46,20 @@ export class Latch {
   }
 
   /**
-   * True: it counted; false: it had before. INVALID_ARGUMENT: nobody of that name takes part. Without a timeout it waits until the
-   * cluster answers.
+   * Counts down for the participant `id`. Resolves with false if it had already counted down. Rejects with
+   * INVALID_ARGUMENT if `id` is not a participant, or if the latch exists with a different participant list.
    */
   async countDown(id: string, options: CallOptions = {}): Promise<boolean> {
     checkOptions('latch.countDown', options, CALL_OPTIONS);
     const { timeout = Infinity, signal } = options;
     if (!this.#ids.includes(id)) {
-      throw new QuorateError('INVALID_ARGUMENT', { detail: `${id} does not take part in the latch` });
+      throw new QuorateError('INVALID_ARGUMENT', { detail: `${id} is not a participant of the latch` });
     }
     const deadlineAt = deadlineAfter(this.#ports.clock.now(), timeout);
     await this.#setUp(deadlineAt, signal);
     const key = `${this.#prefix}${id}`;
     const txn = this.#ports.txn().if(cmp(key).value.equals('')).then(del(key));
-    // What was there when it was asked for first is gone because of that.
+    // If an earlier try had an unknown outcome, assume that it was the one that deleted the key.
     return this.#untilAnswered(
       deadlineAt,
       signal,
@@ -57,7 +67,7 @@ export class Latch {
     );
   }
 
-  /** Resolves once all have counted down. */
+  /** Resolves once all participants have counted down. Rejects with DEADLINE_EXCEEDED or CANCELED. */
   async wait(options: CallOptions = {}): Promise<void> {
     checkOptions('latch.wait', options, CALL_OPTIONS);
     const { timeout = Infinity, signal } = options;
@@ -65,13 +75,13 @@ export class Latch {
     const deadlineAt = deadlineAfter(clock.now(), timeout);
     await this.#setUp(deadlineAt, signal);
     const range = { prefix: this.#prefix };
-    // Below it there may be other latches, whose names go on where this one ends.
+    // Check only the participants' keys: the prefix may also contain latches whose names extend this one.
     const isOpen = (keys: ReadonlyMap<string, KeyValue>): true | undefined =>
       this.#keys.every((key) => keys.get(key)?.value.length !== 0) || undefined;
     await untilRange({ ...this.#ports, range, timeout: deadlineAt - clock.now(), signal }, isOpen);
   }
 
-  /** Deletes the latch: the next one of its name begins closed. Those who still wait for this one go on. */
+  /** Deletes the latch, which wakes its current waiters. The next latch with this name starts closed. */
   async remove(options: CallOptions = {}): Promise<void> {
     checkOptions('latch.remove', options, CALL_OPTIONS);
     const { timeout = Infinity, signal } = options;
@@ -81,7 +91,7 @@ export class Latch {
     const [root, ...others] = results;
     if (!root || !isParticipantList(root.text())) return;
     const markers = others.flatMap((kv) => (kv?.value.length === 0 ? [kv.key] : []));
-    // Asked again after an outage, it must not delete the next one.
+    // The condition keeps a retry from deleting a newer latch with the same name.
     const removal = this.#ports
       .txn()
       .if(cmp(this.#root).createRevision.equals(root.createRevision))
@@ -89,7 +99,7 @@ export class Latch {
     await this.#untilAnswered(deadlineAt, signal, (asking) => removal.commit(asking));
   }
 
-  /** Whoever comes first; the others must name the same participants. */
+  /** Creates the latch unless it exists. Throws INVALID_ARGUMENT if it exists with different participants. */
   async #setUp(deadlineAt: number, signal: AbortSignal | undefined): Promise<void> {
     const list = JSON.stringify(this.#ids);
     const puts = [put(this.#root, list), ...this.#keys.map((key) => put(key, ''))];
@@ -110,7 +120,7 @@ export class Latch {
       if (root?.text() === list) return;
       if (root !== null && !isParticipantList(root.text())) throw occupied(root);
       if (root !== null)
-        throw new QuorateError('INVALID_ARGUMENT', { detail: 'others name other participants of the latch' });
+        throw new QuorateError('INVALID_ARGUMENT', { detail: 'the latch exists with different participants' });
       const read = this.#ports.txn().then(...this.#keys.map((key) => get(key)));
       seen = (await this.#untilAnswered(deadlineAt, signal, (options) => read.commit(options))).results;
       // An empty key is a marker that an earlier latch left behind.

@@ -1,4 +1,3 @@
-/** One at a time, for one name or several together. */
 import { Surroundings } from '../api/call-context.js';
 import { checkMs } from '../core/numbers.js';
 import { checkOptions, type NamesOf, unknownOptionsWarning } from '../core/option-names.js';
@@ -11,30 +10,38 @@ import { KeptLock } from './kept-lock.js';
 import { OwnGrants } from './own-grants.js';
 import { OwnQueue } from './own-queue.js';
 
-/** What the runs around the present code hold, as names in hex: taking it once more would wait for itself. */
+/** The lock names, in hex, held by the enclosing `run` calls. Acquiring one of them again would deadlock. */
 const held = new Surroundings<readonly string[]>();
 
-/** The calls of `run` around the present code, as `GrantPorts.bodies` has them. */
+/** Returns the `run` calls that enclose the current code, as keys of `GrantPorts.bodies`. */
 export function runsAround(): readonly object[] {
   return held.present;
 }
 
+/** Options of `client.mutex`. */
 export interface MutexOptions {
   /**
-   * For how many milliseconds the lock stays with this object after its release, so that taking it again through the object
-   * asks nobody. It goes back at once when somebody else waits for it; a `tryAcquire` elsewhere finds it taken meanwhile.
-   * Default: 0, it goes back with its release.
+   * Caches the lock for this many milliseconds after a release, so that this object can acquire it again without a
+   * request. The cache is dropped as soon as another client waits for the lock, but `tryAcquire` elsewhere finds the
+   * lock held. Default: 0, no caching.
    */
   readonly keepFor?: number;
-  /**
-   * Calls through this object wait for each other, in the order in which they were made, instead of being refused with
-   * GRANT_OWNED. Default: false.
-   */
+  /** Queues concurrent acquires on this object in call order, instead of rejecting with GRANT_OWNED. Default: false. */
   readonly queue?: boolean;
 }
 
 const MUTEX_OPTIONS: NamesOf<MutexOptions> = { keepFor: true, queue: true };
 
+/**
+ * A distributed exclusive lock on one name, or on several names at once. It is not reentrant.
+ *
+ * @example
+ * ```ts
+ * await client.mutex('report').run(async (lock) => {
+ *   await client.txn().require(lock).then(put('report/state', 'done')).commit();
+ * });
+ * ```
+ */
 export class Mutex {
   readonly #ports: GrantPorts;
   readonly #wanted: Wanted;
@@ -42,7 +49,7 @@ export class Mutex {
     'this Mutex object already holds the lock or waits for it: release it first, use another object of the same name, or ' +
       'create the object with { queue: true }',
   );
-  /** Undefined: a second call is refused. */
+  /** Set only with the `queue` option. */
   readonly #queue: OwnQueue | undefined;
   readonly #kept: KeptLock | undefined;
 
@@ -64,27 +71,30 @@ export class Mutex {
   }
 
   /**
-   * Waits for it, also while the cluster cannot be reached. Rejects with GRANT_OWNED at once when this object holds it or waits
-   * for it already (see `queue`), or from inside its own `run`; with LEASE_LOST or GRANT_LOST when `lease` ends while it waits; with
-   * DEADLINE_EXCEEDED, CANCELED.
+   * Waits for the lock, even through an outage of the cluster.
+   *
+   * Rejects with GRANT_OWNED inside a `run` of the same lock, or if this object already holds or awaits the lock and
+   * has no `queue`. Rejects with LEASE_LOST or GRANT_LOST if the given `lease` ends, or with DEADLINE_EXCEEDED or
+   * CANCELED.
    */
   async acquire(options: AcquireOptions = {}): Promise<Grant> {
     return this.#ask(acquireGrant, options);
   }
 
-  /** Null: somebody else has it, or waits for it. Nobody is kept waiting by the question. */
+  /** Acquires the lock without joining its queue. Resolves with null if the lock is held or has waiters. */
   async tryAcquire(options: AcquireOptions = {}): Promise<Grant | null> {
     return this.#queue?.isBusy === true ? null : this.#ask(tryGrant, options);
   }
 
   /**
-   * Runs `body` while it holds, and releases when `body` has settled, never before. What `body` throws is thrown, whatever
-   * becomes of the release. A body that returns although the grant was lost meanwhile ends in GRANT_LOST.
+   * Acquires the lock, runs `body`, and releases the lock after `body` has settled. An error from `body` takes
+   * precedence over a failed release. Rejects with GRANT_LOST if the lock was lost while `body` ran, or as {@link
+   * Mutex.acquire} does.
    */
   async run<Result>(body: (grant: Grant) => Promise<Result> | Result, options: AcquireOptions = {}): Promise<Result> {
     const grant = await this.acquire(options);
     const { bodies, timeoutMs } = this.#ports;
-    // As soon as it ends: `close` looks again and again whether any is left.
+    // Remove the entry as soon as the callback ends, because `close` loops until `bodies` is empty.
     const keys = this.#keys;
     const work = held.run(keys, () => body(grant)).finally(() => bodies.delete(keys));
     bodies.set(keys, work);
@@ -95,7 +105,7 @@ export class Mutex {
       await grant.leave(timeoutMs).catch(() => undefined);
       throw error;
     }
-    if (grant.state === 'lost') throw new QuorateError('GRANT_LOST', { detail: 'while the body ran' });
+    if (grant.state === 'lost') throw new QuorateError('GRANT_LOST', { detail: 'the lock was lost while the callback ran' });
     await grant.leave(timeoutMs);
     return result;
   }
@@ -105,7 +115,7 @@ export class Mutex {
     options: AcquireOptions,
   ): Promise<Result | Grant> {
     this.#assertOutside();
-    // The caller may change them before they are looked at again.
+    // Copy the options, because they are read again later and the caller may mutate them.
     const copy = { ...options };
     const take = async (own: AcquireOptions): Promise<Result | Grant> =>
       (await this.#kept?.take(own)) ?? ask(this.#ports, this.#wanted, own);

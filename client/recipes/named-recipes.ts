@@ -1,4 +1,4 @@
-/** Locks, semaphores and elections of a client, by name. */
+/** Creates the locks, semaphores and elections of a client, and drains them when it closes. */
 import { type ObserveOptions, ObserveStream } from '../calls/stream/observe-stream.js';
 import { withTimeout } from '../calls/with-timeout.js';
 import { QuorateError } from '../core/quorate-error.js';
@@ -33,25 +33,25 @@ export class Grants {
     this.#observe = observe;
   }
 
-  /** Has the bodies of `lead` end. Resolves once they have resigned, or after `timeoutMs`. */
+  /** Stops the callbacks of `Election.lead`. Resolves once they have resigned, or after `timeoutMs`. */
   async resign(timeoutMs: number): Promise<void> {
     await this.#ports.terms.end(this.#ports.clock, timeoutMs);
   }
 
-  /** Resolves once no body of `run` is at work, or after `timeoutMs`. One around this call would wait for itself, and does not count. */
+  /** Waits up to `timeoutMs` for the callbacks of `Mutex.run`, except a callback that itself made this call. */
   async atRest(timeoutMs: number): Promise<void> {
     const { bodies, clock } = this.#ports;
     const around = runsAround();
     const others = (): Promise<unknown>[] =>
       [...bodies].filter(([run]) => !around.includes(run)).map(([, work]) => work);
     const allEnded = async (): Promise<void> => {
-      // While some end, others may get the lock that they waited for.
+      // Loop, because a finishing callback may pass its lock to a waiter whose callback then starts.
       for (let left = others(); left.length > 0; left = others()) await Promise.allSettled(left);
     };
     await withTimeout(clock, { timeout: timeoutMs }, allEnded()).catch(() => undefined);
   }
 
-  /** Several names: all or none. */
+  /** Returns a mutex that acquires all of `names` atomically. */
   mutex(names: readonly string[], options?: MutexOptions): Mutex {
     return new Mutex(
       this.#ports,
@@ -60,7 +60,7 @@ export class Grants {
     );
   }
 
-  /** What keeps the runs of a schedule apart. */
+  /** Returns the mutex that keeps the runs of a schedule from overlapping. */
   cronLock(name: string): Mutex {
     return new Mutex(this.#ports, [this.#ports.nameOf('cron', name)], {}, 'cron');
   }

@@ -1,20 +1,20 @@
 /**
- * What is held or waited for through one object, which must not be made to wait for itself. Known here and not to the
- * cluster: there something may be left of a call that has failed, and nobody holds that.
+ * Counts the grants that one lock object holds or awaits, to reject an acquire that would deadlock with them. The check
+ * is local because the cluster may still have an orphaned attempt from a failed call, which must not count.
  */
 import { QuorateError } from '../core/quorate-error.js';
 import type { Grant } from '../grant/grant.js';
 
 export class OwnGrants {
   readonly #open = { shared: 0, exclusive: 0 };
-  /** Says what is taken, and what to do instead. */
+  /** The detail of the GRANT_OWNED error. */
   readonly #refusal: string;
 
   constructor(refusal: string) {
     this.#refusal = refusal;
   }
 
-  /** Rejects with GRANT_OWNED before anything is asked for. */
+  /** Calls `acquire`, or rejects with GRANT_OWNED if `mode` conflicts with a grant that this object holds or awaits. */
   async take<Result extends Grant | null>(mode: 'shared' | 'exclusive', ask: () => Promise<Result>): Promise<Result> {
     const open = this.#open;
     if (open.exclusive > 0 || (mode === 'exclusive' && open.shared > 0)) {

@@ -1,4 +1,4 @@
-/** Lets the calls of one object wait for each other, in the order in which they were made. */
+/** Queues the acquire calls of one mutex object in call order (the `queue` option). */
 import { KeyedQueue } from '../calls/keyed-queue.js';
 import type { Clock } from '../lib/clock.js';
 import { createDeferred } from '../lib/deferred.js';
@@ -6,7 +6,7 @@ import { checkMs } from '../core/numbers.js';
 import type { AcquireOptions } from '../grant/acquire.js';
 import type { Grant } from '../grant/grant.js';
 
-/** Of one object: how many calls may wait. */
+/** The maximum number of queued calls per mutex object. */
 const WAITING_MAX = 65_536;
 const LINE = '';
 
@@ -20,12 +20,12 @@ export class OwnQueue {
     this.#turns = new KeyedQueue(clock, WAITING_MAX);
   }
 
-  /** Something is held or waited for through the object. */
+  /** True while a call holds the lock or waits for it. */
   get isBusy(): boolean {
     return this.#calls > 0;
   }
 
-  /** Calls `ask` once the grant of the call before is over. The timeout covers both. */
+  /** Calls `acquire` once the previous call's grant has ended. The timeout covers both the queue and `acquire`. */
   take<Result extends Grant | null>(
     ask: (options: AcquireOptions) => Promise<Result>,
     options: AcquireOptions,

@@ -1,8 +1,8 @@
-/** Many that read, or one that writes. Who came first goes first, so nobody waits for ever. */
 import { acquireGrant, type AcquireOptions, type GrantPorts } from '../grant/acquire.js';
 import type { Grant } from '../grant/grant.js';
 import { OwnGrants } from './own-grants.js';
 
+/** A distributed read-write lock: many readers or one writer. Waiters are served in arrival order, so none starves. */
 export class RwLock {
   readonly #ports: GrantPorts;
   readonly #name: Buffer;
@@ -16,12 +16,18 @@ export class RwLock {
     this.#name = name;
   }
 
-  /** Beside others that read. Rejects as `Mutex.acquire` does; GRANT_OWNED: this object waits to write, or does. */
+  /**
+   * Waits for a shared lock. Rejects as {@link Mutex.acquire} does, with GRANT_OWNED if this object holds or awaits the
+   * write lock.
+   */
   read(options: AcquireOptions = {}): Promise<Grant> {
     return this.#acquire('shared', options);
   }
 
-  /** Alone. GRANT_OWNED: this object has the lock, or waits for it; a reader does not become a writer. */
+  /**
+   * Waits for the exclusive lock. Rejects as {@link Mutex.acquire} does, with GRANT_OWNED if this object holds or
+   * awaits either lock: a read lock cannot be upgraded.
+   */
   write(options: AcquireOptions = {}): Promise<Grant> {
     return this.#acquire('exclusive', options);
   }

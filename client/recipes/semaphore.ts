@@ -1,13 +1,14 @@
-/** So many permits, and as many holders as they are enough for. */
 import { checkInteger, UINT32_MAX } from '../core/numbers.js';
 import { acquireGrant, type AcquireOptions, type GrantPorts, tryGrant, type Wanted } from '../grant/acquire.js';
 import type { Grant } from '../grant/grant.js';
 
+/** Options of {@link Semaphore.acquire} and {@link Semaphore.tryAcquire}. */
 export interface PermitOptions extends AcquireOptions {
-  /** Permits, all or none. Default: 1. */
+  /** The number of permits to acquire atomically. Default: 1. */
   readonly weight?: number;
 }
 
+/** A distributed counting semaphore. One object can hold several grants at a time. */
 export class Semaphore {
   readonly #ports: GrantPorts;
   readonly #name: Buffer;
@@ -22,14 +23,14 @@ export class Semaphore {
   }
 
   /**
-   * Waits for the permits. INVALID_GRANT while others use the name with another number of permits. Rejects otherwise as
-   * `Mutex.acquire` does.
+   * Waits for `weight` permits. Rejects with INVALID_GRANT while other clients use the name with a different `permits`.
+   * Rejects with LEASE_LOST or GRANT_LOST if the given `lease` ends, or with DEADLINE_EXCEEDED or CANCELED.
    */
   acquire({ weight = 1, ...options }: PermitOptions = {}): Promise<Grant> {
     return acquireGrant(this.#ports, this.#wanted(weight), options);
   }
 
-  /** Null: there are not enough permits now, or others wait for them. */
+  /** Acquires permits without waiting. Resolves with null if too few are free or the semaphore has waiters. */
   tryAcquire({ weight = 1, ...options }: PermitOptions = {}): Promise<Grant | null> {
     return tryGrant(this.#ports, this.#wanted(weight), options);
   }

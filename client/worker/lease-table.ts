@@ -1,24 +1,24 @@
 /**
- * Memory that the main thread and the renewer share: when each lease was renewed last, and when the main loop ran last.
- * Both sides read it at once, whatever the other one is doing. A lease is written by the renewer alone, once its first
- * entry is made, and under a version that is odd meanwhile, so that nobody reads half of it.
+ * Shared memory between the main thread and the renewer thread: each lease's last renewal, and when the main event loop
+ * last ran. Reads never block. After a slot's first write, only the renewer writes it. Each slot is a seqlock: its
+ * version is odd during a write, so a reader can detect a torn read.
  */
 import type { Moment } from '../core/lease-deadline.js';
 
-/** Leases of one client. */
+/** The maximum number of leases per client with `leaseRenewer: 'worker'`. */
 export const LEASES_MAX = 4_096;
 
-/** Of each lease: version, sent (monotonic microseconds), sent (wall ms), ttl (ms). */
+/** The cells of each slot: version, send time (monotonic microseconds), send time (wall-clock ms) and TTL (ms). */
 const FIELDS = 4;
 const TICK = LEASES_MAX * FIELDS;
 
 export interface Renewal {
-  /** On the clock that all threads share. */
+  /** When the keepalive was sent, on the monotonic clock that all threads share. */
   readonly sent: Moment;
   readonly ttlMs: number;
 }
 
-/** Down to the microsecond: a renewal counts from no later than it was sent. */
+/** Converts to microseconds, rounding down so that a renewal never appears newer than it is. */
 const microseconds = (ms: number): bigint => BigInt(Math.floor(ms * 1_000));
 const milliseconds = (us: bigint): number => Number(us) / 1_000;
 
@@ -35,7 +35,7 @@ export class LeaseTable {
     Atomics.store(this.#cells, TICK, microseconds(nowMs));
   }
 
-  /** When the main loop ran last. */
+  /** When the main thread's event loop last ran, on the shared clock. */
   get tickedAt(): number {
     return milliseconds(Atomics.load(this.#cells, TICK));
   }
@@ -49,7 +49,7 @@ export class LeaseTable {
     Atomics.add(this.#cells, at, 1n);
   }
 
-  /** Undefined: it is being written at this moment. */
+  /** Returns the last renewal of a slot, or undefined if a write to it is in progress. */
   read(slot: number): Renewal | undefined {
     const at = slot * FIELDS;
     const version = Atomics.load(this.#cells, at);

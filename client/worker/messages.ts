@@ -1,9 +1,9 @@
-/** What the main thread and the renewer say to each other. */
+/** The messages between the main thread and the renewer thread. */
 import type { Credentials } from '../calls/authenticator.js';
 import type { GrantedLease } from '../calls/stream/lease-keeper.js';
 import type { TlsOptions } from '../transport/tls-credentials.js';
 
-/** Given to the renewer at its start. */
+/** The `workerData` of the renewer thread. */
 export interface RenewerData {
   readonly memory: SharedArrayBuffer;
   readonly addresses: readonly string[];
@@ -15,14 +15,14 @@ export interface RenewerData {
 export type ToRenewer =
   | { readonly kind: 'keep'; readonly slot: number; readonly granted: GrantedLease }
   | { readonly kind: 'release' | 'verify'; readonly slot: number }
-  /** Where the calls of the main thread are answered, while that is none of `addresses`. */
+  /** The member that serves the main thread's calls, if it is not one of the configured `addresses`. */
   | { readonly kind: 'refuge'; readonly address: string | undefined };
 
 export type FromRenewer =
-  /** The thread runs. */
+  /** The thread is ready. */
   | { readonly kind: 'started' }
   | { readonly kind: 'renewed'; readonly slot: number; readonly marginMs: number }
-  /** Nothing renewed it in time, or the members say that there is no such lease. */
+  /** The lease was not renewed in time, or the cluster reported that it does not exist. */
   | { readonly kind: 'lost'; readonly slot: number }
-  /** Nothing is written into the slot any more. */
+  /** The renewer will not write to this slot again, so it can be reused. */
   | { readonly kind: 'released'; readonly slot: number };

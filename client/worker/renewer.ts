@@ -1,6 +1,6 @@
 /**
- * The renewer: a thread that does nothing but renew leases, so that a main loop which is blocked for a while loses none. It
- * holds renewals back when the main loop has not run for half the ttl: a process that hangs must not keep what it holds.
+ * The worker thread that renews leases, so that they survive a briefly blocked main event loop. It stops renewing a
+ * lease once the main loop has not run for half the TTL, so that a hung process loses its locks.
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Authenticator, noTokens } from '../calls/authenticator.js';
@@ -39,7 +39,7 @@ function keep({ slot, granted }: Extract<ToRenewer, { readonly kind: 'keep' }>):
       table.write(slot, { sent, ttlMs: lease.ttlMs });
       tell({ kind: 'renewed', slot, marginMs });
     },
-    // The main thread sees that by itself, as soon as it looks.
+    // The main thread detects a lease at risk by itself, from the shared table.
     onRisk: () => undefined,
     onLost() {
       leases.delete(slot);

@@ -1,5 +1,4 @@
-/** The monotonic clock that all threads of a process share: `performance.now` counts from the start of each thread. */
 import { type Clock, systemClock } from '../lib/clock.js';
 
-/** Exact to the microsecond for as long as any machine runs. */
+/** A monotonic clock in ms with the same origin in all threads, unlike `performance.now`. Precise to a microsecond. */
 export const sharedClock: Clock = { ...systemClock, now: () => Number(process.hrtime.bigint() / 1_000n) / 1_000 };

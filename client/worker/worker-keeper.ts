@@ -1,6 +1,6 @@
 /**
- * The main thread's side of the renewer: hands leases to it, and reads from the memory they share until when each may be
- * believed in. That needs no message, so it is true even when the loop has been blocked.
+ * The main thread's side of the lease renewer thread. It reads each lease's deadline from shared memory rather than
+ * from messages, so the deadline is current even right after the event loop was blocked.
  */
 import { join } from 'node:path';
 import { Worker, type WorkerOptions } from 'node:worker_threads';
@@ -23,10 +23,10 @@ import { LEASES_MAX, LeaseTable } from './lease-table.js';
 import type { FromRenewer, RenewerData, ToRenewer } from './messages.js';
 import { sharedClock } from './shared-clock.js';
 
-/** How often the main loop shows that it runs. */
+/** The interval at which the main event loop writes its heartbeat to the shared table. */
 const TICK_MS = 50;
 
-/** How long the thread may take to start, also on a busy machine. */
+/** The startup timeout of the renewer thread, generous enough for a busy machine. */
 const START_MS = 30_000;
 
 export class WorkerLease implements HeldLease {
@@ -47,12 +47,14 @@ export class WorkerLease implements HeldLease {
     this.#deadline = new LeaseDeadline(granted, ttlMs);
   }
 
-  /** Nothing is told before whoever keeps the lease has it: one that took its whole ttl to be granted is lost by now. */
+  /**
+   * Defers the first check, so that `onLost` cannot fire before the caller has the lease, which may already be expired.
+   */
   lookSoon(): void {
     this.#timer = sharedClock.setTimer(() => this.look(), 0);
   }
 
-  /** Looks again when it would be at risk, or lost, by what is known now. */
+  /** Reports a lease that is at risk or lost, and schedules the next check for when its state could next change. */
   look(): void {
     if (this.state === 'lost') return;
     const now = sharedClock.now();
@@ -101,13 +103,13 @@ export class WorkerLease implements HeldLease {
 export class WorkerKeeper implements Keeper<WorkerLease> {
   readonly #data: Omit<RenewerData, 'memory'>;
   readonly #told: Pick<DiscoveredMembers, 'fallbackMember'>;
-  /** As the renewer knows it. */
+  /** The fallback member that was last sent to the renewer thread. */
   #refuge: string | undefined;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #table = new LeaseTable();
   readonly #leases = new Map<number, WorkerLease>();
-  /** The renewer has let go of them too: nothing of an earlier lease is written there any more. */
+  /** The slots that the renewer has confirmed as released, so that it cannot write an old lease's renewal to them. */
   readonly #freeSlots: number[] = [];
   readonly #starting = createDeferred<void>();
   #hasStarted = false;
@@ -115,7 +117,7 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
   #worker: Worker | undefined;
   #ticking: Timer | undefined;
 
-  /** `clock`: by which grants were timed. */
+  /** `clock` is the clock on which the `sent` times of lease grants were measured. */
   constructor(
     data: Omit<RenewerData, 'memory'>,
     told: Pick<DiscoveredMembers, 'fallbackMember'>,
@@ -130,7 +132,7 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
     this.#worker = this.#start();
   }
 
-  /** Rejects with INVALID_ARGUMENT when the thread does not start: no lease may depend on it then. */
+  /** Waits for the thread to start. Rejects with INVALID_ARGUMENT if it cannot, before any lease depends on it. */
   async started(): Promise<void> {
     try {
       await withTimeout(sharedClock, { timeout: START_MS }, this.#starting.promise);
@@ -205,11 +207,11 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
     worker.on('message', (message: FromRenewer) => this.#onMessage(message));
     worker.on('error', (error) => {
       this.#starting.reject(error);
-      // What it kept runs out, and is told lost in time. The next lease starts another one.
+      // The thread's leases will expire and be reported as lost. The next lease starts a new thread.
       if (this.#hasStarted) this.#logger.error(`the thread that renews leases has failed: ${error}`, { error });
     });
     worker.on('exit', () => {
-      this.#starting.reject(new Error('the thread ended at once'));
+      this.#starting.reject(new Error('the thread exited during startup'));
       if (this.#worker === worker) this.#worker = undefined;
     });
     return worker;
@@ -219,7 +221,7 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
     if (message.kind === 'started') {
       this.#hasStarted = true;
       this.#starting.resolve();
-      // Without a lease it keeps no process running.
+      // Without leases, the thread must not keep the process alive.
       if (this.#leases.size === 0) this.#worker?.unref();
       return;
     }
@@ -246,11 +248,11 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
 }
 
 function newWorker(workerData: RenewerData): Worker {
-  // Whatever flags the process was started with are not meant for this thread, and some would keep it from starting.
+  // Do not inherit the process's Node.js flags: some of them would prevent the thread from starting.
   const options: WorkerOptions = { workerData, execArgv: [] };
   const here: string | undefined = import.meta.url;
   try {
-    // A bundle in the CommonJS format knows its folder alone. Bundlers look for the expression in the last line.
+    // A CommonJS bundle has only `__dirname`. Keep the `new URL(...)` expression below literal, as bundlers detect it.
     if (here === undefined) return new Worker(join(__dirname, 'renewer.js'), options);
     return new Worker(new URL('./renewer.js', import.meta.url), options);
   } catch (error) {
@@ -261,7 +263,7 @@ function newWorker(workerData: RenewerData): Worker {
 function notStarted(error: unknown): QuorateError {
   const reason = error instanceof Error ? error.message.split('\n', 1)[0] : String(error);
   const detail =
-    `the thread of leaseRenewer 'worker' does not start (${reason}). For a bundle, build 'quorate/renewer' or ` +
-    "'@quorate/client/renewer' as renewer.js beside it, or leave the package out of it. leaseRenewer 'loop' needs no thread";
+    `the thread of leaseRenewer 'worker' failed to start (${reason}). For a bundle, build 'quorate/renewer' or ` +
+    "'@quorate/client/renewer' as renewer.js beside it, or exclude the package from it. leaseRenewer 'loop' needs no thread";
   return new QuorateError('INVALID_ARGUMENT', { detail, cause: error });
 }

@@ -28,8 +28,8 @@ describe('without a logger', () => {
     expect(lease.state).toBe('lost');
     await cluster.run(Promise.all([client.close(), other.close()]));
     expect(warnings).toEqual([
-      `QuorateWarning: a lease was asked for with a ttl of 10 ms and has ${lease.ttlMs} ms: for 10 s, pass 10000`,
-      `QuorateWarning: lease ${lease.id} is lost: it was not renewed in time, revoked elsewhere, or another cluster answers. Its keys end with it`,
+      `QuorateWarning: a lease was requested with a ttl of 10 ms and granted with ${lease.ttlMs} ms: for 10 s, pass 10000`,
+      `QuorateWarning: lease ${lease.id} is lost: it expired, was revoked elsewhere, or the cluster was replaced. Its keys are deleted with it`,
     ]);
   });
 

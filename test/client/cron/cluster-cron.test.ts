@@ -261,7 +261,7 @@ describe.concurrent('clusterCron', () => {
       const { cluster } = await job.on(client);
       job.tasks.push(imported.schedule('* * * * * *', () => undefined, cluster));
       await until(() => logs(job.name).length > 0);
-      expect(logs(job.name)[0]).toContain('two tasks ask for one slot');
+      expect(logs(job.name)[0]).toContain('two tasks claim the same slot');
     });
 
     it('refuse a job in a file, and say why', async () => {
@@ -277,7 +277,7 @@ describe.concurrent('clusterCron', () => {
     it('keep a manual run apart: it has no slot', async () => {
       const job = newJob();
       const { task } = await job.on(await newClient());
-      await expect(task.execute()).rejects.toThrow('is no run that the cluster has given');
+      await expect(task.execute()).rejects.toThrow('is not a run that the cluster assigned');
     });
   });
 });

@@ -432,7 +432,7 @@ describe('what makes no sense', () => {
 
   it.each([
     ['', {}, 'a schedule needs a name of 1 to 512 bytes'],
-    ['x'.repeat(513), {}, 'not one of 513'],
+    ['x'.repeat(513), {}, 'not 513 bytes'],
     ['x', { rule: '61 * * * *' }, 'rule "61 * * * *": '],
     ['x', { rule: '0 0 31 2 *' }, 'impossible'],
     ['x', { rule: 5 }, 'not 5'],

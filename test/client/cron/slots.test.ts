@@ -230,7 +230,7 @@ describe('what is refused', () => {
     [{ dayOfMonth: ['15X'] }, '"15X"'],
     [{ dayOfMonth: ['5-3'] }, '"5-3"'],
     [{ dayOfWeek: ['1#6'] }, '"1#6"'],
-    [{ hour: [] }, 'no time of the day'],
+    [{ hour: [] }, 'no time of day'],
   ])('fields that no rule has: %j', (change: Partial<RuleFields>, detail) => {
     expect(() => slotsOf({ ...parse('* * * * *'), ...change }, 'UTC')).toThrow(
       expect.objectContaining({ code: 'INVALID_ARGUMENT', detail: expect.stringContaining(detail) }),
