@@ -3,22 +3,22 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 
-interface Surrounding<What> {
-  readonly what: What;
+interface Frame<Value> {
+  readonly value: Value;
   isOver: boolean;
 }
 
-export class Surroundings<What> {
-  readonly #stored = new AsyncLocalStorage<readonly Surrounding<What>[]>();
+export class CallContext<Value> {
+  readonly #stored = new AsyncLocalStorage<readonly Frame<Value>[]>();
 
   /** The values of the enclosing calls that are still running, outermost first. */
-  get present(): readonly What[] {
-    return this.#running().map(({ what }) => what);
+  get active(): readonly Value[] {
+    return this.#running().map(({ value }) => value);
   }
 
   /** Runs `body` with `value` added to `active`. Async work that outlives `body` no longer sees the value. */
-  async run<Result>(what: What, body: () => Promise<Result> | Result): Promise<Result> {
-    const own: Surrounding<What> = { what, isOver: false };
+  async run<Result>(value: Value, body: () => Promise<Result> | Result): Promise<Result> {
+    const own: Frame<Value> = { value, isOver: false };
     try {
       return await this.#stored.run([...this.#running(), own], body);
     } finally {
@@ -26,7 +26,7 @@ export class Surroundings<What> {
     }
   }
 
-  #running(): readonly Surrounding<What>[] {
+  #running(): readonly Frame<Value>[] {
     return (this.#stored.getStore() ?? []).filter(({ isOver }) => !isOver);
   }
 }

@@ -6,7 +6,7 @@ import type { Bytes } from '../wire/bytes.js';
 import type { KeyValue } from '../wire/key-value.js';
 import type { DeleteResult, PutResult } from '../wire/kv-responses.js';
 import type { DeleteCause, WatchEvent } from '../wire/watch-wire.js';
-import { endable } from './endable.js';
+import { closableIterator } from './closable-iterator.js';
 import type { Kv, LeaseOptions, ListOptions, ReadOptions, ScanOptions, UpdateResult } from './kv.js';
 import type { SchemaIssue, SchemaResult, StandardSchema } from './standard-schema.js';
 import type { PutOptions } from './txn.js';
@@ -233,7 +233,7 @@ export class Keyspace<Input, Output, Key> {
   watch(options?: WatchOptions): AsyncIterableIterator<EntryBatch<Key, Output>>;
   watch(options: WatchOptions & Partial<Reporting> = {}): AsyncIterableIterator<EntryBatch<Key, Output>> {
     const watch = this.#watch({ prefix: this.#prefix }, options);
-    return endable(this.#batches(watch, options), () => watch.close());
+    return closableIterator(this.#batches(watch, options), () => watch.close());
   }
 
   async *#batches(
@@ -295,9 +295,9 @@ export class Keyspace<Input, Output, Key> {
 
   async #entries(
     kvs: readonly KeyValue[],
-    { invalid: wish }: Partial<Reporting>,
+    { invalid: mode }: Partial<Reporting>,
   ): Promise<{ readonly entries: readonly Entry<Key, Output>[]; readonly invalid?: readonly InvalidEntry[] }> {
-    if (wish !== 'report') return { entries: await Promise.all(kvs.map((kv) => this.#entry(kv))) };
+    if (mode !== 'report') return { entries: await Promise.all(kvs.map((kv) => this.#entry(kv))) };
     const entries: Entry<Key, Output>[] = [];
     const invalid: InvalidEntry[] = [];
     for (const scanned of await Promise.all(kvs.map((kv) => this.#scanned(kv)))) {

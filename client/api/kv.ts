@@ -24,7 +24,7 @@ import type { Sort } from '../wire/kv-requests.js';
 import type { Consistency, Request } from '../wire/request.js';
 import { pause } from './pause.js';
 import { checkKey, type Requests } from './requests.js';
-import { Surroundings } from './call-context.js';
+import { CallContext } from './call-context.js';
 import { cmp, type Condition, get, put, putFields, type PutOptions, Txn } from './txn.js';
 
 /** Options of a key-value read. */
@@ -91,7 +91,7 @@ const PAGE_SIZE = 1_000;
 /** The maximum number of queued `update` calls per client. It equals the client's limit of pending calls. */
 const UPDATES_WAITING_MAX = 65_536;
 /** Tracks the updates whose `change` callback encloses the current code. */
-const changing = new Surroundings<Update>();
+const changing = new CallContext<Update>();
 
 interface KvPorts {
   readonly clock: Clock;
@@ -123,7 +123,7 @@ export class Kv {
   /** Returns the entry of a key, or null if the key does not exist. */
   get(key: Bytes, options: ReadOptions = NONE): Promise<KeyValue | null> {
     return this.#call(() => {
-      this.#lookAt('get', options, READ_OPTIONS);
+      this.#checkOptions('get', options, READ_OPTIONS);
       return this.#requests.get(key, consistencyOf(options));
     }, options);
   }
@@ -134,16 +134,19 @@ export class Kv {
    */
   list(range: KeyRange, options: ListOptions = NONE): Promise<RangeResult> {
     return this.#call(() => {
-      this.#lookAt('list', options, LIST_OPTIONS);
+      this.#checkOptions('list', options, LIST_OPTIONS);
       return this.#requests.range(range, consistencyOf(options), options);
     }, options);
   }
 
   /** Returns the number of keys in a range. */
   async count(range: KeyRange, options: ReadOptions = NONE): Promise<number> {
-    this.#lookAt('count', options, READ_OPTIONS);
-    const wanted = { countOnly: true };
-    const { count } = await this.#call(() => this.#requests.range(range, consistencyOf(options), wanted), options);
+    this.#checkOptions('count', options, READ_OPTIONS);
+    const rangeOptions = { countOnly: true };
+    const { count } = await this.#call(
+      () => this.#requests.range(range, consistencyOf(options), rangeOptions),
+      options,
+    );
     return count;
   }
 
@@ -157,7 +160,7 @@ export class Kv {
    * ```
    */
   async *scan(range: KeyRange, options: ScanOptions = NONE): AsyncGenerator<KeyValue, void, undefined> {
-    this.#lookAt('scan', options, SCAN_OPTIONS, ['limit', 'sort']);
+    this.#checkOptions('scan', options, SCAN_OPTIONS, ['limit', 'sort']);
     const { pageSize = PAGE_SIZE, keysOnly = false } = options;
     const consistency = consistencyOf(options);
     checkInteger('pageSize', pageSize, 0);
@@ -186,7 +189,7 @@ export class Kv {
   /** Writes a key. To make it expire, pass a `lease`. Rejects with LEASE_LOST or LEASE_NOT_FOUND if that has ended. */
   put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = NONE): Promise<PutResult> {
     return this.#call(() => {
-      this.#lookAt('put', options, PUT_OPTIONS, MISLEADING_IN_WRITES);
+      this.#checkOptions('put', options, PUT_OPTIONS, MISLEADING_IN_WRITES);
       return this.#requests.put(key, value, putFields(options));
     }, options);
   }
@@ -194,7 +197,7 @@ export class Kv {
   /** Atomically deletes a key or a range of keys. With `prevKv`, the result includes the deleted entries. */
   delete(range: KeyRange, options: { readonly prevKv?: boolean } & CallOptions = NONE): Promise<DeleteResult> {
     return this.#call(() => {
-      this.#lookAt('delete', options, DELETE_OPTIONS, ['revision', 'limit']);
+      this.#checkOptions('delete', options, DELETE_OPTIONS, ['revision', 'limit']);
       return this.#requests.delete(range, options.prevKv ?? false);
     }, options);
   }
@@ -248,7 +251,7 @@ export class Kv {
       }
     };
     // An update called from inside a `change` callback skips the queue, where it could deadlock with its caller.
-    return changing.present.length > 0
+    return changing.active.length > 0
       ? attempts()
       : this.#updates.run(bufferFrom(key).toString('latin1'), attempts, { signal, timeout });
   }
@@ -280,12 +283,12 @@ export class Kv {
   /** Discards the history before `revision`. With `physical`, also waits until it is removed from storage. */
   compact(revision: Revision, options: { readonly physical?: boolean } & CallOptions = {}): Promise<CompactResult> {
     return this.#call(() => {
-      this.#lookAt('compact', options, COMPACT_OPTIONS);
+      this.#checkOptions('compact', options, COMPACT_OPTIONS);
       return this.#requests.compact(revision, options.physical ?? false);
     }, options);
   }
 
-  #lookAt(
+  #checkOptions(
     method: string,
     options: object,
     known: Readonly<Record<string, true>>,

@@ -9,14 +9,14 @@ export type LeaseEvent =
   | { readonly kind: 'leaseLost'; readonly lease: LeaseId };
 
 /** A requested TTL below this was probably meant in seconds, since no cluster grants such a short lease. */
-const ASKED_MS_MIN = 1_000;
+const REQUESTED_MS_MIN = 1_000;
 
 /** Returns the warning to log for a lease event, or undefined if the event needs none. */
 export function leaseWarning(event: LeaseEvent): string | undefined {
   switch (event.kind) {
     case 'leaseGranted': {
       const { askedMs, ttlMs } = event;
-      if (askedMs >= ASKED_MS_MIN) return undefined;
+      if (askedMs >= REQUESTED_MS_MIN) return undefined;
       return `a lease was requested with a ttl of ${askedMs} ms and granted with ${ttlMs} ms: for ${askedMs} s, pass ${askedMs * 1_000}`;
     }
     case 'leaseRenewed':

@@ -39,7 +39,7 @@ import {
   writeTxnRequest,
 } from '../wire/txn-wire.js';
 
-export interface RangeWanted {
+export interface RangeOptions {
   readonly limit?: number | undefined;
   readonly keysOnly?: boolean | undefined;
   readonly countOnly?: boolean | undefined;
@@ -67,11 +67,11 @@ export class Requests {
     return { kind: 'range', isWrite: false, consistency, body, decode: readOne };
   }
 
-  range(range: KeyRange, consistency: Consistency, wanted: RangeWanted): Request<RangeResult> {
+  range(range: KeyRange, consistency: Consistency, options: RangeOptions): Request<RangeResult> {
     checkRange(range);
-    checkCount('limit', wanted.limit);
-    checkSort(wanted.sort);
-    const fields = fieldsOf(consistency, wanted);
+    checkCount('limit', options.limit);
+    checkSort(options.sort);
+    const fields = fieldsOf(consistency, options);
     const body = this.#written((writer) => writeRangeRequest(writer, this.namespace, range, fields));
     return { kind: 'range', isWrite: false, consistency, body, decode: readRange };
   }
@@ -151,15 +151,15 @@ export class Requests {
 const readDeleteAlone = (reader: Parameters<typeof readDelete>[0]): DeleteResult => readDelete(reader, false);
 const readDeleteWithPrev = (reader: Parameters<typeof readDelete>[0]): DeleteResult => readDelete(reader, true);
 
-function fieldsOf(consistency: Consistency, wanted: RangeWanted): RangeFields {
-  if (consistency === 'linearizable' || consistency === 'session') return wanted;
-  if (consistency === 'serializable') return { ...wanted, isSerializable: true };
+function fieldsOf(consistency: Consistency, options: RangeOptions): RangeFields {
+  if (consistency === 'linearizable' || consistency === 'session') return options;
+  if (consistency === 'serializable') return { ...options, isSerializable: true };
   if ('revision' in consistency) {
     checkCount('revision', consistency.revision);
-    return { ...wanted, revision: consistency.revision };
+    return { ...options, revision: consistency.revision };
   }
   checkCount('maxStalenessMs', consistency.maxStalenessMs);
-  return wanted;
+  return options;
 }
 
 function checkTxn(conditions: readonly Condition[], success: readonly TxnOp[], failure: readonly TxnOp[]): void {
@@ -196,7 +196,8 @@ function checkOp(op: TxnOp): void {
 function checkRange(range: KeyRange): void {
   if (isSingleKey(range)) return checkKey(range);
   if (typeof range === 'object' && 'prefix' in range) return checkBytes('prefix', range.prefix);
-  if (typeof range !== 'object' || !('start' in range)) throw invalid('a range must be a key, { prefix } or { start, end }');
+  if (typeof range !== 'object' || !('start' in range))
+    throw invalid('a range must be a key, { prefix } or { start, end }');
   checkBytes('start', range.start);
   if (range.end === undefined) return;
   checkBytes('end', range.end);

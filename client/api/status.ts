@@ -2,7 +2,7 @@
 import type { LeaseId } from '../core/ids.js';
 import type { HistoryChange } from '../calls/history.js';
 import { onAbort } from '../lib/on-abort.js';
-import { endable } from './endable.js';
+import { closableIterator } from './closable-iterator.js';
 
 /** A connection or lease event from `client.status()`, for monitoring. */
 export type Status =
@@ -63,11 +63,11 @@ export class StatusBoard {
       forget();
       leave();
     };
-    return endable(heard(listener, end), end);
+    return closableIterator(eventsOf(listener, end), end);
   }
 }
 
-async function* heard(listener: Listener, end: () => void): AsyncGenerator<Status, void, undefined> {
+async function* eventsOf(listener: Listener, end: () => void): AsyncGenerator<Status, void, undefined> {
   try {
     for (let next = await listener.next(); next !== undefined; next = await listener.next()) yield next;
   } finally {

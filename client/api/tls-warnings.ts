@@ -23,9 +23,7 @@ export function tlsWarnings(
 ): readonly (string | undefined)[] {
   if (tls === undefined) return [];
   if (tls === false) {
-    return [
-      isSecure === true ? 'the endpoints use https, but tls is false: all traffic is unencrypted' : undefined,
-    ];
+    return [isSecure === true ? 'the endpoints use https, but tls is false: all traffic is unencrypted' : undefined];
   }
   const { cert, certFile, key, keyFile }: TlsOptions = tls === true ? {} : tls;
   return [

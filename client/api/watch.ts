@@ -10,7 +10,7 @@ import type { KeyValue } from '../wire/key-value.js';
 import type { RangeResult } from '../wire/kv-responses.js';
 import type { Consistency } from '../wire/request.js';
 import type { WatchEvent } from '../wire/watch-wire.js';
-import { endable } from './endable.js';
+import { closableIterator } from './closable-iterator.js';
 import { traceWatch, type WatchTrace } from './tracing.js';
 
 /** Options of `client.watch`. */
@@ -57,7 +57,7 @@ export type WatchBatch =
   | { readonly kind: 'resync'; readonly revision: Revision };
 
 /** The stream of events that feeds a watch. */
-export interface NewsSource {
+export interface WatchSource {
   next(): Promise<WatchNotification | undefined>;
   end(): void;
 }
@@ -74,7 +74,7 @@ export interface WatchPorts {
     isKnown: boolean,
     onBehind: (revision: Revision) => void,
     allowFuture: boolean,
-  ) => NewsSource;
+  ) => WatchSource;
   /** Reads one page of the range. */
   readonly read: (
     range: KeyRange,
@@ -109,7 +109,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
   readonly #options: WatchOptions;
   readonly #ports: WatchPorts;
   readonly #ending = new AbortController();
-  #source: NewsSource | undefined;
+  #source: WatchSource | undefined;
   #pageSize = PAGE_SIZE;
   /** The upper bound of the page size, lowered after each RESPONSE_TOO_LARGE. */
   #largestPage = PAGE_SIZE;
@@ -140,7 +140,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
     }
     const first = firstOf(this.#options.from);
     if (!this.#ports.onBegin(this)) this.close();
-    return endable(this.#batches(first), () => this.close());
+    return closableIterator(this.#batches(first), () => this.close());
   }
 
   async *#batches(first: number | undefined): AsyncGenerator<WatchBatch, void, undefined> {
@@ -148,7 +148,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
     const forget = onAbort(signal, () => this.close());
     try {
       if (this.#ending.signal.aborted) return;
-      if (initial) yield* this.#withState();
+      if (initial) yield* this.#snapshotAndEvents();
       else yield* this.#events(first, false);
     } catch (error) {
       // Closing the watch aborts a pending read, which is not an error for the consumer.
@@ -160,9 +160,9 @@ export class Watch implements AsyncIterable<WatchBatch> {
   }
 
   /** Yields a snapshot and then the events after it. Starts over whenever a compaction leaves a gap between the two. */
-  async *#withState(): AsyncGenerator<WatchBatch, void, undefined> {
+  async *#snapshotAndEvents(): AsyncGenerator<WatchBatch, void, undefined> {
     for (;;) {
-      const state = yield* this.#state();
+      const state = yield* this.#snapshot();
       if (this.#ending.signal.aborted) return;
       if (state.isComplete) {
         yield { kind: 'synced', revision: state.revision };
@@ -175,7 +175,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
     }
   }
 
-  async *#state(): AsyncGenerator<
+  async *#snapshot(): AsyncGenerator<
     WatchBatch,
     { readonly revision: Revision; readonly isComplete: boolean },
     undefined
@@ -230,7 +230,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
     from: number | undefined,
     endsAtCompaction: boolean,
   ): AsyncGenerator<WatchBatch, Revision | undefined, undefined> {
-    const onBehind = (revision: Revision): void => this.#tell('behind', revision);
+    const onBehind = (revision: Revision): void => this.#trace('behind', revision);
     const { prevKv, allowFuture } = this.#options;
     const source = this.#ports.open(
       this.#range,
@@ -243,20 +243,20 @@ export class Watch implements AsyncIterable<WatchBatch> {
     this.#source = source;
     try {
       if (this.#ending.signal.aborted) return undefined;
-      for (let news = await source.next(); news !== undefined; news = await source.next()) {
-        switch (news.kind) {
+      for (let notification = await source.next(); notification !== undefined; notification = await source.next()) {
+        switch (notification.kind) {
           case 'began':
-            if (!this.#isOpened) this.#tell('opened', news.revision);
+            if (!this.#isOpened) this.#trace('opened', notification.revision);
             this.#isOpened = true;
             // With `from`, past events may still be pending, so the watch cannot report that it is up to date.
-            if (from === undefined) yield { kind: 'synced', revision: news.revision };
+            if (from === undefined) yield { kind: 'synced', revision: notification.revision };
             break;
           case 'events':
-            yield news;
+            yield notification;
             break;
           case 'compacted':
-            if (endsAtCompaction) return news.revision;
-            yield this.#resync(news.revision);
+            if (endsAtCompaction) return notification.revision;
+            yield this.#resync(notification.revision);
             break;
         }
       }
@@ -267,11 +267,11 @@ export class Watch implements AsyncIterable<WatchBatch> {
   }
 
   #resync(revision: Revision): WatchBatch {
-    this.#tell('resynced', revision);
+    this.#trace('resynced', revision);
     return { kind: 'resync', revision };
   }
 
-  #tell(kind: WatchTrace['kind'], revision: Revision): void {
+  #trace(kind: WatchTrace['kind'], revision: Revision): void {
     if (this.#number === 0) this.#number = watchCount += 1;
     traceWatch(kind, this.#number, revision);
   }

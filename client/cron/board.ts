@@ -14,7 +14,7 @@ export interface Retry extends Attempt {
   /** The earliest time for the retry, in epoch milliseconds. */
   readonly at: number;
   /** The `modRevision` of the run record that describes the previous attempt. */
-  readonly noted: Revision;
+  readonly recordRevision: Revision;
 }
 
 /** The stored spec with its `modRevision`. A claim succeeds only while this revision is current. */
@@ -22,12 +22,12 @@ export interface CurrentSpec extends StoredSpec {
   readonly revision: Revision;
 }
 
-export interface Board {
+export interface ScheduleState {
   /** Undefined if the schedule is not registered or its stored spec is unreadable. */
   readonly spec: CurrentSpec | undefined;
   readonly last: (Last & { readonly text: string }) | undefined;
   /** The slot of the latest manually triggered run, or undefined if there has been none. */
-  readonly asked: number | undefined;
+  readonly triggered: number | undefined;
   /** The slots of the newest claim that need a retry or never started, in ascending order. */
   readonly retries: readonly Retry[];
 }
@@ -35,15 +35,15 @@ export interface Board {
 const RETRY_MS = 1_000;
 const RETRY_MS_MAX = 60_000;
 
-export function boardOf(keys: ReadonlyMap<string, KeyValue>, names: ScheduleKeys): Board {
+export function scheduleStateOf(keys: ReadonlyMap<string, KeyValue>, names: ScheduleKeys): ScheduleState {
   const specEntry = keys.get(names.spec);
   const stored = specEntry === undefined ? undefined : storedSpecFrom(specEntry.text());
   const spec = stored && specEntry && { ...stored, revision: specEntry.modRevision };
   const text = keys.get(names.last)?.text() ?? '';
   const last = lastFrom(text);
   const retries = spec === undefined || last === undefined ? [] : retriesOf(keys, names, spec.retries);
-  const asked = slotIn(keys.get(names.asked)?.text() ?? '');
-  return { spec, last: last && { ...last, text }, asked, retries };
+  const triggered = slotIn(keys.get(names.triggered)?.text() ?? '');
+  return { spec, last: last && { ...last, text }, triggered, retries };
 }
 
 /**
@@ -56,15 +56,15 @@ function retriesOf(keys: ReadonlyMap<string, KeyValue>, names: ScheduleKeys, ret
   const runs = newestRuns(keys, names);
   const newest = runs.findIndex(({ run }) => run.state !== 'overlapped');
   const claim = runs[newest]?.run.claim;
-  for (const { slot, run, noted } of runs.slice(newest)) {
+  for (const { slot, run, recordRevision } of runs.slice(newest)) {
     if (run.claim !== claim || keys.has(names.liveAt(slot))) break;
     if (run.state === 'running') {
-      open.unshift({ slot, attempt: run.attempt, at: 0, noted });
+      open.unshift({ slot, attempt: run.attempt, at: 0, recordRevision });
       continue;
     }
     if (run.state !== 'failed' || open.length > 0 || run.attempt > retriesMax) break;
     const at = (run.endedAt ?? 0) + Math.min(RETRY_MS * 2 ** (run.attempt - 1), RETRY_MS_MAX);
-    return [{ slot, attempt: run.attempt + 1, at, noted }];
+    return [{ slot, attempt: run.attempt + 1, at, recordRevision }];
   }
   const [first, ...others] = open;
   if (first === undefined || first.attempt > retriesMax) return others;
@@ -75,11 +75,11 @@ function retriesOf(keys: ReadonlyMap<string, KeyValue>, names: ScheduleKeys, ret
 export function newestRuns(
   keys: ReadonlyMap<string, KeyValue>,
   names: ScheduleKeys,
-): readonly { readonly slot: number; readonly run: RunRecord; readonly noted: Revision }[] {
+): readonly { readonly slot: number; readonly run: RunRecord; readonly recordRevision: Revision }[] {
   const runs = [...keys].flatMap(([key, kv]) => {
     const slot = slotOfKey(names.runs, key);
     const run = runFrom(kv.text());
-    return slot === undefined || run === undefined ? [] : [{ slot, run, noted: kv.modRevision }];
+    return slot === undefined || run === undefined ? [] : [{ slot, run, recordRevision: kv.modRevision }];
   });
   return runs.sort((a, b) => b.slot - a.slot);
 }

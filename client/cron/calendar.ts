@@ -11,30 +11,30 @@ export class Calendar {
   readonly #name: string;
   readonly #spec: Spec;
   readonly #slots: Slots;
-  readonly #asked: number | undefined;
+  readonly #triggered: number | undefined;
 
-  constructor(name: string, spec: Spec, slots: Slots, asked?: number) {
+  constructor(name: string, spec: Spec, slots: Slots, triggered?: number) {
     this.#name = name;
     this.#spec = spec;
     this.#slots = slots;
-    this.#asked = asked;
+    this.#triggered = triggered;
   }
 
   /** Returns this calendar with one extra slot for a manually triggered run. */
-  withAsked(asked: number | undefined): Calendar {
-    return asked === undefined ? this : new Calendar(this.#name, this.#spec, this.#slots, asked);
+  withTriggered(triggered: number | undefined): Calendar {
+    return triggered === undefined ? this : new Calendar(this.#name, this.#spec, this.#slots, triggered);
   }
 
   next(after: number): number | undefined {
     const next = this.#slots.next(after);
-    const asked = this.#asked ?? -Infinity;
-    return asked > after && asked < (next ?? Infinity) ? asked : next;
+    const triggered = this.#triggered ?? -Infinity;
+    return triggered > after && triggered < (next ?? Infinity) ? triggered : next;
   }
 
   /** Returns the slot plus its `spread` delay, which is equal on all instances and ends before the next slot. */
   dueAt(slot: number): number {
     const { spread } = this.#spec;
-    if (spread === 0 || slot === this.#asked) return slot;
+    if (spread === 0 || slot === this.#triggered) return slot;
     const gap = (this.#slots.next(slot) ?? Infinity) - slot;
     const hash = createHash('sha256')
       .update(`${this.#name} ${slotText(slot)}`)
@@ -45,8 +45,8 @@ export class Calendar {
   /** Returns when the first slot after the slot `decided` is due, or Infinity if there is none. */
   wakeAt(decided: number): number {
     const next = this.#slots.next(decided);
-    const asked = this.#asked !== undefined && this.#asked > decided ? this.#asked : Infinity;
-    return Math.min(asked, next === undefined ? Infinity : this.dueAt(next));
+    const triggered = this.#triggered !== undefined && this.#triggered > decided ? this.#triggered : Infinity;
+    return Math.min(triggered, next === undefined ? Infinity : this.dueAt(next));
   }
 
   /**
@@ -68,14 +68,17 @@ export class Calendar {
    * order. Returns undefined if no slot is due.
    */
   due(decided: number, now: number): { readonly newest: number; readonly inTime: readonly number[] } | undefined {
-    const asked = this.#asked !== undefined && this.#asked > decided && this.#asked <= now ? this.#asked : undefined;
+    const triggered =
+      this.#triggered !== undefined && this.#triggered > decided && this.#triggered <= now
+        ? this.#triggered
+        : undefined;
     let newest = this.#slots.newest(decided, now);
     // If the newest slot is still within its `spread` delay, use the slot before it. The exception is a later triggered
     // run: its claim would pass over the newest slot, so that slot runs now without its delay.
-    if (newest !== undefined && this.dueAt(newest) > now && (asked === undefined || asked < newest)) {
+    if (newest !== undefined && this.dueAt(newest) > now && (triggered === undefined || triggered < newest)) {
       newest = this.#slots.newest(decided, newest - 1);
     }
-    if (newest === undefined && asked === undefined) return undefined;
+    if (newest === undefined && triggered === undefined) return undefined;
     const { missed } = this.#spec;
     const count = typeof missed === 'object' ? missed.all : 1;
     const inTime: number[] = [];
@@ -85,7 +88,7 @@ export class Calendar {
       slot = this.#slots.newest(decided, slot - 1);
     }
     // A triggered run is added to the slots of the rule. Neither replaces the other.
-    if (asked !== undefined && asked !== newest && this.isInTime(asked, now)) inTime.push(asked);
-    return { newest: Math.max(newest ?? 0, asked ?? 0), inTime: inTime.sort((a, b) => a - b) };
+    if (triggered !== undefined && triggered !== newest && this.isInTime(triggered, now)) inTime.push(triggered);
+    return { newest: Math.max(newest ?? 0, triggered ?? 0), inTime: inTime.sort((a, b) => a - b) };
   }
 }

@@ -6,7 +6,7 @@
 import { cmp, type Condition, del, get, type Op, put } from '../api/txn.js';
 import type { LeaseLike } from '../api/lease-like.js';
 import { randomId } from '../grant/random-id.js';
-import { untilAnswered } from '../grant/retry.js';
+import { withRetries } from '../grant/retry.js';
 import type { KeyRange } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
 import type { Attempt } from './board.js';
@@ -57,20 +57,20 @@ export class Claim {
     const last = cmp(keys.last);
     // Compare `last` with the oldest slot, because another instance may have claimed some of the slots meanwhile.
     const [{ slot: oldest }] = attempts;
-    let standing = after === undefined ? last.value.lessThan(slotText(oldest)) : last.value.equals(after);
+    let lastCondition = after === undefined ? last.value.lessThan(slotText(oldest)) : last.value.equals(after);
     for (let isRepaired = false; ; ) {
       const ops = [put(keys.last, this.#last), ...records, ...lives];
-      const { ok, found } = await this.#commit([standing, ...conditions], ops, signal);
+      const { ok, found } = await this.#commit([lastCondition, ...conditions], ops, signal);
       if (ok) return true;
-      const stands = lastFrom(found?.text() ?? '');
-      if (found !== null && stands?.claim === this.id) {
+      const current = lastFrom(found?.text() ?? '');
+      if (found !== null && current?.claim === this.id) {
         if ((await this.#commit([last.modRevision.equals(found.modRevision)], lives, signal)).ok) return true;
         // A registration has rewritten `last`, or another instance has taken over the slots. Try again.
-      } else if (isRepaired || stands !== undefined) {
+      } else if (isRepaired || current !== undefined) {
         return false;
       } else {
         // `last` is missing or malformed, so the value comparison could fail forever. Overwrite it once.
-        standing = found === null ? last.absent() : last.modRevision.equals(found.modRevision);
+        lastCondition = found === null ? last.absent() : last.modRevision.equals(found.modRevision);
         isRepaired = true;
       }
     }
@@ -95,16 +95,16 @@ export class Claim {
       .txn()
       .if(cmp(run).value.equals(this.#record(attempt)))
       .then(put(run, this.#record(attempt, end)), del(keys.liveAt(attempt.slot)), ...old);
-    await untilAnswered(ports, { signal, isDuty: true }, (options) => txn.commit(options));
+    await withRetries(ports, { signal, retriesWhenBusy: true }, (options) => txn.commit(options));
   }
 
   /** Returns the key ranges of the run records that exceed `keep` when the run with the key `settled` ends. */
   async #expiredRuns(settled: string, keep: number, signal: AbortSignal): Promise<readonly KeyRange[]> {
     const { ports, keys } = this.#parts;
-    const look = ports
+    const read = ports
       .txn()
       .then(get({ prefix: keys.runs }, { keysOnly: true }), get({ prefix: keys.live }, { keysOnly: true }));
-    const { results } = await untilAnswered(ports, { signal }, (options) => look.commit(options));
+    const { results } = await withRetries(ports, { signal }, (options) => read.commit(options));
     const [runs, lives] = results;
     const isRun = ({ key }: KeyValue): boolean => slotOfKey(keys.runs, key) !== undefined;
     const kept = runs?.entries.filter(isRun).at(-keep)?.key;
@@ -133,7 +133,9 @@ export class Claim {
       .if(...conditions)
       .then(...ops)
       .else(get(keys.last));
-    const { ok, results } = await untilAnswered(ports, { signal, isDuty: true }, (options) => txn.commit(options));
+    const { ok, results } = await withRetries(ports, { signal, retriesWhenBusy: true }, (options) =>
+      txn.commit(options),
+    );
     return { ok, found: ok ? null : (results[0] ?? null) };
   }
 }

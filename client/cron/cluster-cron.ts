@@ -9,7 +9,7 @@ import { withLinkedSignal } from '../calls/linked-signal.js';
 import { orAborted } from '../calls/or-aborted.js';
 import { withTimeout } from '../calls/with-timeout.js';
 import { QuorateError } from '../core/quorate-error.js';
-import { untilAnswered } from '../grant/retry.js';
+import { withRetries } from '../grant/retry.js';
 import { createDeferred } from '../lib/deferred.js';
 import type { Logger } from '../lib/logger.js';
 import { LATE_MS } from './calendar.js';
@@ -21,8 +21,8 @@ import type { CronRun } from './run.js';
 import { ScheduleKeys, slotIn, slotText } from './schedule-keys.js';
 import type { Spec } from './spec.js';
 import { StartedJobs, type TaskContext } from './started-jobs.js';
-import { APART_MS_MAX, TrustedTime } from './trusted-time.js';
-import { othersTurnMs } from './turn.js';
+import { SKEW_MS_MAX, TrustedTime } from './trusted-time.js';
+import { claimDelayMs } from './claim-delay.js';
 
 /** The hooks that `node-cron` calls before and after each run. */
 export interface RunCoordinator {
@@ -35,7 +35,7 @@ export type ClusterPolicy = Pick<Spec, 'timezone' | 'overlap' | 'startWithin' | 
 /**
  * Carries the slot from `shouldRun` into the async context of the job, so that `close` can detect a call from a job.
  */
-const question = new AsyncLocalStorage<{ readonly of: ClusterCron; readonly slot: number }>();
+const jobContext = new AsyncLocalStorage<{ readonly of: ClusterCron; readonly slot: number }>();
 
 const TWO_TASKS = 'two tasks claim the same slot: give each its own name and its own clusterCron';
 
@@ -60,7 +60,7 @@ export class ClusterCron implements AsyncDisposable {
   readonly runCoordinator: RunCoordinator = {
     shouldRun: (key, leaseMs) => {
       const slot = slotOf(key);
-      question.enterWith({ of: this, slot });
+      jobContext.enterWith({ of: this, slot });
       return this.#shouldRun(slot, leaseMs);
     },
     onComplete: (key) => this.#jobs.complete(slotOf(key)),
@@ -95,16 +95,16 @@ export class ClusterCron implements AsyncDisposable {
     this.#time = new TrustedTime(ports);
     const { logger } = ports;
     // Put all arguments into the message, because some loggers drop the extra ones.
-    const tellError = (...said: readonly unknown[]): void =>
-      logger.error([`schedule ${JSON.stringify(name)}`, ...said].join(': '), ...said.slice(1));
-    this.#jobs = new StartedJobs(tellError);
+    const logError = (...parts: readonly unknown[]): void =>
+      logger.error([`schedule ${JSON.stringify(name)}`, ...parts].join(': '), ...parts.slice(1));
+    this.#jobs = new StartedJobs(logError);
     this.logger = {
       debug: (message, ...more) => logger.debug(message, ...more),
       info: (message, ...more) => logger.info(message, ...more),
       warn: (message, ...more) => logger.warn(message, ...more),
       error: (message: unknown, ...more) => {
         // A single argument may be a job's error, which is logged later together with its slot.
-        if (more.length > 0 || !this.#jobs.hasThrown(message)) tellError(message, ...more);
+        if (more.length > 0 || !this.#jobs.hasThrown(message)) logError(message, ...more);
       },
     };
   }
@@ -127,8 +127,8 @@ export class ClusterCron implements AsyncDisposable {
   async close({ timeout = Infinity }: { readonly timeout?: number } = {}): Promise<void> {
     this.#closing.abort();
     this.#onClosed();
-    const asked = question.getStore();
-    if (asked?.of === this && this.#jobs.isRunning(asked.slot)) return;
+    const context = jobContext.getStore();
+    if (context?.of === this && this.#jobs.isRunning(context.slot)) return;
     await withTimeout(this.#ports.clock, { timeout }, Promise.allSettled(this.#runs)).catch(() => undefined);
   }
 
@@ -152,7 +152,7 @@ export class ClusterCron implements AsyncDisposable {
       this.#waiting.abort();
       this.#waiting = waiting;
       return (
-        (await withLinkedSignal([closing, waiting.signal], (signal) => this.#isOurTurn(slot, signal))) &&
+        (await withLinkedSignal([closing, waiting.signal], (signal) => this.#shouldClaim(slot, signal))) &&
         (await this.#take(slot))
       );
     } catch (error) {
@@ -167,7 +167,7 @@ export class ClusterCron implements AsyncDisposable {
    */
   async #isDue(slot: number, signal: AbortSignal): Promise<boolean> {
     for (let left = slot - this.#time.now(); left > 0; left = slot - this.#time.now()) {
-      if (left > APART_MS_MAX) return false;
+      if (left > SKEW_MS_MAX) return false;
       await pause(this.#ports.clock, left, signal);
     }
     return !signal.aborted;
@@ -176,15 +176,15 @@ export class ClusterCron implements AsyncDisposable {
   /**
    * Returns whether to claim the slot. The instance that ran last does so at once; others wait and check `last` first.
    */
-  async #isOurTurn(slot: number, signal: AbortSignal): Promise<boolean> {
+  async #shouldClaim(slot: number, signal: AbortSignal): Promise<boolean> {
     const { txn, clock, random } = this.#ports;
     // Wait for the previous claim instead of canceling it: a canceled claim may still win, and its slot would never
     // run.
     await orAborted(this.#decided, signal);
     if (this.#isFirst) return true;
-    await pause(clock, othersTurnMs(random), signal);
+    await pause(clock, claimDelayMs(random), signal);
     const read = txn().then(get(this.#keys.spec), get(this.#keys.last));
-    const { results } = await untilAnswered(this.#ports, { signal }, (options) => read.commit(options));
+    const { results } = await withRetries(this.#ports, { signal }, (options) => read.commit(options));
     const [spec, entry] = results;
     checkUnoccupied(spec, entry, undefined);
     const last = lastFrom(entry?.text() ?? '');
@@ -237,6 +237,7 @@ export class ClusterCron implements AsyncDisposable {
  */
 function slotOf(key: string): number {
   const slot = slotIn(key.slice(-slotText(0).length));
-  if (slot === undefined) throw new QuorateError('INVALID_ARGUMENT', { detail: `${key} does not end with a scheduled time` });
+  if (slot === undefined)
+    throw new QuorateError('INVALID_ARGUMENT', { detail: `${key} does not end with a scheduled time` });
   return slot;
 }

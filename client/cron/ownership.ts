@@ -16,9 +16,9 @@ export function scheduleExists(spec: Entry, last: Entry): boolean {
 }
 
 /** Throws INVALID_ARGUMENT if a new schedule would overwrite a key of the application. */
-export function checkUnoccupied(spec: Entry, last: Entry, asked: Entry): void {
+export function checkUnoccupied(spec: Entry, last: Entry, triggered: Entry): void {
   if (scheduleExists(spec, last)) return;
-  const foreign = spec ?? last ?? (asked && exactSlot(asked.text()) === undefined ? asked : undefined);
+  const foreign = spec ?? last ?? (triggered && exactSlot(triggered.text()) === undefined ? triggered : undefined);
   if (foreign === undefined) return;
   const detail = `the key ${JSON.stringify(foreign.key)} is not a schedule record: move it, or rename the schedule`;
   throw new QuorateError('INVALID_ARGUMENT', { detail });
@@ -28,7 +28,7 @@ export function checkUnoccupied(spec: Entry, last: Entry, asked: Entry): void {
 export function recordRanges(entries: readonly KeyValue[], keys: ScheduleKeys): readonly KeyRange[] {
   const [spec, last] = [keys.spec, keys.last].map((name) => entries.find(({ key }) => key === name));
   return [
-    ...(scheduleExists(spec, last) ? [keys.spec, keys.last, keys.asked] : []),
+    ...(scheduleExists(spec, last) ? [keys.spec, keys.last, keys.triggered] : []),
     ...spansOf(entries, ({ key, lease }) => slotOfKey(keys.live, key) !== undefined && lease !== undefined),
     ...spansOf(entries, (kv) => slotOfKey(keys.runs, kv.key) !== undefined && runFrom(kv.text()) !== undefined),
   ];

@@ -6,13 +6,13 @@ import type { LeaseUse } from '../grant/lease-pool.js';
 import { underLease, underSharedLease } from '../grant/under-lease.js';
 import type { Attempt } from './board.js';
 import { Claim, type ClaimParts, type RunEnd } from './claim.js';
-import { placeOf } from './place.js';
+import { acquireRunLock } from './place.js';
 import { type CronJob, CronRun } from './run.js';
 import { slotText } from './schedule-keys.js';
 import type { Spec } from './spec.js';
 import { withGrace } from './with-grace.js';
 
-export interface Performance extends ClaimParts {
+export interface RunParts extends ClaimParts {
   readonly name: string;
   readonly policy: Pick<Spec, 'overlap' | 'keep'>;
   /** Returns the current time as used for scheduling, in epoch milliseconds. */
@@ -30,7 +30,7 @@ const TTL_MS = 10_000;
 const ERROR_LENGTH_MAX = 500;
 
 /** Claims and runs the slots, and resolves when they have ended. Rejects with CANCELED or a permanent cluster error. */
-export async function perform(parts: Performance): Promise<void> {
+export async function perform(parts: RunParts): Promise<void> {
   const { ports, attempts, signal, onDecided } = parts;
   if (signal.aborted) throw canceled(signal);
   const claim = new Claim(parts);
@@ -40,12 +40,12 @@ export async function perform(parts: Performance): Promise<void> {
     try {
       const isTaken = await underLease(use.lease, late, (either) => claim.take(pending, use.lease, either));
       onDecided(isTaken ? claim.id : undefined);
-      let isNoted = true;
-      for (let next = pending[0]; isTaken && isNoted && next !== undefined; next = pending[0]) {
-        isNoted = await performOne(parts, claim, next, use, late);
+      let isRecorded = true;
+      for (let next = pending[0]; isTaken && isRecorded && next !== undefined; next = pending[0]) {
+        isRecorded = await performOne(parts, claim, next, use, late);
         pending.shift();
       }
-      isClean = isNoted;
+      isClean = isRecorded;
     } catch (error) {
       // The lease ended in the cluster before the client noticed. LEASE_LOST causes a retry with a new lease.
       throw isQuorateError(error, 'LEASE_NOT_FOUND') ? new QuorateError('LEASE_LOST', { cause: error }) : error;
@@ -63,7 +63,7 @@ export async function perform(parts: Performance): Promise<void> {
  * recorded. The caller must then stop, because other instances will assume that the next slot has not started.
  */
 async function performOne(
-  parts: Performance,
+  parts: RunParts,
   claim: Claim,
   attempt: Attempt,
   use: LeaseUse,
@@ -71,7 +71,7 @@ async function performOne(
 ): Promise<boolean> {
   const { ports, slot: newestSlot, policy, signal, isInTime } = parts;
   const grant = await underLease(use.lease, late, (either) =>
-    placeOf({ ...parts, overlap: policy.overlap, slot: attempt.slot, newestSlot, use, signal: either }),
+    acquireRunLock({ ...parts, overlap: policy.overlap, slot: attempt.slot, newestSlot, use, signal: either }),
   );
   let end: RunEnd = { state: 'overlapped' };
   if (grant !== null) {
@@ -82,19 +82,19 @@ async function performOne(
       throw error;
     }
   }
-  let isNoted = false;
+  let isRecorded = false;
   try {
     await withGrace(ports, signal, (either) => claim.settle(attempt, end, policy.keep, either));
-    isNoted = true;
+    isRecorded = true;
   } catch (error) {
     if (!isQuorateError(error, 'CLOSED')) warn(parts, attempt, 'could not record the result', error);
   }
   await grant?.leave(ports.timeoutMs).catch(() => undefined);
-  return isNoted;
+  return isRecorded;
 }
 
 /** Runs the job and returns its result record. Rejects only before the job starts. */
-async function jobEnd(parts: Performance, attempt: Attempt, grant: Grant): Promise<RunEnd> {
+async function jobEnd(parts: RunParts, attempt: Attempt, grant: Grant): Promise<RunEnd> {
   const { job, now } = parts;
   const { token } = grant;
   const startedAt = now();
@@ -114,7 +114,7 @@ async function jobEnd(parts: Performance, attempt: Attempt, grant: Grant): Promi
   return ended('failed', 'GRANT_LOST: another instance may have run it meanwhile');
 }
 
-function warn({ ports, name }: Performance, { slot }: Attempt, what: string, error: unknown): void {
+function warn({ ports, name }: RunParts, { slot }: Attempt, what: string, error: unknown): void {
   ports.logger.warn(`schedule ${JSON.stringify(name)}, ${slotText(slot)}: ${what}: ${firstLine(error)}`, error);
 }
 

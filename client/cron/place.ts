@@ -4,14 +4,14 @@ import { withLinkedSignal } from '../calls/linked-signal.js';
 import { isQuorateError } from '../core/quorate-error.js';
 import type { Grant } from '../grant/grant.js';
 import type { LeaseUse } from '../grant/lease-pool.js';
-import { untilAnswered } from '../grant/retry.js';
+import { withRetries } from '../grant/retry.js';
 import { untilRange } from '../grant/until-range.js';
 import type { CronPorts } from './cron-ports.js';
 import { lastFrom, runFrom } from './records.js';
 import { type ScheduleKeys, slotOfKey, slotText } from './schedule-keys.js';
 import type { Spec } from './spec.js';
 
-export interface PlaceParts {
+export interface RunLockParts {
   readonly ports: CronPorts;
   readonly name: string;
   readonly keys: ScheduleKeys;
@@ -24,7 +24,7 @@ export interface PlaceParts {
 }
 
 /** Returns the run's lock, or null to skip the run because it overlaps or was superseded. Rejects if the lease ends. */
-export async function placeOf(parts: PlaceParts): Promise<Grant | null> {
+export async function acquireRunLock(parts: RunLockParts): Promise<Grant | null> {
   const { ports, name, overlap, slot, use, signal } = parts;
   const lock = ports.lock(overlap === 'allow' ? `${name} ${slotText(slot)}` : name);
   const options = { lease: use.lease, signal, metadata: slotText(slot) };
@@ -47,7 +47,7 @@ export async function placeOf(parts: PlaceParts): Promise<Grant | null> {
 }
 
 /** Returns the grant, or releases it and returns null if a newer slot ran between the claim and the grant. */
-async function unlessPassed(parts: PlaceParts, grant: Grant): Promise<Grant | null> {
+async function unlessPassed(parts: RunLockParts, grant: Grant): Promise<Grant | null> {
   let isPassed = true;
   try {
     isPassed = await hasNewerRun(parts);
@@ -61,9 +61,9 @@ async function unlessPassed(parts: PlaceParts, grant: Grant): Promise<Grant | nu
  * Returns whether a newer slot has started. A claimed slot with a live instance does not count, because it still needs
  * the caller's lock. On a slow cluster there is always such a slot, and no run would start if each yielded to the next.
  */
-async function hasNewerRun({ ports, keys, newestSlot, signal }: PlaceParts): Promise<boolean> {
-  const look = ports.txn().then(get(keys.runsAfter(newestSlot)), get(keys.livesAfter(newestSlot)));
-  const { results } = await untilAnswered(ports, { signal }, (options) => look.commit(options));
+async function hasNewerRun({ ports, keys, newestSlot, signal }: RunLockParts): Promise<boolean> {
+  const read = ports.txn().then(get(keys.runsAfter(newestSlot)), get(keys.livesAfter(newestSlot)));
+  const { results } = await withRetries(ports, { signal }, (options) => read.commit(options));
   const [runs, lives] = results;
   const living = new Set(lives?.entries.map(({ key }) => slotOfKey(keys.live, key)));
   return (runs?.entries ?? []).some((entry) => {
@@ -77,7 +77,7 @@ async function hasNewerRun({ ports, keys, newestSlot, signal }: PlaceParts): Pro
 
 /** Runs `work`, but cancels it and returns null once a newer slot is claimed, which then waits for the lock instead. */
 async function whileNewest(
-  { ports, keys, newestSlot, signal }: PlaceParts,
+  { ports, keys, newestSlot, signal }: RunLockParts,
   work: (signal: AbortSignal) => Promise<Grant | null>,
 ): Promise<Grant | null> {
   const over = new AbortController();
@@ -99,13 +99,11 @@ async function whileNewest(
 }
 
 /** Returns whether another run's instance is renewing its lease. If not, it has died and its lock will soon be free. */
-async function isUnderWay({ ports, keys, slot }: PlaceParts, signal: AbortSignal): Promise<boolean> {
-  const { entries } = await untilAnswered(ports, { signal }, (options) =>
-    ports.kv.list({ prefix: keys.live }, options),
-  );
+async function isUnderWay({ ports, keys, slot }: RunLockParts, signal: AbortSignal): Promise<boolean> {
+  const { entries } = await withRetries(ports, { signal }, (options) => ports.kv.list({ prefix: keys.live }, options));
   for (const { key, lease } of entries) {
     if ((slotOfKey(keys.live, key) ?? slot) === slot || lease === undefined) continue;
-    const info = await untilAnswered(ports, { signal }, (options) => ports.leases.timeToLive(lease, options));
+    const info = await withRetries(ports, { signal }, (options) => ports.leases.timeToLive(lease, options));
     // A live client renews every third of the TTL, so its lease has more than half of the TTL left.
     if ((info.remainingMs ?? 0) > info.grantedMs / 2) return true;
   }

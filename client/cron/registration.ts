@@ -2,7 +2,7 @@
 import { cmp, get, put } from '../api/txn.js';
 import { revision } from '../core/ids.js';
 import { isQuorateError } from '../core/quorate-error.js';
-import { untilAnswered } from '../grant/retry.js';
+import { withRetries } from '../grant/retry.js';
 import type { CronPorts } from './cron-ports.js';
 import { ruleSlots } from './crontab.js';
 import { checkUnoccupied } from './ownership.js';
@@ -33,10 +33,10 @@ export async function register(
   signal: AbortSignal,
 ): Promise<void> {
   for (;;) {
-    const look = ports.txn().then(get(keys.spec), get(keys.last), get(keys.asked));
-    const { results } = await untilAnswered(ports, { signal }, (options) => look.commit(options));
-    const [specEntry = null, lastEntry = null, askedEntry = null] = results;
-    checkUnoccupied(specEntry, lastEntry, askedEntry);
+    const read = ports.txn().then(get(keys.spec), get(keys.last), get(keys.triggered));
+    const { results } = await withRetries(ports, { signal }, (options) => read.commit(options));
+    const [specEntry = null, lastEntry = null, triggerEntry = null] = results;
+    checkUnoccupied(specEntry, lastEntry, triggerEntry);
     const stored = storedSpecFrom(specEntry?.text() ?? '');
     const last = lastFrom(lastEntry?.text() ?? '');
     const isKnown = stored !== undefined && (isSame(stored, spec) || stored.version > spec.version);
@@ -51,9 +51,9 @@ export async function register(
     const rule = ruleSlots(spec, parse);
     const carried = isSameRule ? stored.carried : pendingInBoth(stored, rule, parse, slot, asOf);
     const next = slotsInForce(rule, { since, carried }).next(slot);
-    const standing = lastText({ slot, claim: last?.claim ?? claim, next });
+    const newLast = lastText({ slot, claim: last?.claim ?? claim, next });
     // A pending triggered run must survive the rule change.
-    const isAsked = (slotIn(askedEntry?.text() ?? '') ?? 0) > slot;
+    const isTriggered = (slotIn(triggerEntry?.text() ?? '') ?? 0) > slot;
     const txn = ports
       .txn()
       .if(
@@ -61,11 +61,11 @@ export async function register(
         cmp(keys.last).modRevision.equals(lastEntry?.modRevision ?? NEVER),
       )
       .then(
-        put(keys.last, standing),
+        put(keys.last, newLast),
         ...(isKnown ? [] : [put(keys.spec, specText({ ...spec, since, carried }))]),
-        ...(isAsked && !isKnown && !isSameRule ? [put(keys.asked, slotText(since + 1))] : []),
+        ...(isTriggered && !isKnown && !isSameRule ? [put(keys.triggered, slotText(since + 1))] : []),
       );
-    if ((await untilAnswered(ports, { signal }, (options) => txn.commit(options))).ok) return;
+    if ((await withRetries(ports, { signal }, (options) => txn.commit(options))).ok) return;
   }
 }
 

@@ -25,7 +25,7 @@ export class ScheduleKeys {
   readonly prefix: string;
   readonly spec: string;
   readonly last: string;
-  readonly asked: string;
+  readonly triggered: string;
   readonly live: string;
   readonly runs: string;
 
@@ -34,7 +34,7 @@ export class ScheduleKeys {
     this.prefix = `${ROOT}${escaped(name)}/`;
     this.spec = `${this.prefix}spec`;
     this.last = `${this.prefix}last`;
-    this.asked = `${this.prefix}asked`;
+    this.triggered = `${this.prefix}asked`;
     this.live = `${this.prefix}live/`;
     this.runs = `${this.prefix}runs/`;
   }
@@ -58,8 +58,8 @@ export class ScheduleKeys {
 
 export function checkName(name: unknown): asserts name is string {
   if (typeof name === 'string' && name !== '' && Buffer.byteLength(name) <= NAME_BYTES_MAX) return;
-  const said = typeof name === 'string' ? `${Buffer.byteLength(name)} bytes` : String(name);
-  const detail = `a schedule needs a name of 1 to ${NAME_BYTES_MAX} bytes, not ${said}`;
+  const actual = typeof name === 'string' ? `${Buffer.byteLength(name)} bytes` : String(name);
+  const detail = `a schedule needs a name of 1 to ${NAME_BYTES_MAX} bytes, not ${actual}`;
   throw new QuorateError('INVALID_ARGUMENT', { detail });
 }
 
@@ -86,15 +86,15 @@ export function exactSlot(text: string): number | undefined {
 }
 
 /** Parses the slot of a key `PREFIX/SLOT`. Returns undefined for any other key, such as an application key. */
-export function slotOfKey(folder: string, key: string): number | undefined {
-  return key.startsWith(folder) ? exactSlot(key.slice(folder.length)) : undefined;
+export function slotOfKey(prefix: string, key: string): number | undefined {
+  return key.startsWith(prefix) ? exactSlot(key.slice(prefix.length)) : undefined;
 }
 
 /**
  * Returns the first key after the prefix `cron/NAME/` that contains `key`. Uses bytes, as application keys may be
  * binary.
  */
-export function afterFolderOf(key: Uint8Array): Uint8Array {
+export function afterPrefixOf(key: Uint8Array): Uint8Array {
   const slash = Buffer.from(key).indexOf('/', ROOT.length);
   return Buffer.concat(slash === -1 ? [key, Buffer.from([0])] : [key.subarray(0, slash), Buffer.from('0')]);
 }

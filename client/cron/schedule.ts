@@ -1,19 +1,19 @@
 /** The scheduler loop of one instance: watches a schedule's keys, sleeps until a slot is due, and claims it. */
 import { cmp, type Condition } from '../api/txn.js';
 import { pause } from '../api/pause.js';
-import { Surroundings } from '../api/call-context.js';
+import { CallContext } from '../api/call-context.js';
 import { withTimeout } from '../calls/with-timeout.js';
 import { backoffMs } from '../core/backoff.js';
 import { isQuorateError } from '../core/quorate-error.js';
 import { randomId } from '../grant/random-id.js';
 import { RangeMirror } from '../grant/range-mirror.js';
 import { createDeferred } from '../lib/deferred.js';
-import { type Attempt, boardOf, type CurrentSpec } from './board.js';
+import { type Attempt, scheduleStateOf, type CurrentSpec } from './board.js';
 import { Calendar } from './calendar.js';
 import { Claim, type ClaimParts } from './claim.js';
 import type { CronPorts } from './cron-ports.js';
 import { ruleSlots } from './crontab.js';
-import { News } from './news.js';
+import { ChangeSignal } from './change-signal.js';
 import { perform } from './perform.js';
 import { nextStep, type Step } from './plan.js';
 import { isSame, register } from './registration.js';
@@ -23,7 +23,7 @@ import type { CronJob } from './run.js';
 import { ScheduleKeys } from './schedule-keys.js';
 import type { Spec } from './spec.js';
 import { TrustedTime } from './trusted-time.js';
-import { othersTurnMs } from './turn.js';
+import { claimDelayMs } from './claim-delay.js';
 
 export interface ScheduleParts {
   readonly ports: CronPorts;
@@ -35,7 +35,7 @@ export interface ScheduleParts {
 }
 
 /** The state of the schedule on which a claim is based. */
-interface Standing {
+interface ClaimBasis {
   readonly spec: CurrentSpec;
   readonly calendar: Calendar;
   readonly last: string;
@@ -44,13 +44,13 @@ interface Standing {
 }
 
 /** The longest sleep of the loop, because the wall clock can jump and the machine can be suspended. */
-const LOOK_MS = 60_000;
+const SLEEP_MS_MAX = 60_000;
 /** How long the loop waits for the watch event of its own write before it evaluates the schedule again. */
-const CLAIM_NEWS_MS = 1_000;
+const OWN_EVENT_MS = 1_000;
 /** The base of the exponential backoff after an error. */
-const REFUSED_MS = 1_000;
+const BACKOFF_BASE_MS = 1_000;
 /** Tracks the schedules whose jobs enclose the current code, so that `close` can detect a call from a job. */
-const running = new Surroundings<Schedule>();
+const running = new CallContext<Schedule>();
 
 /** This instance's participation in a schedule, returned by `client.cron`. */
 export class Schedule implements AsyncDisposable {
@@ -59,7 +59,7 @@ export class Schedule implements AsyncDisposable {
   readonly #keys: ScheduleKeys;
   readonly #time: TrustedTime;
   #mirror = new RangeMirror();
-  readonly #news: News;
+  readonly #changes: ChangeSignal;
   readonly #closing = new AbortController();
   readonly #runs = new Set<Promise<void>>();
   readonly #work: Promise<unknown>;
@@ -68,7 +68,7 @@ export class Schedule implements AsyncDisposable {
   #isRegistered = false;
   /** The ID of this instance's newest successful claim. */
   #claim: string;
-  #turn = { what: '', at: 0 };
+  #claimDelay = { what: '', at: 0 };
 
   /** @internal */
   constructor(parts: ScheduleParts) {
@@ -76,14 +76,14 @@ export class Schedule implements AsyncDisposable {
     this.#parts = parts;
     this.#keys = new ScheduleKeys(parts.name);
     this.#time = new TrustedTime(parts.ports);
-    this.#news = new News(parts.ports.clock);
+    this.#changes = new ChangeSignal(parts.ports.clock);
     this.#claim = randomId(parts.ports.random, 2);
     this.#work = Promise.all([this.#watch(), this.#follow()]);
   }
 
   /** The time of the next run on any instance. Undefined if there is none, or the schedule has not been loaded yet. */
   get next(): Date | undefined {
-    const { last } = boardOf(this.#mirror.keys, this.#keys);
+    const { last } = scheduleStateOf(this.#mirror.keys, this.#keys);
     if (last === undefined || this.#rule === undefined) return undefined;
     const { calendar } = this.#rule;
     const next = calendar.next(last.slot);
@@ -103,7 +103,7 @@ export class Schedule implements AsyncDisposable {
     this.#closing.abort();
     this.#parts.onClosed();
     this.#registration.resolve();
-    if (running.present.includes(this)) return;
+    if (running.active.includes(this)) return;
     const ended = Promise.allSettled([this.#work, ...this.#runs]);
     await withTimeout(this.#parts.ports.clock, { timeout }, ended).catch(() => undefined);
   }
@@ -120,7 +120,7 @@ export class Schedule implements AsyncDisposable {
       this.#mirror = new RangeMirror();
       for await (const batch of watch({ prefix: this.#keys.prefix }, { initial: true, signal })) {
         this.#mirror.apply(batch);
-        this.#news.tell();
+        this.#changes.notify();
       }
       // The watch ended without our signal, which means that the client has closed.
       if (!signal.aborted) void this.close();
@@ -130,9 +130,9 @@ export class Schedule implements AsyncDisposable {
   async #follow(): Promise<void> {
     const { signal } = this.#closing;
     await this.#untilClosed(async () => {
-      const seen = this.#news.count;
+      const seen = this.#changes.count;
       const waitMs = await this.#step(signal);
-      await this.#news.after(seen, Math.min(Math.max(waitMs, 1), LOOK_MS), signal);
+      await this.#changes.after(seen, Math.min(Math.max(waitMs, 1), SLEEP_MS_MAX), signal);
     });
   }
 
@@ -150,7 +150,7 @@ export class Schedule implements AsyncDisposable {
         if (signal.aborted || isQuorateError(error, 'CLOSED')) return;
         failures += 1;
         this.#warn('failed and will retry', error);
-        const pauseMs = Math.min(REFUSED_MS * 2 ** failures, LOOK_MS) + backoffMs(failures, random);
+        const pauseMs = Math.min(BACKOFF_BASE_MS * 2 ** failures, SLEEP_MS_MAX) + backoffMs(failures, random);
         await pause(clock, pauseMs, signal).catch(() => undefined);
       }
     }
@@ -159,8 +159,8 @@ export class Schedule implements AsyncDisposable {
   /** Registers the schedule or claims its due slots. Returns the milliseconds to sleep before the next step. */
   async #step(signal: AbortSignal): Promise<number> {
     const { ports, spec: own } = this.#parts;
-    if (!this.#mirror.isKnown) return LOOK_MS;
-    const { spec, last, asked, retries } = boardOf(this.#mirror.keys, this.#keys);
+    if (!this.#mirror.isKnown) return SLEEP_MS_MAX;
+    const { spec, last, triggered, retries } = scheduleStateOf(this.#mirror.keys, this.#keys);
     if (!this.#isRegistered || spec === undefined || last === undefined) {
       const registration = {
         spec: own,
@@ -171,16 +171,16 @@ export class Schedule implements AsyncDisposable {
       await register(ports, this.#keys, registration, signal);
       this.#isRegistered = true;
       this.#registration.resolve();
-      return spec === undefined || last === undefined ? CLAIM_NEWS_MS : 0;
+      return spec === undefined || last === undefined ? OWN_EVENT_MS : 0;
     }
-    const calendar = this.#calendar(spec).withAsked(asked);
+    const calendar = this.#calendar(spec).withTriggered(triggered);
     const now = this.#time.now();
     const step = nextStep({ calendar, decided: last.slot, retries, now });
     if (step.kind === 'wait') return step.until - now;
-    const turnMs = last.claim === this.#claim ? 0 : this.#turnMs(step.attempts);
-    if (turnMs > 0) return turnMs;
+    const delayMs = last.claim === this.#claim ? 0 : this.#claimDelayMs(step.attempts);
+    if (delayMs > 0) return delayMs;
     await this.#take(step, { spec, calendar, last: last.text, decided: last.slot });
-    return CLAIM_NEWS_MS;
+    return OWN_EVENT_MS;
   }
 
   /** Returns the calendar of the stored spec, cached by revision. Warns if that spec differs from this instance's. */
@@ -197,17 +197,17 @@ export class Schedule implements AsyncDisposable {
   }
 
   /** Returns how much longer to delay the claim for these attempts, so that the instance that ran last can go first. */
-  #turnMs(attempts: readonly Attempt[]): number {
+  #claimDelayMs(attempts: readonly Attempt[]): number {
     const { clock, random } = this.#parts.ports;
     const what = JSON.stringify(attempts);
-    if (this.#turn.what !== what) {
-      this.#turn = { what, at: clock.now() + othersTurnMs(random) };
+    if (this.#claimDelay.what !== what) {
+      this.#claimDelay = { what, at: clock.now() + claimDelayMs(random) };
     }
-    return this.#turn.at - clock.now();
+    return this.#claimDelay.at - clock.now();
   }
 
   /** Claims the slots of a step. Resolves when the claim is won or lost; the jobs continue in the background. */
-  async #take(step: Exclude<Step, { kind: 'wait' }>, { spec, calendar, last, decided }: Standing): Promise<void> {
+  async #take(step: Exclude<Step, { kind: 'wait' }>, { spec, calendar, last, decided }: ClaimBasis): Promise<void> {
     const { ports, name } = this.#parts;
     const job: CronJob = (run) => running.run(this, () => this.#parts.job(run));
     const [first, ...others] = step.attempts;
@@ -219,7 +219,7 @@ export class Schedule implements AsyncDisposable {
       keys: this.#keys,
       attempts: [first, ...others],
       slot,
-      conditions: [cmp(this.#keys.spec).modRevision.equals(spec.revision), ...this.#overIn(step)],
+      conditions: [cmp(this.#keys.spec).modRevision.equals(spec.revision), ...this.#retryConditions(step)],
       after: step.kind === 'retry' ? last : undefined,
       next: calendar.next(slot),
     };
@@ -246,11 +246,11 @@ export class Schedule implements AsyncDisposable {
   }
 
   /** Returns the conditions for a retry: no instance is running the slots, and their run records are unchanged. */
-  #overIn(step: Step): readonly Condition[] {
+  #retryConditions(step: Step): readonly Condition[] {
     if (step.kind !== 'retry') return [];
-    return step.attempts.flatMap(({ slot, noted }) => [
+    return step.attempts.flatMap(({ slot, recordRevision }) => [
       cmp(this.#keys.liveAt(slot)).absent(),
-      cmp(this.#keys.runAt(slot)).modRevision.equals(noted),
+      cmp(this.#keys.runAt(slot)).modRevision.equals(recordRevision),
     ]);
   }
 

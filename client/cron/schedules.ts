@@ -6,7 +6,7 @@ import { deadlineAfter } from '../core/numbers.js';
 import { unknownOptionsWarning } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { RangeResult } from '../wire/kv-responses.js';
-import { boardOf, newestRuns } from './board.js';
+import { scheduleStateOf, newestRuns } from './board.js';
 import { ClusterCron } from './cluster-cron.js';
 import type { CronPorts } from './cron-ports.js';
 import { dayFieldsWarning, portableRule } from './crontab.js';
@@ -15,7 +15,7 @@ import { lastFrom, type RunState } from './records.js';
 import { loadParser } from './rule-parser.js';
 import type { CronJob } from './run.js';
 import { Schedule } from './schedule.js';
-import { afterFolderOf, checkName, END, ROOT, ScheduleKeys, scheduleOf, slotText } from './schedule-keys.js';
+import { afterPrefixOf, checkName, END, ROOT, ScheduleKeys, scheduleOf, slotText } from './schedule-keys.js';
 import { CRON_OPTIONS, type CronOptions, type Spec, specFrom } from './spec.js';
 import { timezoneWarning } from './zone.js';
 
@@ -81,9 +81,9 @@ export class Schedules {
       const [first] = entries;
       if (first === undefined) return infos;
       const name = scheduleOf(first.key);
-      start = afterFolderOf(first.keyBytes);
-      const isFolder = name !== undefined && first.key.startsWith(new ScheduleKeys(name).prefix);
-      const info = isFolder ? await this.#info(name, options) : undefined;
+      start = afterPrefixOf(first.keyBytes);
+      const isSchedulePrefix = name !== undefined && first.key.startsWith(new ScheduleKeys(name).prefix);
+      const info = isSchedulePrefix ? await this.#info(name, options) : undefined;
       if (info !== undefined) infos.push(info);
     }
   }
@@ -124,10 +124,10 @@ export class Schedules {
         throw new QuorateError('KEY_NOT_FOUND', { detail });
       }
       const slot = Math.max(Math.floor(memberTime() ?? clock.wallTime()), decided + 1);
-      const asking = txn()
+      const trigger = txn()
         .if(cmp(keys.last).modRevision.equals(last.modRevision))
-        .then(put(keys.asked, slotText(slot)));
-      if ((await asking.commit(left())).ok) return new Date(slot);
+        .then(put(keys.triggered, slotText(slot)));
+      if ((await trigger.commit(left())).ok) return new Date(slot);
     }
   }
 
@@ -202,7 +202,7 @@ export class Schedules {
     const keys = new ScheduleKeys(name);
     const { entries } = await this.#ports.kv.list({ prefix: keys.prefix }, options);
     const byKey = new Map(entries.map((kv) => [kv.key, kv]));
-    const { spec, last } = boardOf(byKey, keys);
+    const { spec, last } = scheduleStateOf(byKey, keys);
     if (!scheduleExists(byKey.get(keys.spec), byKey.get(keys.last))) return undefined;
     const runs = pastRuns(byKey, keys);
     return {

@@ -9,7 +9,7 @@
 import type { Direction } from './days.js';
 import { LocalTimes, SECOND_MS } from './local-times.js';
 import type { RuleFields } from './rule-fields.js';
-import { checkTimezone, STRETCH_MS, type Zone, zoneOf } from './zone.js';
+import { checkTimezone, WINDOW_MS, type Zone, zoneOf } from './zone.js';
 
 export type { RuleFields } from './rule-fields.js';
 export { checkTimezone } from './zone.js';
@@ -74,14 +74,14 @@ function inRealTime(times: LocalTimes, zone: Zone): Search {
       const local = times.nearest(start + offset, direction);
       if (local === undefined) return undefined;
       const slot = local - offset;
-      const isNear = Math.abs(slot - start) <= STRETCH_MS;
-      const end = isNear ? slot : start + direction * STRETCH_MS;
+      const isNear = Math.abs(slot - start) <= WINDOW_MS;
+      const end = isNear ? slot : start + direction * WINDOW_MS;
       const change = zone.changeWithin(Math.min(start, end), Math.max(start, end));
       if (change !== undefined) start = direction === 1 ? change : change - SECOND_MS;
       else if (isNear) return slot;
       // Jump to one window before the candidate slot: nothing matches earlier, and offsets differ by less than a
       // window.
-      else start = direction * Math.max(direction * end, direction * (slot - direction * STRETCH_MS));
+      else start = direction * Math.max(direction * end, direction * (slot - direction * WINDOW_MS));
     }
   };
 }

@@ -5,11 +5,11 @@
 import type { CronPorts } from './cron-ports.js';
 
 /** The clock skew between client and member above which the client logs a warning. */
-export const APART_MS_MAX = 300_000;
+export const SKEW_MS_MAX = 300_000;
 
 export class TrustedTime {
   readonly #ports: Pick<CronPorts, 'clock' | 'memberTime' | 'logger'>;
-  #isApart = false;
+  #isSkewed = false;
 
   constructor(ports: Pick<CronPorts, 'clock' | 'memberTime' | 'logger'>) {
     this.#ports = ports;
@@ -19,15 +19,15 @@ export class TrustedTime {
     const { clock, memberTime, logger } = this.#ports;
     const own = clock.wallTime();
     const member = memberTime() ?? own;
-    const apart = Math.abs(own - member);
-    if (apart > APART_MS_MAX && !this.#isApart) {
-      const seconds = Math.round(apart / 1_000);
+    const skewMs = Math.abs(own - member);
+    if (skewMs > SKEW_MS_MAX && !this.#isSkewed) {
+      const seconds = Math.round(skewMs / 1_000);
       const which = own > member ? 'ahead of' : 'behind';
       logger.warn(
         `the clock of this machine is ${seconds} s ${which} that of the cluster: schedules follow the clock that is behind`,
       );
     }
-    this.#isApart = apart > APART_MS_MAX;
+    this.#isSkewed = skewMs > SKEW_MS_MAX;
     return Math.min(own, member);
   }
 }

@@ -8,7 +8,7 @@ import { SECOND_MS } from './local-times.js';
  * A time span with at most one change of UTC offset: since 1970, no zone has changed twice within six days. It also
  * exceeds the largest difference between two offsets, which is 26 hours.
  */
-export const STRETCH_MS = 2 * DAY_MS;
+export const WINDOW_MS = 2 * DAY_MS;
 
 const OFFSET = /GMT(?:([+-])(\d\d):(\d\d)(?::(\d\d))?)?$/;
 
@@ -51,7 +51,7 @@ export class Zone {
    */
   latestShown(instant: number): number {
     const shown = instant + this.offsetAt(instant);
-    const change = this.changeWithin(instant - STRETCH_MS, instant);
+    const change = this.changeWithin(instant - WINDOW_MS, instant);
     if (change === undefined) return shown;
     const beforeChange = change - SECOND_MS;
     return Math.max(shown, beforeChange + this.offsetAt(beforeChange));

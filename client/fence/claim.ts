@@ -25,7 +25,9 @@ const NAME_BYTES_MAX = 255;
 export function assertClaim({ name, grant }: Claim): void {
   const bytes = Buffer.from(name);
   if (bytes.length === 0 || bytes.length > NAME_BYTES_MAX) {
-    throw new QuorateError('INVALID_ARGUMENT', { detail: `the name of a fence must have 1 to ${NAME_BYTES_MAX} bytes` });
+    throw new QuorateError('INVALID_ARGUMENT', {
+      detail: `the name of a fence must have 1 to ${NAME_BYTES_MAX} bytes`,
+    });
   }
   if (name.includes('\0') || bytes.toString() !== name) {
     throw new QuorateError('INVALID_ARGUMENT', { detail: 'the name of a fence must be valid Unicode without NUL' });
@@ -36,5 +38,7 @@ export function assertClaim({ name, grant }: Claim): void {
 }
 
 export function fencedOff({ name, grant }: Claim): QuorateError {
-  return new QuorateError('FENCED', { detail: `${name}: token ${grant.token} is stale: the resource has seen a higher token` });
+  return new QuorateError('FENCED', {
+    detail: `${name}: token ${grant.token} is stale: the resource has seen a higher token`,
+  });
 }

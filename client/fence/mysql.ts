@@ -1,5 +1,5 @@
 /** Fencing for MySQL and MariaDB. The `mysql2/promise` driver is typed structurally and never imported. */
-import { type SqlTransaction, wasOver } from './sql-transaction.js';
+import { type SqlTransaction, endedEarly } from './sql-transaction.js';
 
 /** A connection checked out of a `mysql2/promise` pool. */
 export interface MysqlConnection {
@@ -81,7 +81,7 @@ export class MysqlTransaction implements SqlTransaction {
       await this.#connection.query({ sql: 'RELEASE SAVEPOINT quorate_fence' });
     } catch (error) {
       // Pass other errors through unchanged, such as a broken connection.
-      throw isNoSavepoint(error) ? wasOver(error) : error;
+      throw isNoSavepoint(error) ? endedEarly(error) : error;
     }
   }
 

@@ -1,6 +1,6 @@
 /** Fencing for PostgreSQL. The `pg` driver is typed structurally and never imported. */
 import { QuorateError } from '../core/quorate-error.js';
-import { type SqlTransaction, wasOver } from './sql-transaction.js';
+import { type SqlTransaction, endedEarly } from './sql-transaction.js';
 
 /** A client checked out of a `pg` pool. */
 export interface PgConnection {
@@ -93,7 +93,7 @@ export class PgTransaction implements SqlTransaction {
     } catch (error) {
       const code = typeof error === 'object' && error !== null && 'code' in error ? error.code : undefined;
       if (code === FAILED) throw new QuorateError('ROLLED_BACK', { cause: error });
-      throw OVER.includes(code) ? wasOver(error) : error;
+      throw OVER.includes(code) ? endedEarly(error) : error;
     }
   }
 

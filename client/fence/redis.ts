@@ -61,9 +61,9 @@ export async function fencedRedis(
   assertClaim(claim);
   for (const command of commands) assertCommand(command);
   const mark = `fence:${claim.name}`;
-  const keys: [string, ...(string | Buffer)[]] = [mark, ...commands.map(([command, key]) => wordOf(command, key))];
+  const keys: [string, ...(string | Buffer)[]] = [mark, ...commands.map(([command, key]) => argumentOf(command, key))];
   const words = commands.flatMap(([command, , ...rest]) => {
-    return [String(1 + rest.length), command, ...rest.map((word) => wordOf(command, word))];
+    return [String(1 + rest.length), command, ...rest.map((word) => argumentOf(command, word))];
   });
   claim.grant.assertHeld();
   const reply = await evaluate(redis, SCRIPT, keys, [String(claim.grant.token), mark, ...words]).catch(failed);
@@ -82,7 +82,7 @@ function assertCommand([command, , ...{ length }]: RedisCommand): void {
 }
 
 /** Converts an argument to a string or Buffer. JavaScript callers also pass numbers, which only `ioredis` accepts. */
-function wordOf(command: string, word: unknown): string | Buffer {
+function argumentOf(command: string, word: unknown): string | Buffer {
   if (typeof word === 'string' || Buffer.isBuffer(word)) return word;
   if (typeof word === 'number' || typeof word === 'bigint') return String(word);
   throw invalid(`${command} takes strings, buffers and numbers, but was given ${word === null ? 'null' : typeof word}`);

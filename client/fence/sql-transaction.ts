@@ -20,8 +20,7 @@ export interface SqlTransaction {
 }
 
 /** Returns the error for a transaction that ended inside the user's callback and so lost the fence's row lock. */
-export function wasOver(cause: unknown): QuorateError {
-  const detail =
-    'the fenced transaction ended early, through a COMMIT in its callback, DDL in MySQL, or a deadlock';
+export function endedEarly(cause: unknown): QuorateError {
+  const detail = 'the fenced transaction ended early, through a COMMIT in its callback, DDL in MySQL, or a deadlock';
   return new QuorateError('OUTCOME_UNKNOWN', { detail, retryable: false, cause });
 }

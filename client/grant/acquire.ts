@@ -13,14 +13,14 @@ import { type Logger, warnOnce } from '../lib/logger.js';
 import type { Random } from '../lib/random.js';
 import { type Bytes, bufferFrom } from '../wire/bytes.js';
 import { grantAcquire, grantAwait, type AcquireResponse, type AcquireFields } from '../wire/grant-wire.js';
-import { giveBack } from './release.js';
+import { releaseAbandoned } from './release.js';
 import { Grant, type GrantParts } from './grant.js';
-import { type GrantKind, type GrantTelling, inSpanOf, traceGrant } from './grant-trace.js';
+import { type GrantKind, type GrantTracer, inSpanOf, traceGrant } from './grant-trace.js';
 import type { LeasePool, LeaseUse } from './lease-pool.js';
 import { randomId } from './random-id.js';
-import type { Terms } from './terms.js';
+import type { ActiveTerms } from './terms.js';
 import { underLease, underSharedLease } from './under-lease.js';
-import { untilAnswered } from './retry.js';
+import { withRetries } from './retry.js';
 
 export interface GrantPorts {
   readonly caller: Caller;
@@ -34,7 +34,7 @@ export interface GrantPorts {
   readonly kept: { count: number };
   /** The running callbacks of `Mutex.run`, each under a unique key object. */
   readonly bodies: Map<object, Promise<unknown>>;
-  readonly terms: Terms;
+  readonly terms: ActiveTerms;
   /** Returns the name under which the cluster stores a grant: the namespace, then `KIND/NAME`. */
   readonly nameOf: (kind: GrantKind, name: string) => Buffer;
 }
@@ -57,7 +57,7 @@ export interface AcquireOptions {
   readonly metadata?: Bytes;
 }
 
-export interface Wanted extends Pick<AcquireFields, 'names' | 'mode' | 'weight' | 'capacity' | 'value'> {
+export interface GrantSpec extends Pick<AcquireFields, 'names' | 'mode' | 'weight' | 'capacity' | 'value'> {
   readonly target: GrantKind;
   /**
    * Called on release of an exclusive grant. Returns true if it cached the grant, which then stays held in the cluster.
@@ -85,44 +85,45 @@ const TTL_MS = 10_000;
 const ATTEMPT_WORDS = 4;
 
 /** Acquires a grant, waiting in the queue if necessary. */
-export async function acquireGrant(ports: GrantPorts, wanted: Wanted, options: AcquireOptions): Promise<Grant> {
-  const grant = await attempted(ports, wanted, true, options);
-  if (grant === null) throw new QuorateError('UNRECOGNIZED', { detail: 'the member neither granted nor queued the request' });
+export async function acquireGrant(ports: GrantPorts, spec: GrantSpec, options: AcquireOptions): Promise<Grant> {
+  const grant = await attempted(ports, spec, true, options);
+  if (grant === null)
+    throw new QuorateError('UNRECOGNIZED', { detail: 'the member neither granted nor queued the request' });
   return grant;
 }
 
 /** Acquires a grant without waiting. Returns null if it is held or has waiters. */
-export function tryGrant(ports: GrantPorts, wanted: Wanted, options: AcquireOptions): Promise<Grant | null> {
-  return attempted(ports, wanted, false, options);
+export function tryGrant(ports: GrantPorts, spec: GrantSpec, options: AcquireOptions): Promise<Grant | null> {
+  return attempted(ports, spec, false, options);
 }
 
 function attempted(
   ports: GrantPorts,
-  wanted: Wanted,
+  spec: GrantSpec,
   mayWait: boolean,
   options: AcquireOptions,
 ): Promise<Grant | null> {
   const { ttl = TTL_MS, lease, timeout = Infinity, signal } = options;
-  checkOptions(`the ${wanted.target}`, options, ACQUIRE_OPTIONS);
-  const unread = unknownOptionsWarning(`the ${wanted.target}`, options, ACQUIRE_OPTIONS);
+  checkOptions(`the ${spec.target}`, options, ACQUIRE_OPTIONS);
+  const unread = unknownOptionsWarning(`the ${spec.target}`, options, ACQUIRE_OPTIONS);
   if (unread !== undefined) warnOnce(ports.logger, unread);
   checkMs('timeout', timeout);
   checkMs('ttl', ttl);
   // The member enforces the real limits. These checks only keep the values from overflowing their protobuf fields.
-  checkInteger('weight', wanted.weight, 1, UINT32_MAX);
-  checkInteger('permits', wanted.capacity, 0, UINT32_MAX);
+  checkInteger('weight', spec.weight, 1, UINT32_MAX);
+  checkInteger('permits', spec.capacity, 0, UINT32_MAX);
   checkInteger('lockDelay', options.lockDelay ?? 0, 0, UINT32_MAX);
   checkInteger('priority', options.priority ?? 0, INT32_MIN, INT32_MAX);
-  const telling = traceGrant({ target: wanted.target, mode: wanted.mode, names: wanted.names.length });
+  const tracer = traceGrant({ target: spec.target, mode: spec.mode, names: spec.names.length });
   const attempt = (use: LeaseUse, deadlineAt: number): Promise<Grant | null> => {
-    const id = attemptId(ports.random, telling?.traceparent);
-    return attemptOnce(ports, { id, wanted, mayWait, options, deadlineAt, telling }, use);
+    const id = attemptId(ports.random, tracer?.traceparent);
+    return attemptOnce(ports, { id, spec, mayWait, options, deadlineAt, tracer }, use);
   };
   const grant =
     lease === undefined
       ? underSharedLease(ports, { ttl, timeout, signal }, attempt)
       : attempt(useOf(lease), ports.clock.now() + timeout);
-  return telling === undefined ? grant : orRefused(telling, grant);
+  return tracer === undefined ? grant : traceRefusal(tracer, grant);
 }
 
 function attemptId(random: Random, traceparent: string | undefined): string {
@@ -130,28 +131,28 @@ function attemptId(random: Random, traceparent: string | undefined): string {
   return traceparent === undefined ? id : tracedAttempt(id, traceparent);
 }
 
-async function orRefused(telling: GrantTelling, asked: Promise<Grant | null>): Promise<Grant | null> {
+async function traceRefusal(tracer: GrantTracer, pending: Promise<Grant | null>): Promise<Grant | null> {
   try {
-    const grant = await asked;
-    if (grant === null) telling.refused();
+    const grant = await pending;
+    if (grant === null) tracer.refused();
     return grant;
   } catch (error) {
-    telling.refused(error);
+    tracer.refused(error);
     throw error;
   }
 }
 
 interface Attempt {
   readonly id: string;
-  readonly wanted: Wanted;
+  readonly spec: GrantSpec;
   readonly mayWait: boolean;
   readonly options: AcquireOptions;
   readonly deadlineAt: number;
-  readonly telling: GrantTelling | undefined;
+  readonly tracer: GrantTracer | undefined;
 }
 
 async function attemptOnce(ports: GrantPorts, attempt: Attempt, use: LeaseUse): Promise<Grant | null> {
-  const { id, wanted, options } = attempt;
+  const { id, spec, options } = attempt;
   const { lease } = use;
   const { writes } = ports.caller;
   const { unknownOutcomes } = writes;
@@ -163,7 +164,7 @@ async function attemptOnce(ports: GrantPorts, attempt: Attempt, use: LeaseUse): 
     }
     lease.assertAlive();
     const { token, slots, change, hasWaited } = granted;
-    const { names, keep } = wanted;
+    const { names, keep } = spec;
     // A grant that had to wait is not cached, because other waiters are likely. Nor is it cached after a write with an
     // unknown outcome: only a release in the log guarantees that this write cannot apply after the next grant.
     const mayBeKept = keep !== undefined && !hasWaited;
@@ -175,12 +176,12 @@ async function attemptOnce(ports: GrantPorts, attempt: Attempt, use: LeaseUse): 
       token,
       slots,
       change,
-      telling: attempt.telling,
+      tracer: attempt.tracer,
       keep: mayBeKept ? (grant) => writes.unknownOutcomes === unknownOutcomes && keep(grant, options) : undefined,
     });
   } catch (error) {
     if (!isQuorateError(error, 'LEASE_NOT_FOUND')) {
-      void giveBack(ports, id, use);
+      void releaseAbandoned(ports, id, use);
       throw error;
     }
     // The lease ended in the cluster before the client noticed. Retire it, so that no other grant uses it.
@@ -203,21 +204,21 @@ async function queued(
   signal: AbortSignal,
 ): Promise<Granted | undefined> {
   const { caller, clock } = ports;
-  const request = inSpanOf(attempt.telling, grantAcquire(wishOf(attempt, lease)));
+  const request = inSpanOf(attempt.tracer, grantAcquire(acquireFieldsOf(attempt, lease)));
   const timeout = attempt.deadlineAt - clock.now();
-  const place = await untilAnswered(ports, { signal, timeout }, (options) => caller.call(request, options));
+  const place = await withRetries(ports, { signal, timeout }, (options) => caller.call(request, options));
   if (place.place === 0) return undefined;
-  const [name] = attempt.wanted.names;
+  const [name] = attempt.spec.names;
   if (place.token > 0 || name === undefined) return { ...place, hasWaited: false };
-  attempt.telling?.waitsFor(place.holder);
-  return { ...(await turn(ports, attempt, name, place.change, signal)), hasWaited: true };
+  attempt.tracer?.waitsFor(place.holder);
+  return { ...(await awaitGrant(ports, attempt, name, place.change, signal)), hasWaited: true };
 }
 
-function wishOf({ id, wanted, mayWait, options }: Attempt, lease: Lease): AcquireFields {
-  const { names, mode, weight, capacity, value } = wanted;
-  const { priority = 0, lockDelay: lockDelayMs = 0, metadata: said = '' } = options;
+function acquireFieldsOf({ id, spec, mayWait, options }: Attempt, lease: Lease): AcquireFields {
+  const { names, mode, weight, capacity, value } = spec;
+  const { priority = 0, lockDelay: lockDelayMs = 0, metadata: description = '' } = options;
   lease.assertAlive();
-  const metadata = bufferFrom(said);
+  const metadata = bufferFrom(description);
   return {
     attempt: id,
     names,
@@ -227,35 +228,41 @@ function wishOf({ id, wanted, mayWait, options }: Attempt, lease: Lease): Acquir
     capacity,
     priority,
     lockDelayMs,
-    tokens: wanted.keep === undefined ? 1 : TOKENS_KEPT,
+    tokens: spec.keep === undefined ? 1 : TOKENS_KEPT,
     metadata,
     value,
     mayWait,
   };
 }
 
-async function turn(
+async function awaitGrant(
   ports: GrantPorts,
-  { id, deadlineAt, telling }: Attempt,
+  { id, deadlineAt, tracer }: Attempt,
   name: Buffer,
   change: number,
   signal: AbortSignal,
 ): Promise<Omit<AcquireResponse, 'place' | 'holder'>> {
   const { caller, clock } = ports;
-  const question = inSpanOf(telling, grantAwait(id, name, change, 'granted'));
+  const poll = inSpanOf(tracer, grantAwait(id, name, change, 'granted'));
   for (;;) {
     const left = deadlineAt - clock.now();
     if (left <= 0) {
-      throw new QuorateError('DEADLINE_EXCEEDED', { outcome: 'notApplied', detail: 'timed out waiting for the current holder to release' });
+      throw new QuorateError('DEADLINE_EXCEEDED', {
+        outcome: 'notApplied',
+        detail: 'timed out waiting for the current holder to release',
+      });
     }
     try {
       const options = { signal, timeout: left };
-      const answer = await untilAnswered(ports, options, (asking) => caller.call(question, asking));
-      telling?.waitsFor(answer.holder);
+      const answer = await withRetries(ports, options, (callOptions) => caller.call(poll, callOptions));
+      tracer?.waitsFor(answer.holder);
       if (answer.token > 0) return answer;
     } catch (error) {
       if (isQuorateError(error, 'GRANT_NOT_FOUND')) {
-        throw new QuorateError('GRANT_LOST', { detail: 'the acquire request was removed from the queue while waiting', cause: error });
+        throw new QuorateError('GRANT_LOST', {
+          detail: 'the acquire request was removed from the queue while waiting',
+          cause: error,
+        });
       }
       // A timeout without a detail means that the lock was still held. The next iteration reports that.
       if (!isQuorateError(error, 'DEADLINE_EXCEEDED') || error.detail !== '') throw error;

@@ -41,11 +41,11 @@ const WAITED_FOR_MAX = 128;
 const grants = channel('quorate:grant');
 
 /** Starts tracing an acquire call. Returns undefined if the channel has no subscribers. */
-export function traceGrant(about: Pick<GrantTrace, 'target' | 'mode' | 'names'>): GrantTelling | undefined {
-  return grants.hasSubscribers ? new GrantTelling(about) : undefined;
+export function traceGrant(about: Pick<GrantTrace, 'target' | 'mode' | 'names'>): GrantTracer | undefined {
+  return grants.hasSubscribers ? new GrantTracer(about) : undefined;
 }
 
-export class GrantTelling {
+export class GrantTracer {
   readonly #waitedFor: string[] = [];
   readonly #trace: { -readonly [Name in keyof GrantTrace]: GrantTrace[Name] };
   #isOver = false;
@@ -100,6 +100,6 @@ export class GrantTelling {
 }
 
 /** Returns the request with the `traceparent` of the acquire call, if that call is traced. */
-export function inSpanOf<Answer>(telling: GrantTelling | undefined, request: Request<Answer>): Request<Answer> {
-  return telling?.traceparent === undefined ? request : { ...request, traceparent: telling.traceparent };
+export function inSpanOf<Answer>(tracer: GrantTracer | undefined, request: Request<Answer>): Request<Answer> {
+  return tracer?.traceparent === undefined ? request : { ...request, traceparent: tracer.traceparent };
 }

@@ -7,11 +7,11 @@ import { grantAwait, grantProclaim } from '../wire/grant-wire.js';
 import type { Timer } from '../lib/clock.js';
 import { printAsJson } from '../lib/printing.js';
 import type { Guard } from '../wire/txn-wire.js';
-import { type GiveBackPorts, giveBack, release } from './release.js';
-import type { GrantTelling } from './grant-trace.js';
+import { type ReleasePorts, releaseAbandoned, release } from './release.js';
+import type { GrantTracer } from './grant-trace.js';
 import type { LeaseUse } from './lease-pool.js';
 import { underLease } from './under-lease.js';
-import { untilAnswered } from './retry.js';
+import { withRetries } from './retry.js';
 
 /**
  * The state of a {@link Grant}.
@@ -23,7 +23,7 @@ import { untilAnswered } from './retry.js';
 export type GrantState = 'held' | 'jeopardy' | 'lost' | 'released';
 
 export interface GrantParts {
-  readonly ports: GiveBackPorts;
+  readonly ports: ReleasePorts;
   readonly use: LeaseUse;
   /** The names as the cluster stores them, including namespace and kind. */
   readonly names: readonly Buffer[];
@@ -31,7 +31,7 @@ export interface GrantParts {
   readonly token: number;
   readonly slots: readonly number[];
   readonly change: number;
-  readonly telling: GrantTelling | undefined;
+  readonly tracer: GrantTracer | undefined;
   /** Called on release. Returns true if it cached the grant (`keepFor`), and false to release it in the cluster. */
   readonly keep: ((grant: GrantParts) => boolean) | undefined;
 }
@@ -66,7 +66,7 @@ export class Grant implements AsyncDisposable {
     this.#parts = parts;
     this.token = parts.token;
     this.slots = parts.slots;
-    parts.telling?.granted(parts.token);
+    parts.tracer?.granted(parts.token);
     this.#watchTimer = parts.ports.clock.setTimer(() => void this.#watchLoss(), WATCH_AFTER_MS);
     const { signal } = this.#lease;
     if (signal.aborted) this.#onLeaseLost();
@@ -92,7 +92,7 @@ export class Grant implements AsyncDisposable {
     if (this.#isReleased) return 'released';
     if (this.#loss !== undefined) return 'lost';
     if (this.#isLeaving) return 'released';
-    return standingOf(this.#lease);
+    return grantStateOf(this.#lease);
   }
 
   /** How much longer the grant's lease is guaranteed to live without another keepalive; 0 once lost or released. */
@@ -187,13 +187,14 @@ export class Grant implements AsyncDisposable {
     const request = grantProclaim(attempt, this.token, value);
     try {
       await underLease(this.#lease, options.signal, (signal) =>
-        untilAnswered(ports, { ...options, signal }, async (asking) => {
+        withRetries(ports, { ...options, signal }, async (callOptions) => {
           // Skip the retry if a newer value was proclaimed meanwhile, because the retry would overwrite it.
-          if (place === this.#proclaimed) await ports.caller.call(request, asking);
+          if (place === this.#proclaimed) await ports.caller.call(request, callOptions);
         }),
       );
     } catch (error) {
-      if (isQuorateError(error, 'GRANT_NOT_FOUND') && !this.#isLeaving) this.#lose('the grant was removed in the cluster');
+      if (isQuorateError(error, 'GRANT_NOT_FOUND') && !this.#isLeaving)
+        this.#lose('the grant was removed in the cluster');
       if (isQuorateError(error, 'LEASE_LOST')) this.assertHeld();
       throw error;
     }
@@ -215,27 +216,27 @@ export class Grant implements AsyncDisposable {
     if (to === '' && this.state === 'held' && this.#parts.keep?.(this.#parts) === true) {
       this.#isReleased = true;
       this.#leaveLease();
-      this.#parts.telling?.released();
+      this.#parts.tracer?.released();
       return true;
     }
     try {
       const wasHeld = await release(ports, attempt, use, options, to);
       this.#isReleased = true;
       use.end(true);
-      if (!wasHeld) this.#parts.telling?.lost();
+      if (!wasHeld) this.#parts.tracer?.lost();
       return wasHeld;
     } catch (error) {
       // The outcome of the release is unknown, so keep retrying it in the background.
       if (!isQuorateError(error, 'GRANT_NOT_FOUND')) {
         this.#isReleased = true;
-        void giveBack(ports, attempt, use);
+        void releaseAbandoned(ports, attempt, use);
       }
       if (isQuorateError(error, 'LEASE_LOST')) return false;
       throw error;
     } finally {
       if (this.#isReleased) {
         this.#leaveLease();
-        this.#parts.telling?.released();
+        this.#parts.tracer?.released();
       }
     }
   }
@@ -248,8 +249,10 @@ export class Grant implements AsyncDisposable {
     const { signal } = this.#watching;
     while (!signal.aborted && name !== undefined) {
       try {
-        const question = grantAwait(attempt, name, change, 'lost');
-        await untilAnswered(ports, { signal, isDuty: true }, (asking) => ports.caller.call(question, asking));
+        const poll = grantAwait(attempt, name, change, 'lost');
+        await withRetries(ports, { signal, retriesWhenBusy: true }, (callOptions) =>
+          ports.caller.call(poll, callOptions),
+        );
       } catch (error) {
         if (!isQuorateError(error, 'GRANT_NOT_FOUND')) return;
         if (!this.#isLeaving) return this.#lose('the grant was removed in the cluster');
@@ -269,7 +272,7 @@ export class Grant implements AsyncDisposable {
   #lose(detail: string): void {
     if (this.#isReleased || this.#loss !== undefined) return;
     this.#loss = new QuorateError('GRANT_LOST', { detail });
-    this.#parts.telling?.lost(this.#loss);
+    this.#parts.tracer?.lost(this.#loss);
     if (!this.#isLeaving) this.#onOver();
     this.#leaveLease();
     this.#parts.use.end(true);
@@ -278,7 +281,7 @@ export class Grant implements AsyncDisposable {
 }
 
 /** Returns the state of a grant that is attached to this lease. */
-export function standingOf({ state, remainingMs, ttlMs }: Lease): 'held' | 'jeopardy' | 'lost' {
+export function grantStateOf({ state, remainingMs, ttlMs }: Lease): 'held' | 'jeopardy' | 'lost' {
   if (state === 'lost') return 'lost';
   return state === 'atRisk' || remainingMs < ttlMs * JEOPARDY_SHARE ? 'jeopardy' : 'held';
 }

@@ -6,7 +6,7 @@ import type { Lease, Leases } from '../api/lease.js';
 import { withTimeout } from '../calls/with-timeout.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Timer } from '../lib/clock.js';
-import { type AskPorts, untilAnswered } from './retry.js';
+import { type RetryPorts, withRetries } from './retry.js';
 
 /** The maximum number of grants per shared lease. It stays below the cluster's limit of 1,000. */
 const USERS_MAX = 900;
@@ -37,14 +37,14 @@ export interface LeaseUse {
 
 export class LeasePool {
   readonly #leases: Pick<Leases, 'grant'>;
-  readonly #ports: AskPorts;
+  readonly #ports: RetryPorts;
   readonly #byTtl = new Map<number, Shared>();
   /** The timeout of one lease grant request. */
   readonly #grantMs: number;
   #waiting = 0;
   #isClosed = false;
 
-  constructor(leases: Pick<Leases, 'grant'>, ports: AskPorts, grantMs: number) {
+  constructor(leases: Pick<Leases, 'grant'>, ports: RetryPorts, grantMs: number) {
     this.#leases = leases;
     this.#ports = ports;
     this.#grantMs = grantMs;
@@ -84,7 +84,7 @@ export class LeasePool {
     const known = this.#byTtl.get(ttl);
     if (known !== undefined && known.lease?.state !== 'lost' && known.users < USERS_MAX) return known;
     let isAgain = false;
-    const granted = untilAnswered(this.#ports, {}, () => {
+    const granted = withRetries(this.#ports, {}, () => {
       if (isAgain && shared.users === 0) {
         this.#forget(ttl, shared);
         throw new QuorateError('CANCELED', { outcome: 'notApplied', detail: 'no call is waiting for the lease' });
@@ -113,7 +113,10 @@ export class LeasePool {
       return await this.#leases.grant({ ttl, timeout: Math.min(this.#grantMs, ttl) });
     } catch (error) {
       if (!isQuorateError(error, 'LEASE_LOST') && !isQuorateError(error, 'LEASE_AT_RISK')) throw error;
-      throw new QuorateError('DEADLINE_EXCEEDED', { detail: 'the lease expired before the response arrived', cause: error });
+      throw new QuorateError('DEADLINE_EXCEEDED', {
+        detail: 'the lease expired before the response arrived',
+        cause: error,
+      });
     }
   }
 

@@ -4,9 +4,9 @@ import { QuorateError } from '../core/quorate-error.js';
 import { grantRelease } from '../wire/grant-wire.js';
 import type { LeaseUse } from './lease-pool.js';
 import { underLease } from './under-lease.js';
-import { type AskPorts, untilAnswered } from './retry.js';
+import { type RetryPorts, withRetries } from './retry.js';
 
-export interface GiveBackPorts extends AskPorts {
+export interface ReleasePorts extends RetryPorts {
   readonly caller: Caller;
 }
 
@@ -15,17 +15,17 @@ export interface GiveBackPorts extends AskPorts {
  * with LEASE_LOST if the lease ends first. `to` names a waiting attempt that gets the grant next.
  */
 export function release(
-  ports: GiveBackPorts,
+  ports: ReleasePorts,
   attempt: string,
   { lease }: LeaseUse,
   options: CallOptions = {},
   to = '',
 ): Promise<boolean> {
   return underLease(lease, options.signal, (signal) =>
-    untilAnswered(ports, { ...options, signal, isDuty: true }, async (asking, isInDoubt) => {
+    withRetries(ports, { ...options, signal, retriesWhenBusy: true }, async (callOptions, isInDoubt) => {
       if (lease.state === 'lost') throw new QuorateError('LEASE_LOST', { detail: `lease ${lease.id} has ended` });
       // If an earlier try had an unknown outcome, assume that it was the one that removed the attempt.
-      return (await ports.caller.call(grantRelease(attempt, to), asking)) || isInDoubt;
+      return (await ports.caller.call(grantRelease(attempt, to), callOptions)) || isInDoubt;
     }),
   );
 }
@@ -35,7 +35,7 @@ export function release(
  * not enough, because other grants of this client may keep it alive forever. Session order guarantees that the acquire
  * request cannot be applied after this release.
  */
-export async function giveBack(ports: GiveBackPorts, attempt: string, use: LeaseUse): Promise<void> {
+export async function releaseAbandoned(ports: ReleasePorts, attempt: string, use: LeaseUse): Promise<void> {
   const isGone = await release(ports, attempt, use).then(
     () => true,
     () => false,

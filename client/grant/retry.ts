@@ -8,40 +8,40 @@ import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import type { Random } from '../lib/random.js';
 
-export interface AskPorts {
+export interface RetryPorts {
   readonly clock: Clock;
   readonly random: Random;
 }
 
 /** Sends one attempt of a request. `isInDoubt` is true if an earlier attempt may have been applied. */
-export type Ask<Answer> = (options: CallOptions, isInDoubt: boolean) => Promise<Answer>;
+export type Send<Answer> = (options: CallOptions, isInDoubt: boolean) => Promise<Answer>;
 
-export interface AskOptions extends CallOptions {
+export interface RetryOptions extends CallOptions {
   /** Also retries after TOO_MANY_WAITING, for background work that no caller would repeat. Default: false. */
-  readonly isDuty?: boolean;
+  readonly retriesWhenBusy?: boolean;
 }
 
 /** The timeout of one attempt. */
 const ATTEMPT_MS = 30_000;
 
 /** Retries `send` until it succeeds. Rejects with a permanent error, CANCELED, or DEADLINE_EXCEEDED after `timeout`. */
-export async function untilAnswered<Answer>(
-  { clock, random }: AskPorts,
-  { timeout = Infinity, signal, isDuty = false }: AskOptions,
-  ask: Ask<Answer>,
+export async function withRetries<Answer>(
+  { clock, random }: RetryPorts,
+  { timeout = Infinity, signal, retriesWhenBusy = false }: RetryOptions,
+  send: Send<Answer>,
 ): Promise<Answer> {
   const deadlineAt = deadlineAfter(clock.now(), timeout);
   let isInDoubt = false;
   for (let failures = 1; ; failures += 1) {
-    const askedAt = clock.now();
+    const sentAt = clock.now();
     try {
-      return await ask({ signal, timeout: Math.min(deadlineAt - askedAt, ATTEMPT_MS) }, isInDoubt);
+      return await send({ signal, timeout: Math.min(deadlineAt - sentAt, ATTEMPT_MS) }, isInDoubt);
     } catch (error) {
-      const isPassing = isUnavailable(error) || (isDuty && isQuorateError(error, 'TOO_MANY_WAITING'));
-      if (!isPassing) throw error;
+      const isTransient = isUnavailable(error) || (retriesWhenBusy && isQuorateError(error, 'TOO_MANY_WAITING'));
+      if (!isTransient) throw error;
       isInDoubt ||= error.outcome !== 'notApplied';
       // No backoff is needed after an attempt that itself took as long as the maximum backoff.
-      const pauseMs = clock.now() - askedAt < BACKOFF_CAP_MS ? backoffMs(failures, random) : 0;
+      const pauseMs = clock.now() - sentAt < BACKOFF_CAP_MS ? backoffMs(failures, random) : 0;
       if (clock.now() + pauseMs >= deadlineAt) throw late(error, isInDoubt);
       await pause(clock, pauseMs, signal);
     }

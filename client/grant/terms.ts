@@ -1,5 +1,5 @@
 /** Tracks the election terms of a client, so that `close` stops their callbacks before it gives up the leadership. */
-import { Surroundings } from '../api/call-context.js';
+import { CallContext } from '../api/call-context.js';
 import { withTimeout } from '../calls/with-timeout.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
@@ -9,9 +9,9 @@ interface Stoppable {
   stop(): void;
 }
 
-const inside = new Surroundings<Stoppable>();
+const inside = new CallContext<Stoppable>();
 
-export class Terms {
+export class ActiveTerms {
   readonly #working = new Map<Stoppable, Promise<unknown>>();
   #areOver = false;
 
@@ -41,7 +41,7 @@ export class Terms {
   async end(clock: Clock, timeoutMs: number): Promise<void> {
     this.#areOver = true;
     for (const term of this.#working.keys()) term.stop();
-    const around = inside.present;
+    const around = inside.active;
     const others = [...this.#working].filter(([term]) => !around.includes(term)).map(([, working]) => working);
     await withTimeout(clock, { timeout: timeoutMs }, Promise.allSettled(others)).catch(() => undefined);
   }

@@ -7,7 +7,7 @@ import { backoffMs } from '../core/backoff.js';
 import { deadlineAfter } from '../core/numbers.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { LeasePool, LeaseUse } from './lease-pool.js';
-import type { AskPorts } from './retry.js';
+import type { RetryPorts } from './retry.js';
 
 /** Runs `work` with a signal that aborts when `signal` does or the lease ends. The latter rejects with LEASE_LOST. */
 export async function underLease<Result>(
@@ -23,7 +23,7 @@ export async function underLease<Result>(
   }
 }
 
-export interface SharedLeasePorts extends AskPorts {
+export interface SharedLeasePorts extends RetryPorts {
   readonly pool: LeasePool;
 }
 

@@ -23,13 +23,13 @@ export interface RangeWait {
  */
 export async function untilRange<Result>(
   { watch, clock, range, timeout, signal }: RangeWait,
-  look: (keys: ReadonlyMap<string, KeyValue>) => Result | undefined,
+  check: (keys: ReadonlyMap<string, KeyValue>) => Result | undefined,
 ): Promise<Result> {
   const late = new AbortController();
   const timer = timeout === Infinity ? undefined : clock.setTimer(() => late.abort(), timeout);
   try {
     const result = await withLinkedSignal([signal, late.signal], (either) =>
-      found(watch(range, { initial: true, signal: either }), look),
+      found(watch(range, { initial: true, signal: either }), check),
     );
     if (result !== undefined) return result;
   } finally {
@@ -43,12 +43,12 @@ export async function untilRange<Result>(
 /** Returns the first defined result of `check`, or undefined if the watch ends first. */
 async function found<Result>(
   batches: Watch,
-  look: (keys: ReadonlyMap<string, KeyValue>) => Result | undefined,
+  check: (keys: ReadonlyMap<string, KeyValue>) => Result | undefined,
 ): Promise<Result | undefined> {
   const mirror = new RangeMirror();
   for await (const batch of batches) {
     mirror.apply(batch);
-    const result = mirror.isKnown ? look(mirror.keys) : undefined;
+    const result = mirror.isKnown ? check(mirror.keys) : undefined;
     if (result !== undefined) return result;
   }
   return undefined;

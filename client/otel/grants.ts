@@ -5,7 +5,7 @@
 import type { Attributes, Span } from '@opentelemetry/api';
 import type { GrantEvent, GrantTrace } from '../grant/grant-trace.js';
 import { endSpan, failureOf, spanContextOf, SYSTEM, traceparentOf } from './conventions.js';
-import { follow } from './follow.js';
+import { subscribe } from './subscribe.js';
 import type { Instruments } from './instruments.js';
 
 interface Phase {
@@ -17,18 +17,18 @@ interface Phase {
 /** Histogram buckets in seconds, from 1 ms to about 17 minutes. */
 const SECONDS = Array.from({ length: 11 }, (_, power) => 4 ** power / 1000);
 
-export function followGrants(instruments: Instruments): () => void {
-  const { api, tracer, unended, measured } = instruments;
+export function instrumentGrants(instruments: Instruments): () => void {
+  const { api, tracer, unended, lazyMetric } = instruments;
   const phases = new WeakMap<GrantTrace, Phase>();
   const advice = { explicitBucketBoundaries: SECONDS };
-  const waits = measured((meter) =>
+  const waits = lazyMetric((meter) =>
     meter.createHistogram('quorate.client.lock.wait.duration', {
       description: 'Time spent waiting for a lock, semaphore permit or election term.',
       unit: 's',
       advice,
     }),
   );
-  const holds = measured((meter) =>
+  const holds = lazyMetric((meter) =>
     meter.createHistogram('quorate.client.lock.hold.duration', {
       description: 'Time for which a lock, semaphore permit or election term was held.',
       unit: 's',
@@ -55,7 +55,7 @@ export function followGrants(instruments: Instruments): () => void {
     phases.set(grant, { span, since: now });
   };
 
-  return follow('quorate:grant', ({ kind, grant }: GrantEvent) => {
+  return subscribe('quorate:grant', ({ kind, grant }: GrantEvent) => {
     if (kind === 'requested') return request(grant);
     const phase = phases.get(grant);
     if (phase === undefined) return;

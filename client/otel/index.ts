@@ -1,10 +1,10 @@
 /** The entry point of `@quorate/client/otel`. */
 import type { MeterProvider, Span, TracerProvider } from '@opentelemetry/api';
 import { loadApi } from './api.js';
-import { followGrants } from './grants.js';
-import { measuredBy } from './instruments.js';
-import { followRequests } from './requests.js';
-import { followWatches } from './watches.js';
+import { instrumentGrants } from './grants.js';
+import { lazyMetrics } from './instruments.js';
+import { instrumentRequests } from './requests.js';
+import { instrumentWatches } from './watches.js';
 
 /** Options of {@link instrument}. */
 export interface InstrumentOptions {
@@ -35,10 +35,10 @@ export function instrument(options: InstrumentOptions = {}): Promise<() => void>
 async function begin({ tracerProvider, meterProvider }: InstrumentOptions): Promise<() => void> {
   const api = await loadApi();
   const tracer = (tracerProvider ?? api.trace).getTracer(NAME);
-  const measured = measuredBy(() => meterProvider ?? api.metrics.getMeterProvider(), NAME);
+  const lazyMetric = lazyMetrics(() => meterProvider ?? api.metrics.getMeterProvider(), NAME);
   const unended = new Set<Span>();
-  const instruments = { api, tracer, unended, measured };
-  const ends = [followRequests(instruments), followGrants(instruments), followWatches(instruments)];
+  const instruments = { api, tracer, unended, lazyMetric };
+  const ends = [instrumentRequests(instruments), instrumentGrants(instruments), instrumentWatches(instruments)];
   return () => {
     // A repeated call must do nothing, because a newer instrumentation may be active by now.
     if (ends.length === 0) return;

@@ -7,16 +7,16 @@ export interface Instruments {
   readonly tracer: Tracer;
   /** The open spans. They are ended when the instrumentation is disabled, or they would never be exported. */
   readonly unended: Set<Span>;
-  readonly measured: Measured;
+  readonly lazyMetric: LazyMetric;
 }
 
 /** Takes a factory for a metric instrument, and returns a getter that creates the instrument on first use. */
-export type Measured = <Instrument>(make: (meter: Meter) => Instrument) => () => Instrument;
+export type LazyMetric = <Instrument>(make: (meter: Meter) => Instrument) => () => Instrument;
 
 /**
  * Recreates instruments when the meter provider changes. Unlike global tracers, meters miss an SDK that starts later.
  */
-export function measuredBy(provider: () => MeterProvider, name: string): Measured {
+export function lazyMetrics(provider: () => MeterProvider, name: string): LazyMetric {
   return <Instrument>(make: (meter: Meter) => Instrument) => {
     let known: { readonly by: MeterProvider; readonly instrument: Instrument } | undefined;
     return () => {

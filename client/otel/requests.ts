@@ -2,7 +2,7 @@
 import type { Attributes, Span } from '@opentelemetry/api';
 import type { RequestTrace } from '../api/tracing.js';
 import { endSpan, failureOf, serverOf, SYSTEM, traceparentOf } from './conventions.js';
-import { follow } from './follow.js';
+import { subscribe } from './subscribe.js';
 import type { Instruments } from './instruments.js';
 
 interface Begun {
@@ -15,10 +15,10 @@ const PARTS_OF_LOCKS: ReadonlySet<string> = new Set(['grantAcquire', 'grantAwait
 /** The histogram buckets that OpenTelemetry's database conventions recommend, in seconds. */
 const SECONDS = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10];
 
-export function followRequests(instruments: Instruments): () => void {
-  const { api, tracer, unended, measured } = instruments;
+export function instrumentRequests(instruments: Instruments): () => void {
+  const { api, tracer, unended, lazyMetric } = instruments;
   const open = new WeakMap<RequestTrace, Begun>();
-  const duration = measured((meter) =>
+  const duration = lazyMetric((meter) =>
     meter.createHistogram('db.client.operation.duration', {
       description: 'Duration of requests to the cluster, including retries.',
       unit: 's',
@@ -49,7 +49,7 @@ export function followRequests(instruments: Instruments): () => void {
     const seconds = (performance.now() - begun.at) / 1000;
     duration().record(seconds, { ...SYSTEM, 'db.operation.name': operation, ...server, ...failureOf(error) });
   };
-  const ends = [follow('tracing:quorate:request:start', begin), follow('tracing:quorate:request:asyncEnd', end)];
+  const ends = [subscribe('tracing:quorate:request:start', begin), subscribe('tracing:quorate:request:asyncEnd', end)];
   return () => {
     for (const stop of ends) stop();
   };

@@ -14,7 +14,7 @@ import type { KeyValue } from '../wire/key-value.js';
 import type { LeaseUse } from '../grant/lease-pool.js';
 import { randomId } from '../grant/random-id.js';
 import { isLoss, type SharedLeasePorts, underLease, underSharedLease } from '../grant/under-lease.js';
-import { untilAnswered } from '../grant/retry.js';
+import { withRetries } from '../grant/retry.js';
 import { type RangeWait, untilRange } from '../grant/until-range.js';
 
 export interface BarrierPorts extends Pick<RangeWait, 'watch'>, SharedLeasePorts {
@@ -64,7 +64,7 @@ export class Presence implements AsyncDisposable {
 }
 
 /** The state of one participant in the barrier. */
-interface Visit {
+interface Participant {
   /** The participant's key. It stays the same when the lease is replaced, so the participant is never counted twice. */
   readonly own: string;
   readonly use: LeaseUse;
@@ -104,13 +104,13 @@ export class Barrier {
     checkInteger('count', count, 1);
     const own = `${this.#members}${randomId(this.#ports.random, 2)}`;
     return underSharedLease(this.#ports, { ttl, timeout, signal }, async (use, deadlineAt) => {
-      const visit = { own, use, deadlineAt };
+      const participant = { own, use, deadlineAt };
       try {
-        const meeting = await underLease(use.lease, signal, async (either) => {
-          await this.#register(visit, either);
-          return this.#meet(visit, count, either);
+        const readyRevision = await underLease(use.lease, signal, async (either) => {
+          await this.#register(participant, either);
+          return this.#awaitGroup(participant, count, either);
         });
-        return new Presence((leaving) => this.#leave(visit, meeting, leaving));
+        return new Presence((leaving) => this.#leave(participant, readyRevision, leaving));
       } catch (error) {
         if (isLoss(error)) use.end(false);
         else void this.#withdraw(own, use);
@@ -128,7 +128,7 @@ export class Barrier {
     use.end(isGone);
   }
 
-  async #register({ own, use, deadlineAt }: Visit, signal: AbortSignal): Promise<void> {
+  async #register({ own, use, deadlineAt }: Participant, signal: AbortSignal): Promise<void> {
     const present = put(own, '', { lease: use.lease });
     const begun = this.#ports.txn().if(cmp(this.#ready).absent()).then(present).else(get(this.#ready));
     const first = await this.#commit(begun, deadlineAt, signal);
@@ -141,9 +141,9 @@ export class Barrier {
   }
 
   /** Waits until the group is complete. Returns the revision at which the `ready` key was created. */
-  async #meet({ own, deadlineAt }: Visit, count: number, signal: AbortSignal): Promise<Revision> {
+  async #awaitGroup({ own, deadlineAt }: Participant, count: number, signal: AbortSignal): Promise<Revision> {
     const range = { prefix: this.#members.slice(0, -'member/'.length) };
-    const seen = await this.#until(range, deadlineAt, signal, (keys) => this.#look(keys, own, count));
+    const seen = await this.#until(range, deadlineAt, signal, (keys) => this.#checkGroup(keys, own, count));
     if (seen !== 'enough') return seen;
     // Every participant that sees a complete group tries to create `ready`. It does not matter which one succeeds.
     const met = this.#ports
@@ -159,7 +159,7 @@ export class Barrier {
     return ready.createRevision;
   }
 
-  #look(keys: ReadonlyMap<string, KeyValue>, own: string, count: number): Revision | 'enough' | undefined {
+  #checkGroup(keys: ReadonlyMap<string, KeyValue>, own: string, count: number): Revision | 'enough' | undefined {
     const mine = keys.get(own);
     if (mine === undefined) throw gone();
     const members = this.#participants(keys);
@@ -172,7 +172,11 @@ export class Barrier {
   /**
    * Deletes the participant's key, waits for its group to leave, and deletes `ready` so that the next group can enter.
    */
-  async #leave({ own, use }: Visit, meeting: Revision, { timeout = Infinity, signal }: CallOptions): Promise<void> {
+  async #leave(
+    { own, use }: Participant,
+    readyRevision: Revision,
+    { timeout = Infinity, signal }: CallOptions,
+  ): Promise<void> {
     const deadlineAt = deadlineAfter(this.#ports.clock.now(), timeout);
     try {
       await this.#commit(this.#ports.txn().then(del(own)), deadlineAt, signal);
@@ -184,11 +188,11 @@ export class Barrier {
     }
     // Ignore keys created after `ready`, which belong to the next group.
     const isOver = (keys: ReadonlyMap<string, KeyValue>): true | undefined =>
-      this.#participants(keys).every(({ createRevision }) => createRevision > meeting) || undefined;
+      this.#participants(keys).every(({ createRevision }) => createRevision > readyRevision) || undefined;
     await this.#until({ prefix: this.#members }, deadlineAt, signal, isOver);
     const over = this.#ports
       .txn()
-      .if(cmp(this.#ready).createRevision.equals(meeting), cmp(this.#ready).value.equals(''))
+      .if(cmp(this.#ready).createRevision.equals(readyRevision), cmp(this.#ready).value.equals(''))
       .then(del(this.#ready));
     await this.#commit(over, deadlineAt, signal);
   }
@@ -205,10 +209,10 @@ export class Barrier {
     range: KeyRange,
     deadlineAt: number,
     signal: AbortSignal | undefined,
-    look: (keys: ReadonlyMap<string, KeyValue>) => Result | undefined,
+    check: (keys: ReadonlyMap<string, KeyValue>) => Result | undefined,
   ): Promise<Result> {
     const timeout = deadlineAt - this.#ports.clock.now();
-    return untilRange({ ...this.#ports, range, timeout, signal }, look);
+    return untilRange({ ...this.#ports, range, timeout, signal }, check);
   }
 
   /** Commits a transaction with retries. All transactions of the barrier are idempotent. */
@@ -218,7 +222,7 @@ export class Barrier {
     signal: AbortSignal | undefined,
   ): Promise<Result> {
     const timeout = deadlineAt - this.#ports.clock.now();
-    return untilAnswered(this.#ports, { timeout, signal }, (options) => txn.commit(options));
+    return withRetries(this.#ports, { timeout, signal }, (options) => txn.commit(options));
   }
 }
 
@@ -230,7 +234,9 @@ function checkMarker(ready: KeyValue | null | undefined): void {
 }
 
 function full(): QuorateError {
-  return new QuorateError('BARRIER_FULL', { detail: 'the barrier has all its participants, or the last group has not left' });
+  return new QuorateError('BARRIER_FULL', {
+    detail: 'the barrier has all its participants, or the last group has not left',
+  });
 }
 
 function gone(): QuorateError {

@@ -1,4 +1,4 @@
-import { endable } from '../api/endable.js';
+import { closableIterator } from '../api/closable-iterator.js';
 import { pause } from '../api/pause.js';
 import type { CallOptions } from '../calls/caller.js';
 import type { ObserveStream } from '../calls/stream/observe-stream.js';
@@ -199,7 +199,7 @@ export class Election {
   }
 
   async #campaign({ value = '', ...options }: LeadOptions): Promise<Term> {
-    const wanted = {
+    const spec = {
       target: 'election',
       names: [this.#name],
       mode: 'exclusive',
@@ -209,7 +209,7 @@ export class Election {
     } as const;
     for (let failures = 1; ; failures += 1) {
       try {
-        return new Term(await acquireGrant(this.#ports, wanted, options));
+        return new Term(await acquireGrant(this.#ports, spec, options));
       } catch (error) {
         // TOO_MANY_WAITING means that the client's other calls have piled up, as in an outage. Keep campaigning.
         if (!isQuorateError(error, 'TOO_MANY_WAITING')) throw error;
@@ -228,7 +228,11 @@ export class Election {
           this.#overrun = undefined;
         };
         this.#overrun = work.then(forget, forget);
-        reject(new QuorateError('TERM_OVERRUN', { detail: `the callback was still running ${stopTimeout} ms after the term was lost` }));
+        reject(
+          new QuorateError('TERM_OVERRUN', {
+            detail: `the callback was still running ${stopTimeout} ms after the term was lost`,
+          }),
+        );
       };
       let timer = { cancel: (): void => undefined };
       const onLost = (): void => {
@@ -252,18 +256,18 @@ export class Election {
       forget();
       stream.end();
     };
-    return endable(observations(stream, end), end);
+    return closableIterator(observations(stream, end), end);
   }
 }
 
 async function* observations(stream: ObserveStream, end: () => void): AsyncGenerator<Observation, void, undefined> {
-  let told: string | undefined;
+  let previous: string | undefined;
   try {
     for (let observed = await stream.next(); observed !== undefined; observed = await stream.next()) {
       const [holder] = observed.holders;
       const text = holder === undefined ? '' : `${holder.token} ${Buffer.from(holder.value).toString('latin1')}`;
-      if (text === told) continue;
-      told = text;
+      if (text === previous) continue;
+      previous = text;
       yield holder === undefined ? null : { leader: leaderOf(holder), term: holder.token };
     }
   } finally {

@@ -10,29 +10,29 @@ import { isQuorateError } from '../core/quorate-error.js';
 import type { Timer } from '../lib/clock.js';
 import { grantAwait } from '../wire/grant-wire.js';
 import { type AcquireOptions, type GrantPorts, TOKENS_KEPT } from '../grant/acquire.js';
-import { giveBack } from '../grant/release.js';
-import { Grant, type GrantParts, standingOf } from '../grant/grant.js';
+import { releaseAbandoned } from '../grant/release.js';
+import { Grant, type GrantParts, grantStateOf } from '../grant/grant.js';
 import { traceGrant } from '../grant/grant-trace.js';
 
 /** The maximum number of cached locks per client. Members limit the grants per lease and a client's open requests. */
 const KEPT_MAX = 100;
 /** The timeout of one long poll that detects a waiter for the cached lock. */
-const WANTED_MS = 30_000;
+const WAITER_POLL_MS = 30_000;
 /** Back-to-back cached uses would starve the event loop, so they yield to it at this interval. */
 const BUSY_MS = 10;
 /** How long an acquire waits for the writes that were in flight when the previous use ended. */
 const SETTLE_MS = 50;
 
 /** The state of one grant, from when it is first cached until it is released in the cluster. */
-interface Tenure {
+interface CacheEntry {
   readonly attempt: string;
-  readonly wish: AcquireOptions;
+  readonly acquireOptions: AcquireOptions;
   readonly lastToken: number;
   /** Aborted when the grant must no longer be cached. */
   readonly ended: AbortController;
   /** The grant with its next token while it is idle; undefined while it is in use. */
   idle: GrantParts | undefined;
-  /** Resolves when the writes in flight at the last release have ended. `doubts` is `Writes.doubts` at that release. */
+  /** Resolves when the writes in flight at the last release have ended. `unknownOutcomes` is the count at that release. */
   settled: Promise<void> | undefined;
   unknownOutcomes: number;
 }
@@ -40,10 +40,10 @@ interface Tenure {
 export class KeptLock {
   readonly #ports: GrantPorts;
   readonly #idleMs: number;
-  #tenure: Tenure | undefined;
+  #entry: CacheEntry | undefined;
   #idleTimer: Timer | undefined;
   /** When this cache last yielded to the event loop. */
-  #turnAt = 0;
+  #yieldedAt = 0;
 
   constructor(ports: GrantPorts, idleMs: number) {
     this.#ports = ports;
@@ -57,93 +57,93 @@ export class KeptLock {
     const { timeout = Infinity } = options;
     const isAborted = (): boolean => options.signal?.aborted === true;
     // An aborted signal or an invalid timeout is left to the normal acquire path, which rejects it.
-    if (this.#tenure?.idle === undefined || isAborted() || !(timeout > 0)) return undefined;
-    const isSettled = await this.#isSettled(this.#tenure, timeout);
-    await this.#takeTurns();
-    const tenure = this.#tenure;
+    if (this.#entry?.idle === undefined || isAborted() || !(timeout > 0)) return undefined;
+    const isSettled = await this.#isSettled(this.#entry, timeout);
+    await this.#yieldIfBusy();
+    const entry = this.#entry;
     // During the awaits above, a waiter may have appeared or the caller may have aborted.
-    if (tenure.idle === undefined || isAborted()) return undefined;
-    const { use } = tenure.idle;
-    const isGood = isSettled && this.#ports.caller.writes.unknownOutcomes === tenure.unknownOutcomes && !use.isRetired;
-    if (!isGood || !isSameWish(tenure.wish, options) || standingOf(use.lease) !== 'held') {
-      this.#end(tenure);
+    if (entry.idle === undefined || isAborted()) return undefined;
+    const { use } = entry.idle;
+    const isGood = isSettled && this.#ports.caller.writes.unknownOutcomes === entry.unknownOutcomes && !use.isRetired;
+    if (!isGood || !hasSameOptions(entry.acquireOptions, options) || grantStateOf(use.lease) !== 'held') {
+      this.#end(entry);
       return undefined;
     }
-    const telling = traceGrant({ target: 'mutex', mode: 'exclusive', names: tenure.idle.names.length });
-    const grant = new Grant({ ...tenure.idle, telling });
+    const tracer = traceGrant({ target: 'mutex', mode: 'exclusive', names: entry.idle.names.length });
+    const grant = new Grant({ ...entry.idle, tracer });
     this.#idleTimer?.cancel();
-    tenure.idle = undefined;
+    entry.idle = undefined;
     return grant;
   }
 
   /** Caches a grant that its user has released. Returns false if the grant must be released in the cluster instead. */
   keep(grant: GrantParts, options: AcquireOptions): boolean {
-    const tenure = this.#tenure?.attempt === grant.attempt ? this.#tenure : this.#begin(grant, options);
-    if (tenure === undefined) return false;
-    if (tenure.ended.signal.aborted || grant.token === tenure.lastToken || grant.use.isRetired) {
-      tenure.ended.abort();
+    const entry = this.#entry?.attempt === grant.attempt ? this.#entry : this.#begin(grant, options);
+    if (entry === undefined) return false;
+    if (entry.ended.signal.aborted || grant.token === entry.lastToken || grant.use.isRetired) {
+      entry.ended.abort();
       return false;
     }
-    tenure.idle = { ...grant, token: grant.token + 1 };
+    entry.idle = { ...grant, token: grant.token + 1 };
     const { writes } = this.#ports.caller;
-    tenure.settled = writes.settled();
-    tenure.unknownOutcomes = writes.unknownOutcomes;
-    this.#idleTimer = this.#ports.clock.setTimer(() => this.#end(tenure), this.#idleMs);
+    entry.settled = writes.settled();
+    entry.unknownOutcomes = writes.unknownOutcomes;
+    this.#idleTimer = this.#ports.clock.setTimer(() => this.#end(entry), this.#idleMs);
     return true;
   }
 
-  #begin({ attempt, token, use, names, change }: GrantParts, options: AcquireOptions): Tenure | undefined {
+  #begin({ attempt, token, use, names, change }: GrantParts, options: AcquireOptions): CacheEntry | undefined {
     const { kept, clock } = this.#ports;
     const [name] = names;
     if (kept.count >= KEPT_MAX || name === undefined) return undefined;
     kept.count += 1;
     // The grant has just arrived over the network, so the event loop ran recently.
-    this.#turnAt = clock.now();
+    this.#yieldedAt = clock.now();
     const ended = new AbortController();
     const lastToken = token + TOKENS_KEPT - 1;
-    const tenure = {
+    const entry = {
       attempt,
-      wish: options,
+      acquireOptions: options,
       lastToken,
       ended,
       idle: undefined,
       settled: undefined,
       unknownOutcomes: 0,
     };
-    this.#tenure = tenure;
+    this.#entry = entry;
     const { signal } = use.lease;
-    const onLost = (): void => this.#end(tenure);
+    const onLost = (): void => this.#end(entry);
     signal.addEventListener('abort', onLost, { once: true });
     const forget = (): void => {
       kept.count -= 1;
       signal.removeEventListener('abort', onLost);
     };
     ended.signal.addEventListener('abort', forget, { once: true });
-    void this.#untilWanted(tenure, name, change);
-    return tenure;
+    void this.#pollForWaiter(entry, name, change);
+    return entry;
   }
 
   /** Long-polls until another client waits for the lock, then stops caching it. A current use is not interrupted. */
-  async #untilWanted(tenure: Tenure, name: Buffer, change: number): Promise<void> {
-    const { signal } = tenure.ended;
+  async #pollForWaiter(entry: CacheEntry, name: Buffer, change: number): Promise<void> {
+    const { signal } = entry.ended;
     while (!signal.aborted) {
       try {
-        const question = grantAwait(tenure.attempt, name, change, 'wanted');
-        const { isWanted } = await this.#ports.caller.call(question, { signal, timeout: WANTED_MS });
+        const poll = grantAwait(entry.attempt, name, change, 'wanted');
+        const { isWanted } = await this.#ports.caller.call(poll, { signal, timeout: WAITER_POLL_MS });
         if (isWanted) break;
       } catch (error) {
         // The grant is gone or the cluster is unreachable. Either way, the cached grant is no longer reliable.
         if (!isQuorateError(error, 'DEADLINE_EXCEEDED')) break;
       }
     }
-    this.#end(tenure);
+    this.#end(entry);
   }
 
   /**
    * Waits briefly for the previous use's writes. On false, the caller falls back to a release, which follows them in
    * the log.
    */
-  #isSettled({ settled }: Tenure, timeout: number): boolean | Promise<boolean> {
+  #isSettled({ settled }: CacheEntry, timeout: number): boolean | Promise<boolean> {
     if (settled === undefined) return true;
     return withTimeout(this.#ports.clock, { timeout: Math.min(timeout, SETTLE_MS) }, settled).then(
       () => true,
@@ -151,24 +151,24 @@ export class KeptLock {
     );
   }
 
-  async #takeTurns(): Promise<void> {
+  async #yieldIfBusy(): Promise<void> {
     const { clock } = this.#ports;
-    if (clock.now() - this.#turnAt < BUSY_MS) return;
+    if (clock.now() - this.#yieldedAt < BUSY_MS) return;
     await new Promise<void>((resolve) => clock.setTimer(resolve, 0));
-    this.#turnAt = clock.now();
+    this.#yieldedAt = clock.now();
   }
 
   /** Stops caching the grant. An idle grant is released now, and one in use when its user releases it. */
-  #end(tenure: Tenure): void {
-    const { idle, attempt, ended } = tenure;
+  #end(entry: CacheEntry): void {
+    const { idle, attempt, ended } = entry;
     ended.abort();
     if (idle === undefined) return;
-    tenure.idle = undefined;
+    entry.idle = undefined;
     this.#idleTimer?.cancel();
-    void giveBack(this.#ports, attempt, idle.use);
+    void releaseAbandoned(this.#ports, attempt, idle.use);
   }
 }
 
-function isSameWish(a: AcquireOptions, b: AcquireOptions): boolean {
+function hasSameOptions(a: AcquireOptions, b: AcquireOptions): boolean {
   return a.ttl === b.ttl && a.lease === b.lease && a.lockDelay === b.lockDelay && a.metadata === b.metadata;
 }

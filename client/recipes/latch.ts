@@ -6,10 +6,10 @@ import { deadlineAfter } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { KeyValue } from '../wire/key-value.js';
-import { type Ask, type AskPorts, untilAnswered } from '../grant/retry.js';
+import { type Send, type RetryPorts, withRetries } from '../grant/retry.js';
 import { type RangeWait, untilRange } from '../grant/until-range.js';
 
-export interface LatchPorts extends Pick<RangeWait, 'watch'>, AskPorts {
+export interface LatchPorts extends Pick<RangeWait, 'watch'>, RetryPorts {
   readonly txn: () => Txn;
 }
 
@@ -60,10 +60,10 @@ export class Latch {
     const key = `${this.#prefix}${id}`;
     const txn = this.#ports.txn().if(cmp(key).value.equals('')).then(del(key));
     // If an earlier try had an unknown outcome, assume that it was the one that deleted the key.
-    return this.#untilAnswered(
+    return this.#withRetries(
       deadlineAt,
       signal,
-      async (asking, isInDoubt) => (await txn.commit(asking)).ok || isInDoubt,
+      async (callOptions, isInDoubt) => (await txn.commit(callOptions)).ok || isInDoubt,
     );
   }
 
@@ -86,8 +86,8 @@ export class Latch {
     checkOptions('latch.remove', options, CALL_OPTIONS);
     const { timeout = Infinity, signal } = options;
     const deadlineAt = deadlineAfter(this.#ports.clock.now(), timeout);
-    const look = this.#ports.txn().then(get(this.#root), ...this.#keys.map((key) => get(key)));
-    const { results } = await this.#untilAnswered(deadlineAt, signal, (asking) => look.commit(asking));
+    const read = this.#ports.txn().then(get(this.#root), ...this.#keys.map((key) => get(key)));
+    const { results } = await this.#withRetries(deadlineAt, signal, (callOptions) => read.commit(callOptions));
     const [root, ...others] = results;
     if (!root || !isParticipantList(root.text())) return;
     const markers = others.flatMap((kv) => (kv?.value.length === 0 ? [kv.key] : []));
@@ -96,7 +96,7 @@ export class Latch {
       .txn()
       .if(cmp(this.#root).createRevision.equals(root.createRevision))
       .then(...[this.#root, ...markers].map((key) => del(key)));
-    await this.#untilAnswered(deadlineAt, signal, (asking) => removal.commit(asking));
+    await this.#withRetries(deadlineAt, signal, (callOptions) => removal.commit(callOptions));
   }
 
   /** Creates the latch unless it exists. Throws INVALID_ARGUMENT if it exists with different participants. */
@@ -114,7 +114,7 @@ export class Latch {
         .if(cmp(this.#root).absent(), ...unchanged)
         .then(...puts)
         .else(get(this.#root));
-      const outcome = await this.#untilAnswered(deadlineAt, signal, (options) => txn.commit(options));
+      const outcome = await this.#withRetries(deadlineAt, signal, (options) => txn.commit(options));
       if (outcome.ok) return;
       const [root] = outcome.results;
       if (root?.text() === list) return;
@@ -122,7 +122,7 @@ export class Latch {
       if (root !== null)
         throw new QuorateError('INVALID_ARGUMENT', { detail: 'the latch exists with different participants' });
       const read = this.#ports.txn().then(...this.#keys.map((key) => get(key)));
-      seen = (await this.#untilAnswered(deadlineAt, signal, (options) => read.commit(options))).results;
+      seen = (await this.#withRetries(deadlineAt, signal, (options) => read.commit(options))).results;
       // An empty key is a marker that an earlier latch left behind.
       const foreign = seen.find((kv) => kv !== null && kv.value.length > 0);
       if (foreign) throw occupied(foreign);
@@ -133,8 +133,8 @@ export class Latch {
     return this.#ids.map((id) => `${this.#prefix}${id}`);
   }
 
-  #untilAnswered<Answer>(deadlineAt: number, signal: AbortSignal | undefined, ask: Ask<Answer>): Promise<Answer> {
-    return untilAnswered(this.#ports, { timeout: deadlineAt - this.#ports.clock.now(), signal }, ask);
+  #withRetries<Answer>(deadlineAt: number, signal: AbortSignal | undefined, send: Send<Answer>): Promise<Answer> {
+    return withRetries(this.#ports, { timeout: deadlineAt - this.#ports.clock.now(), signal }, send);
   }
 }
 

@@ -1,9 +1,9 @@
-import { Surroundings } from '../api/call-context.js';
+import { CallContext } from '../api/call-context.js';
 import { checkMs } from '../core/numbers.js';
 import { checkOptions, type NamesOf, unknownOptionsWarning } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
 import { warnOnce } from '../lib/logger.js';
-import { acquireGrant, type AcquireOptions, type GrantPorts, tryGrant, type Wanted } from '../grant/acquire.js';
+import { acquireGrant, type AcquireOptions, type GrantPorts, tryGrant, type GrantSpec } from '../grant/acquire.js';
 import type { Grant } from '../grant/grant.js';
 import type { GrantKind } from '../grant/grant-trace.js';
 import { KeptLock } from './kept-lock.js';
@@ -11,11 +11,11 @@ import { OwnGrants } from './own-grants.js';
 import { OwnQueue } from './own-queue.js';
 
 /** The lock names, in hex, held by the enclosing `run` calls. Acquiring one of them again would deadlock. */
-const held = new Surroundings<readonly string[]>();
+const held = new CallContext<readonly string[]>();
 
 /** Returns the `run` calls that enclose the current code, as keys of `GrantPorts.bodies`. */
-export function runsAround(): readonly object[] {
-  return held.present;
+export function enclosingRuns(): readonly object[] {
+  return held.active;
 }
 
 /** Options of `client.mutex`. */
@@ -44,7 +44,7 @@ const MUTEX_OPTIONS: NamesOf<MutexOptions> = { keepFor: true, queue: true };
  */
 export class Mutex {
   readonly #ports: GrantPorts;
-  readonly #wanted: Wanted;
+  readonly #spec: GrantSpec;
   readonly #own = new OwnGrants(
     'this Mutex object already holds the lock or waits for it: release it first, use another object of the same name, or ' +
       'create the object with { queue: true }',
@@ -64,10 +64,10 @@ export class Mutex {
     this.#queue = queue ? new OwnQueue(ports.clock) : undefined;
     const sorted = names.toSorted((a, b) => a.compare(b)).filter((name, place, all) => !all[place - 1]?.equals(name));
     const value = Buffer.alloc(0);
-    const wanted = { target, names: sorted, mode: 'exclusive', weight: 1, capacity: 0, value } as const;
+    const spec = { target, names: sorted, mode: 'exclusive', weight: 1, capacity: 0, value } as const;
     const kept = keepFor > 0 ? new KeptLock(ports, keepFor) : undefined;
     this.#kept = kept;
-    this.#wanted = kept === undefined ? wanted : { ...wanted, keep: (grant, options) => kept.keep(grant, options) };
+    this.#spec = kept === undefined ? spec : { ...spec, keep: (grant, options) => kept.keep(grant, options) };
   }
 
   /**
@@ -78,12 +78,12 @@ export class Mutex {
    * CANCELED.
    */
   async acquire(options: AcquireOptions = {}): Promise<Grant> {
-    return this.#ask(acquireGrant, options);
+    return this.#acquireWith(acquireGrant, options);
   }
 
   /** Acquires the lock without joining its queue. Resolves with null if the lock is held or has waiters. */
   async tryAcquire(options: AcquireOptions = {}): Promise<Grant | null> {
-    return this.#queue?.isBusy === true ? null : this.#ask(tryGrant, options);
+    return this.#queue?.isBusy === true ? null : this.#acquireWith(tryGrant, options);
   }
 
   /**
@@ -105,26 +105,27 @@ export class Mutex {
       await grant.leave(timeoutMs).catch(() => undefined);
       throw error;
     }
-    if (grant.state === 'lost') throw new QuorateError('GRANT_LOST', { detail: 'the lock was lost while the callback ran' });
+    if (grant.state === 'lost')
+      throw new QuorateError('GRANT_LOST', { detail: 'the lock was lost while the callback ran' });
     await grant.leave(timeoutMs);
     return result;
   }
 
-  #ask<Result extends Grant | null>(
-    ask: (ports: GrantPorts, wanted: Wanted, options: AcquireOptions) => Promise<Result>,
+  #acquireWith<Result extends Grant | null>(
+    acquire: (ports: GrantPorts, spec: GrantSpec, options: AcquireOptions) => Promise<Result>,
     options: AcquireOptions,
   ): Promise<Result | Grant> {
     this.#assertOutside();
     // Copy the options, because they are read again later and the caller may mutate them.
     const copy = { ...options };
     const take = async (own: AcquireOptions): Promise<Result | Grant> =>
-      (await this.#kept?.take(own)) ?? ask(this.#ports, this.#wanted, own);
+      (await this.#kept?.take(own)) ?? acquire(this.#ports, this.#spec, own);
     return this.#queue?.take(take, copy) ?? this.#own.take('exclusive', () => take(copy));
   }
 
   #assertOutside(): void {
     const own = this.#keys;
-    if (held.present.some((keys) => keys.some((key) => own.includes(key)))) {
+    if (held.active.some((keys) => keys.some((key) => own.includes(key)))) {
       throw new QuorateError('GRANT_OWNED', {
         detail: 'the code inside run() already holds this lock: use the grant that run() passes to it',
       });
@@ -132,6 +133,6 @@ export class Mutex {
   }
 
   get #keys(): readonly string[] {
-    return this.#wanted.names.map((name) => name.toString('hex'));
+    return this.#spec.names.map((name) => name.toString('hex'));
   }
 }

@@ -6,10 +6,10 @@ import type { Namespace } from '../wire/key-range.js';
 import type { GrantPorts } from '../grant/acquire.js';
 import { Election } from './election.js';
 import type { GrantKind } from '../grant/grant-trace.js';
-import { Mutex, type MutexOptions, runsAround } from './mutex.js';
+import { Mutex, type MutexOptions, enclosingRuns } from './mutex.js';
 import { RwLock } from './rw-lock.js';
 import { Semaphore } from './semaphore.js';
-import { Terms } from '../grant/terms.js';
+import { ActiveTerms } from '../grant/terms.js';
 
 export interface GrantsParts extends Omit<GrantPorts, 'nameOf' | 'kept' | 'bodies' | 'terms'> {
   readonly namespace: Namespace;
@@ -29,7 +29,7 @@ export class Grants {
       }
       return Buffer.concat([namespace, Buffer.from(`${kind}/${name}`)]);
     };
-    this.#ports = { ...ports, nameOf, kept: { count: 0 }, bodies: new Map(), terms: new Terms() };
+    this.#ports = { ...ports, nameOf, kept: { count: 0 }, bodies: new Map(), terms: new ActiveTerms() };
     this.#observe = observe;
   }
 
@@ -41,7 +41,7 @@ export class Grants {
   /** Waits up to `timeoutMs` for the callbacks of `Mutex.run`, except a callback that itself made this call. */
   async atRest(timeoutMs: number): Promise<void> {
     const { bodies, clock } = this.#ports;
-    const around = runsAround();
+    const around = enclosingRuns();
     const others = (): Promise<unknown>[] =>
       [...bodies].filter(([run]) => !around.includes(run)).map(([, work]) => work);
     const allEnded = async (): Promise<void> => {

@@ -15,7 +15,10 @@ export class OwnGrants {
   }
 
   /** Calls `acquire`, or rejects with GRANT_OWNED if `mode` conflicts with a grant that this object holds or awaits. */
-  async take<Result extends Grant | null>(mode: 'shared' | 'exclusive', ask: () => Promise<Result>): Promise<Result> {
+  async take<Result extends Grant | null>(
+    mode: 'shared' | 'exclusive',
+    acquire: () => Promise<Result>,
+  ): Promise<Result> {
     const open = this.#open;
     if (open.exclusive > 0 || (mode === 'exclusive' && open.shared > 0)) {
       throw new QuorateError('GRANT_OWNED', { detail: this.#refusal });
@@ -27,7 +30,7 @@ export class OwnGrants {
     };
     open[mode] += 1;
     try {
-      const grant = await ask();
+      const grant = await acquire();
       if (grant === null) end();
       else grant.whenOver(end);
       return grant;

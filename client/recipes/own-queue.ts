@@ -8,16 +8,16 @@ import type { Grant } from '../grant/grant.js';
 
 /** The maximum number of queued calls per mutex object. */
 const WAITING_MAX = 65_536;
-const LINE = '';
+const QUEUE_KEY = '';
 
 export class OwnQueue {
   readonly #clock: Clock;
-  readonly #turns: KeyedQueue;
+  readonly #queue: KeyedQueue;
   #calls = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.#turns = new KeyedQueue(clock, WAITING_MAX);
+    this.#queue = new KeyedQueue(clock, WAITING_MAX);
   }
 
   /** True while a call holds the lock or waits for it. */
@@ -27,7 +27,7 @@ export class OwnQueue {
 
   /** Calls `acquire` once the previous call's grant has ended. The timeout covers both the queue and `acquire`. */
   take<Result extends Grant | null>(
-    ask: (options: AcquireOptions) => Promise<Result>,
+    acquire: (options: AcquireOptions) => Promise<Result>,
     options: AcquireOptions,
   ): Promise<Result> {
     const { timeout = Infinity, signal } = options;
@@ -37,8 +37,8 @@ export class OwnQueue {
     const end = (): void => {
       this.#calls -= 1;
     };
-    const turn = async (): Promise<void> => {
-      const grant = await ask({ ...options, timeout: Math.max(1, deadlineAt - this.#clock.now()) });
+    const hold = async (): Promise<void> => {
+      const grant = await acquire({ ...options, timeout: Math.max(1, deadlineAt - this.#clock.now()) });
       resolve(grant);
       if (grant === null) return end();
       await new Promise<void>((over) =>
@@ -49,7 +49,7 @@ export class OwnQueue {
       );
     };
     this.#calls += 1;
-    this.#turns.run(LINE, turn, { timeout, signal }).catch((error: Error) => {
+    this.#queue.run(QUEUE_KEY, hold, { timeout, signal }).catch((error: Error) => {
       end();
       reject(error);
     });

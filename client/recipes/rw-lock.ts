@@ -34,7 +34,7 @@ export class RwLock {
 
   #acquire(mode: 'shared' | 'exclusive', options: AcquireOptions): Promise<Grant> {
     const value = Buffer.alloc(0);
-    const wanted = { target: 'rwLock', names: [this.#name], mode, weight: 1, capacity: 0, value } as const;
-    return this.#own.take(mode, () => acquireGrant(this.#ports, wanted, options));
+    const spec = { target: 'rwLock', names: [this.#name], mode, weight: 1, capacity: 0, value } as const;
+    return this.#own.take(mode, () => acquireGrant(this.#ports, spec, options));
   }
 }

@@ -1,5 +1,5 @@
 import { checkInteger, UINT32_MAX } from '../core/numbers.js';
-import { acquireGrant, type AcquireOptions, type GrantPorts, tryGrant, type Wanted } from '../grant/acquire.js';
+import { acquireGrant, type AcquireOptions, type GrantPorts, tryGrant, type GrantSpec } from '../grant/acquire.js';
 import type { Grant } from '../grant/grant.js';
 
 /** Options of {@link Semaphore.acquire} and {@link Semaphore.tryAcquire}. */
@@ -27,15 +27,15 @@ export class Semaphore {
    * Rejects with LEASE_LOST or GRANT_LOST if the given `lease` ends, or with DEADLINE_EXCEEDED or CANCELED.
    */
   acquire({ weight = 1, ...options }: PermitOptions = {}): Promise<Grant> {
-    return acquireGrant(this.#ports, this.#wanted(weight), options);
+    return acquireGrant(this.#ports, this.#spec(weight), options);
   }
 
   /** Acquires permits without waiting. Resolves with null if too few are free or the semaphore has waiters. */
   tryAcquire({ weight = 1, ...options }: PermitOptions = {}): Promise<Grant | null> {
-    return tryGrant(this.#ports, this.#wanted(weight), options);
+    return tryGrant(this.#ports, this.#spec(weight), options);
   }
 
-  #wanted(weight: number): Wanted {
+  #spec(weight: number): GrantSpec {
     const value = Buffer.alloc(0);
     return { target: 'semaphore', names: [this.#name], mode: 'shared', weight, capacity: this.#permits, value };
   }

@@ -16,7 +16,7 @@ export type ToRenewer =
   | { readonly kind: 'keep'; readonly slot: number; readonly granted: GrantedLease }
   | { readonly kind: 'release' | 'verify'; readonly slot: number }
   /** The member that serves the main thread's calls, if it is not one of the configured `addresses`. */
-  | { readonly kind: 'refuge'; readonly address: string | undefined };
+  | { readonly kind: 'fallbackMember'; readonly address: string | undefined };
 
 export type FromRenewer =
   /** The thread is ready. */

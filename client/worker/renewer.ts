@@ -19,10 +19,10 @@ const { memory, addresses, tls, auth, proxy } = workerData as RenewerData;
 const table = new LeaseTable(memory);
 const connections = new Connections(new GrpcTransport(tls, proxy));
 const connectionTo = (address: string): Connection => connections.to(address);
-const told: DiscoveredMembers = { addresses: [] };
-const loginRotation = new MemberRotation(addresses, systemRandom, told);
+const discovered: DiscoveredMembers = { addresses: [] };
+const loginRotation = new MemberRotation(addresses, systemRandom, discovered);
 const keeper = new LeaseKeeper({
-  rotation: new StreamRotation(addresses, systemRandom, told),
+  rotation: new StreamRotation(addresses, systemRandom, discovered),
   connectionTo,
   tokens: auth === undefined ? noTokens : new Authenticator(auth, loginRotation, connectionTo),
   clock: sharedClock,
@@ -31,19 +31,19 @@ const keeper = new LeaseKeeper({
 });
 const leases = new Map<number, KeptLease>();
 
-const tell = (message: FromRenewer): void => parentPort?.postMessage(message);
+const post = (message: FromRenewer): void => parentPort?.postMessage(message);
 
 function keep({ slot, granted }: Extract<ToRenewer, { readonly kind: 'keep' }>): void {
   const lease: KeptLease = keeper.keep(granted, {
     onRenewed(marginMs, sent) {
       table.write(slot, { sent, ttlMs: lease.ttlMs });
-      tell({ kind: 'renewed', slot, marginMs });
+      post({ kind: 'renewed', slot, marginMs });
     },
     // The main thread detects a lease at risk by itself, from the shared table.
     onRisk: () => undefined,
     onLost() {
       leases.delete(slot);
-      tell({ kind: 'lost', slot });
+      post({ kind: 'lost', slot });
     },
   });
   leases.set(slot, lease);
@@ -51,9 +51,9 @@ function keep({ slot, granted }: Extract<ToRenewer, { readonly kind: 'keep' }>):
 
 parentPort?.on('message', (message: ToRenewer) => {
   if (message.kind === 'keep') return keep(message);
-  if (message.kind === 'refuge') {
+  if (message.kind === 'fallbackMember') {
     const { address } = message;
-    Object.assign(told, {
+    Object.assign(discovered, {
       fallbackMember: address,
       addresses: address === undefined ? [] : [address],
     } satisfies DiscoveredMembers);
@@ -67,6 +67,6 @@ parentPort?.on('message', (message: ToRenewer) => {
   }
   leases.delete(slot);
   if (lease !== undefined) keeper.release(lease);
-  tell({ kind: 'released', slot });
+  post({ kind: 'released', slot });
 });
-tell({ kind: 'started' });
+post({ kind: 'started' });

@@ -50,12 +50,12 @@ export class WorkerLease implements HeldLease {
   /**
    * Defers the first check, so that `onLost` cannot fire before the caller has the lease, which may already be expired.
    */
-  lookSoon(): void {
-    this.#timer = sharedClock.setTimer(() => this.look(), 0);
+  checkSoon(): void {
+    this.#timer = sharedClock.setTimer(() => this.check(), 0);
   }
 
   /** Reports a lease that is at risk or lost, and schedules the next check for when its state could next change. */
-  look(): void {
+  check(): void {
     if (this.state === 'lost') return;
     const now = sharedClock.now();
     const riskAt = this.#deadline.renewAt + this.#deadline.ttlMs / 3;
@@ -63,7 +63,7 @@ export class WorkerLease implements HeldLease {
     if (isAtRisk && !this.#isAtRisk) this.events.onRisk(this.remainingMs);
     this.#isAtRisk = isAtRisk;
     const nextAt = isAtRisk ? this.#deadline.lostAt : riskAt;
-    this.#timer = sharedClock.setTimer(() => this.look(), Math.max(1, nextAt - now));
+    this.#timer = sharedClock.setTimer(() => this.check(), Math.max(1, nextAt - now));
   }
 
   get state(): LeaseState {
@@ -102,9 +102,9 @@ export class WorkerLease implements HeldLease {
 
 export class WorkerKeeper implements Keeper<WorkerLease> {
   readonly #data: Omit<RenewerData, 'memory'>;
-  readonly #told: Pick<DiscoveredMembers, 'fallbackMember'>;
+  readonly #discovered: Pick<DiscoveredMembers, 'fallbackMember'>;
   /** The fallback member that was last sent to the renewer thread. */
-  #refuge: string | undefined;
+  #fallbackMember: string | undefined;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #table = new LeaseTable();
@@ -120,12 +120,12 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
   /** `clock` is the clock on which the `sent` times of lease grants were measured. */
   constructor(
     data: Omit<RenewerData, 'memory'>,
-    told: Pick<DiscoveredMembers, 'fallbackMember'>,
+    discovered: Pick<DiscoveredMembers, 'fallbackMember'>,
     clock: Clock,
     logger: Logger,
   ) {
     this.#data = data;
-    this.#told = told;
+    this.#discovered = discovered;
     this.#clock = clock;
     this.#logger = logger;
     this.#starting.promise.catch(() => undefined);
@@ -154,9 +154,9 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
       },
     });
     this.#leases.set(slot, lease);
-    this.#tell({ kind: 'keep', slot, granted });
+    this.#post({ kind: 'keep', slot, granted });
     this.#worker?.ref();
-    lease.lookSoon();
+    lease.checkSoon();
     return lease;
   }
 
@@ -166,7 +166,7 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
   }
 
   verify({ slot }: WorkerLease): void {
-    this.#tell({ kind: 'verify', slot });
+    this.#post({ kind: 'verify', slot });
   }
 
   close(): void {
@@ -191,17 +191,17 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
 
   #forget(lease: WorkerLease): void {
     if (!this.#leases.delete(lease.slot)) return;
-    this.#tell({ kind: 'release', slot: lease.slot });
+    this.#post({ kind: 'release', slot: lease.slot });
     if (this.#leases.size === 0) this.#worker?.unref();
   }
 
-  #tell(message: ToRenewer): void {
+  #post(message: ToRenewer): void {
     this.#worker ??= this.#start();
     this.#worker.postMessage(message);
   }
 
   #start(): Worker {
-    this.#refuge = undefined;
+    this.#fallbackMember = undefined;
     const workerData: RenewerData = { ...this.#data, memory: this.#table.memory };
     const worker = newWorker(workerData);
     worker.on('message', (message: FromRenewer) => this.#onMessage(message));
@@ -237,9 +237,9 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
 
   #tick(): void {
     this.#table.tick(sharedClock.now());
-    const { fallbackMember } = this.#told;
-    if (fallbackMember !== this.#refuge) this.#tell({ kind: 'refuge', address: fallbackMember });
-    this.#refuge = fallbackMember;
+    const { fallbackMember } = this.#discovered;
+    if (fallbackMember !== this.#fallbackMember) this.#post({ kind: 'fallbackMember', address: fallbackMember });
+    this.#fallbackMember = fallbackMember;
     this.#ticking?.cancel();
     this.#ticking = sharedClock.setTimer(() => {
       if (this.#leases.size > 0) this.#tick();

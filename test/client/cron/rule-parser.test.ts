@@ -18,6 +18,8 @@ it.each(['ERR_MODULE_NOT_FOUND', 'MODULE_NOT_FOUND'])(
 
 it('says why a node-cron that is there does not load, as in a bundle of the CommonJS format', async () => {
   const loading = loadNodeCron(failing('The "path" argument must be of type string', 'ERR_INVALID_ARG_TYPE'));
-  const detail = expect.stringMatching(/^node-cron failed to load \(The "path" argument .*\): exclude it from your bundle/);
+  const detail = expect.stringMatching(
+    /^node-cron failed to load \(The "path" argument .*\): exclude it from your bundle/,
+  );
   await expect(loading).rejects.toMatchObject({ code: 'UNSUPPORTED', detail });
 });

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import type { Lease } from '../../../client/api/lease.js';
 import type { Caller } from '../../../client/calls/caller.js';
 import { Grant } from '../../../client/grant/grant.js';
-import { type GiveBackPorts, giveBack } from '../../../client/grant/release.js';
+import { type ReleasePorts, releaseAbandoned } from '../../../client/grant/release.js';
 import type { LeaseUse } from '../../../client/grant/lease-pool.js';
 import { type ErrorCode, isQuorateError, QuorateError } from '../../../client/index.js';
 import { seededRandom } from '../../../server/lib/random.js';
@@ -40,7 +40,7 @@ class Rig {
     },
   } as unknown as Caller;
 
-  get ports(): GiveBackPorts {
+  get ports(): ReleasePorts {
     return { caller: this.caller, clock: this.clock, random: seededRandom(1) };
   }
 
@@ -58,7 +58,7 @@ class Rig {
       token: 1,
       slots: [],
       change: 1,
-      telling: undefined,
+      tracer: undefined,
       keep: undefined,
     });
   }
@@ -79,7 +79,7 @@ describe('a grant that is given up', () => {
 
   it('is given back also when too many calls of the client wait', async () => {
     const rig = new Rig('TOO_MANY_WAITING', 'TOO_MANY_WAITING', true);
-    void giveBack(rig.ports, 'a', rig.use);
+    void releaseAbandoned(rig.ports, 'a', rig.use);
     await rig.clock.advance(50 + 100);
     expect([rig.releases, rig.ends]).toEqual([3, [true]]);
   });
@@ -87,13 +87,13 @@ describe('a grant that is given up', () => {
   it('is left to its lease once that is over', async () => {
     const rig = new Rig('DEADLINE_EXCEEDED', true);
     rig.leaseState = 'lost';
-    await giveBack(rig.ports, 'a', rig.use);
+    await releaseAbandoned(rig.ports, 'a', rig.use);
     expect([rig.releases, rig.ends]).toEqual([0, [false]]);
   });
 
   it('is left to its lease when the client is closed', async () => {
     const rig = new Rig('CLOSED', true);
-    await giveBack(rig.ports, 'a', rig.use);
+    await releaseAbandoned(rig.ports, 'a', rig.use);
     expect([rig.releases, rig.ends]).toEqual([1, [false]]);
   });
 

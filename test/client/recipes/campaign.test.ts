@@ -5,7 +5,7 @@ import type { ObserveStream } from '../../../client/calls/stream/observe-stream.
 import type { Caller } from '../../../client/calls/caller.js';
 import { BACKOFF_CAP_MS } from '../../../client/core/backoff.js';
 import { Election } from '../../../client/recipes/election.js';
-import { Terms } from '../../../client/grant/terms.js';
+import { ActiveTerms } from '../../../client/grant/terms.js';
 import { LeasePool } from '../../../client/grant/lease-pool.js';
 import { isQuorateError, QuorateError } from '../../../client/index.js';
 import { silentLogger } from '../../../client/lib/logger.js';
@@ -44,7 +44,7 @@ class Rig {
       timeoutMs: 5_000,
       kept: { count: 0 },
       bodies: new Map<object, Promise<unknown>>(),
-      terms: new Terms(),
+      terms: new ActiveTerms(),
       nameOf: () => name,
     };
     this.election = new Election(ports, name, () => undefined as unknown as ObserveStream);

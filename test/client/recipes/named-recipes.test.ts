@@ -197,7 +197,9 @@ describe('a mutex', () => {
   it('leaves nothing of a wait that ran out of time or was given up', async () => {
     const name = fresh();
     const lock = await one.mutex(name).acquire();
-    await expect(two.mutex(name).acquire({ timeout: 60 })).rejects.toThrow('DEADLINE_EXCEEDED: timed out waiting for the current holder to release');
+    await expect(two.mutex(name).acquire({ timeout: 60 })).rejects.toThrow(
+      'DEADLINE_EXCEEDED: timed out waiting for the current holder to release',
+    );
     const aborter = new AbortController();
     const waiting = codeOf(two.mutex(name).acquire({ signal: aborter.signal }));
     await grants.untilWaiting(`mutex/${name}`, 1);

@@ -54,7 +54,7 @@ describe.each([
     expect(await message()).toMatch(/^UNAVAILABLE/);
     await rm(join(folder, 'renewer.js'));
     expect(await message()).toMatch(
-      /^INVALID_ARGUMENT: the thread of leaseRenewer 'worker' does not start \(Cannot find module .*renewer\.js'.*\)\. For a bundle, build/,
+      /^INVALID_ARGUMENT: the thread of leaseRenewer 'worker' failed to start \(Cannot find module .*renewer\.js'.*\)\. For a bundle, build/,
     );
   });
 });

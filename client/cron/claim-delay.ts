@@ -8,6 +8,6 @@ const OTHERS_AFTER_MS = 300;
 const OTHERS_WITHIN_MS = 500;
 
 /** Returns the claim delay for an instance that did not run the previous slot. */
-export function othersTurnMs(random: Random): number {
+export function claimDelayMs(random: Random): number {
   return OTHERS_AFTER_MS + random.below(OTHERS_WITHIN_MS);
 }

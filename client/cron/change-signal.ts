@@ -2,7 +2,7 @@
 import type { Clock } from '../lib/clock.js';
 import { onAbort } from '../lib/on-abort.js';
 
-export class News {
+export class ChangeSignal {
   readonly #clock: Clock;
   #count = 0;
   #wake: (() => void) | undefined;
@@ -16,7 +16,7 @@ export class News {
     return this.#count;
   }
 
-  tell(): void {
+  notify(): void {
     this.#count += 1;
     this.#wake?.();
   }
