@@ -1,4 +1,5 @@
 /** What users hold: everything that can be asked of a cluster, and the end of it. */
+import type { Admin } from './admin/admin.js';
 import type { Caller, CallerStats } from './calls/caller.js';
 import type { Keeper } from './calls/stream/lease-keeper.js';
 import type { ObserveOptions } from './calls/stream/observe-stream.js';
@@ -32,6 +33,7 @@ import { Watch, WATCH_OPTIONS, type WatchOptions, type WatchPorts } from './api/
 
 /** What a client is made of; connect.ts puts it together. */
 export interface ClientParts {
+  readonly admin: Admin;
   readonly caller: Caller;
   readonly requests: Requests;
   readonly leaseKeeper: Keeper;
@@ -75,6 +77,8 @@ const LEAVE_MS = 1_000;
 export class Client implements AsyncDisposable {
   readonly kv: Kv;
   readonly lease: Leases;
+  /** Members, users, roles, alarms, backups and diagnosis. */
+  readonly admin: Admin;
   /** Whether the members keep sessions: then no write is ever applied twice, and `session` reads are what they say. */
   readonly isExactlyOnce: boolean;
   /** What runs when, and what became of it: see `cron`. */
@@ -90,6 +94,7 @@ export class Client implements AsyncDisposable {
   constructor(parts: ClientParts) {
     const { caller, requests, timeoutMs } = parts;
     this.#parts = parts;
+    this.admin = parts.admin;
     this.isExactlyOnce = parts.isExactlyOnce;
     this.kv = new Kv(caller, requests, parts, timeoutMs);
     this.lease = new Leases(caller, requests.namespace, parts.leaseKeeper, parts.clock, parts.onLeaseEvent);

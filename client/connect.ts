@@ -1,14 +1,25 @@
 /** The composition root: builds a client of its parts. Decides nothing that a part could decide. */
 import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
+import { Admin, type AdminClient } from './admin/admin.js';
 import { Client } from './client.js';
+import {
+  type AdminOptions,
+  ADMIN_OPTIONS,
+  AUTH_OPTIONS,
+  checkTypes,
+  CONNECT_OPTIONS,
+  type ConnectOptions,
+  proxyOf,
+  tlsOf,
+} from './api/connect-options.js';
 import { leaseWarning } from './api/lease-event.js';
 import { pause } from './api/pause.js';
 import { Requests } from './api/requests.js';
 import { StatusBoard } from './api/status.js';
 import { tlsWarnings } from './api/tls-warnings.js';
 import { TracedCaller, traceHistory, traceLease, traceRetry } from './api/tracing.js';
-import { Authenticator, type Credentials, noTokens } from './calls/authenticator.js';
+import { Authenticator, noTokens } from './calls/authenticator.js';
 import type { Caller, CallerEvent, CallerStats, CallOptions } from './calls/caller.js';
 import { History, type HistoryChange, historyWarning } from './calls/history.js';
 import { LeaseKeeper } from './calls/stream/lease-keeper.js';
@@ -26,7 +37,7 @@ import { MemberRotation, type DiscoveredMembers } from './core/member-rotation.j
 import { StreamRotation } from './core/stream-rotation.js';
 import { MemberTime } from './core/member-time.js';
 import { checkMs } from './core/numbers.js';
-import { type NamesOf, unknownOptionsWarning } from './core/option-names.js';
+import { checkOptions, unknownOptionsWarning } from './core/option-names.js';
 import { isQuorateError, QuorateError } from './core/quorate-error.js';
 import { randomId } from './grant/random-id.js';
 import { type Clock, systemClock } from './lib/clock.js';
@@ -37,59 +48,11 @@ import { GrpcTransport } from './transport/grpc-transport.js';
 import { Connections } from './transport/connections.js';
 import { type MemberDoor, MemoryTransport } from './transport/memory-transport.js';
 import { TlsMaterial, TlsMaterialError, type TlsOptions } from './transport/tls-credentials.js';
-import type { Connection, Transport } from './transport/transport.js';
-import type { Bytes } from './wire/bytes.js';
+import type { Connection } from './transport/transport.js';
 import { namespaceFrom } from './wire/key-range.js';
 import { WorkerKeeper } from './worker/worker-keeper.js';
 
-export interface ConnectOptions {
-  /** What all keys of this client begin with on the members; it never shows in what the client is given or gives. */
-  readonly namespace?: Bytes;
-  /** Default: as the endpoints say, and none where they say nothing. `true`: with the authorities that Node.js trusts. */
-  readonly tls?: TlsOptions | boolean;
-  readonly auth?: Credentials;
-  /**
-   * An HTTP proxy that connects to the members, `http://user:password@proxy:3128`. Default: none, whatever the environment
-   * says in `http_proxy` and the like.
-   */
-  readonly proxy?: string;
-  /** For every call that does not say otherwise, in milliseconds. Default: 5,000. */
-  readonly timeout?: number;
-  /** How long to look for a member that answers, in milliseconds. Default: 5,000. */
-  readonly connectTimeout?: number;
-  /** Default: warnings and errors become warnings of the process, of type QuorateWarning. */
-  readonly logger?: Logger;
-  /** Gives the connecting up. */
-  readonly signal?: AbortSignal;
-  /**
-   * What renews leases. `worker`: a thread of its own, so that a loop which is blocked for less than half a ttl loses none.
-   * Default: `loop`.
-   */
-  readonly leaseRenewer?: 'loop' | 'worker';
-  /** For people who look at a list of sessions. */
-  readonly name?: string;
-  /** For tests and simulators: what passes for time, chance and the network. */
-  readonly clock?: Clock;
-  readonly random?: Random;
-  readonly transport?: Transport;
-}
-
-const CONNECT_OPTIONS: NamesOf<ConnectOptions> = {
-  namespace: true,
-  tls: true,
-  auth: true,
-  proxy: true,
-  timeout: true,
-  connectTimeout: true,
-  logger: true,
-  signal: true,
-  leaseRenewer: true,
-  name: true,
-  clock: true,
-  random: true,
-  transport: true,
-};
-const AUTH_OPTIONS: NamesOf<Credentials> = { user: true, password: true };
+export type { ConnectOptions };
 
 const TIMEOUT_MS = 5_000;
 /** Members take 128, with a space and the words. */
@@ -100,7 +63,10 @@ const IN_PROCESS = 'in-process:1';
 
 /** A member in this process: what `startServer` of @quorate/server resolves with. */
 export interface InProcessServer {
-  readonly door: MemberDoor;
+  /** The member's in-process transport. */
+  readonly inProcess?: MemberDoor;
+  /** @deprecated Use `inProcess`. */
+  readonly door?: MemberDoor;
   /** Settles when it has ended. */
   readonly done?: Promise<unknown>;
 }
@@ -134,6 +100,30 @@ export async function connect(
   }
 }
 
+/**
+ * Creates a client that has only the admin API. It opens no session and connects on the first call, so it also works
+ * while the cluster has no leader. It tries the endpoints in the given order. `target` is the same as for `connect`.
+ *
+ * @throws INVALID_ARGUMENT for an invalid target or option.
+ * @example
+ * const admin = createAdmin('10.0.0.1:2379,10.0.0.2:2379');
+ * console.log(await admin.maintenance.status());
+ * admin.close();
+ */
+export function createAdmin(
+  target?: string | readonly string[] | InProcessServer,
+  options: AdminOptions = {},
+): AdminClient {
+  checkOptions('createAdmin', options, ADMIN_OPTIONS, ['signal']);
+  if (target === undefined) {
+    const { endpoints, ...settings } = environmentSettings(process.env, textOf);
+    return createAdmin(endpoints, { ...settings, ...options });
+  }
+  // `random` only selects the first endpoint here.
+  const basis = checkedBasis(target, { ...options, random: { below: () => 0 } });
+  return Object.assign(new Admin(basis), { close: basis.end });
+}
+
 /** Refuses certificates and keys that cannot be used. A file that is missing may still appear, so connecting retries it. */
 async function checkTlsMaterial(tls: TlsOptions): Promise<void> {
   await new TlsMaterial(tls, silentLogger).read().catch((error: unknown) => {
@@ -158,6 +148,8 @@ interface Basis {
   readonly connectionTo: (address: string) => Connection;
   readonly leaseConnectionTo: (address: string) => Connection;
   readonly tokens: Tokens;
+  readonly hasCredentials: boolean;
+  readonly closed: AbortSignal;
   readonly requests: Requests;
   readonly namespaceLength: number;
   readonly timeoutMs: number;
@@ -180,9 +172,11 @@ interface Basis {
 /** Nothing is asked of the network yet: whatever fails here is due to an argument. */
 function checkedBasis(target: unknown, options: ConnectOptions): Basis {
   try {
-    if (!isServer(target)) return basisOf(target, options);
-    const transport = new MemoryTransport(new Map([[IN_PROCESS, target.door]]));
-    return { ...basisOf(IN_PROCESS, { ...options, transport }), memberEnded: target.done };
+    const server: InProcessServer = typeof target === 'object' && target !== null ? target : {};
+    const inProcess = server.inProcess ?? server.door;
+    if (inProcess === undefined) return basisOf(target, options);
+    const transport = new MemoryTransport(new Map([[IN_PROCESS, inProcess]]));
+    return { ...basisOf(IN_PROCESS, { ...options, transport }), memberEnded: server.done };
   } catch (error) {
     if (isQuorateError(error)) throw error;
     const detail = `an option of connect is invalid: ${String(error)}`;
@@ -190,23 +184,12 @@ function checkedBasis(target: unknown, options: ConnectOptions): Basis {
   }
 }
 
-function isServer(target: unknown): target is InProcessServer {
-  return typeof target === 'object' && target !== null && 'door' in target;
-}
-
 function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
-  const {
-    timeout: timeoutMs = TIMEOUT_MS,
-    connectTimeout = TIMEOUT_MS,
-    clock = systemClock,
-    random = systemRandom,
-    logger = createWarningLogger(),
-  } = options;
+  const { timeout: timeoutMs = TIMEOUT_MS, connectTimeout = TIMEOUT_MS } = options;
+  const { clock = systemClock, random = systemRandom, logger = createWarningLogger() } = options;
   checkMs('timeout', timeoutMs);
   checkMs('connectTimeout', connectTimeout);
-  checkLogger(logger);
-  if (!['string', 'undefined'].includes(typeof options.name)) throw invalid('name must be text');
-  checkSignal(options.signal);
+  checkTypes({ ...options, logger });
   const { addresses, isSecure } = parseEndpoints(endpoints);
   const tls = tlsOf(options.tls ?? isSecure);
   const warnings = [
@@ -219,11 +202,12 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
   const connections = new Connections(transport);
   // Renewals wait for nothing else: they have connections of their own.
   const leaseConnections = new Connections(transport);
-  const told: DiscoveredMembers = { addresses: [] };
-  const rotation = new MemberRotation(addresses, random, told);
+  const discovered: DiscoveredMembers = { addresses: [] };
+  const rotation = new MemberRotation(addresses, random, discovered);
   const connectionTo = (address: string): Connection => connections.to(address);
   const requests = new Requests(namespaceFrom(options.namespace));
   const board = new StatusBoard();
+  const closing = new AbortController();
   const openStreams = new OpenStreams();
   const stats = { inFlight: 0, waiting: 0, sent: 0, retries: 0, frames: 0, reconnects: 0, seenRevision: 0 };
   const onReplaced = (change: HistoryChange): void => {
@@ -234,11 +218,13 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
   };
   return {
     rotation,
-    watchRotation: new StreamRotation(addresses, random, told),
-    leaseRotation: new StreamRotation(addresses, random, told),
+    watchRotation: new StreamRotation(addresses, random, discovered),
+    leaseRotation: new StreamRotation(addresses, random, discovered),
     connectionTo,
     leaseConnectionTo: (address) => leaseConnections.to(address),
     tokens: options.auth === undefined ? noTokens : new Authenticator(options.auth, rotation, connectionTo),
+    hasCredentials: options.auth !== undefined,
+    closed: closing.signal,
     requests,
     namespaceLength: requests.namespace?.length ?? 0,
     timeoutMs,
@@ -251,13 +237,14 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
     memberTime: new MemberTime(),
     openStreams,
     board,
-    renewer: renewerOf(addresses, told, tls, { ...options, logger }),
+    renewer: renewerOf(addresses, discovered, tls, { ...options, logger }),
     onEvent(event) {
       if (event.kind === 'retry') return traceRetry(event);
       logger.debug(event.kind, event);
       board.tell(event);
     },
     end() {
+      closing.abort();
       openStreams.close();
       connections.close();
       leaseConnections.close();
@@ -267,7 +254,7 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
 
 function renewerOf(
   addresses: readonly string[],
-  told: DiscoveredMembers,
+  discovered: DiscoveredMembers,
   tls: TlsOptions | undefined,
   {
     leaseRenewer = 'loop',
@@ -285,10 +272,10 @@ function renewerOf(
   }
   if (transport !== undefined) {
     const detail =
-      "leaseRenewer 'worker' reaches members by the network alone, not through a transport or in this process";
+      "leaseRenewer 'worker' needs a network connection: it cannot be used with a custom transport or an in-process member";
     throw new QuorateError('INVALID_ARGUMENT', { detail });
   }
-  return new WorkerKeeper({ addresses, tls, auth, proxy }, told, clock, logger);
+  return new WorkerKeeper({ addresses, tls, auth, proxy }, discovered, clock, logger);
 }
 
 /** Asks for as long as `timeoutMs` allows: members may be about to start. Answers what is left of that time. */
@@ -376,6 +363,7 @@ function clientOf(basis: Basis, { caller, isExactlyOnce }: Opened): Client {
   const watches = new WatchStream({ ...streams, namespace });
   return new Client({
     ...basis,
+    admin: new Admin(basis),
     caller: new TracedCaller(caller),
     isExactlyOnce,
     leaseKeeper:
@@ -395,42 +383,6 @@ function clientOf(basis: Basis, { caller, isExactlyOnce }: Opened): Client {
       return { ...stats };
     },
   });
-}
-
-function tlsOf(tls: TlsOptions | boolean | undefined): TlsOptions | undefined {
-  if (typeof tls !== 'object') return tls === true ? {} : undefined;
-  for (const name of ['ca', 'cert', 'key'] as const) {
-    const pem = tls[name];
-    if (pem !== undefined && tls[`${name}File`] !== undefined)
-      throw new QuorateError('INVALID_ARGUMENT', { detail: `tls.${name} and tls.${name}File exclude each other` });
-    // Node.js takes an authority that is none without a word, and then trusts nobody.
-    if (pem === undefined || Buffer.from(pem as Uint8Array).includes('-----BEGIN')) continue;
-    throw new QuorateError('INVALID_ARGUMENT', {
-      detail: `tls.${name} must hold PEM text: the name of a file is tls.${name}File`,
-    });
-  }
-  return tls;
-}
-
-/** It is first called where nobody waits for an error. */
-function checkLogger(logger: Logger | null): void {
-  const missing = (['debug', 'info', 'warn', 'error'] as const).find((name) => typeof logger?.[name] !== 'function');
-  if (missing !== undefined) throw invalid(`logger has no method ${missing}`);
-}
-
-/** Members are asked before anybody listens to it: too late for an error. */
-function checkSignal(signal: AbortSignal | null | undefined): void {
-  if (signal === undefined || typeof signal?.addEventListener === 'function') return;
-  throw invalid('signal must be an AbortSignal: pass controller.signal, not the controller');
-}
-
-function proxyOf(proxy: string | undefined): string | undefined {
-  if (proxy === undefined || (URL.canParse(proxy) && new URL(proxy).protocol === 'http:')) return proxy;
-  throw invalid("proxy must be a URL such as 'http://proxy:3128'");
-}
-
-function invalid(detail: string): QuorateError {
-  return new QuorateError('INVALID_ARGUMENT', { detail });
 }
 
 /** As many whole characters as fit. */

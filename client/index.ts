@@ -1,4 +1,12 @@
 /** The promise to users: everything exported here, and nothing else of this package. */
+export type { Admin, AdminClient } from './admin/admin.js';
+export type { Access, Auth, Permission, Roles, Users } from './admin/auth.js';
+export type { ClusterEvent, Diagnosis, LeaseRenewal, MemberReport, PeerReport, Timings } from './admin/diagnosis.js';
+export type { Alarm, Alarms, Backup, HistoryHash, Maintenance, MemberStatus } from './admin/maintenance.js';
+export type { Member, Members } from './admin/members.js';
+export type { AdminCallOptions, AdminRpc } from './admin/rpc.js';
+export type { ResponseHeader } from './admin/values.js';
+export type { AdminOptions } from './api/connect-options.js';
 export { Client, type ClientStats } from './client.js';
 export type {
   Codec,
@@ -60,7 +68,7 @@ export type { RunState } from './cron/records.js';
 export type { Schedule } from './cron/schedule.js';
 export type { PastRun, ScheduleInfo, Schedules } from './cron/schedules.js';
 export type { CronOptions } from './cron/spec.js';
-export { connect, type ConnectOptions, type InProcessServer } from './connect.js';
+export { connect, type ConnectOptions, createAdmin, type InProcessServer } from './connect.js';
 export { type Endpoints, parseEndpoints } from './core/endpoints.js';
 export type { ErrorCode } from './core/error-code.js';
 export type { AcquireOptions } from './grant/acquire.js';

@@ -6,12 +6,11 @@ import { pipeline as chain, Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { createGunzip, createGzip } from 'node:zlib';
-import { MaintenanceDefinition, SnapshotRequest } from '@quorate/proto/etcd/maintenance.js';
+import type { Backup } from '@quorate/client';
 import { exitCodes } from '../core/exit.js';
 import { Failure, misuse } from '../core/failure.js';
 import type { Host } from '../core/host.js';
 import { type BackupFacts, BackupVerifier } from './backup-format.js';
-import type { MemberCalls } from './member-calls.js';
 
 const READER_POLL_MS = 50;
 /** A backup holds every key and the password hashes. */
@@ -33,20 +32,13 @@ export function isStandardStream(path: string, descriptor: 0 | 1): boolean {
 
 /** A regular file gets its name only when the backup is complete. A name that ends in `.gz` selects gzip. */
 export async function saveBackup(
-  calls: MemberCalls,
-  member: string,
+  backup: Backup,
   path: string,
   { host, signal }: Io,
 ): Promise<BackupFacts & { readonly revision: number }> {
   const verifier = new BackupVerifier();
-  let revision = 0n;
   async function* download(): AsyncGenerator<Uint8Array> {
-    const pieces = calls.messages(member, MaintenanceDefinition, MaintenanceDefinition.methods.snapshot, (stream) => {
-      stream.send(SnapshotRequest.encode({}).finish());
-      stream.finish?.();
-    });
-    for await (const { header, blob } of pieces) {
-      revision = header?.revision ?? revision;
+    for await (const blob of backup) {
       verifier.add(blob);
       yield blob;
     }
@@ -54,7 +46,7 @@ export async function saveBackup(
   const writeTo = async (sink: Writable): Promise<BackupFacts & { readonly revision: number }> => {
     if (path.endsWith('.gz')) await pipeline(download(), createGzip(), sink, { signal });
     else await pipeline(download(), sink, { signal });
-    return { ...verifier.finish(), revision: Number(revision) };
+    return { ...verifier.finish(), revision: backup.revision };
   };
   try {
     const stream = await openStream(path, { host, signal });

@@ -1,12 +1,13 @@
 /** The cluster of a command: single calls for what is looked at, and a client for what is written or goes on. */
-import { type Client, connect } from '@quorate/client';
+import { type Admin, type AdminClient, type Client, connect, createAdmin } from '@quorate/client';
 import type { Host } from '../core/host.js';
 import type { Settings } from '../settings/settings.js';
-import { MemberCalls } from './member-calls.js';
 import { type Target, targetOf } from './target.js';
 
 /** At its end a command waits no longer for the cluster to hear of it. */
 const CLOSE_MS = 2_000;
+const ignore = (): void => undefined;
+const SILENT = { debug: ignore, info: ignore, warn: ignore, error: ignore };
 
 export interface ClientOptions {
   /** The prefix of the client's keys and locks. Default: the namespace of the command. */
@@ -16,24 +17,35 @@ export interface ClientOptions {
 }
 
 export class Cluster {
-  readonly calls: MemberCalls;
+  readonly admin: Admin;
   readonly target: Target;
   /** The value of `--namespace`, or an empty string. */
   readonly namespace: string;
   readonly #signal: AbortSignal;
   readonly #host: Host;
+  readonly #admins: AdminClient[] = [];
   readonly #clients = new Set<Promise<Client>>();
 
   private constructor(target: Target, host: Host, signal: AbortSignal, namespace: string) {
     this.namespace = namespace;
     this.target = target;
-    this.calls = new MemberCalls(target, signal);
     this.#signal = signal;
     this.#host = host;
+    this.admin = this.adminFor(target.addresses);
+    signal.addEventListener('abort', () => this.#closeAdmins(), { once: true });
   }
 
   static async open(settings: Settings, host: Host, signal: AbortSignal, namespace = ''): Promise<Cluster> {
     return new Cluster(await targetOf(settings, host), host, signal, namespace);
+  }
+
+  /** Creates an admin client for the given addresses. It is closed when the command ends or is interrupted. */
+  adminFor(addresses: readonly string[]): Admin {
+    const { tls, auth, timeoutMs: timeout } = this.target;
+    const admin = createAdmin(addresses, { timeout, logger: SILENT, ...(tls && { tls }), ...(auth && { auth }) });
+    this.#admins.push(admin);
+    if (this.#signal.aborted) admin.close();
+    return admin;
   }
 
   /** A new one. It is closed with the command. */
@@ -45,7 +57,7 @@ export class Cluster {
       timeout: timeoutMs,
       connectTimeout: timeoutMs,
       signal,
-      logger: { debug: () => undefined, info: () => undefined, warn: say, error: say },
+      logger: { ...SILENT, warn: say, error: say },
       ...(tls !== undefined && { tls }),
       ...(auth !== undefined && { auth }),
       ...(namespace !== '' && { namespace }),
@@ -64,6 +76,10 @@ export class Cluster {
     const clients = await Promise.allSettled(this.#clients);
     const open = clients.flatMap((client) => (client.status === 'fulfilled' ? [client.value] : []));
     await Promise.all(open.map((client) => client.close({ timeout: CLOSE_MS })));
-    this.calls.close();
+    this.#closeAdmins();
+  }
+
+  #closeAdmins(): void {
+    for (const admin of this.#admins) admin.close();
   }
 }

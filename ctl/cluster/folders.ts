@@ -21,7 +21,7 @@ const PAGE = 1_000;
 
 /** `folder` ends with a slash, or is empty. */
 export async function listFolder(
-  { calls, namespace }: Cluster,
+  { admin, namespace }: Cluster,
   folder: Buffer,
   serializable: boolean,
 ): Promise<Listing> {
@@ -31,7 +31,7 @@ export async function listFolder(
   let { key } = whole;
   let revision = 0n;
   for (;;) {
-    const page = await readRange(calls, { ...whole, key }, { ...options, limit: PAGE, revision });
+    const page = await readRange(admin, { ...whole, key }, { ...options, limit: PAGE, revision });
     if (revision === 0n) revision = BigInt(page.revision);
     const found = childrenOf(
       page.entries.map((entry) => entry.key),
@@ -47,7 +47,7 @@ export async function listFolder(
       continue;
     }
     // The rest of that folder is of no interest but for its number.
-    const { count } = await readRange(calls, prefixRange(last.path), { ...options, countOnly: true, revision });
+    const { count } = await readRange(admin, prefixRange(last.path), { ...options, countOnly: true, revision });
     children.push(...found.slice(0, -1), { path: last.path, keys: count });
     key = endOfPrefix(last.path);
   }

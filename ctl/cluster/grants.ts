@@ -1,4 +1,5 @@
 /** Locks, semaphores and elections as the members keep them: named queues of attempts. */
+import type { Admin } from '@quorate/client';
 import {
   CoordinationDefinition,
   type GrantEntry,
@@ -9,7 +10,6 @@ import { shownDuration } from '../core/duration.js';
 import { jsonBytes, shownBytes, textOf } from '../output/text.js';
 import type { Cluster } from './cluster.js';
 import { hexId } from './ids.js';
-import type { MemberCalls } from './member-calls.js';
 import { prefixRange, type WireRange } from './ranges.js';
 
 /** What the client puts before a name, so that names of different kinds have nothing to do with each other. */
@@ -54,25 +54,24 @@ export interface Grants {
 }
 
 /** Lists the queues of the selected namespace, or of every namespace if none is selected. */
-export function listQueues({ calls, namespace }: Cluster, serializable: boolean): Promise<Grants> {
-  return readGrants(calls, prefixRange(Buffer.from(namespace)), serializable, namespace);
+export function listQueues({ admin, namespace }: Cluster, serializable: boolean): Promise<Grants> {
+  return readGrants(admin, prefixRange(Buffer.from(namespace)), serializable, namespace);
 }
 
 /** Reads the queues of a range of full names, or all queues. The returned names are relative to `namespace`. */
 export async function readGrants(
-  calls: MemberCalls,
+  admin: Admin,
   range?: WireRange,
   serializable = false,
   namespace = '',
 ): Promise<Grants> {
-  const { describe } = CoordinationDefinition.methods;
   const queues: Queue[] = [];
   const waits: GrantWait[] = [];
   let name = range?.key ?? Buffer.from([0]);
   const rangeEnd = range?.rangeEnd ?? Buffer.from([0]);
   for (;;) {
-    const request = describe.requestType.fromPartial({ name, rangeEnd, serializable });
-    const { response, member } = await calls.any(CoordinationDefinition, describe, request);
+    const request = { name, rangeEnd, serializable };
+    const { response, endpoint: member } = await admin.rpc.read(CoordinationDefinition, 'describe', request);
     queues.push(...response.queues.map((queue) => queueFrom(queue, namespace)));
     waits.push(...response.waits);
     const last = response.queues.at(-1);
@@ -83,7 +82,7 @@ export async function readGrants(
 
 /** The queues that a name can mean: one of each kind, and that which members call so. */
 export async function findQueues(
-  { calls, namespace }: Cluster,
+  { admin, namespace }: Cluster,
   name: string,
   kinds: readonly QueueKind[],
   serializable = false,
@@ -91,7 +90,7 @@ export async function findQueues(
   const names = [...kinds.map((kind) => `${kind}/${name}`), ...(name.includes('/') ? [name] : [])];
   const rangeEnd = Buffer.alloc(0);
   const found = await Promise.all(
-    names.map((full) => readGrants(calls, { key: Buffer.from(namespace + full), rangeEnd }, serializable, namespace)),
+    names.map((full) => readGrants(admin, { key: Buffer.from(namespace + full), rangeEnd }, serializable, namespace)),
   );
   const queues = found
     .flatMap((grants) => grants.queues)

@@ -2,12 +2,11 @@
  * Everything that a key was, deletions included, as far as the members remember. They are asked by a watch from the oldest revision on:
  * that works with any etcd.
  */
-import type { Stream } from '@quorate/client';
+import type { Admin, Stream } from '@quorate/client';
 import { type Event, Event_DeleteCause, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
 import { WatchDefinition, WatchRequest, type WatchResponse } from '@quorate/proto/etcd/watch.js';
 import { Failure } from '../core/failure.js';
 import { Entry, readRange } from './keys.js';
-import type { MemberCalls } from './member-calls.js';
 
 export interface Change {
   readonly kind: 'put' | 'delete';
@@ -37,16 +36,16 @@ const ASK_MS = 100;
 /** Members of etcd 3.4 may answer before they have told everything: so many answers in a row without an event are believed. */
 const QUIET_ANSWERS = 3;
 
-export async function readHistory(calls: MemberCalls, key: Buffer, timeoutMs: number): Promise<KeyHistory> {
+export async function readHistory(admin: Admin, key: Buffer, timeoutMs: number): Promise<KeyHistory> {
   const single = { key, rangeEnd: Buffer.alloc(0) };
-  const now = await readRange(calls, single);
+  const now = await readRange(admin, single);
   const [last] = now.entries;
   const goal = { revision: now.revision, lastChange: last?.modRevision };
-  const first = await watched(calls, now.member, key, 1, goal, timeoutMs);
+  const first = await watched(admin, now.member, key, 1, goal, timeoutMs);
   if (typeof first !== 'number') return { changes: first, compactedRevision: 0, revision: now.revision };
-  const begin = await readRange(calls, single, { revision: BigInt(first) });
+  const begin = await readRange(admin, single, { revision: BigInt(first) });
   const before = begin.entries.map((entry) => putOf(entry));
-  const after = first < now.revision ? await watched(calls, now.member, key, first + 1, goal, timeoutMs) : [];
+  const after = first < now.revision ? await watched(admin, now.member, key, first + 1, goal, timeoutMs) : [];
   if (typeof after === 'number') {
     throw new Failure('failed', 'the history was compacted while it was read', { hint: 'try again' });
   }
@@ -61,7 +60,7 @@ interface Goal {
 
 /** A number: history begins there. */
 async function watched(
-  calls: MemberCalls,
+  admin: Admin,
   member: string,
   key: Buffer,
   from: number,
@@ -73,10 +72,8 @@ async function watched(
   let quiet = 0;
   const asking = new Asking(timeoutMs);
   try {
-    const { watch } = WatchDefinition.methods;
-    for await (const message of calls.messages(member, WatchDefinition, watch, (stream) =>
-      asking.begin(stream, key, from),
-    )) {
+    const start = (stream: Stream): void => asking.begin(stream, key, from);
+    for await (const message of admin.rpc.stream(WatchDefinition, 'watch', start, { endpoint: member })) {
       if (asking.isOver) break;
       if (message.canceled) return refusalOf(message);
       for (const event of message.events) changes.push(changeOf(event));
@@ -121,6 +118,7 @@ class Asking {
   }
 
   begin(stream: Stream, key: Buffer, from: number): void {
+    this.end();
     const giveUpAt = performance.now() + this.#timeoutMs;
     const say = (message: Parameters<typeof WatchRequest.fromPartial>[0]): void =>
       stream.send(WatchRequest.encode(WatchRequest.fromPartial(message)).finish());

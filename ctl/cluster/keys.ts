@@ -1,9 +1,9 @@
 /** Reads keys by single calls, in pages of one moment. */
+import type { Admin } from '@quorate/client';
 import { KVDefinition, type RangeRequest, type RangeResponse } from '@quorate/proto/etcd/kv.js';
 import type { KeyValue as WireKeyValue } from '@quorate/proto/etcd/mvcc.js';
 import { jsonBytes } from '../output/text.js';
 import { hexId } from './ids.js';
-import type { MemberCalls } from './member-calls.js';
 import { inNamespace, type WireRange } from './ranges.js';
 
 /** A key as the client shows it. */
@@ -53,39 +53,30 @@ export interface Found {
 const PAGE = 1_000;
 
 /** All of a range at one moment, however large it is. */
-export async function readRange(calls: MemberCalls, keys: WireRange, options: ReadOptions = {}): Promise<Found> {
+export async function readRange(admin: Admin, keys: WireRange, options: ReadOptions = {}): Promise<Found> {
   const { limit = 0, sortOrder, sortTarget, countOnly = false, namespace = '', revision: wanted = 0n } = options;
   const range = inNamespace(namespace, keys);
   // Only in the order of the keys can a page follow another one.
   const isPaged = sortOrder === undefined && sortTarget === undefined && !countOnly && range.rangeEnd.length > 0;
   const entries: Entry[] = [];
-  let first: { readonly response: RangeResponse; readonly member: string } | undefined;
+  let first: { readonly response: RangeResponse; readonly endpoint: string } | undefined;
   let { key } = range;
   for (;;) {
     const left = limit === 0 ? Infinity : limit - entries.length;
     const pageLimit = isPaged ? Math.min(PAGE, left) : limit;
     // The header has the current revision, even in the response to a read of an older one.
     const revision = wanted > 0n ? wanted : (first?.response.header?.revision ?? 0n);
-    const answer = await readPage(calls, { ...options, ...range, key, revision, limit: BigInt(pageLimit) });
+    const page = { ...options, ...range, key, revision, limit: BigInt(pageLimit) };
+    const answer = await admin.rpc.read(KVDefinition, 'range', page);
     first ??= answer;
     const { kvs, more } = answer.response;
     for (const kv of kvs) entries.push(new Entry({ ...kv, key: kv.key.subarray(Buffer.byteLength(namespace)) }));
     const last = kvs.at(-1);
     if (!isPaged || !more || last === undefined || entries.length === limit) {
-      const { response, member } = first;
+      const { response, endpoint: member } = first;
       const { count, header } = response;
       return { entries, more, count: Number(count), revision: Number(header?.revision ?? 0n), member };
     }
     key = Buffer.concat([last.key, Buffer.from([0])]);
   }
-}
-
-type Page = Omit<ReadOptions, 'limit'> & WireRange & { readonly limit: bigint };
-
-function readPage(
-  calls: MemberCalls,
-  page: Page,
-): Promise<{ readonly response: RangeResponse; readonly member: string }> {
-  const { range } = KVDefinition.methods;
-  return calls.any(KVDefinition, range, range.requestType.fromPartial(page));
 }

@@ -1,11 +1,10 @@
 /** Finds schedules across client namespaces. Members keep no list of namespaces, so this takes a bounded scan of the keys. */
-import type { Client, ScheduleInfo } from '@quorate/client';
+import type { Admin, Client, ScheduleInfo } from '@quorate/client';
 import { ifDenied } from '../core/failure.js';
 import { textOf } from '../output/text.js';
 import type { Cluster } from './cluster.js';
 import { splitFullName } from './grants.js';
 import { readRange } from './keys.js';
-import type { MemberCalls } from './member-calls.js';
 import { endOfPrefix, prefixRange, type WireRange } from './ranges.js';
 
 const SCAN_PAGE_KEYS = 1_000;
@@ -25,7 +24,7 @@ export interface ScheduleList {
 export async function listSchedules(cluster: Cluster): Promise<ScheduleList> {
   const schedules = [...(await schedulesIn(cluster, cluster.namespace))];
   if (cluster.namespace !== '') return { schedules, gap: undefined };
-  const scan = await scanNamespaces(cluster.calls).catch(ifDenied);
+  const scan = await scanNamespaces(cluster.admin).catch(ifDenied);
   if (scan === undefined) return { schedules, gap: 'this user may not read all keys' };
   for (const namespace of scan.namespaces) {
     for (const info of await schedulesIn(cluster, namespace)) {
@@ -57,7 +56,7 @@ async function schedulesIn(cluster: Cluster, namespace: string): Promise<readonl
 
 /** Returns the namespaces that have schedules, and why some may be missing. */
 export async function scanNamespaces(
-  calls: MemberCalls,
+  admin: Admin,
   pageKeys = SCAN_PAGE_KEYS,
 ): Promise<{ namespaces: readonly string[]; gap: string | undefined }> {
   const found = new Set<string>();
@@ -65,7 +64,7 @@ export async function scanNamespaces(
   for (let pages = 0; pages < SCAN_PAGES_MAX; pages += 1) {
     const range = pending.shift();
     if (range === undefined) break;
-    const { entries, more } = await readRange(calls, range, { keysOnly: true, limit: pageKeys });
+    const { entries, more } = await readRange(admin, range, { keysOnly: true, limit: pageKeys });
     for (const { key } of entries) {
       const namespace = SCHEDULE_KEY.exec(textOf(key) ?? '')?.[1];
       if (namespace !== undefined) found.add(namespace);

@@ -1,51 +1,42 @@
 /** Users, roles, and whether they count. */
+import type { Access } from '@quorate/client';
 import { decodeSavedSecret } from '@quorate/client/internal/saved-text';
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
-import { type Permission, Permission_Type } from '@quorate/proto/etcd/permission.js';
-import { endOfPrefix, inNamespace, rangeFrom, type WireRange } from '../cluster/ranges.js';
+import { clientRange, endOfPrefix, inNamespace, rangeFrom, type WireRange } from '../cluster/ranges.js';
 import { Failure, failureOf, misuse } from '../core/failure.js';
 import { jsonBytes, oneLine, shownBytes } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
 import type { Call, Command } from './command.js';
 
-const { methods } = AuthDefinition;
-const WRITE = { isWrite: true } as const;
-const types = {
-  read: Permission_Type.READ,
-  write: Permission_Type.WRITE,
-  readwrite: Permission_Type.READWRITE,
-} as const;
+const ACCESS: readonly Access[] = ['read', 'write', 'readwrite'];
 
 export const authEnable: Command = async ({ output, cluster }) => {
-  const { calls } = await cluster();
-  const enable = (): Promise<unknown> => calls.any(AuthDefinition, methods.authEnable, {}, WRITE);
-  await enable().catch(async (error: unknown) => {
+  const { admin } = await cluster();
+  await admin.auth.enable().catch(async (error: unknown) => {
     if (failureOf(error).code !== 'ROOT_ROLE_NOT_GRANTED') throw error;
     // Like etcdctl, create the root role and grant it to the root user.
-    await calls.any(AuthDefinition, methods.roleAdd, { name: 'root' }, WRITE).catch((refusal: unknown) => {
+    await admin.roles.add('root').catch((refusal: unknown) => {
       if (failureOf(refusal).code !== 'ROLE_EXISTS') throw refusal;
     });
-    await calls.any(AuthDefinition, methods.userGrantRole, { user: 'root', role: 'root' }, WRITE);
+    await admin.users.grantRole('root', 'root');
     output.note('granted the role root to the user root');
-    await enable();
+    await admin.auth.enable();
   });
   await output.show(doneView('users count now: every call needs a login', { enabled: true }));
   return 'done';
 };
 
 export const authDisable: Command = async ({ output, cluster }) => {
-  const { calls } = await cluster();
-  await calls.any(AuthDefinition, methods.authDisable, {}, WRITE);
+  const { admin } = await cluster();
+  await admin.auth.disable();
   await output.show(doneView('users do not count any more: the cluster serves everybody', { enabled: false }));
   return 'done';
 };
 
 export const authStatus: Command = async ({ output, cluster }) => {
-  const { calls } = await cluster();
-  const { response } = await calls.any(AuthDefinition, methods.authStatus, {});
-  const { enabled, authRevision } = response;
+  const { admin } = await cluster();
+  const { enabled, revision } = await admin.auth.status();
   const text = enabled ? 'users count: every call needs a login' : 'users do not count: the cluster serves everybody';
-  await output.show(doneView(text, { enabled, revision: Number(authRevision) }, String(enabled)));
+  await output.show(doneView(text, { enabled, revision }, String(enabled)));
   return 'done';
 };
 
@@ -53,20 +44,19 @@ export const userAdd: Command = async (call) => {
   const { args, given, output, cluster } = call;
   const noPassword = given.has('no-password');
   const [name = '', said] = noPassword ? args : splitName(args[0] ?? '');
-  const password = noPassword ? '' : (said ?? (await newPassword(call, name)));
-  const { calls } = await cluster();
-  const request = { name, password, options: { noPassword }, hashedPassword: '' };
-  await calls.any(AuthDefinition, methods.userAdd, request, WRITE);
+  const password = noPassword ? null : (said ?? (await newPassword(call, name)));
+  const { admin } = await cluster();
+  await admin.users.add(name, password);
   await output.show(doneView(oneLine(`user ${name} is added`), { user: name }));
   return 'done';
 };
 
 export const userPasswd: Command = async (call) => {
   const [name = ''] = call.args;
-  const { calls } = await call.cluster();
+  const { admin } = await call.cluster();
   if (name.includes(':')) {
     // The colon is part of the name, as in etcdctl. An unknown name may be NAME:PASSWORD, so it is never printed.
-    await calls.any(AuthDefinition, methods.userGet, { name }).catch((error: unknown) => {
+    await admin.users.roles(name).catch((error: unknown) => {
       const { code } = failureOf(error);
       if (code !== 'USER_NOT_FOUND') throw error;
       const hint = 'user passwd does not take NAME:PASSWORD: it reads the password from the terminal or from stdin';
@@ -74,7 +64,7 @@ export const userPasswd: Command = async (call) => {
     });
   }
   const password = await newPassword(call, name);
-  await calls.any(AuthDefinition, methods.userChangePassword, { name, password, hashedPassword: '' }, WRITE);
+  await admin.users.changePassword(name, password);
   await call.output.show(doneView(oneLine(`user ${name} has a new password`), { user: name }));
   return 'done';
 };
@@ -94,11 +84,10 @@ async function newPassword({ host }: Call, name: string): Promise<string> {
 
 export const userGet: Command = async ({ args, output, cluster }) => {
   const [name = ''] = args;
-  const { calls } = await cluster();
-  const { response } = await calls.any(AuthDefinition, methods.userGet, { name });
+  const { admin } = await cluster();
   await output.show(
     listView({
-      rows: response.roles,
+      rows: await admin.users.roles(name),
       columns: [{ title: 'ROLE', of: (role) => role }],
       raw: (role) => role,
       json: (role) => role,
@@ -110,58 +99,56 @@ export const userGet: Command = async ({ args, output, cluster }) => {
 };
 
 export const userList: Command = async ({ output, cluster }) => {
-  const { calls } = await cluster();
-  const { response } = await calls.any(AuthDefinition, methods.userList, {});
-  await output.show(namesView('USER', response.users, 'no users'));
+  const { admin } = await cluster();
+  await output.show(namesView('USER', await admin.users.list(), 'no users'));
   return 'done';
 };
 
 export const userDelete: Command = async ({ args, output, cluster }) => {
   const [name = ''] = args;
-  const { calls } = await cluster();
-  await calls.any(AuthDefinition, methods.userDelete, { name }, WRITE);
+  const { admin } = await cluster();
+  await admin.users.delete(name);
   await output.show(doneView(oneLine(`user ${name} is deleted`), { user: name }));
   return 'done';
 };
 
 export const userGrantRole: Command = async ({ args, output, cluster }) => {
   const [user = '', role = ''] = args;
-  const { calls } = await cluster();
-  await calls.any(AuthDefinition, methods.userGrantRole, { user, role }, WRITE);
+  const { admin } = await cluster();
+  await admin.users.grantRole(user, role);
   await output.show(doneView(oneLine(`user ${user} has the role ${role}`), { user, role }));
   return 'done';
 };
 
 export const userRevokeRole: Command = async ({ args, output, cluster }) => {
   const [name = '', role = ''] = args;
-  const { calls } = await cluster();
-  await calls.any(AuthDefinition, methods.userRevokeRole, { name, role }, WRITE);
+  const { admin } = await cluster();
+  await admin.users.revokeRole(name, role);
   await output.show(doneView(oneLine(`user ${name} has the role ${role} no more`), { user: name, role }));
   return 'done';
 };
 
 export const roleAdd: Command = async ({ args, output, cluster }) => {
   const [name = ''] = args;
-  const { calls } = await cluster();
-  await calls.any(AuthDefinition, methods.roleAdd, { name }, WRITE);
+  const { admin } = await cluster();
+  await admin.roles.add(name);
   await output.show(doneView(oneLine(`role ${name} is added`), { role: name }));
   return 'done';
 };
 
 export const roleGet: Command = async ({ args, output, cluster }) => {
   const [role = ''] = args;
-  const { calls } = await cluster();
-  const { response } = await calls.any(AuthDefinition, methods.roleGet, { role });
+  const { admin } = await cluster();
   await output.show(
     listView({
-      rows: response.perm,
+      rows: await admin.roles.permissions(role),
       columns: [
-        { title: 'MAY', of: rightOf },
+        { title: 'MAY', of: ({ access }) => access },
         { title: 'KEYS', of: keysText },
       ],
-      raw: (permission) => `${rightOf(permission)} ${keysText(permission)}`,
+      raw: (permission) => `${permission.access} ${keysText(permission)}`,
       json: (permission) => ({
-        right: rightOf(permission),
+        right: permission.access,
         key: jsonBytes(permission.key),
         rangeEnd: jsonBytes(permission.rangeEnd),
       }),
@@ -172,11 +159,8 @@ export const roleGet: Command = async ({ args, output, cluster }) => {
   return 'done';
 };
 
-function rightOf({ permType }: Permission): string {
-  return Object.entries(types).find(([, type]) => type === permType)?.[0] ?? String(permType);
-}
-
-function keysText({ key, rangeEnd }: Permission): string {
+function keysText(range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array }): string {
+  const [key, rangeEnd] = [Buffer.from(range.key), Buffer.from(range.rangeEnd)];
   if (rangeEnd.length === 0) return shownBytes(key);
   if (key.equals(Buffer.from([0])) && rangeEnd.equals(key)) return 'all';
   if (rangeEnd.equals(Buffer.from([0]))) return `${shownBytes(key)} and all after it`;
@@ -184,29 +168,27 @@ function keysText({ key, rangeEnd }: Permission): string {
 }
 
 export const roleList: Command = async ({ output, cluster }) => {
-  const { calls } = await cluster();
-  const { response } = await calls.any(AuthDefinition, methods.roleList, {});
-  await output.show(namesView('ROLE', response.roles, 'no roles'));
+  const { admin } = await cluster();
+  await output.show(namesView('ROLE', await admin.roles.list(), 'no roles'));
   return 'done';
 };
 
 export const roleDelete: Command = async ({ args, output, cluster }) => {
   const [role = ''] = args;
-  const { calls } = await cluster();
-  await calls.any(AuthDefinition, methods.roleDelete, { role }, WRITE);
+  const { admin } = await cluster();
+  await admin.roles.delete(role);
   await output.show(doneView(oneLine(`role ${role} is deleted`), { role }));
   return 'done';
 };
 
 export const roleGrantPermission: Command = async ({ args, given, output, cluster }) => {
   const [name = '', right = '', ...keys] = args;
-  const permType = types[right as keyof typeof types];
-  if (permType === undefined) throw misuse(`a right is read, write or readwrite, not ${JSON.stringify(right)}`);
+  const access = ACCESS.find((known) => known === right);
+  if (access === undefined) throw misuse(`a right is read, write or readwrite, not ${JSON.stringify(right)}`);
   const range = inNamespace(given.text('namespace') ?? '', rangeFrom(keys, given));
-  const { calls } = await cluster();
-  const request = { name, perm: { permType, ...range } };
-  await calls.any(AuthDefinition, methods.roleGrantPermission, request, WRITE);
-  const text = `role ${name} may ${right} ${keysText({ permType, ...range })}`;
+  const { admin } = await cluster();
+  await admin.roles.grantPermission(name, access, clientRange(range));
+  const text = `role ${name} may ${right} ${keysText(range)}`;
   await output.show(doneView(oneLine(text), { role: name, right, ...rangeJson(range) }));
   return 'done';
 };
@@ -214,9 +196,9 @@ export const roleGrantPermission: Command = async ({ args, given, output, cluste
 export const roleRevokePermission: Command = async ({ args, given, output, cluster }) => {
   const [role = '', ...keys] = args;
   const range = inNamespace(given.text('namespace') ?? '', rangeFrom(keys, given));
-  const { calls } = await cluster();
-  await calls.any(AuthDefinition, methods.roleRevokePermission, { role, ...range }, WRITE);
-  const text = `role ${role} has no permission of its own for ${keysText({ permType: 0, ...range })} any more`;
+  const { admin } = await cluster();
+  await admin.roles.revokePermission(role, clientRange(range));
+  const text = `role ${role} has no permission of its own for ${keysText(range)} any more`;
   await output.show(doneView(oneLine(text), { role, ...rangeJson(range) }));
   return 'done';
 };

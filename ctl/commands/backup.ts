@@ -1,6 +1,5 @@
 /** Backups of a whole cluster. */
 import { spawn } from 'node:child_process';
-import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
 import { checkBackup, isStandardStream, saveBackup } from '../cluster/backup-file.js';
 import { Failure } from '../core/failure.js';
 import { oneLine, shownSize } from '../output/text.js';
@@ -10,12 +9,12 @@ import { serverCommand } from './server-command.js';
 
 export const save: Command = async ({ args, output, cluster, host, signal }) => {
   const [path = ''] = args;
-  const { calls } = await cluster();
-  const { response, member } = await calls.any(MaintenanceDefinition, MaintenanceDefinition.methods.status, {});
-  if (response.leader === 0n) {
-    output.note(`${member} knows no leader: the backup holds what this member knows, which may be old`);
+  const { admin } = await cluster();
+  const { leader, endpoint } = await admin.maintenance.status();
+  if (leader === undefined) {
+    output.note(`${endpoint} knows no leader: the backup holds what this member knows, which may be old`);
   }
-  const facts = await saveBackup(calls, member, path, { host, signal });
+  const facts = await saveBackup(admin.maintenance.backup({ endpoint }), path, { host, signal });
   const text = `${path}: ${shownSize(facts.bytes)}, the state at revision ${facts.revision}`;
   if (isStandardStream(path, 1)) output.note(oneLine(text));
   else await output.show(doneView(oneLine(text), { file: path, ...facts }, path));

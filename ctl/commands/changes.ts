@@ -66,8 +66,8 @@ function eventView(json: unknown, what: string, key: Uint8Array, value?: Uint8Ar
 
 export const history: Command = async ({ args, output, cluster }) => {
   const [key = ''] = args;
-  const { calls, target, namespace } = await cluster();
-  const found = await readHistory(calls, Buffer.from(namespace + key), target.timeoutMs);
+  const { admin, target, namespace } = await cluster();
+  const found = await readHistory(admin, Buffer.from(namespace + key), target.timeoutMs);
   const begins = found.compactedRevision;
   const note = begins === 0 ? undefined : `history begins at revision ${begins}: what was before it is compacted`;
   if (found.changes.length === 0) {

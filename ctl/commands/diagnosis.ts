@@ -50,7 +50,7 @@ function statusColumns({ members }: Picture): readonly Column<MemberView>[] {
   const behind = (member: MemberView): string => {
     if (last === undefined) return '';
     const entries = last - appliedOf(member);
-    return `${entries > 0n ? entries : 0n}`;
+    return `${entries > 0 ? entries : 0}`;
   };
   return [
     { title: 'MEMBER', of: ({ name }) => name },
@@ -60,9 +60,9 @@ function statusColumns({ members }: Picture): readonly Column<MemberView>[] {
     { title: 'BEHIND', of: (member) => known(member, () => behind(member)) },
     {
       title: 'DATA',
-      of: (member) => known(member, () => shownSize(Number(member.look?.dataBytes ?? member.status?.dbSize ?? 0n))),
+      of: (member) => known(member, () => shownSize(member.look?.dataBytes ?? member.status?.dbSize ?? 0)),
     },
-    { title: 'UP', of: ({ look }) => (look === undefined ? '' : shownDuration(Number(look.upMs))) },
+    { title: 'UP', of: ({ look }) => (look === undefined ? '' : shownDuration(look.upMs)) },
     {
       title: 'RELEASE',
       of: ({ look, status: said }) => look?.version ?? (said === undefined ? '' : `etcd ${said.version}`),
@@ -105,10 +105,10 @@ function evidence(picture: Picture): string {
   const { members, takenAt } = picture;
   const happened = members
     .flatMap(({ name, events }) => events.map((event) => ({ ...event, by: name })))
-    .toSorted((a, b) => Number(a.wallTimeMs - b.wallTimeMs))
+    .toSorted((a, b) => a.wallTimeMs - b.wallTimeMs)
     .slice(-LAST_EVENTS);
   const events = happened.map(({ wallTimeMs, by, text }) =>
-    oneLine(`${new Date(Number(wallTimeMs)).toISOString()} ${by}: ${text}`),
+    oneLine(`${new Date(wallTimeMs).toISOString()} ${by}: ${text}`),
   );
   return [
     `What the members say, at ${new Date(takenAt).toISOString()}:`,
@@ -123,6 +123,6 @@ const timingColumns: readonly Column<MemberView>[] = [
   { title: 'SESSIONS', of: ({ look }) => (look === undefined ? '' : `${look.sessions}`) },
 ];
 
-function p99Text(timings: { readonly count: bigint; readonly p99Ms: number } | undefined): string {
-  return timings === undefined || timings.count === 0n ? '' : `${timings.p99Ms.toFixed(1)}ms`;
+function p99Text(timings: { readonly count: number; readonly p99Ms: number } | undefined): string {
+  return timings === undefined || timings.count === 0 ? '' : `${timings.p99Ms.toFixed(1)}ms`;
 }

@@ -12,7 +12,7 @@ import type { Command } from './command.js';
 import { ofEtcd, queueText, showEtcdQueue, takeAway } from './locks.js';
 
 export const ls: Command = async ({ args, given, output, cluster }) => {
-  const { calls } = await cluster();
+  const { admin } = await cluster();
   const [prefix = ''] = args;
   const isLocal = given.has('local');
   const { queues, member } = await listQueues(await cluster(), isLocal);
@@ -32,7 +32,7 @@ export const ls: Command = async ({ args, given, output, cluster }) => {
       raw: ({ name }) => name,
       json: queueJson,
       none: 'no elections',
-      note: isLocal ? await fromMember(calls, member) : undefined,
+      note: isLocal ? await fromMember(admin, member) : undefined,
     }),
   );
   return 'done';
@@ -41,17 +41,17 @@ export const ls: Command = async ({ args, given, output, cluster }) => {
 export const show: Command = async (call) => {
   const [name = ''] = call.args;
   const isLocal = call.given.has('local');
-  const { calls } = await call.cluster();
+  const { admin } = await call.cluster();
   const found = await findQueues(await call.cluster(), name, ['election'], isLocal).catch(ofEtcd);
   const [queue] = found?.queues ?? [];
   if (queue === undefined) return showEtcdQueue(call, name, 'election');
   const leases = queue.granted.map(({ lease }) => lease);
-  const renewals = await readRenewals(calls, leases, await allAddresses(calls));
+  const renewals = await readRenewals(admin, leases, await allAddresses(admin));
   await call.output.show({
     json: { ...queueJson(queue), renewals: Object.fromEntries(renewals) },
     text: () => queueText(queue, renewals),
     raw: () => rawLines(queue.granted.map(({ value }) => value)),
-    note: isLocal && found !== undefined ? await fromMember(calls, found.member) : undefined,
+    note: isLocal && found !== undefined ? await fromMember(admin, found.member) : undefined,
   });
   return 'done';
 };

@@ -9,7 +9,7 @@ import type { Command } from './command.js';
 import { isLocal } from './keys.js';
 
 export const ls: Command = async ({ args, given, output, cluster }) => {
-  const { calls } = await cluster();
+  const { admin } = await cluster();
   const { children, revision, member } = await listFolder(await cluster(), folderFrom(args[0]), isLocal(given));
   await output.show(
     listView({
@@ -22,7 +22,7 @@ export const ls: Command = async ({ args, given, output, cluster }) => {
       json: ({ path, keys }) => ({ name: jsonBytes(path), keys }),
       document: (items) => ({ entries: items, revision }),
       none: 'no keys there',
-      note: isLocal(given) ? await fromMember(calls, member) : undefined,
+      note: isLocal(given) ? await fromMember(admin, member) : undefined,
     }),
   );
   return 'done';
@@ -32,11 +32,11 @@ export const ls: Command = async ({ args, given, output, cluster }) => {
 const DEPTH_MAX = 100;
 
 export const tree: Command = async ({ args, given, output, cluster }) => {
-  const { calls, namespace } = await cluster();
+  const { admin, namespace } = await cluster();
   const folder = folderFrom(args[0]);
   const depth = Math.min(given.number('depth', 1) ?? Infinity, DEPTH_MAX);
   const options = { keysOnly: true, namespace, serializable: isLocal(given) };
-  const { entries, revision, member } = await readRange(calls, prefixRange(folder), options);
+  const { entries, revision, member } = await readRange(admin, prefixRange(folder), options);
   const keys = entries.map(({ key }) => key);
   const lines = branches(keys, folder.length, depth, '');
   await output.show({
@@ -44,7 +44,7 @@ export const tree: Command = async ({ args, given, output, cluster }) => {
     items: keys.map(jsonBytes),
     text: () => [...lines, counted(keys.length, 'key')].join('\n'),
     raw: () => rawLines(keys),
-    note: isLocal(given) ? await fromMember(calls, member) : undefined,
+    note: isLocal(given) ? await fromMember(admin, member) : undefined,
   });
   return 'done';
 };

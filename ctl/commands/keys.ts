@@ -35,9 +35,9 @@ export const get: Command = async (call) => {
   const { args, given, output } = call;
   const range = rangeFrom(args, given);
   const isOne = isSingle(range);
-  const { calls, namespace } = await call.cluster();
-  const found = await readRange(calls, range, { ...wishesFrom(given), namespace, serializable: isLocal(given) });
-  const note = isLocal(given) ? await fromMember(calls, found.member) : undefined;
+  const { admin, namespace } = await call.cluster();
+  const found = await readRange(admin, range, { ...wishesFrom(given), namespace, serializable: isLocal(given) });
+  const note = isLocal(given) ? await fromMember(admin, found.member) : undefined;
   if (given.has('count-only')) {
     await output.show({ ...countView(found), note });
     return 'done';

@@ -1,5 +1,6 @@
 /** Leases, and what hangs on them. */
 import { setTimeout as delay } from 'node:timers/promises';
+import type { Admin, Stream } from '@quorate/client';
 import {
   LeaseDefinition,
   LeaseKeepAliveRequest,
@@ -8,7 +9,6 @@ import {
 } from '@quorate/proto/etcd/lease.js';
 import { type Queue, readGrants, whoIs } from '../cluster/grants.js';
 import { hexId, idFrom, signedId } from '../cluster/ids.js';
-import type { MemberCalls } from '../cluster/member-calls.js';
 import { allAddresses } from '../cluster/members.js';
 import { readRenewals } from '../cluster/renewals.js';
 import { shownDuration } from '../core/duration.js';
@@ -31,13 +31,12 @@ interface LeaseFacts {
 const AT_ONCE = 32;
 
 export const ls: Command = async ({ output, cluster }) => {
-  const { calls } = await cluster();
-  const { leaseLeases } = LeaseDefinition.methods;
-  const { response } = await calls.any(LeaseDefinition, leaseLeases, {});
+  const { admin } = await cluster();
+  const { response } = await admin.rpc.read(LeaseDefinition, 'leaseLeases', {});
   const ids = response.leases.map(({ ID }) => ID);
   const rows: LeaseFacts[] = [];
   for (let from = 0; from < ids.length; from += AT_ONCE) {
-    const facts = await Promise.all(ids.slice(from, from + AT_ONCE).map((id) => lookAt(calls, id)));
+    const facts = await Promise.all(ids.slice(from, from + AT_ONCE).map((id) => lookAt(admin, id)));
     // Some may have ended meanwhile.
     rows.push(...facts.filter(({ remainingSeconds }) => remainingSeconds >= 0));
   }
@@ -59,12 +58,12 @@ export const ls: Command = async ({ output, cluster }) => {
 };
 
 export const show: Command = async ({ args, output, cluster }) => {
-  const { calls } = await cluster();
-  const lease = await lookAt(calls, signedId(idFrom('LEASE', args[0] ?? '')));
+  const { admin } = await cluster();
+  const lease = await lookAt(admin, signedId(idFrom('LEASE', args[0] ?? '')));
   if (lease.remainingSeconds < 0) throw new Failure('notFound', `there is no lease ${lease.id}: it has ended`);
   const [renewals, grants] = await Promise.all([
-    allAddresses(calls).then((addresses) => readRenewals(calls, [lease.id], addresses)),
-    readGrants(calls).catch(ofEtcd),
+    allAddresses(admin).then((addresses) => readRenewals(admin, [lease.id], addresses)),
+    readGrants(admin).catch(ofEtcd),
   ]);
   const renewal = renewals.get(lease.id);
   const held = (grants?.queues ?? []).filter((queue) => hangsOn(queue, lease.id));
@@ -94,20 +93,18 @@ export const show: Command = async ({ args, output, cluster }) => {
 const hangsOn = ({ granted }: Queue, id: string): boolean => granted.some(({ lease }) => lease === id);
 
 export const revoke: Command = async ({ args, output, cluster }) => {
-  const { calls } = await cluster();
+  const { admin } = await cluster();
   const id = signedId(idFrom('LEASE', args[0] ?? ''));
-  const { leaseRevoke } = LeaseDefinition.methods;
-  await calls.any(LeaseDefinition, leaseRevoke, { ID: id }, { isWrite: true });
+  await admin.rpc.write(LeaseDefinition, 'leaseRevoke', { ID: id });
   await output.show(doneView(`lease ${hexId(id)} has ended, with its keys and locks`, { lease: hexId(id) }));
   return 'done';
 };
 
 export const grant: Command = async ({ args, output, cluster }) => {
-  const { calls } = await cluster();
+  const { admin } = await cluster();
   const seconds = wholeNumber('SECONDS', args[0] ?? '', 1);
-  const { leaseGrant } = LeaseDefinition.methods;
   const request = { TTL: BigInt(seconds), ID: 0n };
-  const { response } = await calls.any(LeaseDefinition, leaseGrant, request, { isWrite: true });
+  const { response } = await admin.rpc.write(LeaseDefinition, 'leaseGrant', request);
   const [lease, ttl] = [hexId(response.ID), Number(response.TTL)];
   await output.show(
     doneView(`lease ${lease}, ends in ${shownDuration(ttl * 1_000)} unless it is renewed`, { lease, ttl }, lease),
@@ -118,11 +115,11 @@ export const grant: Command = async ({ args, output, cluster }) => {
 /** Until the lease is lost or somebody ends it. A renewal that fails is tried again for as long as the lease may live. */
 export const keepAlive: Command = async (call) => {
   const { args, given, output, cluster, signal } = call;
-  const { calls, target } = await cluster();
+  const { admin, target } = await cluster();
   const id = signedId(idFrom('LEASE', args[0] ?? ''));
   const giveUpAt = given.has('once') ? performance.now() + target.timeoutMs : Infinity;
   for (;;) {
-    const ttl = await renewed(call, calls, id, giveUpAt);
+    const ttl = await renewed(call, admin, id, giveUpAt);
     await output.event(doneView(`lease ${hexId(id)} lives for another ${ttl}s`, { lease: hexId(id), ttl }, `${ttl}`));
     if (given.has('once')) return 'done';
     await delay((ttl * 1_000) / 3, undefined, { signal });
@@ -131,16 +128,13 @@ export const keepAlive: Command = async (call) => {
 
 const RETRY_MS = 500;
 
-async function renewed({ output, signal }: Call, calls: MemberCalls, ID: bigint, giveUpAt: number): Promise<number> {
-  const { leaseKeepAlive } = LeaseDefinition.methods;
+async function renewed({ output, signal }: Call, admin: Admin, ID: bigint, giveUpAt: number): Promise<number> {
   for (let failures = 0; ; failures += 1) {
-    const member = calls.addresses[failures % calls.addresses.length] ?? '';
+    const endpoint = admin.endpoints[failures % admin.endpoints.length] ?? '';
     let answer: LeaseKeepAliveResponse | undefined;
     try {
-      const answers = calls.messages(member, LeaseDefinition, leaseKeepAlive, (stream) => {
-        stream.send(LeaseKeepAliveRequest.encode({ ID }).finish());
-      });
-      for await (const message of answers) {
+      const start = (stream: Stream): void => stream.send(LeaseKeepAliveRequest.encode({ ID }).finish());
+      for await (const message of admin.rpc.stream(LeaseDefinition, 'leaseKeepAlive', start, { endpoint })) {
         answer = message;
         break;
       }
@@ -156,9 +150,8 @@ async function renewed({ output, signal }: Call, calls: MemberCalls, ID: bigint,
   }
 }
 
-async function lookAt(calls: MemberCalls, ID: bigint): Promise<LeaseFacts> {
-  const { leaseTimeToLive } = LeaseDefinition.methods;
-  const { response } = await calls.any(LeaseDefinition, leaseTimeToLive, { ID, keys: true });
+async function lookAt(admin: Admin, ID: bigint): Promise<LeaseFacts> {
+  const { response } = await admin.rpc.read(LeaseDefinition, 'leaseTimeToLive', { ID, keys: true });
   return factsFrom(response);
 }
 

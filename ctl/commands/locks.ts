@@ -27,7 +27,7 @@ import { doneView, listView } from '../output/view.js';
 import type { Call, Command } from './command.js';
 
 export const ls: Command = async ({ args, given, output, cluster }) => {
-  const { calls } = await cluster();
+  const { admin } = await cluster();
   const [prefix = ''] = args;
   const isLocal = given.has('local');
   const olderMs = given.duration('older') ?? 0;
@@ -54,7 +54,7 @@ export const ls: Command = async ({ args, given, output, cluster }) => {
       raw: ({ name }) => name,
       json: queueJson,
       none: 'no such locks',
-      note: isLocal ? await fromMember(calls, member) : undefined,
+      note: isLocal ? await fromMember(admin, member) : undefined,
     }),
   );
   return 'done';
@@ -69,12 +69,12 @@ function holdersText([first, ...others]: readonly Attempt[]): string {
 export const show: Command = async (call) => {
   const [name = ''] = call.args;
   const isLocal = call.given.has('local');
-  const { calls } = await call.cluster();
+  const { admin } = await call.cluster();
   const found = await findQueues(await call.cluster(), name, lockKinds, isLocal).catch(ofEtcd);
   if (found === undefined || found.queues.length === 0) return showEtcdQueue(call, name, 'lock');
   const { queues } = found;
   const leases = queues.flatMap(({ granted }) => granted.map(({ lease }) => lease));
-  const renewals = await readRenewals(calls, leases, await allAddresses(calls));
+  const renewals = await readRenewals(admin, leases, await allAddresses(admin));
   // Who waits in a circle holds and waits for other locks than this one.
   const isWaitedFor = queues.some(({ waitingCount }) => waitingCount > 0);
   const all = isWaitedFor ? (await listQueues(await call.cluster(), isLocal)).queues : queues;
@@ -92,7 +92,7 @@ export const show: Command = async (call) => {
     items: json,
     text: () => [...queues.map((queue) => queueText(queue, renewals)), ...warnings.map(oneLine)].join('\n\n'),
     raw: () => queues.flatMap(({ granted }) => granted.map(({ token }) => `${token}\n`)).join(''),
-    note: isLocal ? await fromMember(calls, found.member) : undefined,
+    note: isLocal ? await fromMember(admin, found.member) : undefined,
   });
   return 'done';
 };
@@ -129,13 +129,13 @@ export function ofEtcd(error: unknown): undefined {
 }
 
 export async function showEtcdQueue(call: Call, name: string, what: 'lock' | 'election'): Promise<'done'> {
-  const { calls, namespace } = await call.cluster();
-  const queue = await readEtcdQueue(calls, namespace + name, call.given.has('local'));
+  const { admin, namespace } = await call.cluster();
+  const queue = await readEtcdQueue(admin, namespace + name, call.given.has('local'));
   if (queue.length === 0) {
     const hint = `\`quoratectl ${what}s ls\` lists those that there are`;
     throw new Failure('notFound', `nobody holds or waits for the ${what} ${JSON.stringify(name)}`, { hint });
   }
-  const renewals = await readRenewals(calls, [queue[0]?.lease ?? ''], await allAddresses(calls));
+  const renewals = await readRenewals(admin, [queue[0]?.lease ?? ''], await allAddresses(admin));
   const [holder, ...waiting] = queue;
   const renewal = renewals.get(holder?.lease ?? '');
   await call.output.show({
@@ -181,7 +181,8 @@ export async function takeAway(call: Call, name: string, queues: readonly Queue[
     throw new Failure('notFound', tokens.length === 0 ? `nobody holds ${shown}` : text);
   }
   const reason = given.text('reason') ?? `quoratectl, ${userInfo().username} on ${hostname()}`;
-  await forced(await cluster(), queue, token, reason);
+  const { admin } = await cluster();
+  await admin.rpc.write(CoordinationDefinition, 'force', { name: queue.fullName, token: BigInt(token), reason });
   const now = await queueNow(await cluster(), queue);
   const next = now?.granted.find(({ attempt }) => queue.granted.every((before) => before.attempt !== attempt));
   await output.show(
@@ -198,10 +199,10 @@ export async function takeAway(call: Call, name: string, queues: readonly Queue[
 }
 
 /** Undefined: it was taken away, and what came after that is not known. */
-function queueNow({ calls, namespace }: Cluster, queue: Queue): Promise<Queue | undefined> {
+function queueNow({ admin, namespace }: Cluster, queue: Queue): Promise<Queue | undefined> {
   const range = { key: queue.fullName, rangeEnd: Buffer.alloc(0) };
   const empty = { ...queue, granted: [], waiting: [], waitingCount: 0 };
-  return readGrants(calls, range, false, namespace).then(
+  return readGrants(admin, range, false, namespace).then(
     ({ queues: [now = empty] }) => now,
     () => undefined,
   );
@@ -212,10 +213,4 @@ function waitText({ granted, waitingCount }: Queue): string {
   if (waitingCount === 0) return 'Nobody waits.';
   const isHeld = granted.some(({ isBar }) => !isBar);
   return `${counted(waitingCount, 'waits', 'wait')}, and ${isHeld ? 'others still hold it' : 'nobody holds it yet'}.`;
-}
-
-async function forced({ calls }: Cluster, { fullName }: Queue, token: number, reason: string): Promise<void> {
-  const { force: method } = CoordinationDefinition.methods;
-  const request = { name: fullName, token: BigInt(token), reason };
-  await calls.any(CoordinationDefinition, method, request, { isWrite: true });
 }

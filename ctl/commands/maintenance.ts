@@ -1,7 +1,6 @@
 /** What operators of etcd are used to: health, alarms, compaction. */
+import type { Alarm } from '@quorate/client';
 import { KVDefinition } from '@quorate/proto/etcd/kv.js';
-import { AlarmRequest_AlarmAction, AlarmType, MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
-import { hexId } from '../cluster/ids.js';
 import { allAddresses } from '../cluster/members.js';
 import { wholeNumber } from '../core/options.js';
 import { failureOf } from '../core/failure.js';
@@ -13,14 +12,12 @@ const HEALTH_KEY = Buffer.from('health');
 
 /** Whether each member answers a linearizable read, which takes a majority. */
 export const health: Command = async ({ given, output, cluster }) => {
-  const { calls } = await cluster();
-  const addresses = given.has('cluster') ? await allAddresses(calls) : calls.addresses;
-  const { range } = KVDefinition.methods;
-  const request = range.requestType.fromPartial({ key: HEALTH_KEY });
+  const { admin } = await cluster();
+  const addresses = given.has('cluster') ? await allAddresses(admin) : admin.endpoints;
   const rows = await Promise.all(
     addresses.map(async (member) => {
       const startedAt = performance.now();
-      const error = await calls.at(member, KVDefinition, range, request).then(
+      const error = await admin.rpc.read(KVDefinition, 'range', { key: HEALTH_KEY }, { endpoint: member }).then(
         () => undefined,
         // Who may not read this key was answered all the same.
         (reason: unknown) => (failureOf(reason).exit === 'denied' ? undefined : failureOf(reason).message),
@@ -45,26 +42,19 @@ export const health: Command = async ({ given, output, cluster }) => {
   return rows.every(({ healthy }) => healthy) ? 'done' : 'failed';
 };
 
-const alarmNames: Readonly<Record<number, string>> = {
-  [AlarmType.NONE]: 'none',
-  [AlarmType.NOSPACE]: 'no space',
-  [AlarmType.CORRUPT]: 'corrupt',
-};
+const alarmName = ({ type }: Alarm): string | number => (type === 'noSpace' ? 'no space' : type);
 
 export const alarms: Command = async ({ output, cluster }) => {
-  const { calls } = await cluster();
-  const { alarm } = MaintenanceDefinition.methods;
-  const request = { action: AlarmRequest_AlarmAction.GET, memberID: 0n, alarm: AlarmType.NONE };
-  const { response } = await calls.any(MaintenanceDefinition, alarm, request);
+  const { admin } = await cluster();
   await output.show(
     listView({
-      rows: response.alarms,
+      rows: await admin.alarms.list(),
       columns: [
-        { title: 'MEMBER', of: ({ memberID }) => hexId(memberID) },
-        { title: 'ALARM', of: (raised) => alarmNames[raised.alarm] ?? `${raised.alarm}` },
+        { title: 'MEMBER', of: ({ member }) => member },
+        { title: 'ALARM', of: (alarm) => `${alarmName(alarm)}` },
       ],
-      raw: ({ memberID }) => hexId(memberID),
-      json: (raised) => ({ member: hexId(raised.memberID), alarm: alarmNames[raised.alarm] ?? raised.alarm }),
+      raw: ({ member }) => member,
+      json: (alarm) => ({ member: alarm.member, alarm: alarmName(alarm) }),
       none: 'no alarms',
     }),
   );
@@ -73,30 +63,21 @@ export const alarms: Command = async ({ output, cluster }) => {
 
 export const compact: Command = async ({ args, given, output, cluster }) => {
   const revision = wholeNumber('REVISION', args[0] ?? '', 1);
-  const { calls } = await cluster();
-  const { compact: method } = KVDefinition.methods;
-  const request = { revision: BigInt(revision), physical: given.has('physical') };
-  await calls.any(KVDefinition, method, request, { isWrite: true });
+  const { admin } = await cluster();
+  await admin.rpc.write(KVDefinition, 'compact', { revision: BigInt(revision), physical: given.has('physical') });
   await output.show(doneView(`history begins at revision ${revision} now`, { compactedRevision: revision }));
   return 'done';
 };
 
-interface Hash {
-  readonly member: string;
-  /** Hexadecimal. */
-  readonly hash: string;
-}
-
 /** Whether all members have the same history, up to the revision that all of them have. */
 export const hashes: Command = async ({ output, cluster }) => {
-  const { calls } = await cluster();
-  const addresses = await allAddresses(calls);
-  const { status, hashKV } = MaintenanceDefinition.methods;
-  const states = await Promise.all(addresses.map((member) => calls.at(member, MaintenanceDefinition, status, {})));
-  const revision = states.map(({ header }) => header?.revision ?? 0n).reduce((a, b) => (a < b ? a : b));
+  const { admin } = await cluster();
+  const addresses = await allAddresses(admin);
+  const states = await Promise.all(addresses.map((endpoint) => admin.maintenance.status({ endpoint })));
+  const revision = Math.min(...states.map(({ header }) => header.revision));
   const rows = await Promise.all(
-    addresses.map(async (member): Promise<Hash> => {
-      const { hash } = await calls.at(member, MaintenanceDefinition, hashKV, { revision });
+    addresses.map(async (member) => {
+      const { hash } = await admin.maintenance.hash(member, { revision });
       return { member, hash: hash.toString(16).padStart(8, '0') };
     }),
   );
@@ -110,7 +91,7 @@ export const hashes: Command = async ({ output, cluster }) => {
       ],
       raw: ({ member, hash }) => `${member} ${hash}`,
       json: (row) => row,
-      document: (members) => ({ revision: Number(revision), isSame, members }),
+      document: (members) => ({ revision, isSame, members }),
       none: '',
       note: isSame ? `the members have the same history up to revision ${revision}` : 'the members differ',
     }),

@@ -1,9 +1,6 @@
 /** What a member says, for programs: ids are hexadecimal, numbers are numbers, instants are in ISO form. */
-import { hexId } from '../cluster/ids.js';
 import { type MemberView, roleOf } from '../doctor/cluster-view.js';
 import { jsonBytes } from '../output/text.js';
-
-const ids: readonly string[] = ['id', 'leader', 'vote', 'clusterId', 'memberId', 'memberID'];
 
 export function memberJson(member: MemberView): object {
   const { id, name, address, isLearner, problem, look, status, events } = member;
@@ -15,22 +12,17 @@ export function memberJson(member: MemberView): object {
     role: roleOf(member),
     problem,
     look: look && plain({ ...look, role: undefined }),
-    status: status && plain(status),
+    status: status && plain({ ...status, endpoint: undefined }),
     events: events.length === 0 ? undefined : events.map((event) => plain(event)),
   };
 }
 
 function plain(value: unknown, name = ''): unknown {
-  if (typeof value === 'bigint') {
-    if (ids.includes(name)) return value === 0n ? undefined : hexId(value);
-    return name === 'wallTimeMs' || name === 'certificateEndsMs' ? instantText(value) : Number(value);
+  if (typeof value === 'number' && (name === 'wallTimeMs' || name === 'certificateEndsMs')) {
+    return value === 0 ? undefined : new Date(value).toISOString();
   }
   if (value instanceof Uint8Array) return jsonBytes(value);
   if (Array.isArray(value)) return value.map((item) => plain(item));
   if (typeof value !== 'object' || value === null) return value;
   return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, plain(item, key)]));
-}
-
-function instantText(ms: bigint): string | undefined {
-  return ms === 0n ? undefined : new Date(Number(ms)).toISOString();
 }

@@ -60,14 +60,14 @@ function topView(before: Moment, now: Moment): View {
   const seconds = (now.at - before.at) / 1_000;
   const rates = now.members.map((member): Rates => {
     const earlier = before.members.find(({ id }) => id === member.id);
-    const since = (read: (from: MemberView) => bigint): number => {
+    const since = (read: (from: MemberView) => number): number => {
       if (earlier === undefined || !answers(earlier) || !answers(member)) return 0;
-      return Math.max(0, Number(read(member) - read(earlier)) / seconds);
+      return Math.max(0, (read(member) - read(earlier)) / seconds);
     };
     return {
       member,
-      changes: since(({ look, status }) => look?.header?.revision ?? status?.header?.revision ?? 0n),
-      entries: since(({ look, status }) => look?.lastIndex ?? status?.raftIndex ?? 0n),
+      changes: since(({ look, status }) => look?.header.revision ?? status?.header.revision ?? 0),
+      entries: since(({ look, status }) => look?.lastIndex ?? status?.raftIndex ?? 0),
       requests: requestsBetween(earlier?.look, member.look),
     };
   });
@@ -135,8 +135,8 @@ const folderColumns: readonly Column<BusyFolder>[] = [
   { title: 'BY MEMBER', of: ({ by }) => by.map(({ member, rate }) => `${member} ${rate.toFixed(1)}`).join(', ') },
 ];
 
-function timeText(timings: { readonly count: bigint; readonly p99Ms: number } | undefined): string {
-  return timings === undefined || timings.count === 0n ? '' : shownDuration(timings.p99Ms);
+function timeText(timings: { readonly count: number; readonly p99Ms: number } | undefined): string {
+  return timings === undefined || timings.count === 0 ? '' : shownDuration(timings.p99Ms);
 }
 
 interface Slow {
@@ -145,7 +145,7 @@ interface Slow {
   readonly ms: number;
   readonly caller: string;
   readonly reason: string;
-  readonly wallTimeMs: bigint;
+  readonly wallTimeMs: number;
 }
 
 const slowColumns: readonly Column<Slow>[] = [
@@ -153,6 +153,6 @@ const slowColumns: readonly Column<Slow>[] = [
   { title: 'REQUEST', of: ({ method }) => method },
   { title: 'MEMBER', of: ({ by }) => by },
   { title: 'CLIENT', of: ({ caller }) => caller },
-  { title: 'ENDED', of: ({ wallTimeMs }) => new Date(Number(wallTimeMs)).toISOString() },
+  { title: 'ENDED', of: ({ wallTimeMs }) => new Date(wallTimeMs).toISOString() },
   { title: 'BECAUSE', of: ({ reason }) => reason },
 ];

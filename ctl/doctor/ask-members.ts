@@ -1,12 +1,14 @@
 /** Asks every member how it is, all at the same time: one endpoint is enough, because the members say where the others are. */
-import { isQuorateError } from '@quorate/client';
-import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
-import { MaintenanceDefinition, type StatusResponse } from '@quorate/proto/etcd/maintenance.js';
-import { type ClusterEvent, DiagnosisDefinition, type LookResponse } from '@quorate/proto/quorate/v1/diagnosis.js';
-import { hexId } from '../cluster/ids.js';
+import {
+  type Admin,
+  type ClusterEvent,
+  isQuorateError,
+  type Member,
+  type MemberReport,
+  type MemberStatus,
+} from '@quorate/client';
 import type { Cluster } from '../cluster/cluster.js';
-import type { MemberCalls } from '../cluster/member-calls.js';
-import { addressesOf, allFacts, type MemberFacts, withoutVote } from '../cluster/members.js';
+import { addressesOf, withoutVote } from '../cluster/members.js';
 import { Failure, failureOf } from '../core/failure.js';
 import { RENEWAL } from './finding.js';
 import type { MemberView } from './cluster-view.js';
@@ -15,11 +17,11 @@ const EVENTS_MAX = 500;
 
 interface Reply {
   readonly address: string;
-  readonly look: LookResponse | undefined;
-  readonly status: StatusResponse | undefined;
+  readonly look: MemberReport | undefined;
+  readonly status: MemberStatus;
   readonly events: readonly ClusterEvent[];
   /** None: it is a learner, which does not tell them. */
-  readonly members: readonly MemberFacts[];
+  readonly members: readonly Member[];
   readonly clock: MemberView['clock'];
 }
 
@@ -31,19 +33,19 @@ export interface Members {
 }
 
 /** Throws Failure when nobody answers. */
-export async function askMembers({ calls, target }: Cluster): Promise<Members> {
-  const askOne = (address: string): Promise<Asked> => ask(calls, address, target.lookMs);
-  const first = await Promise.all(calls.addresses.map(askOne));
+export async function askMembers({ admin, target }: Cluster): Promise<Members> {
+  const askOne = (address: string): Promise<Asked> => ask(admin, address, target.lookMs);
+  const first = await Promise.all(admin.endpoints.map(askOne));
   const newest = first
     .filter(isReply)
     .filter((reply) => reply.members.length > 0)
-    .toSorted((a, b) => Number(progressOf(b) - progressOf(a)))[0];
+    .toSorted((a, b) => progressOf(b) - progressOf(a))[0];
   if (newest === undefined) throw nobody(first);
   const clusterId = clusterOf(newest);
   const others = newest.members
     .filter((facts) => !first.some((one) => isReply(one) && isAtHome(one, facts)))
     .flatMap(({ clientUrls }) => addressesOf(clientUrls))
-    .filter((address) => !calls.addresses.includes(address));
+    .filter((address) => !admin.endpoints.includes(address));
   const asked = [...first, ...(await Promise.all(others.map(askOne)))];
   const replies = asked.filter(isReply);
   const voteless = withoutVote(newest.look);
@@ -54,29 +56,21 @@ export async function askMembers({ calls, target }: Cluster): Promise<Members> {
   };
 }
 
-async function ask(calls: MemberCalls, address: string, timeoutMs: number): Promise<Asked> {
-  const options = { timeoutMs };
-  const { look, events } = DiagnosisDefinition.methods;
-  const { status } = MaintenanceDefinition.methods;
-  const { memberList } = ClusterDefinition.methods;
+async function ask(admin: Admin, address: string, timeoutMs: number): Promise<Asked> {
+  const options = { endpoint: address, timeout: timeoutMs };
   const sentAt = Date.now();
-  const looked = calls.at(address, DiagnosisDefinition, look, {}, options).then((answer) => {
+  const looked = admin.diagnosis.inspect(options).then((answer) => {
     const tookMs = Date.now() - sentAt;
-    const clock = { aheadMs: Number(answer.wallTimeMs) - sentAt - tookMs / 2, errorMs: tookMs / 2 };
+    const clock = { aheadMs: answer.wallTimeMs - sentAt - tookMs / 2, errorMs: tookMs / 2 };
     const slowRequests = answer.slowRequests.map((request) => inOwnTime(request, clock));
     return { look: { ...answer, slowRequests }, clock };
   }, unlessUnknown);
-  const told = calls
-    .at(address, DiagnosisDefinition, events, { after: 0n, limit: EVENTS_MAX }, options)
-    .then((answer) => answer.events, unlessUnknown);
   try {
     const [own, happened = [], stated, members] = await Promise.all([
       looked,
-      told,
-      calls.at(address, MaintenanceDefinition, status, {}, options),
-      calls
-        .at(address, ClusterDefinition, memberList, { linearizable: false }, options)
-        .then((answer) => allFacts(answer.members), noneOfLearner),
+      admin.diagnosis.events({ ...options, limit: EVENTS_MAX }).catch(unlessUnknown),
+      admin.maintenance.status(options),
+      admin.members.list(options).catch(noneOfLearner),
     ]);
     const events = happened.map((event) => inOwnTime(event, own?.clock));
     return { address, look: own?.look, clock: own?.clock, status: stated, events, members };
@@ -87,11 +81,11 @@ async function ask(calls: MemberCalls, address: string, timeoutMs: number): Prom
 }
 
 /** By the clock of this machine, as far as that of the member is surely another one: what several members saw stays in order. */
-function inOwnTime<T extends { wallTimeMs: bigint }>(told: T, clock: MemberView['clock']): T {
+function inOwnTime<T extends { wallTimeMs: number }>(told: T, clock: MemberView['clock']): T {
   if (clock === undefined) return told;
   const { aheadMs, errorMs } = clock;
   const surelyMs = Math.sign(aheadMs) * Math.max(0, Math.abs(aheadMs) - errorMs);
-  return { ...told, wallTimeMs: told.wallTimeMs - BigInt(Math.round(surelyMs)) };
+  return { ...told, wallTimeMs: told.wallTimeMs - Math.round(surelyMs) };
 }
 
 /** Members of etcd and older releases do not know the question. */
@@ -114,12 +108,12 @@ function isReply(asked: Asked): asked is Reply {
   return 'members' in asked;
 }
 
-const idOf = ({ status }: Reply): string => hexId(status?.header?.memberId ?? 0n);
+const idOf = ({ status }: Reply): string => status.header.memberId;
 /** Elsewhere a proxy may answer, which asks another member each time. */
-const isAtHome = (reply: Reply, { id, clientUrls }: MemberFacts): boolean =>
+const isAtHome = (reply: Reply, { id, clientUrls }: Member): boolean =>
   idOf(reply) === id && addressesOf(clientUrls).includes(reply.address);
-const clusterOf = ({ status }: Reply): bigint => status?.header?.clusterId ?? 0n;
-const progressOf = ({ status }: Reply): bigint => status?.raftAppliedIndex ?? 0n;
+const clusterOf = ({ status }: Reply): string => status.header.clusterId;
+const progressOf = ({ status }: Reply): number => status.raftAppliedIndex;
 
 function nobody(asked: readonly Asked[]): Failure {
   const problems = asked.map((one) =>
@@ -137,7 +131,7 @@ function nobody(asked: readonly Asked[]): Failure {
   });
 }
 
-function viewOf(facts: MemberFacts, asked: readonly Asked[]): MemberView {
+function viewOf(facts: Member, asked: readonly Asked[]): MemberView {
   const { id, name, isLearner, clientUrls } = facts;
   const addresses = addressesOf(clientUrls);
   const replies = asked.filter(isReply).filter((one) => idOf(one) === id);

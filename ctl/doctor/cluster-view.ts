@@ -1,6 +1,5 @@
 /** How the members of a cluster are at one moment, each as it says itself. */
-import type { StatusResponse } from '@quorate/proto/etcd/maintenance.js';
-import { type ClusterEvent, type LookResponse, MemberRole } from '@quorate/proto/quorate/v1/diagnosis.js';
+import type { ClusterEvent, MemberReport, MemberStatus } from '@quorate/client';
 import type { Circle } from '../cluster/deadlocks.js';
 import type { Queue } from '../cluster/grants.js';
 
@@ -11,8 +10,8 @@ export interface MemberView {
   readonly address: string;
   readonly isLearner: boolean;
   /** Undefined: it did not answer, or is a member of etcd or an older release. */
-  readonly look: LookResponse | undefined;
-  readonly status: StatusResponse | undefined;
+  readonly look: MemberReport | undefined;
+  readonly status: MemberStatus | undefined;
   readonly events: readonly ClusterEvent[];
   /** Why it did not answer. Undefined: it did. */
   readonly problem: string | undefined;
@@ -55,43 +54,30 @@ export function votersOf(members: readonly MemberView[]): readonly MemberView[] 
   return members.filter(({ isLearner }) => !isLearner);
 }
 
-function isLeading({ look, status }: MemberView): boolean {
-  if (look !== undefined) return look.role === MemberRole.LEADER;
-  return status !== undefined && status.leader !== 0n && status.leader === status.header?.memberId;
-}
-
 /**
  * As those say who answer: it may not answer here, and lead all the same. One that was deposed may not know it yet, so the newest term
  * counts.
  */
 export function leaderOf(members: readonly MemberView[]): MemberView | undefined {
-  const known = members.filter((member) => leaderIn(member) !== 0n);
-  const [newest] = known.toSorted((a, b) => Number(termOf(b) - termOf(a)));
-  return newest && members.find(({ id }) => BigInt(`0x${id}`) === leaderIn(newest));
+  const known = members.filter((member) => leaderIn(member) !== undefined);
+  const [newest] = known.toSorted((a, b) => termOf(b) - termOf(a));
+  return newest && members.find(({ id }) => id === leaderIn(newest));
 }
 
-function leaderIn({ look, status }: MemberView): bigint {
-  return look?.leader ?? status?.leader ?? 0n;
+function leaderIn({ look, status }: MemberView): string | undefined {
+  return (look ?? status)?.leader;
 }
 
-export function termOf({ look, status }: MemberView): bigint {
-  return look?.header?.raftTerm ?? status?.raftTerm ?? 0n;
+export function termOf({ look, status }: MemberView): number {
+  return look?.header.raftTerm ?? status?.raftTerm ?? 0;
 }
 
-export function appliedOf({ look, status }: MemberView): bigint {
-  return look?.appliedIndex ?? status?.raftAppliedIndex ?? 0n;
+export function appliedOf({ look, status }: MemberView): number {
+  return look?.appliedIndex ?? status?.raftAppliedIndex ?? 0;
 }
-
-const roleNames: Readonly<Record<number, string>> = {
-  [MemberRole.FOLLOWER]: 'follower',
-  [MemberRole.PRE_CANDIDATE]: 'looks for votes',
-  [MemberRole.CANDIDATE]: 'candidate',
-  [MemberRole.LEADER]: 'leader',
-  [MemberRole.LEARNER]: 'learner',
-};
 
 export function roleOf(member: MemberView): string {
   if (!answers(member)) return 'no answer';
-  if (member.look !== undefined) return roleNames[member.look.role] ?? `role ${member.look.role}`;
-  return isLeading(member) ? 'leader' : member.isLearner ? 'learner' : 'follower';
+  if (member.look !== undefined) return member.look.role === 'preCandidate' ? 'looks for votes' : member.look.role;
+  return leaderIn(member) === member.id ? 'leader' : member.isLearner ? 'learner' : 'follower';
 }

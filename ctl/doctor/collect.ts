@@ -1,10 +1,10 @@
 /** All that there is to know about a cluster for a diagnosis. Nothing of it needs a leader. */
+import type { Admin } from '@quorate/client';
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { circlesIn } from '../cluster/deadlocks.js';
 import { type Queue, readGrants, whoIs } from '../cluster/grants.js';
 import { signedId } from '../cluster/ids.js';
 import type { Cluster } from '../cluster/cluster.js';
-import type { MemberCalls } from '../cluster/member-calls.js';
 import { readRenewals } from '../cluster/renewals.js';
 import { askMembers } from './ask-members.js';
 import { answers, type HeldLease, leaderOf, type MemberView, type Picture } from './cluster-view.js';
@@ -13,17 +13,17 @@ import { answers, type HeldLease, leaderOf, type MemberView, type Picture } from
 const LEASES_MAX = 50;
 
 export async function takePicture(cluster: Cluster): Promise<Picture> {
-  const { calls } = cluster;
+  const { admin } = cluster;
   const takenAt = Date.now();
   const { members, strangers } = await askMembers(cluster);
-  const queues = members.some(({ look }) => look !== undefined) ? await knownQueues(calls) : undefined;
+  const queues = members.some(({ look }) => look !== undefined) ? await knownQueues(admin) : undefined;
   const leases = await heldLeases(cluster, members, queues ?? []);
   return { takenAt, members, strangers, queues, circles: circlesIn(queues ?? []), leases };
 }
 
 /** Undefined: no member that answers tells them to this user. */
-async function knownQueues(calls: MemberCalls): Promise<readonly Queue[] | undefined> {
-  return readGrants(calls, undefined, true).then(
+async function knownQueues(admin: Admin): Promise<readonly Queue[] | undefined> {
+  return readGrants(admin, undefined, true).then(
     ({ queues }) => queues,
     () => undefined,
   );
@@ -31,7 +31,7 @@ async function knownQueues(calls: MemberCalls): Promise<readonly Queue[] | undef
 
 /** Only a leader knows how much time a lease has left. */
 async function heldLeases(
-  { calls, target }: Cluster,
+  { admin, target }: Cluster,
   members: readonly MemberView[],
   queues: readonly Queue[],
 ): Promise<readonly HeldLease[]> {
@@ -43,15 +43,13 @@ async function heldLeases(
   if (leader === undefined || !answers(leader) || waitedFor.length === 0) return [];
   const addresses = members.filter(answers).map(({ address }) => address);
   const ids = waitedFor.flatMap(({ granted }) => granted.map(({ lease }) => lease));
-  const renewals = await readRenewals(calls, ids, addresses);
-  const { leaseTimeToLive } = LeaseDefinition.methods;
+  const renewals = await readRenewals(admin, ids, addresses);
   const found = waitedFor.map(async (queue): Promise<readonly HeldLease[]> => {
     const [holder] = queue.granted;
     if (holder === undefined || holder.isBar) return [];
     const request = { ID: signedId(BigInt(`0x${holder.lease}`)), keys: false };
-    const answer = await calls.at(leader.address, LeaseDefinition, leaseTimeToLive, request, {
-      timeoutMs: target.lookMs,
-    });
+    const options = { endpoint: leader.address, timeout: target.lookMs };
+    const { response: answer } = await admin.rpc.read(LeaseDefinition, 'leaseTimeToLive', request, options);
     if (answer.TTL < 0n) return [];
     const [remainingMs, grantedMs] = [Number(answer.TTL) * 1_000, Number(answer.grantedTTL) * 1_000];
     return [{ queue, who: whoIs(holder), remainingMs, grantedMs, caller: renewals.get(holder.lease)?.caller ?? '' }];

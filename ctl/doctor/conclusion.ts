@@ -31,6 +31,6 @@ function standingOf({ members, takenAt }: Picture): string {
   const count = `${there} of ${counted(members.length, 'member')} ${there === 1 ? 'answers' : 'answer'}`;
   if (leader === undefined) return `${count}, and nobody leads`;
   const since = leader.events.findLast(({ kind }) => kind === 'leader-known')?.wallTimeMs;
-  const forMs = since === undefined ? undefined : Math.max(0, takenAt - Number(since));
+  const forMs = since === undefined ? undefined : Math.max(0, takenAt - since);
   return `${count}, ${leader.name} ${forMs === undefined ? 'leads' : `has led for ${shownDuration(forMs)}`}`;
 }

@@ -18,10 +18,10 @@ const MINUTE_MS = 60_000;
 export function busyFolders(members: readonly MemberView[]): readonly BusyFolder[] {
   const folders = new Map<string, BusyFolder>();
   for (const { name: member, look } of members.filter(answers)) {
-    const seconds = Math.max(1, Math.min(Number(look?.upMs ?? 0), MINUTE_MS) / 1_000);
+    const seconds = Math.max(1, Math.min(look?.upMs ?? 0, MINUTE_MS) / 1_000);
     for (const load of look?.folders ?? []) {
       const folder = shownBytes(load.folder);
-      const [reads, writes] = [Number(load.reads) / seconds, Number(load.writes) / seconds];
+      const [reads, writes] = [load.reads / seconds, load.writes / seconds];
       const known = folders.get(folder) ?? { folder, reads: 0, writes: 0, by: [] };
       folders.set(folder, {
         folder,

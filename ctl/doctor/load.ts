@@ -1,5 +1,5 @@
 /** Members that work, and are slow. */
-import type { Timings } from '@quorate/proto/quorate/v1/diagnosis.js';
+import type { Timings } from '@quorate/client';
 import { counted } from '../output/text.js';
 import { timesText } from '../probe/times.js';
 import type { Finding } from './finding.js';
@@ -14,7 +14,7 @@ const ELECTION_MS = 1_000;
 const ELECTIONS_MAX = 3;
 const HOUR_MS = 3_600_000;
 /** Entries that a follower may be behind; some thousand are written in a second. */
-const LAG_MAX = 10_000n;
+const LAG_MAX = 10_000;
 
 export function loadFindings({ members, takenAt }: Picture): readonly Finding[] {
   return [
@@ -28,10 +28,10 @@ export function loadFindings({ members, takenAt }: Picture): readonly Finding[] 
 }
 
 /** Of fewer, a single one decides what one in a hundred takes. */
-const ENOUGH = 200n;
+const ENOUGH = 200;
 
 function isSlow(timings: Timings | undefined, limitMs: number): timings is Timings {
-  if (timings === undefined || timings.count === 0n) return false;
+  if (timings === undefined || timings.count === 0) return false;
   return (timings.count < ENOUGH ? timings.p50Ms : timings.p99Ms) > limitMs;
 }
 
@@ -87,7 +87,7 @@ function slowLinks(members: readonly MemberView[]): readonly Finding[] {
 function lagging(members: readonly MemberView[]): readonly Finding[] {
   const { look } = leaderOf(members) ?? {};
   return (look?.peers ?? []).flatMap(({ name, matchIndex, takesSnapshot, isConnected }): readonly Finding[] => {
-    const behind = (look?.lastIndex ?? 0n) - matchIndex;
+    const behind = (look?.lastIndex ?? 0) - matchIndex;
     if (!isConnected || (!takesSnapshot && behind <= LAG_MAX)) return [];
     const how = takesSnapshot ? 'so far behind that it is sent the whole state' : `${behind} entries behind`;
     return [
@@ -104,7 +104,7 @@ function lagging(members: readonly MemberView[]): readonly Finding[] {
 
 /** As the member saw it that saw most. */
 function elections(members: readonly MemberView[], takenAt: number): readonly Finding[] {
-  const recent = members.map(({ events }) => events.filter(({ wallTimeMs }) => Number(wallTimeMs) > takenAt - HOUR_MS));
+  const recent = members.map(({ events }) => events.filter(({ wallTimeMs }) => wallTimeMs > takenAt - HOUR_MS));
   const lost = recent.map((events) => events.filter(({ kind }) => kind === 'leader-lost'));
   const most = lost.toSorted((a, b) => b.length - a.length)[0] ?? [];
   const last = most.at(-1);

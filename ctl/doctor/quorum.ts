@@ -24,7 +24,7 @@ function leaderless(members: readonly MemberView[]): Finding {
   const needed = majorityOf(members);
   const absent = members.filter((member) => !answers(member));
   const learning = members.filter((member) => member.isLearner && answers(member));
-  const sinceMs = Math.max(0, ...there.map(({ look }) => Number(look?.leaderSilenceMs ?? 0n)));
+  const sinceMs = Math.max(0, ...there.map(({ look }) => look?.leaderSilenceMs ?? 0));
   const since = sinceMs === 0 ? '' : ` for ${shownDuration(sinceMs)}`;
   const votes = `${there.length} of ${counted(voters.length, 'voter')} ${there.length === 1 ? 'answers' : 'answer'}, and an election needs ${needed}`;
   const who = absent.map(({ name, problem }) => `${name} (${problem})`).join('; ');
@@ -51,8 +51,8 @@ function leaderless(members: readonly MemberView[]): Finding {
 function survivorText(there: readonly MemberView[]): string {
   const [newest, ...others] = there
     .filter(({ look }) => look !== undefined)
-    .toSorted((a, b) =>
-      Number(lastOf(b, 'lastTerm') - lastOf(a, 'lastTerm') || lastOf(b, 'lastIndex') - lastOf(a, 'lastIndex')),
+    .toSorted(
+      (a, b) => lastOf(b, 'lastTerm') - lastOf(a, 'lastTerm') || lastOf(b, 'lastIndex') - lastOf(a, 'lastIndex'),
     );
   if (newest === undefined) return 'one member can go on alone: --force-new-cluster';
   const how = 'start it once with --force-new-cluster';
@@ -61,18 +61,18 @@ function survivorText(there: readonly MemberView[]): string {
     : `${newest.name} can go on alone, since no log of those that answer is newer: stop all, and ${how}`;
 }
 
-function lastOf({ look }: MemberView, field: 'lastTerm' | 'lastIndex'): bigint {
-  return look?.[field] ?? 0n;
+function lastOf({ look }: MemberView, field: 'lastTerm' | 'lastIndex'): number {
+  return look?.[field] ?? 0;
 }
 
 function missing(member: MemberView, members: readonly MemberView[]): Finding {
   const { id, name, problem, isLearner } = member;
   const seen = members.flatMap(({ look, name: by }) => {
-    const peer = look?.peers.find((one) => hexOf(one.id) === id);
+    const peer = look?.peers.find((one) => one.id === id);
     return peer === undefined ? [] : [{ by, ...peer }];
   });
-  const hearing = seen.find(({ isConnected, silenceMs }) => isConnected && silenceMs < 2_000n);
-  const silenceMs = Math.max(0, ...seen.map((peer) => Number(peer.silenceMs)));
+  const hearing = seen.find(({ isConnected, silenceMs }) => isConnected && silenceMs < 2_000);
+  const silenceMs = Math.max(0, ...seen.map((peer) => peer.silenceMs));
   const since =
     hearing === undefined && silenceMs > 0
       ? `, and the others have not heard of it for ${shownDuration(silenceMs)}`
@@ -104,9 +104,9 @@ function adviceFor(id: string, isExpired: boolean, isHeard: boolean): string {
 function brokenLinks(members: readonly MemberView[]): readonly Finding[] {
   return members.flatMap((member) =>
     (member.look?.peers ?? []).flatMap(({ id, isConnected, silenceMs, problem }): readonly Finding[] => {
-      const other = members.find((one) => one.id === hexOf(id));
+      const other = members.find((one) => one.id === id);
       if (isConnected || other === undefined || !answers(other)) return [];
-      const since = silenceMs === 0n ? '' : ` for ${shownDuration(Number(silenceMs))}`;
+      const since = silenceMs === 0 ? '' : ` for ${shownDuration(silenceMs)}`;
       return [
         {
           level: 'warning',
@@ -122,7 +122,7 @@ function brokenLinks(members: readonly MemberView[]): readonly Finding[] {
 
 /** The others have a leader, and this one knows of none. */
 function cutOff({ name, look }: MemberView): readonly Finding[] {
-  if (look === undefined || look.leader !== 0n) return [];
+  if (look === undefined || look.leader !== undefined) return [];
   const words = look.warnings.find((warning) => OWN_WORDS.test(warning));
   return [
     {
@@ -143,8 +143,4 @@ function stranger(address: string): Finding {
     effect: 'whoever uses all these endpoints reads and writes in two clusters',
     advice: 'take it out of the endpoints of your programs',
   };
-}
-
-function hexOf(id: bigint): string {
-  return id.toString(16).padStart(16, '0');
 }

@@ -1,5 +1,7 @@
 /** What members were asked for between two looks at them, by kind. */
-import type { LookResponse, RequestTotals } from '@quorate/proto/quorate/v1/diagnosis.js';
+import type { MemberReport } from '@quorate/client';
+
+type RequestTotals = MemberReport['requests'][number];
 
 export interface Requests {
   /** As in gRPC, or the kind of a session's request. */
@@ -20,7 +22,7 @@ export interface SharedRequests extends Requests {
 }
 
 /** The busiest kind first. None, where one of the looks is missing. */
-export function requestsBetween(before: LookResponse | undefined, now: LookResponse | undefined): readonly Requests[] {
+export function requestsBetween(before: MemberReport | undefined, now: MemberReport | undefined): readonly Requests[] {
   if (before === undefined || now === undefined) return [];
   // A new process counts anew.
   const counted = now.upMs < before.upMs ? [] : before.requests;
@@ -60,9 +62,9 @@ export function averageMs({ ms, timed }: Requests): number | undefined {
 function difference(from: RequestTotals | undefined, { name, ended, failed, timed, ms }: RequestTotals): Requests {
   return {
     name,
-    count: Number(ended - (from?.ended ?? 0n)),
-    failed: Number(failed - (from?.failed ?? 0n)),
-    timed: Number(timed - (from?.timed ?? 0n)),
+    count: ended - (from?.ended ?? 0),
+    failed: failed - (from?.failed ?? 0),
+    timed: timed - (from?.timed ?? 0),
     ms: ms - (from?.ms ?? 0),
   };
 }

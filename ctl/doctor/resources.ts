@@ -76,16 +76,10 @@ function space({ name, look }: MemberView): readonly Finding[] {
     ...told,
     ...(disk <= FULL_SHARE || isDiskTold
       ? []
-      : [full(`the disk of ${name}`, disk, `${shownSize(Number(diskFreeBytes))} are free`)]),
+      : [full(`the disk of ${name}`, disk, `${shownSize(diskFreeBytes)} are free`)]),
     ...(quota <= FULL_SHARE
       ? []
-      : [
-          full(
-            `the quota of ${name}`,
-            quota,
-            `${shownSize(Number(quotaUsedBytes))} of ${shownSize(Number(quotaBytes))}`,
-          ),
-        ]),
+      : [full(`the quota of ${name}`, quota, `${shownSize(quotaUsedBytes)} of ${shownSize(quotaBytes)}`)]),
   ];
 }
 
@@ -93,7 +87,7 @@ function memoryTold(name: string, words: string): readonly Finding[] {
   const [, taken, limit] = OWN_MEMORY.exec(words) ?? [];
   if (taken === undefined || limit === undefined) return [];
   const detail = `${shownSize(Number(taken))} of ${shownSize(Number(limit))}, which --max-old-space-size of Node.js sets. At 80 % the cluster refuses puts`;
-  return [full(`the memory of ${name}`, share(BigInt(taken), BigInt(limit)), detail)];
+  return [full(`the memory of ${name}`, share(Number(taken), Number(limit)), detail)];
 }
 
 function diskTold(name: string, words: string): readonly Finding[] {
@@ -104,8 +98,8 @@ function diskTold(name: string, words: string): readonly Finding[] {
   return [little(`the disk of ${name} has ${left} left, and at ${least} the cluster refuses puts`)];
 }
 
-function share(part: bigint, whole: bigint): number {
-  return whole === 0n ? 0 : Number(part) / Number(whole);
+function share(part: number, whole: number): number {
+  return whole === 0 ? 0 : part / whole;
 }
 
 function full(what: string, used: number, detail: string): Finding {
@@ -123,8 +117,8 @@ function little(what: string): Finding {
 }
 
 function certificate({ name, look }: MemberView, takenAt: number): readonly Finding[] {
-  if (look === undefined || look.certificateEndsMs === 0n) return [];
-  const leftMs = Number(look.certificateEndsMs) - takenAt;
+  if (look === undefined || look.certificateEndsMs === 0) return [];
+  const leftMs = look.certificateEndsMs - takenAt;
   if (leftMs > CERTIFICATE_DAYS * DAY_MS) return [];
   const isOver = leftMs <= 0;
   return [
@@ -195,14 +189,12 @@ function removals(members: readonly MemberView[], takenAt: number): readonly Fin
   const changes = members.flatMap(({ events }) => events.filter(({ kind }) => kind === 'member-changed'));
   const joinedAt = Math.max(
     0,
-    ...changes
-      .filter(({ text }) => text.includes(' has joined the cluster'))
-      .map(({ wallTimeMs }) => Number(wallTimeMs)),
+    ...changes.filter(({ text }) => text.includes(' has joined the cluster')).map(({ wallTimeMs }) => wallTimeMs),
   );
   const told = changes
     .filter(({ text }) => text.endsWith(' was removed from the cluster'))
-    .filter(({ wallTimeMs }) => takenAt - Number(wallTimeMs) < REMOVED_MS);
-  const latest = new Map(told.map(({ text, wallTimeMs }) => [text, Number(wallTimeMs)]));
+    .filter(({ wallTimeMs }) => takenAt - wallTimeMs < REMOVED_MS);
+  const latest = new Map(told.map(({ text, wallTimeMs }) => [text, wallTimeMs]));
   const voters = votersOf(members).length;
   return [...latest].map(([text, at]) => ({
     level: 'hint',

@@ -1,11 +1,12 @@
 /** Decides whether SIGHUP is ignored. Node.js resets ignored signals at startup, so nohup is inferred from stdio. */
 import { closeSync, fstatSync, openSync } from 'node:fs';
 import { isatty } from 'node:tty';
-import type { Call } from '../commands/command.js';
+import type { Host } from '../core/host.js';
+import type { Output } from '../output/output.js';
 
 /** Calls `listener` for each signal that the command should receive, until the returned function is called. */
 export function onForwardedSignal(
-  { host, output }: Call,
+  { host, output }: { readonly host: Host; readonly output: Output },
   listener: (name: NodeJS.Signals) => void,
   onHup: 'forward' | 'ignore' = isUnderNohup() ? 'ignore' : 'forward',
 ): () => void {

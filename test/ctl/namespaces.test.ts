@@ -1,7 +1,6 @@
 /** quoratectl against programs that connect with a client namespace. */
-import { type Client, connect, put } from '@quorate/client';
+import { type Client, connect, createAdmin, put } from '@quorate/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { MemberCalls } from '../../ctl/cluster/member-calls.js';
 import { scanNamespaces } from '../../ctl/cluster/schedules.js';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
@@ -89,10 +88,8 @@ it('finds a namespace with a folder that is larger than the scan, and reports th
     .txn()
     .then(...puts)
     .commit();
-  const addresses = server.clientUrls.map((url) => new URL(url).host);
-  const target = { addresses, tls: undefined, auth: undefined, timeoutMs: 60_000, lookMs: 60_000 };
-  const calls = new MemberCalls(target, new AbortController().signal);
-  const scan = await scanNamespaces(calls, 2).finally(() => calls.close());
+  const admin = createAdmin(server.clientUrls, { timeout: 60_000 });
+  const scan = await scanNamespaces(admin, 2).finally(() => admin.close());
   expect(scan).toEqual({ namespaces: ['orders/'], gap: 'the search stops after 50 pages of 2 keys' });
 });
 

@@ -17,6 +17,7 @@ type NoRecipe =
   | 'isExactlyOnce'
   | 'kv'
   | 'lease'
+  | 'admin'
   | 'txn'
   | 'watch'
   | 'keyspace'

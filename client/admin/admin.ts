@@ -1,0 +1,50 @@
+import { Auth, Roles, Users } from './auth.js';
+import { Diagnosis } from './diagnosis.js';
+import { Alarms, Maintenance } from './maintenance.js';
+import { Members } from './members.js';
+import { AdminRpc, type AdminRpcParts } from './rpc.js';
+
+/**
+ * Cluster administration: `client.admin`, or the result of `createAdmin`.
+ *
+ * Every call takes `timeout`, `signal` and, to address one member, `endpoint`, and rejects with a `QuorateError`. Calls
+ * use no session, so a change whose response is lost is not retried: its error has the `outcome` `unknown`.
+ *
+ * @example
+ * for (const member of await client.admin.members.list()) console.log(member.id, member.name);
+ */
+export class Admin {
+  readonly members: Members;
+  readonly auth: Auth;
+  readonly users: Users;
+  readonly roles: Roles;
+  readonly alarms: Alarms;
+  readonly maintenance: Maintenance;
+  readonly diagnosis: Diagnosis;
+  readonly rpc: AdminRpc;
+  readonly #parts: AdminRpcParts;
+
+  /** @internal Use `client.admin` or `createAdmin`. */
+  constructor(parts: AdminRpcParts) {
+    this.#parts = parts;
+    this.rpc = new AdminRpc(parts);
+    this.members = new Members(this.rpc);
+    this.auth = new Auth(this.rpc);
+    this.users = new Users(this.rpc);
+    this.roles = new Roles(this.rpc);
+    this.alarms = new Alarms(this.rpc);
+    this.maintenance = new Maintenance(this.rpc);
+    this.diagnosis = new Diagnosis(this.rpc);
+  }
+
+  /** The `host:port` addresses that calls fail over between. */
+  get endpoints(): readonly string[] {
+    return this.#parts.rotation.addresses;
+  }
+}
+
+/** The result of `createAdmin`: the admin API with connections of its own. */
+export interface AdminClient extends Admin {
+  /** Closes the connections. Pending and later calls reject with CLOSED. */
+  close(): void;
+}

@@ -1,0 +1,143 @@
+import { type LeaseId, leaseIdFrom } from '../core/ids.js';
+import { checkInteger, UINT32_MAX } from '../core/numbers.js';
+import { checkOptions } from '../core/option-names.js';
+import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc } from './rpc.js';
+import { diagnosisService } from './services.js';
+import { invalid, parseId, plain, type ResponseHeader } from './values.js';
+
+/** In the order of the `MemberRole` enum. */
+const ROLES = ['follower', 'preCandidate', 'candidate', 'leader', 'learner'] as const;
+
+/** A member's own view of itself and its peers. `wallTimeMs` fields are milliseconds since the Unix epoch. */
+export interface MemberReport {
+  readonly header: ResponseHeader;
+  readonly name: string;
+  readonly version: string;
+  /** The Node.js version. */
+  readonly runtime: string;
+  /** The storage engine: `rocksdb`, `classic-level` or `memory`. */
+  readonly engine: string;
+  readonly upMs: number;
+  readonly wallTimeMs: number;
+  readonly role: (typeof ROLES)[number] | 'unknown';
+  /** The leader's member ID, or undefined if this member knows no leader. */
+  readonly leader: string | undefined;
+  /** The ID of the member that this member voted for in the current term, if any. */
+  readonly vote: string | undefined;
+  /** Time since the last message from a leader. It is 0 on the leader. */
+  readonly leaderSilenceMs: number;
+  readonly lastIndex: number;
+  readonly lastTerm: number;
+  readonly commitIndex: number;
+  readonly appliedIndex: number;
+  readonly compactRevision: number;
+  readonly peers: readonly PeerReport[];
+  /** Disk sync latency in the last minute. */
+  readonly syncs?: Timings | undefined;
+  /** Event loop delay in the last minute. */
+  readonly loopDelays?: Timings | undefined;
+  /** The 20 slowest requests of the last hour. With authentication enabled, only root sees `caller`. */
+  readonly slowRequests: readonly Readonly<
+    Record<'method' | 'caller' | 'reason', string> & Record<'ms' | 'wallTimeMs', number>
+  >[];
+  readonly dataBytes: number;
+  readonly diskFreeBytes: number;
+  readonly diskBytes: number;
+  /** The storage quota, or 0 if there is none. */
+  readonly quotaBytes: number;
+  readonly quotaUsedBytes: number;
+  /** When the member's first certificate expires, in milliseconds since the Unix epoch. It is 0 without TLS. */
+  readonly certificateEndsMs: number;
+  readonly sessions: number;
+  /** Number of watchers that have not yet received all events. */
+  readonly watchersBehind: number;
+  readonly warnings: readonly string[];
+  /** Totals per request type since the process started. `ms` is the total duration of the `timed` requests. */
+  readonly requests: readonly Readonly<{ name: string } & Record<'ended' | 'failed' | 'timed' | 'ms', number>>[];
+  /** Request counts of the 20 busiest key prefixes in the last minute. With authentication enabled, only root sees them. */
+  readonly folders: readonly { readonly folder: Uint8Array; readonly reads: number; readonly writes: number }[];
+}
+
+/** A member's view of one of its peers. Only a leader knows `matchIndex` and `takesSnapshot`. */
+export interface PeerReport {
+  readonly id: string;
+  readonly name: string;
+  readonly isLearner: boolean;
+  readonly isConnected: boolean;
+  /** Why there is no connection to the peer. May be empty. */
+  readonly problem: string;
+  /** How long an expected message from the peer has been missing. */
+  readonly silenceMs: number;
+  readonly roundTrips?: Timings | undefined;
+  readonly matchIndex: number;
+  /** Whether the leader is sending the peer a snapshot. */
+  readonly takesSnapshot: boolean;
+}
+
+/** Percentiles of `count` durations. */
+export type Timings = Readonly<Record<'count' | 'p50Ms' | 'p99Ms' | 'maxMs', number>>;
+
+/** An entry of a member's event log. */
+export interface ClusterEvent {
+  /** Sequence number. It starts over when the member restarts. */
+  readonly number: number;
+  readonly wallTimeMs: number;
+  /** A stable identifier, such as `leader-lost` or `alarm-raised`. Later releases may add kinds. */
+  readonly kind: string;
+  readonly text: string;
+  /** The locks or users involved. With authentication enabled, only root sees them. */
+  readonly names: string;
+}
+
+/** The last keepalive of a lease. `caller` is the address of the client that sent it, and may be empty. */
+export interface LeaseRenewal {
+  readonly lease: LeaseId;
+  readonly ageMs: number;
+  readonly caller: string;
+}
+
+/** The data behind `quoratectl doctor`. These calls need no leader. On etcd they throw UNIMPLEMENTED. */
+export class Diagnosis {
+  readonly #rpc: AdminRpc;
+
+  /** @internal Use `admin.diagnosis`. */
+  constructor(rpc: AdminRpc) {
+    this.#rpc = rpc;
+  }
+
+  /** Returns the Raft state, latencies and resource usage of the member at `options.endpoint`, or of any member. */
+  async inspect(options?: AdminCallOptions): Promise<MemberReport> {
+    const { response } = await this.#rpc.read(await diagnosisService(), 'look', {}, options);
+    return { ...plain(response), role: ROLES[response.role as number] ?? 'unknown' };
+  }
+
+  /** Returns a member's newest `limit` events after event number `after`, oldest first. Default: all (up to 1,000). */
+  async events(
+    options: AdminCallOptions & { readonly after?: number; readonly limit?: number } = {},
+  ): Promise<readonly ClusterEvent[]> {
+    checkOptions('admin.diagnosis.events', options, { ...ADMIN_CALL_OPTIONS, after: true, limit: true });
+    const { after = 0, limit = 0, ...call } = options;
+    checkInteger('after', after, 0);
+    checkInteger('limit', limit, 0, UINT32_MAX);
+    const { response } = await this.#rpc.read(
+      await diagnosisService(),
+      'events',
+      { after: BigInt(after), limit },
+      call,
+    );
+    return plain(response.events);
+  }
+
+  /**
+   * Returns the last keepalive of each of up to 1,000 leases, omitting leases that were not renewed under the current
+   * leader. Returns undefined if the member is not the leader, because only the leader tracks keepalives.
+   */
+  async renewals(leases: readonly string[], options?: AdminCallOptions): Promise<readonly LeaseRenewal[] | undefined> {
+    if (!Array.isArray(leases)) throw invalid('leases must be an array of lease IDs', leases);
+    checkInteger('the number of leases', leases.length, 0, 1_000);
+    const request = { leases: leases.map((id) => BigInt.asIntN(64, parseId('a lease ID', id))) };
+    const { response } = await this.#rpc.read(await diagnosisService(), 'renewals', request, options);
+    if (!response.isLeader) return undefined;
+    return response.renewals.map((renewal) => ({ ...plain(renewal), lease: leaseIdFrom(renewal.lease) }));
+  }
+}

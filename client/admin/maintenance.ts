@@ -1,0 +1,151 @@
+import type { CallOptions } from '../calls/caller.js';
+import { checkInteger } from '../core/numbers.js';
+import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
+import type { Stream } from '../transport/transport.js';
+import type { AdminCallOptions, AdminRpc } from './rpc.js';
+import { maintenanceService } from './services.js';
+import { formatId, invalid, parseId, plain, type ResponseHeader } from './values.js';
+
+/** The fields of etcd's `StatusResponse`, and the `host:port` of the member that sent it. Sizes are in bytes. */
+export interface MemberStatus {
+  readonly endpoint: string;
+  readonly header: ResponseHeader;
+  /** The etcd version that the member runs or is compatible with. */
+  readonly version: string;
+  readonly storageVersion: string;
+  readonly dbSize: number;
+  readonly dbSizeInUse: number;
+  readonly dbSizeQuota: number;
+  /** The leader's member ID, or undefined if this member knows no leader. */
+  readonly leader: string | undefined;
+  readonly raftIndex: number;
+  readonly raftTerm: number;
+  readonly raftAppliedIndex: number;
+  readonly isLearner: boolean;
+  readonly errors: readonly string[];
+  readonly warnings: readonly string[];
+  readonly downgradeInfo?: { readonly enabled: boolean; readonly targetVersion: string } | undefined;
+}
+
+/** A hash of the key history from `compactRevision` up to the requested revision. */
+export interface HistoryHash {
+  readonly header: ResponseHeader;
+  readonly hash: number;
+  readonly compactRevision: number;
+}
+
+/** An active alarm, with the ID of the member that raised it. A type that this client does not know is a number. */
+export interface Alarm {
+  readonly member: string;
+  readonly type: 'noSpace' | 'corrupt' | number;
+}
+
+/** The bytes of a backup in etcd's snapshot format. Iterating starts the download. */
+export interface Backup extends AsyncIterable<Uint8Array> {
+  /** The revision of the backup. It is 0 before the first chunk, and with etcd releases that do not report it. */
+  readonly revision: number;
+}
+
+/** Indexed by etcd's `AlarmType`. */
+const ALARM_TYPES = [undefined, 'noSpace', 'corrupt'] as const;
+const ALARM_ACTIONS = { get: 0, deactivate: 2 } as const;
+
+/** Status, storage maintenance and backups of individual members. None of these calls needs a leader. */
+export class Maintenance {
+  readonly #rpc: AdminRpc;
+
+  /** @internal Use `admin.maintenance`. */
+  constructor(rpc: AdminRpc) {
+    this.#rpc = rpc;
+  }
+
+  /** Returns the status of the member at `options.endpoint`, or of any member. */
+  async status(options?: AdminCallOptions): Promise<MemberStatus> {
+    const { response, endpoint } = await this.#rpc.read(await maintenanceService(), 'status', {}, options);
+    return { ...plain(response), endpoint };
+  }
+
+  /** Makes the member at `endpoint` release unused disk space. Quorate works in the background; etcd blocks until done. */
+  async defragment(endpoint: string, options: CallOptions = {}): Promise<void> {
+    checkOptions('admin.maintenance.defragment', options, CALL_OPTIONS);
+    await this.#rpc.write(await maintenanceService(), 'defragment', {}, at(endpoint, options));
+  }
+
+  /** Hashes a member's key history up to `revision` (default: its latest). Throws COMPACTED or FUTURE_REVISION. */
+  async hash(endpoint: string, options: CallOptions & { readonly revision?: number } = {}): Promise<HistoryHash> {
+    checkOptions('admin.maintenance.hash', options, { ...CALL_OPTIONS, revision: true });
+    const { revision = 0 } = options;
+    checkInteger('revision', revision, 0);
+    const request = { revision: BigInt(revision) };
+    return plain((await this.#rpc.read(await maintenanceService(), 'hashKV', request, at(endpoint, options))).response);
+  }
+
+  /**
+   * Streams a backup from one member. `timeout` limits finding that member, and `signal` cancels the transfer. An
+   * interrupted transfer throws and is not resumed. A backup contains every key and the password hashes.
+   *
+   * @example
+   * await pipeline(admin.maintenance.backup(), createWriteStream('backup.db', { mode: 0o600 }));
+   */
+  backup(options: AdminCallOptions = {}): Backup {
+    const rpc = this.#rpc;
+    const backup = {
+      revision: 0,
+      async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
+        const service = await maintenanceService();
+        const { endpoint } = await rpc.read(service, 'status', {}, options);
+        const start = (stream: Stream): void => {
+          // A SnapshotRequest has no fields.
+          stream.send(new Uint8Array());
+          stream.finish?.();
+        };
+        for await (const { header, blob } of rpc.stream(service, 'snapshot', start, { ...options, endpoint })) {
+          if (header !== undefined) backup.revision = Number(header.revision);
+          yield blob;
+        }
+      },
+    };
+    return backup;
+  }
+}
+
+/** Alarms that members raise when they run out of space or detect corruption. */
+export class Alarms {
+  readonly #rpc: AdminRpc;
+
+  /** @internal Use `admin.alarms`. */
+  constructor(rpc: AdminRpc) {
+    this.#rpc = rpc;
+  }
+
+  /** Returns the active alarms of all members. */
+  async list(options?: AdminCallOptions): Promise<readonly Alarm[]> {
+    const { response } = await this.#rpc.read(
+      await maintenanceService(),
+      'alarm',
+      { action: ALARM_ACTIONS.get },
+      options,
+    );
+    return response.alarms.map(({ memberID, alarm }) => ({
+      member: formatId(memberID),
+      type: ALARM_TYPES[alarm as number] ?? alarm,
+    }));
+  }
+
+  /** Clears an alarm that `list` returned. Returns false if the alarm was not active. */
+  async disarm(alarm: Alarm, options?: AdminCallOptions): Promise<boolean> {
+    const type = ALARM_TYPES.findIndex((known) => known === alarm?.type);
+    if (type !== 1 && type !== 2) throw invalid("alarm.type must be 'noSpace' or 'corrupt'", alarm?.type);
+    const request = {
+      action: ALARM_ACTIONS.deactivate,
+      memberID: parseId('alarm.member', alarm.member),
+      alarm: type,
+    } as const;
+    return (await this.#rpc.write(await maintenanceService(), 'alarm', request, options)).response.alarms.length > 0;
+  }
+}
+
+function at(endpoint: string, options: CallOptions): AdminCallOptions {
+  if (endpoint === undefined) throw invalid('endpoint must be one host:port or URL', endpoint);
+  return { ...options, endpoint };
+}

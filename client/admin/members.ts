@@ -1,0 +1,110 @@
+import type { Member as WireMember } from '@quorate/proto/etcd/cluster.js';
+import { addressOf } from '../core/endpoints.js';
+import { checkOptions } from '../core/option-names.js';
+import { QuorateError } from '../core/quorate-error.js';
+import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc } from './rpc.js';
+import { clusterService, maintenanceService } from './services.js';
+import { formatId, invalid, parseId } from './values.js';
+
+/** A server of the cluster. */
+export interface Member {
+  /** 16 hexadecimal digits. */
+  readonly id: string;
+  /** Empty until the member has started for the first time. */
+  readonly name: string;
+  readonly peerUrls: readonly string[];
+  readonly clientUrls: readonly string[];
+  readonly isLearner: boolean;
+}
+
+/** Cluster membership. Member lists are sorted by name, with unstarted members last. */
+export class Members {
+  readonly #rpc: AdminRpc;
+
+  /** @internal Use `admin.members`. */
+  constructor(rpc: AdminRpc) {
+    this.#rpc = rpc;
+  }
+
+  /** Lists the members. The default `consistency`, `serializable`, needs no leader but may be stale. */
+  async list(
+    options: AdminCallOptions & { readonly consistency?: 'linearizable' | 'serializable' } = {},
+  ): Promise<readonly Member[]> {
+    const { consistency = 'serializable' } = options;
+    const linearizable = consistency === 'linearizable';
+    if (!linearizable && consistency !== 'serializable') {
+      throw invalid("consistency must be 'linearizable' or 'serializable'", consistency);
+    }
+    return membersOf(await this.#rpc.read(await clusterService(), 'memberList', { linearizable }, options));
+  }
+
+  /**
+   * Adds a member, which you start afterwards. A `learner` does not vote until it is promoted (default: false).
+   *
+   * @throws PEER_URL_EXISTS, TOO_MANY_LEARNERS, NOT_ENOUGH_STARTED or UNHEALTHY_CLUSTER.
+   * @example
+   * const { member } = await admin.members.add(['http://10.0.0.4:2380'], { learner: true });
+   */
+  async add(
+    peerUrls: readonly string[],
+    options: AdminCallOptions & { readonly learner?: boolean } = {},
+  ): Promise<{ readonly member: Member; readonly members: readonly Member[] }> {
+    checkOptions('admin.members.add', options, { ...ADMIN_CALL_OPTIONS, learner: true });
+    const { learner: isLearner = false, ...call } = options;
+    if (typeof isLearner !== 'boolean') throw invalid('learner must be true or false', isLearner);
+    const request = { peerURLs: checkedUrls(peerUrls), isLearner };
+    const result = await this.#rpc.write(await clusterService(), 'memberAdd', request, call);
+    const { member } = result.response;
+    if (member !== undefined) return { member: memberOf(member), members: membersOf(result) };
+    throw new QuorateError('UNRECOGNIZED', { detail: 'the response lacks the added member', outcome: 'applied' });
+  }
+
+  /** Removes a member permanently and returns the remaining members. Throws MEMBER_NOT_FOUND for an unknown ID. */
+  async remove(id: string, options?: AdminCallOptions): Promise<readonly Member[]> {
+    return membersOf(await this.#rpc.write(await clusterService(), 'memberRemove', { ID: parseId('id', id) }, options));
+  }
+
+  /** Replaces the peer URLs of a member and returns all members. Throws MEMBER_NOT_FOUND or PEER_URL_EXISTS. */
+  async update(id: string, peerUrls: readonly string[], options?: AdminCallOptions): Promise<readonly Member[]> {
+    const request = { ID: parseId('id', id), peerURLs: checkedUrls(peerUrls) };
+    return membersOf(await this.#rpc.write(await clusterService(), 'memberUpdate', request, options));
+  }
+
+  /** Makes a learner a voter and returns all members. Throws LEARNER_NOT_READY if it does not catch up in time. */
+  async promote(id: string, options?: AdminCallOptions): Promise<readonly Member[]> {
+    return membersOf(
+      await this.#rpc.write(await clusterService(), 'memberPromote', { ID: parseId('id', id) }, options),
+    );
+  }
+
+  /**
+   * Transfers the leadership to a member. Returns false if that member was the leader already. The request goes to the
+   * current leader at its advertised client URL. `timeout` applies to each of the up to three RPCs.
+   *
+   * @throws NO_LEADER, BAD_TRANSFEREE if the member is not a voter, or TRANSFER_TIMEOUT.
+   */
+  async moveLeader(id: string, options: AdminCallOptions = {}): Promise<boolean> {
+    const targetID = parseId('id', id);
+    const { response, endpoint } = await this.#rpc.read(await maintenanceService(), 'status', {}, options);
+    if (response.leader === 0n) throw new QuorateError('NO_LEADER', { member: endpoint });
+    if (response.leader === targetID) return false;
+    const leader = (await this.list(options)).find((member) => member.id === formatId(response.leader));
+    const address = leader?.clientUrls.map(addressOf).find((found) => found !== undefined) ?? endpoint;
+    await this.#rpc.write(await maintenanceService(), 'moveLeader', { targetID }, { ...options, endpoint: address });
+    return true;
+  }
+}
+
+function checkedUrls(urls: readonly string[]): string[] {
+  if (Array.isArray(urls) && urls.length > 0 && urls.every((url) => typeof url === 'string')) return [...urls];
+  throw invalid("peerUrls must be a non-empty array such as ['http://10.0.0.4:2380']", urls);
+}
+
+function membersOf({ response }: { readonly response: { readonly members: WireMember[] } }): readonly Member[] {
+  const order = ({ name, id }: Member): string => `${name === '' ? '\uffff' : name} ${id}`;
+  return response.members.map(memberOf).toSorted((a, b) => (order(a) < order(b) ? -1 : 1));
+}
+
+function memberOf({ ID, name, peerURLs, clientURLs, isLearner }: WireMember): Member {
+  return { id: formatId(ID), name, peerUrls: peerURLs, clientUrls: clientURLs, isLearner };
+}

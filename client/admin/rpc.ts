@@ -1,0 +1,312 @@
+/** The call layer of the admin API. It opens no session, so it also reaches members that have no leader. */
+import { pause } from '../api/pause.js';
+import { callError, faultOf } from '../calls/call-faults.js';
+import type { CallOptions } from '../calls/caller.js';
+import { withLinkedSignal } from '../calls/linked-signal.js';
+import type { Tokens } from '../calls/unary-caller.js';
+import { withTimeout } from '../calls/with-timeout.js';
+import { addressOf } from '../core/endpoints.js';
+import type { ErrorCode } from '../core/error-code.js';
+import type { MemberRotation } from '../core/member-rotation.js';
+import { deadlineAfter } from '../core/numbers.js';
+import { checkOptions } from '../core/option-names.js';
+import { isQuorateError, QuorateError } from '../core/quorate-error.js';
+import type { Clock } from '../lib/clock.js';
+import { onAbort } from '../lib/on-abort.js';
+import type { CallStatus, Connection, Stream } from '../transport/transport.js';
+import { invalid } from './values.js';
+
+/** Options of every admin call. */
+export interface AdminCallOptions extends CallOptions {
+  /** Sends the call once, to the member at this `host:port` or URL. Default: any member, with failover. */
+  readonly endpoint?: string | undefined;
+}
+
+export const ADMIN_CALL_OPTIONS = { signal: true, timeout: true, endpoint: true } as const;
+
+/** A generic service definition of `@quorate/proto`, such as `KVDefinition`. */
+export interface RpcService<Name extends string> {
+  readonly fullName: string;
+  readonly methods: Readonly<Record<Name, RpcMethod>>;
+}
+
+interface RpcMethod {
+  readonly name: string;
+  readonly requestType: { fromPartial(fields: never): unknown; encode(message: never): { finish(): Uint8Array } };
+  readonly responseType: { decode(bytes: Uint8Array): unknown };
+}
+
+type RequestOf<Method extends RpcMethod> = Parameters<Method['requestType']['fromPartial']>[0];
+type ResponseOf<Method extends RpcMethod> = ReturnType<Method['responseType']['decode']>;
+
+/** Makes a unary call. Resolves with the response and with the `host:port` of the member that sent it. */
+export type UnaryRpc = <Name extends string, Service extends RpcService<Name>>(
+  service: Service,
+  method: Name,
+  request: RequestOf<Service['methods'][Name]>,
+  options?: AdminCallOptions,
+) => Promise<{ readonly response: ResponseOf<Service['methods'][Name]>; readonly endpoint: string }>;
+
+export interface AdminRpcParts {
+  readonly rotation: MemberRotation;
+  readonly connectionTo: (address: string) => Connection;
+  readonly tokens: Tokens;
+  readonly hasCredentials: boolean;
+  readonly timeoutMs: number;
+  readonly clock: Clock;
+  /** Aborted when the client is closed. */
+  readonly closed: AbortSignal;
+}
+
+interface Call {
+  readonly path: string;
+  readonly body: Uint8Array;
+  readonly isWrite: boolean;
+  readonly signal: AbortSignal;
+  readonly deadlineAt: number;
+}
+
+/** A read fails over to the next member if it gets no response within this time. */
+const READ_ATTEMPT_MS = 2_000;
+/** A refused call is not retried with less time left, because a timeout would make a write's outcome unknown. */
+const RETRY_MIN_MS = 500;
+/** Pause before retrying a member that has already failed, for example during a leader election. */
+const RETRY_PAUSE_MS = 200;
+/** A stream is paused while this many of its messages are unread. */
+const BUFFERED_MAX = 16;
+/** Errors of running members. They explain a failed call better than a connection error does. */
+const PREFERRED_CODES: readonly ErrorCode[] = ['NO_LEADER', 'TIMEOUT', 'NOT_ON_LEARNER', 'STOPPED'];
+
+/** Calls any RPC with the client's transport, failover and login. Use it for RPCs that have no typed method. */
+export class AdminRpc {
+  readonly #parts: AdminRpcParts;
+  #needsLogin: boolean;
+
+  /** @internal Use `admin.rpc`. */
+  constructor(parts: AdminRpcParts) {
+    this.#parts = parts;
+    this.#needsLogin = parts.hasCredentials && Object.keys(parts.tokens.metadata()).length === 0;
+  }
+
+  /** Makes a call that changes nothing, and retries it after every transient failure. */
+  readonly read: UnaryRpc = this.#unary(false);
+  /** Makes a call that may change state, and retries it only while every attempt is known to have had no effect. */
+  readonly write: UnaryRpc = this.#unary(true);
+
+  /**
+   * Opens a stream to one member and yields its responses. Leaving the loop cancels the stream. `timeout` limits only
+   * the login. `start` sends the requests, and runs a second time if the member rejects the authentication token.
+   */
+  async *stream<Name extends string, Service extends RpcService<Name>>(
+    service: Service,
+    name: Name,
+    start: (stream: Stream) => void,
+    options: AdminCallOptions & { readonly endpoint: string },
+  ): AsyncGenerator<ResponseOf<Service['methods'][Name]>, void, undefined> {
+    const { signal, deadlineAt, endpoint = this.#parts.rotation.current } = this.#checked(options);
+    const method: RpcMethod = service.methods[name];
+    for (let mayRetry = true; ; mayRetry = false) {
+      await this.#cancelable(signal, (own) => this.#login(own, deadlineAt));
+      try {
+        for await (const bytes of this.#receive(endpoint, `/${service.fullName}/${method.name}`, start, signal)) {
+          mayRetry = false;
+          yield decode(method, bytes, endpoint, false) as ResponseOf<Service['methods'][Name]>;
+        }
+        return;
+      } catch (error) {
+        if (!mayRetry || !this.#invalidatesToken(error)) throw error;
+      }
+    }
+  }
+
+  #unary(isWrite: boolean): UnaryRpc {
+    return async (service, name, request, options = {}) => {
+      const { signal, deadlineAt, endpoint } = this.#checked(options);
+      const method: RpcMethod = service.methods[name];
+      const body = method.requestType.encode(method.requestType.fromPartial(request as never) as never).finish();
+      const [bytes, member] = await this.#cancelable(signal, (own) => {
+        const call = { path: `/${service.fullName}/${method.name}`, body, isWrite, signal: own, deadlineAt };
+        return endpoint === undefined ? this.#failOver(call) : this.#attempt(call, endpoint);
+      });
+      return { response: decode(method, bytes, member, isWrite) as never, endpoint: member };
+    };
+  }
+
+  #checked(options: AdminCallOptions): AdminCallOptions & { readonly deadlineAt: number } {
+    checkOptions('this admin call', options, ADMIN_CALL_OPTIONS);
+    const { signal, timeout = this.#parts.timeoutMs, endpoint: given } = options;
+    if (signal !== undefined && typeof signal?.addEventListener !== 'function') {
+      throw invalid('signal must be an AbortSignal', signal);
+    }
+    const endpoint = typeof given === 'string' ? addressOf(given) : undefined;
+    if (given !== undefined && endpoint === undefined) throw invalid('endpoint must be one host:port or URL', given);
+    return { signal, endpoint, deadlineAt: deadlineAfter(this.#parts.clock.now(), timeout) };
+  }
+
+  /** Runs `work` until the caller aborts it (CANCELED) or the client is closed (CLOSED). */
+  async #cancelable<T>(signal: AbortSignal | undefined, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    this.#throwIfAborted(signal);
+    try {
+      return await withLinkedSignal([signal, this.#parts.closed], work);
+    } catch (error) {
+      if (isQuorateError(error)) this.#throwIfAborted(signal, error);
+      throw error;
+    }
+  }
+
+  #throwIfAborted(
+    signal: AbortSignal | undefined,
+    { outcome = 'notApplied', member }: Partial<QuorateError> = {},
+  ): void {
+    if (signal?.aborted === true) throw new QuorateError('CANCELED', { outcome, member, cause: signal.reason });
+    if (this.#parts.closed.aborted) throw new QuorateError('CLOSED', { outcome, member });
+  }
+
+  async #failOver(call: Call): Promise<[Uint8Array, string]> {
+    const { rotation, clock } = this.#parts;
+    const errors = new Map<string | undefined, QuorateError>();
+    const round = new Set<string | undefined>();
+    for (;;) {
+      try {
+        return await this.#attempt(call);
+      } catch (error) {
+        if (!isQuorateError(error) || call.signal.aborted || error.outcome !== 'notApplied' || !error.retryable)
+          throw error;
+        errors.set(error.member, error);
+        round.add(error.member);
+      }
+      if (round.has(rotation.current) || this.#needsLogin) {
+        round.clear();
+        if (call.deadlineAt - clock.now() < RETRY_PAUSE_MS + RETRY_MIN_MS) throw summarize([...errors.values()]);
+        await pause(clock, RETRY_PAUSE_MS, call.signal);
+      } else if (call.deadlineAt - clock.now() < (errors.has(rotation.current) ? RETRY_MIN_MS : 1)) {
+        throw summarize([...errors.values()]);
+      }
+    }
+  }
+
+  /** Sends the call to `endpoint` or to the current member. Logs in again and resends once if the token has expired. */
+  async #attempt(call: Call, endpoint?: string): Promise<[Uint8Array, string]> {
+    const { rotation } = this.#parts;
+    for (let mayRetry = true; ; mayRetry = false) {
+      await this.#login(call.signal, call.deadlineAt);
+      const member = endpoint ?? rotation.current;
+      const timeoutMs = Math.min(this.#msUntil(call.deadlineAt), call.isWrite || endpoint ? 2 ** 31 : READ_ATTEMPT_MS);
+      const [status, bytes] = await this.#send(call, member, timeoutMs);
+      if (status.name === 'OK' && bytes !== undefined) {
+        if (endpoint === undefined) rotation.answered(member);
+        return [bytes, member];
+      }
+      const isTimeout =
+        status.quorateCode === undefined &&
+        (status.name === 'DEADLINE_EXCEEDED' || /no connection in time/.test(status.text));
+      const error = callError(status, {
+        member,
+        ...(!call.isWrite && { outcome: 'notApplied' }),
+        ...(isTimeout && { detail: `no response within ${Math.ceil(timeoutMs / 100) / 10}s` }),
+      });
+      if (endpoint === undefined && !call.signal.aborted && faultOf(status).shouldFailOver)
+        rotation.failed(member, error.detail);
+      if (!mayRetry || !this.#invalidatesToken(error)) throw error;
+    }
+  }
+
+  #send(
+    { path, body, signal }: Call,
+    member: string,
+    timeoutMs: number,
+  ): Promise<[CallStatus, Uint8Array | undefined]> {
+    this.#throwIfAborted(signal);
+    return new Promise((resolve) => {
+      const metadata = this.#parts.tokens.metadata();
+      const cancel = this.#parts.connectionTo(member).unary(path, body, { timeoutMs, metadata }, (status, bytes) => {
+        forget();
+        resolve([status, bytes]);
+      });
+      const forget = onAbort(signal, cancel);
+    });
+  }
+
+  async *#receive(
+    member: string,
+    path: string,
+    start: (stream: Stream) => void,
+    signal: AbortSignal | undefined,
+  ): AsyncGenerator<Uint8Array, void, undefined> {
+    const buffered: Uint8Array[] = [];
+    let end: CallStatus | undefined;
+    let wake = (): void => undefined;
+    const stream = this.#parts.connectionTo(member).stream(path, this.#parts.tokens.metadata(), {
+      onMessage(bytes) {
+        if (buffered.push(bytes) >= BUFFERED_MAX) stream.pause();
+        wake();
+      },
+      onEnd(status) {
+        end = status;
+        wake();
+      },
+    });
+    const forget = onAbort(signal, () => stream.cancel());
+    try {
+      start(stream);
+      for (;;) {
+        this.#throwIfAborted(signal);
+        const bytes = buffered.shift();
+        if (bytes !== undefined) yield bytes;
+        else if (end?.name === 'OK') return;
+        else if (end !== undefined) throw callError(end, { member, outcome: 'notApplied' });
+        else {
+          const woken = new Promise<void>((resolve) => (wake = resolve));
+          stream.resume();
+          await woken;
+        }
+      }
+    } finally {
+      forget();
+      stream.cancel();
+    }
+  }
+
+  async #login(signal: AbortSignal, deadlineAt: number): Promise<void> {
+    if (!this.#needsLogin) return;
+    const { clock, tokens } = this.#parts;
+    await withTimeout(
+      clock,
+      { signal, timeout: this.#msUntil(deadlineAt) },
+      tokens.refresh(),
+      'no response to the login',
+    );
+    this.#needsLogin = false;
+  }
+
+  /** Returns whether a new login can cure `error`. If so, the next attempt logs in first. */
+  #invalidatesToken(error: unknown): boolean {
+    if (!this.#parts.hasCredentials || !isQuorateError(error, 'INVALID_AUTH_TOKEN')) return false;
+    this.#needsLogin = true;
+    return true;
+  }
+
+  #msUntil(deadlineAt: number): number {
+    return Math.max(1, deadlineAt - this.#parts.clock.now());
+  }
+}
+
+function decode(method: RpcMethod, bytes: Uint8Array, member: string, isWrite: boolean): unknown {
+  try {
+    return method.responseType.decode(bytes);
+  } catch (cause) {
+    const detail = `cannot decode the response to ${method.name}`;
+    throw new QuorateError('UNRECOGNIZED', { detail, member, cause, outcome: isWrite ? 'applied' : 'notApplied' });
+  }
+}
+
+/** Combines the last error of each member into one. */
+function summarize(errors: readonly QuorateError[]): QuorateError {
+  const { code = 'UNAVAILABLE', member } =
+    errors.find((error) => PREFERRED_CODES.includes(error.code)) ?? errors[0] ?? {};
+  // The error of a failed login lists the members itself.
+  const reasons = errors.map((error) =>
+    error.detail.includes(`${error.member}: `) ? error.detail : `${error.member}: ${error.detail || error.message}`,
+  );
+  return new QuorateError(code, { detail: [...new Set(reasons)].join('; '), member, outcome: 'notApplied' });
+}

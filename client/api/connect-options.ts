@@ -1,0 +1,102 @@
+/** The options of `connect` and `createAdmin`, and their validation. */
+import type { Credentials } from '../calls/authenticator.js';
+import type { NamesOf } from '../core/option-names.js';
+import { QuorateError } from '../core/quorate-error.js';
+import type { Clock } from '../lib/clock.js';
+import type { Logger } from '../lib/logger.js';
+import type { Random } from '../lib/random.js';
+import type { TlsOptions } from '../transport/tls-credentials.js';
+import type { Transport } from '../transport/transport.js';
+import type { Bytes } from '../wire/bytes.js';
+
+/** Options of `connect`. An unknown option is logged as a warning. */
+export interface ConnectOptions {
+  /** Prefix that the client adds to all keys and lock names, and strips from results. `admin` ignores it. Default: none. */
+  readonly namespace?: Bytes;
+  /** TLS settings. `true` verifies the members against the CAs that Node.js trusts. Default: TLS for `https` endpoints. */
+  readonly tls?: TlsOptions | boolean;
+  /** User name and password. The client logs in again when its token expires. Default: no login. */
+  readonly auth?: Credentials;
+  /** URL of an HTTP CONNECT proxy, such as `http://user:password@proxy:3128`. Default: none; `http_proxy` is ignored. */
+  readonly proxy?: string;
+  /** Timeout in milliseconds for calls that set none of their own, including retries. Default: 5,000. */
+  readonly timeout?: number;
+  /** How long `connect` tries to reach a member, in milliseconds. Default: 5,000. */
+  readonly connectTimeout?: number;
+  /** Receives the client's log messages. Default: warnings and errors become process warnings of type QuorateWarning. */
+  readonly logger?: Logger;
+  /** Aborts `connect`, which then rejects with CANCELED. It has no effect once the client is connected. */
+  readonly signal?: AbortSignal;
+  /**
+   * Where lease keepalives run. With `worker`, a worker thread sends them, so leases survive an event loop that is
+   * blocked for less than half their TTL. It excludes `transport` and in-process members. Default: `loop`.
+   */
+  readonly leaseRenewer?: 'loop' | 'worker';
+  /** Name of this client in its session and in schedule histories. Default: `quorate-client`; in histories, host and PID. */
+  readonly name?: string;
+  /** Replaces the system clock and timers, for tests and simulations. */
+  readonly clock?: Clock;
+  /** Replaces the random source for backoff jitter, member selection and IDs, for tests and simulations. */
+  readonly random?: Random;
+  /** Replaces the gRPC transport, for example to observe or delay calls. It overrides `tls` and `proxy`. */
+  readonly transport?: Transport;
+}
+
+/** Options of `createAdmin`. They mean the same as for `connect`, but an unknown option throws INVALID_ARGUMENT. */
+export type AdminOptions = Pick<
+  ConnectOptions,
+  'tls' | 'auth' | 'proxy' | 'timeout' | 'logger' | 'clock' | 'transport'
+>;
+
+export const ADMIN_OPTIONS: NamesOf<AdminOptions> = {
+  tls: true,
+  auth: true,
+  proxy: true,
+  timeout: true,
+  logger: true,
+  clock: true,
+  transport: true,
+};
+export const CONNECT_OPTIONS: NamesOf<ConnectOptions> = {
+  namespace: true,
+  ...ADMIN_OPTIONS,
+  connectTimeout: true,
+  signal: true,
+  leaseRenewer: true,
+  name: true,
+  random: true,
+};
+export const AUTH_OPTIONS: NamesOf<Credentials> = { user: true, password: true };
+
+/** Checks up front the options whose first use would fail later, in a callback that has no caller to reject. */
+export function checkTypes({ logger, name, signal }: ConnectOptions): void {
+  const missing = (['debug', 'info', 'warn', 'error'] as const).find((level) => typeof logger?.[level] !== 'function');
+  if (missing !== undefined) throw invalid(`logger has no method ${missing}`);
+  if (name !== undefined && typeof name !== 'string') throw invalid('name must be text');
+  if (signal === undefined || typeof signal?.addEventListener === 'function') return;
+  throw invalid('signal must be an AbortSignal: pass controller.signal, not the controller');
+}
+
+export function tlsOf(tls: TlsOptions | boolean | undefined): TlsOptions | undefined {
+  if (typeof tls !== 'object') return tls === true ? {} : undefined;
+  for (const name of ['ca', 'cert', 'key'] as const) {
+    const pem = tls[name];
+    if (pem !== undefined && tls[`${name}File`] !== undefined)
+      throw new QuorateError('INVALID_ARGUMENT', { detail: `tls.${name} and tls.${name}File exclude each other` });
+    // Node.js silently accepts a CA that is not PEM, and then rejects every server.
+    if (pem === undefined || Buffer.from(pem as Uint8Array).includes('-----BEGIN')) continue;
+    throw new QuorateError('INVALID_ARGUMENT', {
+      detail: `tls.${name} must hold PEM text: the name of a file is tls.${name}File`,
+    });
+  }
+  return tls;
+}
+
+export function proxyOf(proxy: string | undefined): string | undefined {
+  if (proxy === undefined || (URL.canParse(proxy) && new URL(proxy).protocol === 'http:')) return proxy;
+  throw invalid("proxy must be a URL such as 'http://proxy:3128'");
+}
+
+function invalid(detail: string): QuorateError {
+  return new QuorateError('INVALID_ARGUMENT', { detail });
+}
