@@ -72,9 +72,7 @@ class UnaryCall extends PendingCall {
   timer: Timer | undefined;
   /** The number of failed attempts, including those that were never sent. */
   failures = 0;
-  /**
-   * The error for a call that is being canceled. It is reported once the attempt ends and shows whether it was sent.
-   */
+  /** The error of a call that is being canceled. Reported once the attempt shows whether it was sent. */
   ending: { readonly code: ErrorCode; readonly detail: string; readonly cause: unknown } | undefined;
   isOver = false;
 
@@ -213,9 +211,7 @@ export class UnaryCaller implements Caller {
     call.timer = this.#clock.setTimer(() => this.#attempt(call), pauseMs);
   }
 
-  /**
-   * Returns whether a retry is safe and within the retry budget. A request that was never sent does not use the budget.
-   */
+  /** Returns whether a retry is safe and within the retry budget. Unsent requests do not use the budget. */
   #mayRetry(call: UnaryCall): boolean {
     if (call.isWrite && call.outcome !== 'notApplied') return false;
     return call.attempts === 0 || this.#budget.withdraw();

@@ -38,9 +38,7 @@ export abstract class LedgerEntry extends WheelEntry {
   /** The combined outcome of all finished attempts. */
   outcome: Outcome = NOTHING_SENT;
   isVoid = false;
-  /**
-   * The error to report once the replacing no-op proves that the write was not applied. Unset if the caller gave up.
-   */
+  /** The error to report once a no-op proves that this write was not applied. Unset if the caller gave up. */
   refusal: Refusal | undefined;
 
   /** Turns this write into a no-op (a "void") that keeps its sequence number. */
@@ -80,9 +78,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
   /** Writes to resend, sorted by sequence number. */
   readonly #writeRetries: Entry[] = [];
   readonly #readRetries = new Queue<Entry>();
-  /**
-   * Long polls to send or resend. They get at most half of the in-flight limit, so they cannot starve other requests.
-   */
+  /** Long polls to send or resend. They get half of the in-flight limit, so they cannot starve other requests. */
   readonly #longPolls = new Queue<Entry>();
   /** Low-priority long polls to send or resend. They get at most a quarter of the in-flight limit. */
   readonly #lowPriorityPolls = new Queue<Entry>();
@@ -256,9 +252,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
     }
   }
 
-  /**
-   * Handles session expiry. Returns the writes whose outcome is lost, and requeues unapplied ones for a new session.
-   */
+  /** Handles session expiry: returns the writes whose outcome is lost, and requeues the unapplied ones. */
   expired(): readonly Entry[] {
     this.streamLost();
     const writes = this.#writeRetries.splice(0);
@@ -359,9 +353,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
     else this.#readRetries.push(entry);
   }
 
-  /**
-   * Returns whether a write can be resent in order: the previous write is finished, or is in flight and was sent later.
-   */
+  /** Returns whether a write can be resent in order: its predecessor is finished or has been resent already. */
   #maySend({ sequence, number }: Entry): boolean {
     if (this.#window.mayFollow(sequence)) return true;
     const before = this.#open[(sequence - 1) % this.#open.length];

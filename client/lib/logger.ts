@@ -32,9 +32,7 @@ export function createWarningLogger(): Logger {
 }
 
 const warned = new WeakMap<Logger, Set<string>>();
-/**
- * Limits the messages that `warnOnce` remembers and logs. They contain user input, so they could grow without bound.
- */
+/** Limits the distinct messages that `warnOnce` logs and remembers, because they contain user input. */
 const DISTINCT_WARNINGS_MAX = 100;
 
 /** Logs each distinct warning once per logger. For API misuse that would otherwise be reported on every call. */

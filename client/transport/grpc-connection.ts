@@ -112,9 +112,7 @@ export class GrpcConnection implements Connection {
     return () => this.#calls.leave(call);
   }
 
-  /**
-   * Calls `callback` asynchronously: with undefined once the channel is ready, or with a status if it cannot connect.
-   */
+  /** Calls back asynchronously: with undefined once the channel is ready, or with the status of the failure. */
   #whenReady(deadline: number, callback: (failure: CallStatus | undefined) => void): void {
     let channel: GrpcChannel | undefined;
     const check = (isLate: boolean): void => {

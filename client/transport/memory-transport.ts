@@ -11,16 +11,19 @@ import type {
 } from './transport.js';
 
 /** The in-process transport of an embedded member. It accepts the same calls as a gRPC connection. */
-export type MemberDoor = Pick<Connection, 'unary' | 'stream'>;
+export type InProcessMember = Pick<Connection, 'unary' | 'stream'>;
+
+/** @deprecated Use {@link InProcessMember}, which is the same type. */
+export type MemberDoor = InProcessMember;
 
 const NOT_THERE: CallStatus = { name: 'UNAVAILABLE', text: 'the connection is closed', wasSent: false };
 const ignore = (): void => undefined;
 
 export class MemoryTransport implements Transport {
-  readonly #members: ReadonlyMap<string, MemberDoor>;
+  readonly #members: ReadonlyMap<string, InProcessMember>;
 
   /** `members` maps a `host:port` to each member. The addresses are only labels, and need not exist. */
-  constructor(members: ReadonlyMap<string, MemberDoor>) {
+  constructor(members: ReadonlyMap<string, InProcessMember>) {
     this.#members = members;
   }
 
@@ -30,12 +33,12 @@ export class MemoryTransport implements Transport {
 }
 
 class MemoryConnection implements Connection {
-  readonly #transport: MemberDoor | undefined;
+  readonly #transport: InProcessMember | undefined;
   /** The cancel functions of the calls in progress. */
   readonly #open = new Set<() => void>();
   #isClosed = false;
 
-  constructor(transport: MemberDoor | undefined) {
+  constructor(transport: InProcessMember | undefined) {
     this.#transport = transport;
   }
 

@@ -30,9 +30,7 @@ export class OpenCalls {
     this.#calls.set(call, setTimeout(() => call.cancel(), ENDING_MS).unref());
   }
 
-  /**
-   * Cancels all calls on the next event loop iteration: grpc-js never ends a call that is canceled in its first tick.
-   */
+  /** Cancels all calls after a delay, because grpc-js never ends a call that is canceled in its first tick. */
   reset(): void {
     setImmediate(() => {
       for (const call of [...this.#calls.keys()]) call.cancel();

@@ -24,9 +24,7 @@ import {
 
 export type Relation = 'equal' | 'greater' | 'less' | 'notEqual';
 
-/**
- * A transaction condition that compares a key's property with an operand. A missing key has version and revisions 0.
- */
+/** A transaction condition on a key's property. A missing key has version 0 and revisions 0. */
 export type Condition = { readonly key: Bytes; readonly is: Relation } & (
   | { readonly target: 'version'; readonly operand: number }
   | { readonly target: 'createRevision' | 'modRevision'; readonly operand: Revision }

@@ -10,7 +10,7 @@ import {
   type WatchBatch,
 } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
-import { type MemberDoor, MemoryTransport } from '../../client/transport/memory-transport.js';
+import { type InProcessMember, MemoryTransport } from '../../client/transport/memory-transport.js';
 import { type RunningServer, startServer } from '../../server/index.js';
 import { encodeMessage } from '../../server/rpc/framing/codec.js';
 import type { UnaryMethod } from '../../server/rpc/call/unary-calls.js';
@@ -23,7 +23,7 @@ describe('a cluster that was started anew', () => {
   let server: RunningServer;
   const clients: Client[] = [];
   const warnings: string[] = [];
-  const door: MemberDoor = {
+  const door: InProcessMember = {
     unary: (...call) => server.door.unary(...call),
     stream: (...call) => server.door.stream(...call),
   };

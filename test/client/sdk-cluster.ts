@@ -8,8 +8,7 @@ import type { CallStatus, Connection, Stream, StreamHandler, Transport } from '.
 import { seededRandom } from '../../server/lib/random.js';
 import { silentLogger } from '../../server/lib/logger.js';
 import { RequestGate } from '../../server/rpc/call/request-limiter.js';
-import { serveClients } from '../../server/rpc/client-services.js';
-import type { Carrier } from '../../server/rpc/call/registry.js';
+import { registerClientServices } from '../../server/rpc/client-services.js';
 import { LocalDoor } from '../../server/rpc/call/in-process.js';
 import { type ClusterOptions, NodeCluster, TEST_OPTIONS } from '../server/node/node-cluster.js';
 import type { VirtualClock } from '../server/node/virtual-clock.js';
@@ -48,7 +47,7 @@ export class SdkCluster {
   async start(id: bigint): Promise<void> {
     const { kv, leases, sessions, grants, auth, diagnosis, measures, process } = await this.nodes.start(id);
     const door = new LocalDoor(process);
-    serveClients(this.carrierOf(door), door, new RequestGate(), {
+    registerClientServices(door.methods, new RequestGate(), {
       member: kv,
       watches: kv,
       leases,
@@ -68,11 +67,6 @@ export class SdkCluster {
     this.network.listen(`m${id}:1`, door);
     this.quiet.listen(`m${id}:1`, door);
     void kv.admin.publish(`m${id}`, [`http://m${id}:1`]);
-  }
-
-  /** Returns the transport that a member's services are registered on. Subclasses can wrap it. */
-  protected carrierOf(door: LocalDoor): Carrier {
-    return door;
   }
 
   crash(id: bigint): void {

@@ -1,5 +1,5 @@
 /** An in-process transport that tracks unfinished calls, and that a test can mute. */
-import { type MemberDoor, MemoryTransport } from '../../client/transport/memory-transport.js';
+import { type InProcessMember, MemoryTransport } from '../../client/transport/memory-transport.js';
 import type { Connection, Transport } from '../../client/transport/transport.js';
 
 export class SilenceableTransport implements Transport {
@@ -7,14 +7,14 @@ export class SilenceableTransport implements Transport {
   readonly open = new Set<{ readonly method: string }>();
   /** If true, stream messages are dropped in both directions. */
   isMute = false;
-  readonly #door: MemberDoor;
+  readonly #member: InProcessMember;
 
-  constructor(door: MemberDoor) {
-    this.#door = door;
+  constructor(member: InProcessMember) {
+    this.#member = member;
   }
 
   connect(address: string): Connection {
-    const connection = new MemoryTransport(new Map([[address, this.#door]])).connect(address);
+    const connection = new MemoryTransport(new Map([[address, this.#member]])).connect(address);
     return {
       unary: (method, request, options, done) => {
         const call = { method };

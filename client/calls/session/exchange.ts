@@ -50,9 +50,7 @@ export interface ExchangeHandler {
   onEnd(end: ExchangeEnd): void;
   /** Returns whether the client is waiting for the member, so that silence counts toward the timeout. */
   expectsReply(): boolean;
-  /**
-   * Called after a period of silence with replies pending. Long polls can cause this, so the handler may send a probe.
-   */
+  /** Called after silence with replies pending. Long polls can cause this, so the handler may send a probe. */
   onSilence?(): void;
 }
 
@@ -107,9 +105,7 @@ export class Exchange {
     });
   }
 
-  /**
-   * Closes the session with request `number`, then closes the stream. The handler is not called again. Never rejects.
-   */
+  /** Closes the session with request `number`, then the stream. Never rejects or calls the handler again. */
   async closeSession(number: number, timeoutMs: number): Promise<void> {
     if (this.#hasEnded || timeoutMs <= 0) return this.leave();
     this.#timer.cancel();
@@ -173,9 +169,7 @@ export class Exchange {
     }
   }
 
-  /**
-   * Schedules the next silence check. It counts checks, not elapsed time, so a pause of this process counts only once.
-   */
+  /** Schedules the next silence check. Counting checks instead of time tolerates a pause of this process. */
   #scheduleCheck(): void {
     this.#timer = this.#clock.setTimer(() => {
       this.#silentChecks = this.#handler.expectsReply() && !this.#traffic.hasNewData() ? this.#silentChecks + 1 : 0;

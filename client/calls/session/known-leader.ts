@@ -16,9 +16,7 @@ export class KnownLeader {
     this.#onEvent = onEvent;
   }
 
-  /**
-   * The leader's address. Undefined if there is no leader, or if it is not among the addresses that this client uses.
-   */
+  /** The address of the leader, or undefined if there is none or this client does not use its address. */
   get address(): string | undefined {
     return this.#address;
   }

@@ -15,9 +15,7 @@ import type { PendingCall } from '../pending-call.js';
 import type { Tokens } from '../unary-caller.js';
 
 const FRAME_BYTES_MAX = 512 * 1024;
-/**
- * Silent one-second checks to tolerate while a read is pending. It is low because another member can serve the read.
- */
+/** Seconds of silence to tolerate while a read is pending. Low, because another member can serve the read. */
 const SILENT_CHECKS_MAX = 1;
 
 export interface ReadStreamHooks {

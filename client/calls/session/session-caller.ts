@@ -148,9 +148,7 @@ export class SessionCaller implements Caller {
     return { ...this.#options, member, connection: connectionTo(member), metadata: tokens.metadata(), sessionId };
   }
 
-  /**
-   * Tries members until one responds. Rejects after `leftMs`; `timeoutMs` is the total that the error message names.
-   */
+  /** Tries members until one responds, for at most `leftMs`. `timeoutMs` is only for the error message. */
   async start(leftMs: number, timeoutMs = leftMs): Promise<Protocol> {
     const opening = createDeferred<Protocol>();
     const timer = this.#clock.setTimer(() => {
@@ -329,9 +327,7 @@ export class SessionCaller implements Caller {
     this.#reconnection.again(isRefused);
   }
 
-  /**
-   * Handles a failed token refresh. A permanent error rejects all pending calls; later calls wait for the next attempt.
-   */
+  /** Handles a failed token refresh. A permanent error rejects the pending calls, but not later ones. */
   #onNoToken(error: QuorateError): void {
     this.#detected?.reject(error);
     if (!error.retryable) this.#rejectAll(this.#ledger.pendingEntries(), error.code, error.detail);

@@ -64,9 +64,7 @@ export interface LeaseKeeperOptions {
 }
 
 export interface LeaseEvents {
-  /**
-   * Called after a renewal, which was sent at `sent`, succeeds. `marginMs` is the time that the lease still had left.
-   */
+  /** Called when a renewal sent at `sent` succeeds. `marginMs` is the time that the lease still had left. */
   onRenewed(marginMs: number, sent: Moment): void;
   /** Called when two thirds of the TTL have passed without a successful renewal. */
   onRisk(remainingMs: number): void;

@@ -30,15 +30,11 @@ export interface MemberStreamHooks {
   readonly onOpened: () => void;
   /** Called for each message that the member sends. */
   readonly onMessage: (bytes: Uint8Array) => void;
-  /**
-   * Called before the stream is reopened because the cluster's history was replaced. `revision` is its new revision.
-   */
+  /** Called before reopening when the cluster's history was replaced. `revision` is its new revision. */
   readonly onHistory: (revision: Revision) => void;
   /** Called whenever the current underlying stream is closed, for any reason. */
   readonly onLeft: () => void;
-  /**
-   * Called when the stream ends permanently without a call to `end`: with a fatal error, or because the client closed.
-   */
+  /** Called when a fatal error or closing the client ends the stream permanently. Not called after `end`. */
   readonly onOver: (error: QuorateError | undefined) => void;
 }
 

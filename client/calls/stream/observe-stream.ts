@@ -17,9 +17,7 @@ export interface ObserveOptions extends MemberStreamOptions {
 export class ObserveStream {
   readonly #history: ObserveOptions['history'];
   readonly #stream: MemberStream;
-  /**
-   * The change counter of the latest state received, or -1 if none was. 0 is valid in a cluster that never had a grant.
-   */
+  /** The grant change counter of the latest state received, or -1 if none was. 0 is a valid counter. */
   #change = -1;
   #latest: Observed | undefined;
   #wake: (() => void) | undefined;

@@ -37,9 +37,7 @@ export class WatchFeed {
   #error: QuorateError | undefined;
   #isFull = false;
   #hasBegun = false;
-  /**
-   * True if the watch's position already comes from the new history, so the pending `resetHistory` must not move it.
-   */
+  /** True if the position is already from the new history, so the pending `resetHistory` must not move it. */
   #isOnNewHistory = false;
   /** The last revision of the new history that was delivered while `resetHistory` was pending. */
   #deliveredInNewHistory = 0;

@@ -34,9 +34,7 @@ const RESPONSE_MS_MAX = 120_000;
 const CHECK_INTERVAL_MS = 1_000;
 /** How long the stream stays open without watches. Servers close connections that reset streams too often. */
 const IDLE_MS = 1_000;
-/**
- * The attempt number passed to `backoffMs` for a temporarily rejected watch, high enough to select the maximum backoff.
- */
+/** The attempt number that selects the maximum backoff, for retrying a temporarily rejected watch. */
 const REFUSALS = 10;
 
 const ignore = (): void => undefined;
