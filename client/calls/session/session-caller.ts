@@ -124,7 +124,6 @@ export class SessionCaller implements Caller {
     });
   }
 
-  /** Creates the balancer that spreads non-linearizable reads across the other members. */
   #createReadBalancer(): ReadBalancer {
     return new ReadBalancer({
       addresses: this.#options.rotation.addresses,
@@ -141,7 +140,6 @@ export class SessionCaller implements Caller {
     });
   }
 
-  /** Returns the options for opening a session stream to `member`. */
   #streamOptions(member: string): ReadStreamOptions {
     const { connectionTo, tokens } = this.#options;
     const sessionId = this.#sessionId;
@@ -219,7 +217,6 @@ export class SessionCaller implements Caller {
     this.#stats.waiting = this.#ledger.waitingCount;
   }
 
-  /** Closes all streams, stops all timers, and rejects the remaining calls with CLOSED. */
   #end(): void {
     if (this.#isClosed) return;
     this.#isClosing = true;
@@ -457,10 +454,7 @@ export class SessionCaller implements Caller {
     return verdict === 'expired';
   }
 
-  /**
-   * Closes all streams of an expired session. Writes that may have been applied fail with an unknown outcome, and the
-   * other requests continue in the next session.
-   */
+  /** Closes the streams of an expired session. Writes with an unknown outcome fail; other requests continue. */
   #leaveSession(): void {
     this.#leaveStreams();
     this.#drainTimer?.cancel();
