@@ -1,4 +1,4 @@
-/** The test files that failed, one a line: `node .ci/failed-files.mjs REPORT`. Nothing when there is no report. */
+/** `node .ci/failed-files.mjs REPORT` prints the failed test files, one per line, or nothing if REPORT is missing. */
 import { existsSync } from 'node:fs';
 import { resultsIn } from './reports.mjs';
 

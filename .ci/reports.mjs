@@ -1,9 +1,9 @@
-/** Vitest's JSON reports, as the gate needs them. */
+/** Reads Vitest's JSON reports. */
 import { readFileSync } from 'node:fs';
 import { relative } from 'node:path';
 
 /**
- * Every result of a report: `{ file, name, status, message }`. A file that did not load, or whose hooks failed outside
+ * Returns every result of a report as `{ file, name, status, message }`. A file that did not load, or whose hooks failed outside
  * the tests, is one failed result without a name.
  */
 export function resultsIn(report) {

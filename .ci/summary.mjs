@@ -1,10 +1,10 @@
 /**
- * Sums up vitest's JSON reports: `node .ci/summary.mjs FOLDER [FAILED-STEP...]`. Names what failed, was skipped or is
- * flaky, ends with the line "N passed, N failed", and exits with 1 unless something passed and nothing failed.
+ * `node .ci/summary.mjs FOLDER [FAILED-STEP...]` summarizes Vitest's JSON reports. It lists failed, skipped and flaky
+ * tests, ends with the line "N passed, N failed", and exits with 1 unless something passed and nothing failed.
  *
- * NAME-again.json holds the second run of the files that failed in NAME.json: it counts instead of the first one. A
- * failed step counts as one failure when no report says more about it. What failed is told again here with the beginning
- * of its message: of a long output often only the end is kept.
+ * NAME-again.json holds the second run of the files that failed in NAME.json: it replaces the first run. A
+ * failed step counts as one failure unless its report has failures. Each failure is repeated here with the start
+ * of its message, because CI systems often keep only the end of a long log.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';

@@ -17,7 +17,11 @@ interface Part {
 const ALL_KINDS_FROM_SEED = 3_000_000_000;
 
 export const PARTS: readonly Part[] = [
-  { name: 'properties', share: 6, steps: ({ seed }) => [testStep(seed, 'short', [])] },
+  {
+    name: 'properties',
+    share: 6,
+    steps: ({ seed }) => [testStep(seed, 'unit', []), testStep(seed, 'integration', [])],
+  },
   { name: 'simulator', share: 24, steps: ({ seed, minutes }) => [simulatorStep(ALL_KINDS_FROM_SEED + seed, minutes)] },
   { name: 'planted-bugs', share: 8, steps: ({ seed }) => plantedBugSteps(seed) },
   { name: 'processes', share: 16, steps: ({ seed }) => processSteps(seed) },

@@ -59,7 +59,7 @@ export function plantedBugsStep(names: readonly string[]): Step {
 }
 
 /** Test files with new seeds, and as large as they get. */
-export function testStep(seed: number, project: 'short' | 'long', files: readonly string[]): Step {
+export function testStep(seed: number, project: 'unit' | 'integration' | 'long', files: readonly string[]): Step {
   return {
     name: files.length === 0 ? `all ${project} tests` : files.join(', '),
     args: (report) => [

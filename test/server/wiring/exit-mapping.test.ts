@@ -39,7 +39,7 @@ test.each([
 ])('data of another user is no failed write and no bug: %s', (error) => {
   expect(startFailure(error)).toMatchObject({
     reason: 'badDataDir',
-    message: expect.stringMatching(/\/data\/.* must belong to user \d+, who runs this: see chown -R$/),
+    message: expect.stringMatching(/\/data\/.* must belong to user \d+, which runs this process: see chown -R$/),
   });
 });
 

@@ -12,7 +12,7 @@ it('a member says who else could use it, and nothing on loopback', () => {
   expect(told('http://127.0.0.1:2379', false)).toEqual([]);
   expect(told('http://0.0.0.0:2379', false)).toEqual([
     'http://0.0.0.0:2379 has no TLS: others on the network can read passwords and data',
-    'http://0.0.0.0:2379 lets everybody in: see etcdctl auth enable',
+    'http://0.0.0.0:2379 accepts unauthenticated clients: see etcdctl auth enable',
   ]);
   expect(told('http://0.0.0.0:2379', true)).toHaveLength(1);
   expect(told('https://0.0.0.0:2379', true)).toEqual([]);

@@ -53,7 +53,7 @@ export const USER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'users not in the snapshot',
-    hazard: 'A member that was far behind lets everybody in.',
+    hazard: 'A member that was far behind accepts unauthenticated clients.',
     replacements: [
       {
         file: 'storage/snapshot/snapshot-reader.ts',
