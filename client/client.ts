@@ -9,7 +9,7 @@ import { Schedules } from './cron/schedules.js';
 import type { CronOptions } from './cron/spec.js';
 import { Barrier } from './recipes/barrier.js';
 import type { Election } from './recipes/election.js';
-import { Grants } from './recipes/named-recipes.js';
+import { NamedRecipes } from './recipes/named-recipes.js';
 import { Latch } from './recipes/latch.js';
 import { LeasePool } from './grant/lease-pool.js';
 import type { Mutex, MutexOptions } from './recipes/mutex.js';
@@ -27,7 +27,7 @@ import { Leases } from './api/lease.js';
 import type { LeaseEvent } from './api/lease-event.js';
 import { pause } from './api/pause.js';
 import type { Requests } from './api/requests.js';
-import type { Status, StatusBoard } from './api/status.js';
+import type { Status, StatusEmitter } from './api/status.js';
 import { Txn } from './api/txn.js';
 import { Watch, WATCH_OPTIONS, type WatchOptions, type WatchPorts } from './api/watch.js';
 
@@ -39,7 +39,7 @@ export interface ClientParts {
   readonly leaseKeeper: Keeper;
   readonly onLeaseEvent: (event: LeaseEvent) => void;
   readonly openWatch: WatchPorts['open'];
-  readonly board: StatusBoard;
+  readonly board: StatusEmitter;
   readonly clock: Clock;
   /**
    * What the wall clock of the member that answered last shows now, in milliseconds since 1970. It may be too low, not too
@@ -85,7 +85,7 @@ export class Client implements AsyncDisposable {
   readonly schedules: Schedules;
   readonly #parts: ClientParts;
   readonly #pool: LeasePool;
-  readonly #grants: Grants;
+  readonly #grants: NamedRecipes;
   readonly #watches = new Set<Watch>();
   readonly #watchPorts: WatchPorts;
   #closing: Promise<void> | undefined;
@@ -99,7 +99,7 @@ export class Client implements AsyncDisposable {
     this.kv = new Kv(caller, requests, parts, timeoutMs);
     this.lease = new Leases(caller, requests.namespace, parts.leaseKeeper, parts.clock, parts.onLeaseEvent);
     this.#pool = new LeasePool(this.lease, parts, timeoutMs);
-    this.#grants = new Grants({ ...parts, pool: this.#pool, namespace: requests.namespace });
+    this.#grants = new NamedRecipes({ ...parts, pool: this.#pool, namespace: requests.namespace });
     this.schedules = new Schedules({
       ...parts,
       kv: this.kv,
@@ -227,7 +227,7 @@ export class Client implements AsyncDisposable {
     for (const watch of this.#watches) watch.close();
     // What a lock guards goes on, so the lock must: also that of a body which begins while a job ends.
     await Promise.all([this.schedules.close(timeoutMs), this.#grants.resign(timeoutMs)]);
-    await this.#grants.atRest(Math.max(0, deadlineAt - clock.now()));
+    await this.#grants.drainRuns(Math.max(0, deadlineAt - clock.now()));
     this.#pool.close();
     // In this order: the leases are revoked by the last calls that the caller takes.
     const leftMs = Math.max(deadlineAt - clock.now(), Math.min(timeoutMs, LEAVE_MS));

@@ -16,7 +16,7 @@ import {
 import { leaseWarning } from './api/lease-event.js';
 import { pause } from './api/pause.js';
 import { Requests } from './api/requests.js';
-import { StatusBoard } from './api/status.js';
+import { StatusEmitter } from './api/status.js';
 import { tlsWarnings } from './api/tls-warnings.js';
 import { TracedCaller, traceHistory, traceLease, traceRetry } from './api/tracing.js';
 import { Authenticator, noTokens } from './calls/authenticator.js';
@@ -161,7 +161,7 @@ interface Basis {
   readonly history: History;
   readonly memberTime: MemberTime;
   readonly openStreams: OpenStreams;
-  readonly board: StatusBoard;
+  readonly board: StatusEmitter;
   /** Undefined: the loop renews leases. */
   readonly renewer: WorkerKeeper | undefined;
   readonly onEvent: (event: CallerEvent) => void;
@@ -206,14 +206,14 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
   const rotation = new MemberRotation(addresses, random, discovered);
   const connectionTo = (address: string): Connection => connections.to(address);
   const requests = new Requests(namespaceFrom(options.namespace));
-  const board = new StatusBoard();
+  const board = new StatusEmitter();
   const closing = new AbortController();
   const openStreams = new OpenStreams();
   const stats = { inFlight: 0, waiting: 0, sent: 0, retries: 0, frames: 0, reconnects: 0, seenRevision: 0 };
   const onReplaced = (change: HistoryChange): void => {
     logger.warn(historyWarning(change), change);
     traceHistory(change);
-    board.tell(change);
+    board.emit(change);
     openStreams.resetHistory(change.revision);
   };
   return {
@@ -241,7 +241,7 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
     onEvent(event) {
       if (event.kind === 'retry') return traceRetry(event);
       logger.debug(event.kind, event);
-      board.tell(event);
+      board.emit(event);
     },
     end() {
       closing.abort();
@@ -372,7 +372,7 @@ function clientOf(basis: Basis, { caller, isExactlyOnce }: Opened): Client {
       traceLease(event);
       const warning = leaseWarning(event);
       if (warning !== undefined) logger.warn(warning, event);
-      if (event.kind === 'leaseAtRisk' || event.kind === 'leaseLost') board.tell(event);
+      if (event.kind === 'leaseAtRisk' || event.kind === 'leaseLost') board.emit(event);
     },
     observe: streams,
     memberTime: () => basis.memberTime.wallTime(basis.clock.now()),

@@ -33,18 +33,18 @@ export type Status =
 /** The maximum number of events buffered per listener. Beyond it, the oldest event is dropped. */
 const WAITING_MAX = 256;
 
-export class StatusBoard {
+export class StatusEmitter {
   readonly #listeners = new Set<Listener>();
   #isClosed = false;
 
-  tell(status: Status): void {
-    for (const listener of this.#listeners) listener.tell(status);
+  emit(status: Status): void {
+    for (const listener of this.#listeners) listener.emit(status);
   }
 
   /** Emits `closed` and ends all iterators. */
   close(): void {
     if (this.#isClosed) return;
-    this.tell({ kind: 'closed' });
+    this.emit({ kind: 'closed' });
     this.#isClosed = true;
     for (const listener of this.#listeners) listener.end();
   }
@@ -81,7 +81,7 @@ class Listener {
   #isOver = false;
   #wake: (() => void) | undefined;
 
-  tell(status: Status): void {
+  emit(status: Status): void {
     if (this.#waiting.length >= WAITING_MAX) {
       this.#waiting.shift();
       this.#missed += 1;

@@ -9,7 +9,7 @@ import { randomId } from '../grant/random-id.js';
 import { withRetries } from '../grant/retry.js';
 import type { KeyRange } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
-import type { Attempt } from './board.js';
+import type { Attempt } from './schedule-state.js';
 import type { CronPorts } from './cron-ports.js';
 import { DELETES_MAX, spansOf } from './ownership.js';
 import { lastFrom, lastText, type RunRecord, runText } from './records.js';

@@ -1,5 +1,5 @@
 /** Decides the next step for a schedule. The decision is pure, so instances with the same state and time agree. */
-import type { Attempt, Retry } from './board.js';
+import type { Attempt, Retry } from './schedule-state.js';
 import type { Calendar } from './calendar.js';
 
 export type Step =

@@ -1,7 +1,7 @@
 import type { Grant, GrantState } from '../grant/grant.js';
 import { printAsJson } from '../lib/printing.js';
 import type { Guard } from '../wire/txn-wire.js';
-import type { Attempt } from './board.js';
+import type { Attempt } from './schedule-state.js';
 
 /** The argument of a cron job: its scheduled time and the lock that it runs under. Pass it to {@link Txn.require}. */
 export class CronRun {

@@ -8,7 +8,7 @@ import { isQuorateError } from '../core/quorate-error.js';
 import { randomId } from '../grant/random-id.js';
 import { RangeMirror } from '../grant/range-mirror.js';
 import { createDeferred } from '../lib/deferred.js';
-import { type Attempt, scheduleStateOf, type CurrentSpec } from './board.js';
+import { type Attempt, scheduleStateOf, type CurrentSpec } from './schedule-state.js';
 import { Calendar } from './calendar.js';
 import { Claim, type ClaimParts } from './claim.js';
 import type { CronPorts } from './cron-ports.js';

@@ -6,7 +6,7 @@ import { deadlineAfter } from '../core/numbers.js';
 import { unknownOptionsWarning } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { RangeResult } from '../wire/kv-responses.js';
-import { scheduleStateOf, newestRuns } from './board.js';
+import { scheduleStateOf, newestRuns } from './schedule-state.js';
 import { ClusterCron } from './cluster-cron.js';
 import type { CronPorts } from './cron-ports.js';
 import { dayFieldsWarning, portableRule } from './crontab.js';

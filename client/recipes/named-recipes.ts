@@ -11,18 +11,18 @@ import { RwLock } from './rw-lock.js';
 import { Semaphore } from './semaphore.js';
 import { ActiveTerms } from '../grant/terms.js';
 
-export interface GrantsParts extends Omit<GrantPorts, 'nameOf' | 'kept' | 'bodies' | 'terms'> {
+export interface NamedRecipesParts extends Omit<GrantPorts, 'nameOf' | 'kept' | 'bodies' | 'terms'> {
   readonly namespace: Namespace;
   readonly observe: ObserveOptions;
 }
 
 const NOTHING = Buffer.alloc(0);
 
-export class Grants {
+export class NamedRecipes {
   readonly #ports: GrantPorts;
   readonly #observe: ObserveOptions;
 
-  constructor({ namespace = NOTHING, observe, ...ports }: GrantsParts) {
+  constructor({ namespace = NOTHING, observe, ...ports }: NamedRecipesParts) {
     const nameOf = (kind: GrantKind, name: string): Buffer => {
       if (typeof name !== 'string' || name === '') {
         throw new QuorateError('INVALID_ARGUMENT', { detail: `a ${kind} needs a name` });
@@ -39,7 +39,7 @@ export class Grants {
   }
 
   /** Waits up to `timeoutMs` for the callbacks of `Mutex.run`, except a callback that itself made this call. */
-  async atRest(timeoutMs: number): Promise<void> {
+  async drainRuns(timeoutMs: number): Promise<void> {
     const { bodies, clock } = this.#ports;
     const around = enclosingRuns();
     const others = (): Promise<unknown>[] =>

@@ -15,7 +15,7 @@ import {
   type OptionValues,
 } from './config-options.js';
 import { collectGiven, type Environment, type GivenValue } from './config-sources.js';
-import type { KeptHistory } from '../member/maintenance/auto-compaction.js';
+import type { Retention } from '../member/maintenance/auto-compaction.js';
 import { isLoopback, isSecure, isWildcard, type EndpointUrl } from '../lib/endpoint-url.js';
 import { suggestion } from './nearest-name.js';
 import { compareBigints } from '../lib/bytes.js';
@@ -86,7 +86,7 @@ export interface ServerConfig {
   readonly authToken: TokenKind;
   /** Time after which an unused simple token expires. */
   readonly authTokenTtlMs: number;
-  readonly keptHistory: KeptHistory;
+  readonly keptHistory: Retention;
   /** 0 means no quota. */
   readonly quotaBackendBytes: number;
   /** `auto` uses RocksDB if its native binding loads, and classic-level otherwise. */
@@ -224,7 +224,7 @@ function conflictingAliases(values: OptionValues, given: ReadonlyMap<OptionName,
   });
 }
 
-function keptHistory(values: OptionValues): KeptHistory {
+function keptHistory(values: OptionValues): Retention {
   const retention = values['auto-compaction-retention'];
   if ('ms' in retention) return { ms: retention.ms, revisions: 0 };
   return values['auto-compaction-mode'] === 'revision'

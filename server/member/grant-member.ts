@@ -69,7 +69,7 @@ export interface RankedAnswer extends DescribeAnswer {
   readonly last: RankedName | undefined;
 }
 
-export interface AttemptPlace {
+export interface AwaitRequest {
   readonly attempt: string;
   readonly name: ByteString;
   /** An older state says nothing about the attempt. */
@@ -95,9 +95,9 @@ export interface GrantMember {
   /** GRANT_NOT_FOUND. */
   force(command: GrantForceCommand, options?: RequestOptions): Promise<{ header: Header }>;
   /** Resolves once it is so, or at the deadline as it stands. GRANT_NOT_FOUND: it is lost, or was given up. */
-  granted(place: AttemptPlace, options?: RequestOptions): Promise<AwaitAnswer>;
+  granted(place: AwaitRequest, options?: RequestOptions): Promise<AwaitAnswer>;
   /** An attempt that holds what this one waits for, as this member knows it. '': none that the caller may know of. */
-  holderBefore(attempt: string, options?: RequestOptions): string;
+  blockingHolder(attempt: string, options?: RequestOptions): string;
   /** At most DESCRIBE_NAMES_MAX names; `range` undefined: of all. Default: linearizable. */
   describe(
     range: KeyRange | undefined,
@@ -160,7 +160,7 @@ export class NodeGrantMember implements GrantMember {
     return this.#requests.propose(command, options, ({ revision }) => ({ header: this.#requests.header(revision) }));
   }
 
-  async granted({ attempt, name, change, until }: AttemptPlace, options?: RequestOptions): Promise<AwaitAnswer> {
+  async granted({ attempt, name, change, until }: AwaitRequest, options?: RequestOptions): Promise<AwaitAnswer> {
     const deadline = this.#requests.deadline(options);
     const action = { kind: 'awaitGrant', attempt, name } as const;
     await this.#requests.allow(action, options);
@@ -176,7 +176,7 @@ export class NodeGrantMember implements GrantMember {
       if (!this.#isFresh(change)) return undefined;
       const entry = grants.find(attempt);
       if (entry === undefined) throw new QuorateError('GRANT_NOT_FOUND', `attempt ${attempt} is lost or was given up`);
-      if (entry.token === 0) holder = this.holderBefore(attempt, options);
+      if (entry.token === 0) holder = this.blockingHolder(attempt, options);
       if (entry.token === 0 || until === 'lost') return undefined;
       const now = answer(entry);
       return until === 'granted' || now.isWanted ? now : undefined;
@@ -185,7 +185,7 @@ export class NodeGrantMember implements GrantMember {
     return this.#until({ name, action, options, look, end: { at: deadline, late } });
   }
 
-  holderBefore(attempt: string, options?: RequestOptions): string {
+  blockingHolder(attempt: string, options?: RequestOptions): string {
     const { grants } = this.#node.machine;
     const { names = [], token = 0 } = grants.find(attempt) ?? {};
     if (token > 0) return '';

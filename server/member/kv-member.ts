@@ -131,7 +131,7 @@ export class KvMember implements Member, WatchSource {
   }
 
   /** What requests of the last minute were about, the busiest folder first. */
-  get busyFolders(): readonly PrefixLoad[] {
+  get hotPrefixes(): readonly PrefixLoad[] {
     return this.#folders.busiest();
   }
 

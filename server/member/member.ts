@@ -40,7 +40,7 @@ export interface RequestOptions {
 }
 
 /** For what a member does on its own account. */
-export const OWN_ACCOUNT: RequestOptions = { caller: MEMBER };
+export const AS_MEMBER: RequestOptions = { caller: MEMBER };
 
 export interface PutAnswer {
   readonly header: Header;

@@ -30,7 +30,7 @@ export interface Asking {
   readonly options: RequestOptions | undefined;
 }
 
-export interface Asked<T> {
+export interface PendingWrite<T> {
   readonly answer: Promise<T>;
   /** Nobody waits for it any more. What waits for a leader is not proposed then. */
   readonly abandon: () => void;
@@ -68,7 +68,7 @@ export class Requests {
   }
 
   /** For whoever takes it back by hand: that is much cheaper than a signal, of which nothing is looked at here. */
-  ask<T>(asking: Asking, answer: (applied: Applied) => Maybe<T>): Asked<T> {
+  ask<T>(asking: Asking, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {
     const { command, options } = asking;
     if (!this.#needsFreshState(command, options)) return this.#propose(asking, answer);
     let isAbandoned = false;
@@ -84,7 +84,7 @@ export class Requests {
     return { answer: allowed.catch(asOfWrite), abandon: () => abandon() };
   }
 
-  #propose<T>({ command, stamp, options }: Asking, answer: (applied: Applied) => Maybe<T>): Asked<T> {
+  #propose<T>({ command, stamp, options }: Asking, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {
     const waiting = new Waiting(this, this.deadline(options), answer);
     const { caller = NOBODY } = options ?? {};
     try {

@@ -23,11 +23,11 @@ import type { KvMember } from './kv-member.js';
 import { type LeaseGrantAnswer, type NodeLeaseMember, seconds } from './lease-member.js';
 import type { DeleteRangeAnswer, Header, PutAnswer, RangeAnswer, RequestOptions, TxnAnswer } from './member.js';
 import type { RaftNode } from '../node/raft-node.js';
-import { type Asked, errorOf, type Maybe, Requests, resultOf } from './requests.js';
+import { type PendingWrite, errorOf, type Maybe, Requests, resultOf } from './requests.js';
 import type { Leadership } from '../node/status-notifier.js';
 
 export { SETTLED_WHEN_CLOSED };
-export type { Asked } from './requests.js';
+export type { PendingWrite as Asked } from './requests.js';
 export type { Leadership } from '../node/status-notifier.js';
 export type { SessionWrite } from '../state/model/command-kinds.js';
 
@@ -44,7 +44,7 @@ export type WriteAnswer =
   | { readonly kind: 'grantProclaim'; readonly header: Header }
   | { readonly kind: 'void' };
 
-export interface Writing {
+export interface SessionWriteRequest {
   readonly command: SessionWrite;
   readonly stamp: Stamp;
   /** A compaction is answered only when the old revisions are gone from this member's disk. */
@@ -57,7 +57,7 @@ export interface SessionMember {
   /** As of now, or later. Undefined: the caller has no such session. */
   find(id: number, options?: RequestOptions): Promise<SessionInfo | undefined>;
   /** `signal` counts for nothing: abandon() does. */
-  write(writing: Writing, options?: RequestOptions): Asked<WriteAnswer>;
+  write(writing: SessionWriteRequest, options?: RequestOptions): PendingWrite<WriteAnswer>;
   /** What grants a lease: `id` 0n is chosen, a ttl below the least one is raised to it. LEASE_TTL_TOO_LARGE. */
   grantCommand(request: { readonly id: bigint; readonly ttl: bigint }): LeaseGrantCommand;
   read(query: RangeQuery, consistency: Consistency, options?: RequestOptions): Promise<RangeAnswer>;
@@ -128,7 +128,10 @@ export class NodeSessionMember implements SessionMember {
     });
   }
 
-  write({ command, stamp, physical = false }: Writing, options?: RequestOptions): Asked<WriteAnswer> {
+  write(
+    { command, stamp, physical = false }: SessionWriteRequest,
+    options?: RequestOptions,
+  ): PendingWrite<WriteAnswer> {
     this.#parts.kv.asked(command);
     const removed = physical && command.kind === 'compact' ? command.revision : undefined;
     return this.#requests.ask({ command, stamp, options }, (applied) => {

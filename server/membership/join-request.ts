@@ -2,7 +2,7 @@
  * Handles a join request from a new process. Any caller on the peer port may send one, since it could impersonate a
  * member anyway.
  */
-import { type Admin, OWN_ACCOUNT } from '../member/member.js';
+import { type Admin, AS_MEMBER } from '../member/member.js';
 
 export interface Applicant {
   readonly name: string;
@@ -18,7 +18,7 @@ export async function admit(
   { name, peerUrls }: Applicant,
   id: bigint,
 ): Promise<void> {
-  const members = await member.members(true, OWN_ACCOUNT);
+  const members = await member.members(true, AS_MEMBER);
   const former =
     members.find((known) => known.peerUrls.some((url) => peerUrls.includes(url))) ??
     members.find((known) => known.name === name);
@@ -26,6 +26,6 @@ export async function admit(
   if (former?.name === '') return;
   await member.changeMember(
     former === undefined ? { change: 'add', id, peerUrls } : { change: 'replace', id, peerUrls, replaces: former.id },
-    OWN_ACCOUNT,
+    AS_MEMBER,
   );
 }

@@ -1,7 +1,7 @@
 /** On the leader, promotes learners that were added as future voters as soon as they have caught up. */
 import type { Clock, Timer } from '../lib/clock.js';
 import type { RaftNode } from '../node/raft-node.js';
-import { type Admin, OWN_ACCOUNT } from '../member/member.js';
+import { type Admin, AS_MEMBER } from '../member/member.js';
 
 const POLL_MS = 200;
 /** A learner that is at most this many entries behind catches up within one round trip. */
@@ -36,7 +36,7 @@ export class LearnerPromotion {
     const id = this.#ready();
     // A failed promotion is retried at the next poll.
     if (id !== undefined)
-      await this.#member.changeMember({ change: 'promote', id, peerUrls: [] }, OWN_ACCOUNT).catch(() => undefined);
+      await this.#member.changeMember({ change: 'promote', id, peerUrls: [] }, AS_MEMBER).catch(() => undefined);
     if (this.#timer !== undefined) this.start();
   }
 

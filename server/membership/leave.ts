@@ -7,7 +7,7 @@ import type { Clock } from '../lib/clock.js';
 import { memberName } from '../lib/member-name.js';
 import type { Logger } from '../lib/logger.js';
 import { QuorateError } from '../lib/quorate-error.js';
-import { type Admin, OWN_ACCOUNT } from '../member/member.js';
+import { type Admin, AS_MEMBER } from '../member/member.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { ReadScale, Scale } from './stateful-set.js';
 
@@ -59,7 +59,7 @@ export async function leaveIfSurplus(parts: LeavingParts): Promise<boolean> {
     // Transfer leadership first: a leader that removed itself would leave its followers waiting for an election.
     await node.handOver();
     try {
-      await member.changeMember({ change: 'remove', id: node.id, peerUrls: [] }, OWN_ACCOUNT);
+      await member.changeMember({ change: 'remove', id: node.id, peerUrls: [] }, AS_MEMBER);
       return true;
     } catch (error) {
       // An earlier attempt succeeded, but its response was lost.

@@ -6,7 +6,7 @@ import type { Logger } from '../lib/logger.js';
 import type { PeerStatsTable } from '../stats/peer-stats.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import { admit, type Applicant } from './join-request.js';
-import { type Admin, OWN_ACCOUNT } from '../member/member.js';
+import { type Admin, AS_MEMBER } from '../member/member.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { newMemberId } from '../rpc/admin/member-id.js';
 import { GrpcPeerTransport, type PeerUrls } from '../rpc/peer/peer-transport.js';
@@ -94,7 +94,7 @@ export class Peers {
     if (!config.joinsByItself || known === undefined || known.join() === peerUrls.join()) return;
     // The next change of the leader or the members is another chance.
     member
-      .changeMember({ change: 'update', id, peerUrls }, OWN_ACCOUNT)
+      .changeMember({ change: 'update', id, peerUrls }, AS_MEMBER)
       .catch((error: unknown) => logger.warn('cannot tell the members a new address', { peerUrls, error }));
   }
 

@@ -17,7 +17,7 @@ export function diskFailure(error: unknown): Fatal {
 }
 
 /** For an error that escapes a turn of the loop: a bug of ours, with two exceptions. */
-export function turnFailure(error: unknown): Fatal {
+export function loopFailure(error: unknown): Fatal {
   if (error instanceof LostEntriesError) return { cause: 'storage', error: forgotten(error) };
   return { cause: causeOf(error, 'invariant'), error };
 }

@@ -34,7 +34,7 @@ export const LIMITS = {
   /** How long followers may go without hearing that an entry is committed, when no append tells them. */
   commitNewsMs: 1,
   /** One turn of the loop applies for at most about this long before it lets others run. */
-  turnBudgetMs: 4,
+  iterationBudgetMs: 4,
   /** Ticks made up for in one go after the loop was held up: a paused member listens before it campaigns. */
   catchUpTicksMax: 10,
   /** How often a leader compares its state with those of the others, at least. */

@@ -26,7 +26,7 @@ export interface NodeOptions {
   readonly features?: Features;
   /** Overrides of the core's limits, for tests. */
   readonly raft?: Partial<Omit<RaftConfig, 'id' | 'boot' | 'electionTicks' | 'heartbeatTicks'>>;
-  readonly turnBudgetMs?: number;
+  readonly iterationBudgetMs?: number;
   readonly deletionSliceKeys?: number;
 }
 

@@ -16,7 +16,7 @@ import { encodeCommand, type Origin, type ProposalId } from './codec/command-cod
 import { ClusterLevel } from './propose/cluster-level.js';
 import { CommitNews } from './commit-notifier.js';
 import { Conditions } from './conditions.js';
-import { diskFailure, type Fatal, turnFailure } from './fatal.js';
+import { diskFailure, type Fatal, loopFailure } from './fatal.js';
 import { type Features, FEATURES } from './features.js';
 import { DiskWaits } from './apply/disk-waits.js';
 import { handOver } from './leader-transfer.js';
@@ -344,7 +344,7 @@ export class RaftNode implements PeerReceiver {
       // Those that came during the round: nothing else would wake them before a tick.
       if (ready.reads.length > 0) this.#reads.ask(startedAt);
       if (!this.#raft.hasReady) break;
-      if (clock.now() - startedAt >= (options.turnBudgetMs ?? LIMITS.turnBudgetMs)) {
+      if (clock.now() - startedAt >= (options.iterationBudgetMs ?? LIMITS.iterationBudgetMs)) {
         this.#turns.ask();
         break;
       }
@@ -473,7 +473,7 @@ export class RaftNode implements PeerReceiver {
     try {
       work();
     } catch (error) {
-      this.#stopFor(turnFailure(error));
+      this.#stopFor(loopFailure(error));
     }
   }
 

@@ -30,7 +30,7 @@ export function diagnosisOf(sources: DiagnosisSources): NodeDiagnosis {
     disk: () => space.disk,
     certificateEndsMs: () => firstEndOf(certificates),
     watchersBehind: () => member.watchersBehind,
-    busyFolders: () => member.busyFolders,
+    hotPrefixes: () => member.hotPrefixes,
     problemOf: (peer) => links.problemOf(peer),
     warnings: () => [...securityWarnings(config, node.machine.auth.isEnabled), ...space.warnings()],
   });

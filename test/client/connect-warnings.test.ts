@@ -33,14 +33,9 @@ describe('connect warns of', () => {
     ['a misspelt option', 'a:1', { timeOut: 5 }, ['connect ignores "timeOut": its options are namespace, tls']],
     ['a login beside auth', 'a:1', { username: 'u', password: 'p' }, ['connect ignores "username", "password"']],
     ['a name of Node.js', 'a:1', { tls: { rejectUnauthorized: false } }, ['tls ignores "rejectUnauthorized"']],
-    [
-      'half a certificate',
-      'a:1',
-      { tls: { certFile: file } },
-      ['tls needs the certificate of this client and its key'],
-    ],
-    ['plain text to https', 'https://a:1', { tls: false }, ['the endpoints say https, but tls is false']],
-    ['TLS to http', 'http://a:1', { tls: true }, ['the endpoints say http, but tls is set']],
+    ['half a certificate', 'a:1', { tls: { certFile: file } }, ['tls needs both the client certificate and its key']],
+    ['plain text to https', 'https://a:1', { tls: false }, ['the endpoints use https, but tls is false']],
+    ['TLS to http', 'http://a:1', { tls: true }, ['the endpoints use http, but tls is set']],
     ['nothing that fits', 'https://a:1', { tls: { caFile: file }, timeout: 500, name: undefined, of: undefined }, []],
     ['nothing without options', 'http://a:1', {}, []],
   ])('%s', async (_name, endpoint, options, expected) => {

@@ -22,7 +22,7 @@ import {
 import type { Clock, Timer } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { LeaseMember } from '../../member/lease-member.js';
-import { OWN_ACCOUNT } from '../../member/member.js';
+import { AS_MEMBER } from '../../member/member.js';
 import { type Exchange, reply } from '../reply.js';
 import { JSON_TYPE, text } from '../routes.js';
 import { CallFailed, type Calls } from './calls.js';
@@ -84,7 +84,7 @@ export async function takeLock(exchange: Exchange, target: Target, { calls, cloc
       throw error;
     });
     if (token > 0n) {
-      const { ttl: left } = await leases.keepAlive(lease, OWN_ACCOUNT).catch(asOfCall);
+      const { ttl: left } = await leases.keepAlive(lease, AS_MEMBER).catch(asOfCall);
       isHeld = true;
       tellLock(exchange, { name: names.former, token, lease, ttl: left });
       return;
@@ -105,7 +105,7 @@ function asOfCall(error: unknown): never {
 
 /** Until it is done: under the next leader the lease would begin anew, and keep the lock for nobody. */
 async function giveBack(leases: OwnLeases, clock: Clock, id: bigint): Promise<void> {
-  const isOver = await leases.revoke(id, OWN_ACCOUNT).then(
+  const isOver = await leases.revoke(id, AS_MEMBER).then(
     () => true,
     (error: unknown) => {
       if (!(error instanceof QuorateError)) throw error;
@@ -231,7 +231,7 @@ class Renewing {
   constructor(leases: OwnLeases, clock: Clock, lease: bigint, intervalMs: number) {
     const later = (): void => {
       if (this.#isOver) return;
-      this.#timer = clock.setTimer(() => void leases.keepAlive(lease, OWN_ACCOUNT).then(later, later), intervalMs);
+      this.#timer = clock.setTimer(() => void leases.keepAlive(lease, AS_MEMBER).then(later, later), intervalMs);
     };
     later();
   }

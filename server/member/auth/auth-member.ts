@@ -46,9 +46,9 @@ export interface AuthMember {
   /** Rejects with USER_EMPTY, INVALID_AUTH_TOKEN or PERMISSION_DENIED unless the caller may do that. */
   allow(action: Action, options: RequestOptions): Promise<void>;
   /** The same by what this member knows, where no leader confirms it soon. */
-  allowHere(action: Action, options: RequestOptions): Promise<void>;
+  allowLocally(action: Action, options: RequestOptions): Promise<void>;
   /** Calls `end`, once, as soon as a caller is known no more. Returns how to stop. */
-  attend(caller: Caller, end: (error: QuorateError) => void): () => void;
+  onCallerRevoked(caller: Caller, end: (error: QuorateError) => void): () => void;
   /** A token. AUTH_NOT_ENABLED, AUTHENTICATION_FAILED, NO_PASSWORD_USER, TOO_MANY_REQUESTS. */
   authenticate(login: Login, options?: RequestOptions): Promise<{ readonly header: Header; readonly token: string }>;
   enable(options?: RequestOptions): Promise<{ readonly header: Header }>;
@@ -115,7 +115,7 @@ export class NodeAuthMember implements AuthMember {
     return this.#requests.allow(action, options);
   }
 
-  async allowHere(action: Action, options: RequestOptions): Promise<void> {
+  async allowLocally(action: Action, options: RequestOptions): Promise<void> {
     if (this.#node.leader !== 0n) {
       const deadline = this.#clock.now() + SECOND_LOOK_MS;
       // What it refuses, or does not confirm, is decided below.
@@ -124,7 +124,7 @@ export class NodeAuthMember implements AuthMember {
     this.#requests.assertAllowed(action, options);
   }
 
-  attend(caller: Caller, end: (error: QuorateError) => void): () => void {
+  onCallerRevoked(caller: Caller, end: (error: QuorateError) => void): () => void {
     const stop = this.#node.stateListeners.onAuth(() => {
       const refusal = this.#node.machine.authorize(caller, LOOK);
       if (refusal === undefined) return;

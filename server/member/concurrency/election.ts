@@ -8,7 +8,7 @@ import type { TxnOp } from '../../state/model/command.js';
 import type { KeyValue } from '../../state/model/result.js';
 import type { Header, RequestOptions, TxnAnswer } from '../member.js';
 import { patientRead } from './retry-read.js';
-import { callerIn, createdAt, deleteOf, type LineParts, putOf, type Turn, WaitingLine } from './key-queue.js';
+import { callerIn, createdAt, deleteOf, type KeyQueueParts, putOf, type Turn, KeyQueue } from './key-queue.js';
 import { watchOf, watchOutputs } from '../watch/watch-outputs.js';
 
 export interface Leadership {
@@ -24,15 +24,15 @@ export interface Observed {
 }
 
 export class Election {
-  readonly #parts: LineParts;
+  readonly #parts: KeyQueueParts;
 
-  constructor(parts: LineParts) {
+  constructor(parts: KeyQueueParts) {
     this.#parts = parts;
   }
 
-  /** As WaitingLine.enter: a lease that stands for election already tells the new value at once. */
+  /** As KeyQueue.enter: a lease that stands for election already tells the new value at once. */
   campaign(name: ByteString, lease: bigint, value: ByteString, options: RequestOptions): Promise<Turn> {
-    return new WaitingLine(this.#parts, name).enter(lease, value, options);
+    return new KeyQueue(this.#parts, name).enter(lease, value, options);
   }
 
   /** Rejects with NOT_ELECTED when the leadership is over. */
@@ -51,7 +51,7 @@ export class Election {
 
   /** Rejects with NO_ELECTED when nobody leads. */
   async leader(name: ByteString, options: RequestOptions): Promise<{ readonly header: Header; readonly kv: KeyValue }> {
-    const { header, kv } = await new WaitingLine(this.#parts, name).first(options);
+    const { header, kv } = await new KeyQueue(this.#parts, name).first(options);
     if (kv === undefined) throw new QuorateError('NO_ELECTED');
     return { header, kv };
   }
@@ -61,7 +61,7 @@ export class Election {
    * came and went while nobody looked may be left out. Ends only by its reader, or by throwing, as watchOutputs does.
    */
   async *observe(name: ByteString, options: RequestOptions): AsyncGenerator<Observed, never> {
-    const line = new WaitingLine(this.#parts, name);
+    const line = new KeyQueue(this.#parts, name);
     for (;;) {
       const { header, kv } = await patientRead(() => line.first(callerIn(options)), options.signal);
       if (kv === undefined) await this.#untilSomebody(line, header.revision + 1, options);
@@ -69,7 +69,7 @@ export class Election {
     }
   }
 
-  async #untilSomebody(line: WaitingLine, from: number, options: RequestOptions): Promise<void> {
+  async #untilSomebody(line: KeyQueue, from: number, options: RequestOptions): Promise<void> {
     const spec = { ...watchOf(line.prefix, line.end, from), noDelete: true };
     for await (const { kind } of watchOutputs(this.#parts.watches, [spec], options)) if (kind !== 'created') return;
   }

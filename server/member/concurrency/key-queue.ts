@@ -14,7 +14,7 @@ import type { Header, Member, RequestOptions, TxnAnswer, WatchSource } from '../
 import { patientRead } from './retry-read.js';
 import { watchOf, watchOutputs } from '../watch/watch-outputs.js';
 
-export interface LineParts {
+export interface KeyQueueParts {
   readonly kv: Pick<Member, 'txn'>;
   readonly watches: Pick<WatchSource, 'watch'>;
 }
@@ -31,11 +31,11 @@ export interface Place {
 /** A place at the head of the line. */
 export interface Turn extends Place {
   /** When that was so. */
-  readonly turnHeader: Header;
+  readonly acquiredHeader: Header;
 }
 
 /** What a caller may make of the entry that takes a place: its key, or the prefix, stands there again and again. */
-export function placeBytes(nameBytes: number, valueBytes: number): number {
+export function enqueueBytes(nameBytes: number, valueBytes: number): number {
   return 9 * nameBytes + valueBytes;
 }
 
@@ -52,12 +52,12 @@ interface Entered {
   readonly isFirst: boolean;
 }
 
-export class WaitingLine {
-  readonly #parts: LineParts;
+export class KeyQueue {
+  readonly #parts: KeyQueueParts;
   /** Of all places. */
   readonly prefix: ByteString;
 
-  constructor(parts: LineParts, name: ByteString) {
+  constructor(parts: KeyQueueParts, name: ByteString) {
     this.#parts = parts;
     this.prefix = `${name}/`;
   }
@@ -77,7 +77,7 @@ export class WaitingLine {
     const caller = callerIn(options);
     const { place, isNew, isFirst } = await this.#take({ key, lease, value }, caller);
     try {
-      return { ...place, turnHeader: await this.#untilFirst(place, isFirst, options) };
+      return { ...place, acquiredHeader: await this.#untilFirst(place, isFirst, options) };
     } catch (error) {
       if (isNew) void this.#leave(place, caller);
       throw error;

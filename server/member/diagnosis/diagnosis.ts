@@ -12,7 +12,7 @@ export type { ClusterEvent } from './cluster-events.js';
 export type { SlowRequest } from './slow-requests.js';
 
 /** What does not change while the process runs. */
-export interface MemberFacts {
+export interface MemberIdentity {
   readonly name: string;
   /** The release. */
   readonly version: string;
@@ -37,7 +37,7 @@ export interface PeerView {
   readonly problem: string;
 }
 
-export interface Look extends MemberFacts {
+export interface MemberReport extends MemberIdentity {
   readonly header: Header;
   readonly upMs: number;
   readonly wallTimeMs: number;
@@ -84,7 +84,7 @@ export interface Renewal {
 export const RENEWALS_MAX = 1_000;
 
 export interface Diagnosis {
-  look(caller: Caller): Promise<Look>;
+  report(caller: Caller): Promise<MemberReport>;
   /** Those after a number, the newest `max` of them. What their names are is told to those alone who may know everything. */
   events(after: number, max: number, caller: Caller): readonly ClusterEvent[];
   /** INVALID_LEASE for more than RENEWALS_MAX. */

@@ -14,10 +14,17 @@ import { Requests } from '../requests.js';
 import { type ClusterEvent, ClusterEvents } from './cluster-events.js';
 import { ClusterWatch } from './event-recorder.js';
 import { Contacts } from './contacts.js';
-import { type Diagnosis, type Look, type MemberFacts, type PeerView, type Renewal, RENEWALS_MAX } from './diagnosis.js';
+import {
+  type Diagnosis,
+  type MemberReport,
+  type MemberIdentity,
+  type PeerView,
+  type Renewal,
+  RENEWALS_MAX,
+} from './diagnosis.js';
 import { Elections } from './elections.js';
 import { LeaderlessLog } from './leaderless-log.js';
-import type { OverheardTransport } from './transport-tap.js';
+import type { TransportTap } from './transport-tap.js';
 import { SlowCauses } from './slow-causes.js';
 import { SlowLog } from './slow-log.js';
 import { SlowRequests } from './slow-requests.js';
@@ -27,22 +34,22 @@ export interface NodeDiagnosisParts {
   readonly node: RaftNode;
   readonly store: Pick<MemberStore, 'allocatedBytes'>;
   /** The node's own. */
-  readonly transport: OverheardTransport;
-  readonly measures: Stats;
+  readonly transport: TransportTap;
+  readonly stats: Stats;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly clusterId: bigint;
   readonly electionMs: number;
-  readonly facts: MemberFacts;
+  readonly facts: MemberIdentity;
   readonly quotaBytes: number;
   /** As last seen: a disk that does not answer must not keep the rest from being told. */
-  readonly disk: () => Look['disk'];
+  readonly disk: () => MemberReport['disk'];
   /** For how long the disk has not answered; 0: it has nothing to do. */
   readonly diskCallMs: () => number;
   /** Of the port for clients, in milliseconds since 1970; 0: there is none. */
   readonly certificateEndsMs: () => number;
   readonly watchersBehind: () => number;
-  readonly busyFolders: () => Look['folders'];
+  readonly hotPrefixes: () => MemberReport['folders'];
   /** Why there is no connection to a member. */
   readonly problemOf: (peer: NodeId) => string | undefined;
   /** What the other parts of the member warn of. */
@@ -69,7 +76,7 @@ export class NodeDiagnosis implements Diagnosis {
 
   /** To be made before the node starts. */
   constructor(parts: NodeDiagnosisParts) {
-    const { node, transport, measures, clock, clusterId, electionMs, diskCallMs, warnings } = parts;
+    const { node, transport, stats: measures, clock, clusterId, electionMs, diskCallMs, warnings } = parts;
     this.#parts = parts;
     this.#requests = new Requests(node, clock, clusterId);
     this.#startedAt = clock.now();
@@ -121,8 +128,8 @@ export class NodeDiagnosis implements Diagnosis {
     this.#slowLog.stop();
   }
 
-  async look(caller: Caller): Promise<Look> {
-    const { node, clock, measures, facts, quotaBytes } = this.#parts;
+  async report(caller: Caller): Promise<MemberReport> {
+    const { node, clock, stats: measures, facts, quotaBytes } = this.#parts;
     const dataBytes = await this.#stored();
     const { machine } = node;
     const { role, vote, leader, lastIndex, lastTerm, commitIndex, appliedIndex, conf } = node.status();
@@ -154,7 +161,7 @@ export class NodeDiagnosis implements Diagnosis {
       warnings: this.warnings(),
       compactRevision: machine.compactedRevision,
       requests: measures.calls.totals(),
-      folders: isRoot ? this.#parts.busyFolders() : [],
+      folders: isRoot ? this.#parts.hotPrefixes() : [],
     };
   }
 
@@ -191,7 +198,7 @@ export class NodeDiagnosis implements Diagnosis {
   }
 
   #peers(): readonly PeerView[] {
-    const { node, measures } = this.#parts;
+    const { node, stats: measures } = this.#parts;
     const { conf, leader, peers } = node.status();
     return node.machine
       .members()

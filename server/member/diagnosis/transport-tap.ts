@@ -14,7 +14,7 @@ export interface Overhearing {
   snapshotFailed(to: NodeId, error: unknown): void;
 }
 
-export class OverheardTransport implements PeerTransport {
+export class TransportTap implements PeerTransport {
   /** To be set before the member starts. */
   listener: Overhearing | undefined;
   readonly #transport: PeerTransport;

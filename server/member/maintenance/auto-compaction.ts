@@ -6,10 +6,10 @@ import type { Clock, Timer } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { RaftNode } from '../../node/raft-node.js';
-import { type Member, OWN_ACCOUNT } from '../member.js';
+import { type Member, AS_MEMBER } from '../member.js';
 
 /** How much history stays: what is younger, and the last revisions. 0 for both: all of it. */
-export interface KeptHistory {
+export interface Retention {
   readonly ms: number;
   readonly revisions: number;
 }
@@ -34,13 +34,13 @@ export interface AutoCompactionParts {
 
 export class AutoCompaction {
   readonly #parts: AutoCompactionParts;
-  readonly #kept: KeptHistory;
+  readonly #kept: Retention;
   readonly #pauseMs: number;
   /** Ascending; the first one may be older than the time. */
   #samples: Sample[] = [];
   #timer: Timer | undefined;
 
-  constructor(parts: AutoCompactionParts, kept: KeptHistory) {
+  constructor(parts: AutoCompactionParts, kept: Retention) {
     this.#parts = parts;
     this.#kept = kept;
     this.#pauseMs = kept.ms > 0 ? Math.max(kept.ms / LOOKS, PAUSE_MS_MIN) : PAUSE_MS;
@@ -60,7 +60,7 @@ export class AutoCompaction {
     const revision = this.#target();
     if (node.leader === node.id && revision > Math.max(node.machine.compactedRevision, 0)) {
       try {
-        await member.compact({ kind: 'compact', revision }, false, OWN_ACCOUNT);
+        await member.compact({ kind: 'compact', revision }, false, AS_MEMBER);
         logger.info('old history compacted', { revision });
       } catch (error) {
         // The next look tries again.

@@ -16,7 +16,7 @@ const USED_SHARE_MIN = 0.55;
 /** What could not be freed is left alone until so much has changed. */
 const CHANGED_SHARE = 0.2;
 
-export interface TidyingParts {
+export interface AutoDefragParts {
   readonly node: Pick<RaftNode, 'machine' | 'status'>;
   readonly store: Pick<MemberStore, 'allocatedBytes'>;
   readonly member: Pick<Admin, 'defragment'>;
@@ -25,13 +25,13 @@ export interface TidyingParts {
   readonly logger: Logger;
 }
 
-export class Tidying {
-  readonly #parts: TidyingParts;
+export class AutoDefrag {
+  readonly #parts: AutoDefragParts;
   #timer: Timer | undefined;
   /** What the files took after the last time. */
   #leftBytes = 0;
 
-  constructor(parts: TidyingParts) {
+  constructor(parts: AutoDefragParts) {
     this.#parts = parts;
   }
 

@@ -7,7 +7,7 @@ import type { Logger } from '../../lib/logger.js';
 import { memberName } from '../../lib/member-name.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
 import type { RaftNode } from '../../node/raft-node.js';
-import { type AlarmChange, type Admin, OWN_ACCOUNT } from '../member.js';
+import { type AlarmChange, type Admin, AS_MEMBER } from '../member.js';
 import { type DiskRoom, Space, type SpaceParts } from './space.js';
 
 const LOOK_MS = 200;
@@ -155,7 +155,7 @@ export class SpaceAlarm {
     const { member, logger } = this.#parts;
     const fields = { member: memberName(alarm.member), ...this.#space.describe() };
     try {
-      await member.changeAlarm({ change, alarm }, OWN_ACCOUNT);
+      await member.changeAlarm({ change, alarm }, AS_MEMBER);
       if (change === 'raise') logger.error('no space left: the cluster refuses to store more', fields);
       else logger.info('the cluster stores data again', fields);
     } catch (error) {

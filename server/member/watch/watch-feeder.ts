@@ -65,7 +65,7 @@ export class WatchFeeder {
 
   #turn(): void {
     this.#isScheduled = false;
-    const endAt = this.#clock.now() + LIMITS.turnBudgetMs;
+    const endAt = this.#clock.now() + LIMITS.iterationBudgetMs;
     do this.#hub.takeReadable()?.reader.readable();
     while (this.#hub.hasReadable && this.#clock.now() < endAt);
     this.#catchUp(endAt);

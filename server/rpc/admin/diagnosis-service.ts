@@ -15,7 +15,7 @@ import type { CallTotals } from '../../stats/call-stats.js';
 import type { PrefixLoad } from '../../stats/hot-prefixes.js';
 import type { LastMinute } from '../../stats/timings.js';
 import { EVENTS_MAX } from '../../member/diagnosis/cluster-events.js';
-import type { Diagnosis, Look, PeerView, SlowRequest } from '../../member/diagnosis/diagnosis.js';
+import type { Diagnosis, MemberReport, PeerView, SlowRequest } from '../../member/diagnosis/diagnosis.js';
 import { NOBODY } from '../../state/model/caller.js';
 import { headerToWire } from '../kv/kv-answer.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
@@ -28,7 +28,7 @@ export function serveDiagnosis(calls: UnaryCalls, diagnosis: Diagnosis): void {
   calls.serve(
     DiagnosisDefinition,
     look,
-    async (_, { options }) => lookToWire(await diagnosis.look(options.caller ?? NOBODY)),
+    async (_, { options }) => lookToWire(await diagnosis.report(options.caller ?? NOBODY)),
     FOR_LEARNERS,
   );
 
@@ -64,7 +64,7 @@ export function serveDiagnosis(calls: UnaryCalls, diagnosis: Diagnosis): void {
   );
 }
 
-const ROLES: Readonly<Record<Look['role'], MemberRole>> = {
+const ROLES: Readonly<Record<MemberReport['role'], MemberRole>> = {
   follower: MemberRole.FOLLOWER,
   preCandidate: MemberRole.PRE_CANDIDATE,
   candidate: MemberRole.CANDIDATE,
@@ -72,7 +72,7 @@ const ROLES: Readonly<Record<Look['role'], MemberRole>> = {
   learner: MemberRole.LEARNER,
 };
 
-function lookToWire({ disk, header, usedBytes, warnings, ...look }: Look): LookResponse {
+function lookToWire({ disk, header, usedBytes, warnings, ...look }: MemberReport): LookResponse {
   return {
     header: headerToWire(header),
     name: look.name,

@@ -67,7 +67,7 @@ export class StreamEnds {
       const caller = this.#auth.callerOf(call.credentials);
       // Who may not even look is told so; this member may have to ask first whether that is still so.
       this.#auth.allow({ kind: 'anyUser' }, { caller }).catch(end);
-      return this.#auth.attend(caller, end);
+      return this.#auth.onCallerRevoked(caller, end);
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       end(error);

@@ -85,7 +85,7 @@ export interface CallsPorts {
   readonly gate: RequestGate;
   readonly longCalls: LongCalls;
   readonly member: Pick<Member, 'isReady' | 'isLearner'>;
-  readonly auth: Pick<AuthMember, 'callerOf' | 'nameOf' | 'allow' | 'allowHere'>;
+  readonly auth: Pick<AuthMember, 'callerOf' | 'nameOf' | 'allow' | 'allowLocally'>;
   /** Throws for a path that has none. */
   readonly ruleOf: (path: string) => AccessRule;
   readonly clock: Clock;
@@ -168,7 +168,7 @@ export class UnaryCalls {
   async #admit(caller: Caller, rule: AccessRule): Promise<void> {
     const { auth } = this.#ports;
     const action = ACTIONS[rule];
-    if (rule === 'userHere' || rule === 'rootHere') await auth.allowHere(ACTIONS[rule], { caller });
+    if (rule === 'userHere' || rule === 'rootHere') await auth.allowLocally(ACTIONS[rule], { caller });
     else if (action !== undefined) await auth.allow(action, { caller });
   }
 

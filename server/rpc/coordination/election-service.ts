@@ -5,7 +5,7 @@ import { clampedInteger } from '../../lib/integers.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { Election, type Leadership } from '../../member/concurrency/election.js';
 import type { Header } from '../../member/member.js';
-import { placeBytes } from '../../member/concurrency/key-queue.js';
+import { enqueueBytes } from '../../member/concurrency/key-queue.js';
 import { decodeMessage, encodeMessage } from '../framing/codec.js';
 import { withRequest } from '../call/message-stream.js';
 import { headerToWire, keyValueToWire } from '../kv/kv-answer.js';
@@ -33,7 +33,7 @@ export function serveElections(calls: UnaryCalls, ports: ElectionPorts, limits: 
     ElectionDefinition,
     campaign,
     untyped(async (request, context) => {
-      assertFits({ requestBytes: placeBytes(request.name.length, request.value.length) }, limits);
+      assertFits({ requestBytes: enqueueBytes(request.name.length, request.value.length) }, limits);
       const [name, value] = [byteStringFrom(request.name), byteStringFrom(request.value)];
       const turn = await context.waiting((options) =>
         withLease(ports.leases, request.lease, options, (id) => election.campaign(name, id, value, options)),

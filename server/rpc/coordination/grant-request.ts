@@ -10,7 +10,7 @@ import type {
 } from '@quorate/proto/quorate/v1/coordination.js';
 import { type ByteString, byteStringFrom, compareByteStrings } from '../../lib/bytes.js';
 import { QuorateError } from '../../lib/quorate-error.js';
-import type { AttemptPlace } from '../../member/grant-member.js';
+import type { AwaitRequest } from '../../member/grant-member.js';
 import type { GrantOrder, RankedName } from '../../member/grant-ranking.js';
 import type {
   GrantAcquireCommand,
@@ -69,7 +69,7 @@ export function forceFrom({ name, token }: GrantForceRequest): GrantForceCommand
   return { kind: 'grantForce', name: nameFrom(name), token: tokenFrom(token) };
 }
 
-export function placeFrom({ attempt, name, change, untilLost, untilWanted }: GrantAwaitRequest): AttemptPlace {
+export function placeFrom({ attempt, name, change, untilLost, untilWanted }: GrantAwaitRequest): AwaitRequest {
   const until = untilLost ? 'lost' : untilWanted ? 'wanted' : 'granted';
   return { attempt: attemptFrom(attempt), name: nameFrom(name), change: changeFrom(change), until };
 }

@@ -2,7 +2,7 @@
 import { LockDefinition } from '@quorate/proto/etcd/lock.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import type { Member } from '../../member/member.js';
-import { type LineParts, placeBytes, WaitingLine } from '../../member/concurrency/key-queue.js';
+import { type KeyQueueParts, enqueueBytes, KeyQueue } from '../../member/concurrency/key-queue.js';
 import { headerToWire } from '../kv/kv-answer.js';
 import { assertFits, type KvLimits } from '../kv/kv-service.js';
 import { deleteRangeFrom } from '../kv/kv-request.js';
@@ -10,7 +10,7 @@ import { type OwnLeases, withLease } from '../lease/own-lease.js';
 import { untyped } from './untyped-refusal.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
 
-export interface LockPorts extends LineParts {
+export interface LockPorts extends KeyQueueParts {
   readonly kv: Pick<Member, 'txn' | 'deleteRange'>;
   readonly leases: OwnLeases;
 }
@@ -22,12 +22,12 @@ export function serveLocks(calls: UnaryCalls, ports: LockPorts, limits: KvLimits
     LockDefinition,
     lock,
     untyped(async ({ name, lease }, context) => {
-      assertFits({ requestBytes: placeBytes(name.length, 0) }, limits);
-      const line = new WaitingLine(ports, byteStringFrom(name));
-      const { key, turnHeader } = await context.waiting((options) =>
+      assertFits({ requestBytes: enqueueBytes(name.length, 0) }, limits);
+      const line = new KeyQueue(ports, byteStringFrom(name));
+      const { key, acquiredHeader } = await context.waiting((options) =>
         withLease(ports.leases, lease, options, (id) => line.enter(id, undefined, options)),
       );
-      return { header: headerToWire(turnHeader), key: bytesFrom(key) };
+      return { header: headerToWire(acquiredHeader), key: bytesFrom(key) };
     }),
   );
 

@@ -167,7 +167,7 @@ export class SessionRequests {
   /** Whoever has to wait for a grant is told who has it. */
   #withHolder(written: WriteAnswer, command: SessionWrite, options: RequestOptions): WriteAnswer {
     if (written.kind !== 'grantAcquire' || command.kind !== 'grantAcquire' || written.answer.token > 0) return written;
-    const holder = this.#parts.grants.holderBefore(command.attempt, options);
+    const holder = this.#parts.grants.blockingHolder(command.attempt, options);
     return { ...written, answer: { ...written.answer, holder } };
   }
 

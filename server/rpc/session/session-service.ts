@@ -23,7 +23,7 @@ export function serveSessions(
       return IGNORING_READER;
     }
     const exchange = source.open(stream, caller, stream.credentials);
-    const unsubscribe = auth.attend(caller, (error) => {
+    const unsubscribe = auth.onCallerRevoked(caller, (error) => {
       exchange.close();
       stream.end(wireStatusOf(error));
     });

@@ -70,9 +70,9 @@ async function holdLock(): Promise<void> {
 }
 
 /** Makes a relayed gateway call, which takes at least as many event loop turns as any request under test. */
-async function roundTrip(client = RawClient.greet(member.port), id = 1): Promise<void> {
-  client.say(requestFrame(id, 'POST /v3/maintenance/status', {}, flag.endStream));
-  await client.heard(({ type, stream }) => type === frameType.data && stream === id);
+async function roundTrip(client = RawClient.connect(member.port), id = 1): Promise<void> {
+  client.send(requestFrame(id, 'POST /v3/maintenance/status', {}, flag.endStream));
+  await client.waitForFrame(({ type, stream }) => type === frameType.data && stream === id);
   if (id === 1) client.socket.destroy();
 }
 
@@ -90,27 +90,27 @@ const lineOf = ({ line }: Request): string => line.replace('LEASE', lease);
 
 describe('HTTP/2', () => {
   beforeAll(holdLock);
-  const resetWith = (code: number) => (client: RawClient) => client.say(frame('reset', 1, number32(code)));
-  const finish = (client: RawClient): void => client.say(frame('data', 1, NOTHING, flag.endStream));
+  const resetWith = (code: number) => (client: RawClient) => client.send(frame('reset', 1, number32(code)));
+  const finish = (client: RawClient): void => client.send(frame('data', 1, NOTHING, flag.endStream));
   const endings: [name: string, end: (client: RawClient) => void, fields?: Fields][] = [
     ['RST_STREAM with NO_ERROR', resetWith(constants.NGHTTP2_NO_ERROR)],
     ['RST_STREAM with CANCEL', resetWith(constants.NGHTTP2_CANCEL)],
     ['RST_STREAM with INTERNAL_ERROR', resetWith(constants.NGHTTP2_INTERNAL_ERROR)],
     ['a closed connection', (client) => client.socket.end()],
     ['a TCP reset', (client) => client.socket.resetAndDestroy()],
-    ['a connection error', (client) => client.say(frame('data', 0))],
+    ['a connection error', (client) => client.send(frame('data', 0))],
     ['END_STREAM before the content-length', finish, { 'content-length': '1000' }],
   ];
 
   it.each([...httpRequests, ...grpcRequests])('%s', async (_, request) => {
     const send = (bytes: Buffer, end: (client: RawClient) => void, fields?: Fields): Promise<readonly string[]> =>
       effectsOf(async () => {
-        const client = RawClient.greet(member.port);
-        client.say(requestFrame(1, lineOf(request), { ...request.fields, ...fields }), frame('data', 1, bytes));
+        const client = RawClient.connect(member.port);
+        client.send(requestFrame(1, lineOf(request), { ...request.fields, ...fields }), frame('data', 1, bytes));
         await roundTrip(client, 3);
         end(client);
         if (client.socket.writable) await roundTrip(client, 5);
-        if (end === finish) await client.heard(({ stream }) => stream === 1);
+        if (end === finish) await client.waitForFrame(({ stream }) => stream === 1);
         client.socket.end();
       });
     for (const [name, end, fields] of endings)
@@ -132,12 +132,12 @@ describe('HTTP/2', () => {
     expect(await upload('end')).toEqual(['put']);
     session.destroy();
 
-    const client = RawClient.greet(member.port);
+    const client = RawClient.connect(member.port);
     const afterLateReset = await effectsOf(async () => {
-      client.say(requestFrame(1, 'PUT /kv/k'), frame('data', 1, body));
+      client.send(requestFrame(1, 'PUT /kv/k'), frame('data', 1, body));
       finish(client);
-      const ping = await client.heard(({ type, stream }) => type === frameType.ping || stream === 1);
-      client.say(frame('ping', 0, ping?.payload, flag.ack), frame('reset', 1, number32(constants.NGHTTP2_CANCEL)));
+      const ping = await client.waitForFrame(({ type, stream }) => type === frameType.ping || stream === 1);
+      client.send(frame('ping', 0, ping?.payload, flag.ack), frame('reset', 1, number32(constants.NGHTTP2_CANCEL)));
     });
     expect(afterLateReset).toEqual([]);
     client.socket.destroy();
@@ -145,9 +145,9 @@ describe('HTTP/2', () => {
 
   it('a direct gRPC stream that ends inside a message fails with INTERNAL', async () => {
     for (const path of ['/etcdserverpb.Lease/LeaseKeepAlive', '/quorate.v1.Session/Exchange']) {
-      const client = RawClient.greet(member.port);
-      client.say(requestFrame(1, `POST ${path}`, GRPC), frame('data', 1, Buffer.of(0, 0), flag.endStream));
-      const trailers = await client.heard(({ payload }) => payload.includes('grpc-status'));
+      const client = RawClient.connect(member.port);
+      client.send(requestFrame(1, `POST ${path}`, GRPC), frame('data', 1, Buffer.of(0, 0), flag.endStream));
+      const trailers = await client.waitForFrame(({ payload }) => payload.includes('grpc-status'));
       expect(trailers?.payload.toString(), path).toContain('grpc-status\x0213');
       client.socket.destroy();
     }

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { createDeferred } from '../../../server/lib/deferred.js';
 import { ClusterEvents, EVENTS_MAX } from '../../../server/member/diagnosis/cluster-events.js';
-import { type ClusterEvent, type Look, RENEWALS_MAX } from '../../../server/member/diagnosis/diagnosis.js';
+import { type ClusterEvent, type MemberReport, RENEWALS_MAX } from '../../../server/member/diagnosis/diagnosis.js';
 import { NOBODY } from '../../../server/state/model/caller.js';
 import { type ClusterOptions, NodeCluster, type RunningMember } from '../node/node-cluster.js';
 import { put } from '../node/requests.js';
@@ -20,7 +20,7 @@ async function start(members: number, options: ClusterOptions = {}): Promise<Run
   return leader;
 }
 
-const look = ({ diagnosis }: RunningMember): Promise<Look> => cluster.run(diagnosis.look(NOBODY));
+const look = ({ diagnosis }: RunningMember): Promise<MemberReport> => cluster.run(diagnosis.report(NOBODY));
 const events = ({ diagnosis }: RunningMember): readonly ClusterEvent[] => diagnosis.events(0, EVENTS_MAX, NOBODY);
 const told = (member: RunningMember, kind: string): readonly string[] =>
   events(member).flatMap((event) => (event.kind === kind ? event.text : []));
@@ -357,7 +357,7 @@ describe('slow requests', () => {
     const seenBy = async (name: string): Promise<readonly unknown[]> => {
       const { token } = await cluster.run(auth.authenticate({ name, password: name, address: 'h:1' }));
       const caller = auth.callerOf({ token, certificateName: () => undefined, address: () => 'h:1' });
-      const { slowRequests, folders } = await cluster.run(diagnosis.look(caller));
+      const { slowRequests, folders } = await cluster.run(diagnosis.report(caller));
       return [
         folders[0]?.folder,
         slowRequests[0]?.caller,

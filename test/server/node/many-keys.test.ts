@@ -39,7 +39,7 @@ it.each<[string, Command | undefined, Stamp | undefined, number]>([
   ['a transaction', ranges, undefined, 201],
   ['a transaction in a session', ranges, STAMP, 201],
 ])('allocates the events of %s one slice in each turn', async (_, command, stamp, deleted) => {
-  const cluster = new NodeCluster(1, { turnBudgetMs: 0, deletionSliceKeys: SLICE_KEYS });
+  const cluster = new NodeCluster(1, { iterationBudgetMs: 0, deletionSliceKeys: SLICE_KEYS });
   await cluster.startAll();
   const { kv, node, process } = await cluster.untilLeader();
   const propose = (one: Command, origin = {}): Promise<unknown> =>
@@ -71,7 +71,7 @@ it.each<[string, Command | undefined, Stamp | undefined, number]>([
 });
 
 it('answers reads while a large deletion is prepared, with all keys or none', async () => {
-  const cluster = new NodeCluster(1, { turnBudgetMs: 0, deletionSliceKeys: 2 });
+  const cluster = new NodeCluster(1, { iterationBudgetMs: 0, deletionSliceKeys: 2 });
   await cluster.startAll();
   const { kv, node } = await cluster.untilLeader();
   await cluster.run(Promise.all(Array.from({ length: 20 }, (_, key) => kv.put(put(`k${key}`, 'v')))));

@@ -7,7 +7,7 @@ import { silentLogger } from '../../../server/lib/logger.js';
 import { seededRandom } from '../../../server/lib/random.js';
 import { Stats } from '../../../server/stats/stats.js';
 import type { NodeDiagnosis } from '../../../server/member/diagnosis/node-diagnosis.js';
-import { OverheardTransport } from '../../../server/member/diagnosis/transport-tap.js';
+import { TransportTap } from '../../../server/member/diagnosis/transport-tap.js';
 import { KvMember } from '../../../server/member/kv-member.js';
 import { NodeAuthMember } from '../../../server/member/auth/auth-member.js';
 import { Tokens } from '../../../server/member/auth/tokens.js';
@@ -149,7 +149,7 @@ export class NodeCluster {
     });
     const loaded = await store.load();
     const measures = new Stats(process);
-    const transport = new OverheardTransport(this.#transport(id, process, features.known, measures));
+    const transport = new TransportTap(this.#transport(id, process, features.known, measures));
     const node = new RaftNode({
       store,
       loaded,
@@ -179,7 +179,7 @@ export class NodeCluster {
       logger: silentLogger,
     });
     const diagnosis = plainDiagnosis({
-      ...{ node, store, kv, transport, measures, electionMs, clock: process, clusterId: CLUSTER_ID },
+      ...{ node, store, kv, transport, stats: measures, electionMs, clock: process, clusterId: CLUSTER_ID },
       problemOf: (peer) => this.problemOf(id, peer),
       diskCallMs: () => this.diskCallMsOf(id),
     });

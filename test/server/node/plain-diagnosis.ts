@@ -20,7 +20,7 @@ export function plainDiagnosis({ kv, ...parts }: PlainDiagnosisParts): NodeDiagn
     diskCallMs: () => 0,
     certificateEndsMs: () => 0,
     watchersBehind: () => kv.watchersBehind,
-    busyFolders: () => kv.busyFolders,
+    hotPrefixes: () => kv.hotPrefixes,
     problemOf: () => undefined,
     warnings: () => [],
     ...parts,

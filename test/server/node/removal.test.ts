@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { OWN_ACCOUNT } from '../../../server/member/member.js';
+import { AS_MEMBER } from '../../../server/member/member.js';
 import { NodeCluster } from './node-cluster.js';
 
 async function startThree() {
@@ -8,7 +8,7 @@ async function startThree() {
   const leader = await cluster.untilLeader();
   const { id } = leader.node;
   // Every member has to know the feature first.
-  await cluster.run(leader.kv.admin.changeMember({ change: 'update', id, peerUrls: ['http://x'] }, OWN_ACCOUNT));
+  await cluster.run(leader.kv.admin.changeMember({ change: 'update', id, peerUrls: ['http://x'] }, AS_MEMBER));
   await cluster.quiet();
   return { cluster, leader };
 }
@@ -20,7 +20,7 @@ it('nobody is removed while those who stay cannot commit it: they could never do
   await cluster.clock.advance(5_000);
   cluster.crash(deadForGood);
   await cluster.clock.advance(300);
-  const removal = leader.kv.admin.changeMember({ change: 'remove', id: down, peerUrls: [] }, OWN_ACCOUNT);
+  const removal = leader.kv.admin.changeMember({ change: 'remove', id: down, peerUrls: [] }, AS_MEMBER);
   await expect(cluster.run(removal)).rejects.toMatchObject({ code: 'UNHEALTHY_CLUSTER' });
   await cluster.clock.advance(3_000);
   await cluster.start(down);
@@ -31,7 +31,7 @@ it('nor while one of them is silent, although its connection looks open', async 
   const { cluster, leader } = await startThree();
   const [silent = 0n, healthy = 0n] = cluster.followers().map(({ node }) => node.id);
   cluster.pause(silent);
-  const removal = leader.kv.admin.changeMember({ change: 'remove', id: healthy, peerUrls: [] }, OWN_ACCOUNT);
+  const removal = leader.kv.admin.changeMember({ change: 'remove', id: healthy, peerUrls: [] }, AS_MEMBER);
   const removed = removal.then(() => true);
   await cluster.clock.advance(2_000);
   expect(cluster.leader()?.node.status().conf.voters).toHaveLength(3);

@@ -6,7 +6,7 @@ const nobody = (): never => {
 };
 
 export const NO_DIAGNOSIS: Diagnosis = {
-  look: nobody,
+  report: nobody,
   events: nobody,
   renewals: nobody,
   header: nobody,

@@ -11,7 +11,7 @@ export const NO_GRANTS: GrantMember = {
   proclaim: nobody,
   force: nobody,
   granted: nobody,
-  holderBefore: nobody,
+  blockingHolder: nobody,
   describe: nobody,
   ranked: nobody,
   next: nobody,

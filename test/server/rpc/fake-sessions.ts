@@ -3,7 +3,12 @@ import { createDeferred, type Deferred } from '../../../server/lib/deferred.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import type { Consistency } from '../../../server/member/consistency.js';
 import type { RangeAnswer, RequestOptions } from '../../../server/member/member.js';
-import type { Leadership, SessionMember, WriteAnswer, Writing } from '../../../server/member/session-member.js';
+import type {
+  Leadership,
+  SessionMember,
+  WriteAnswer,
+  SessionWriteRequest,
+} from '../../../server/member/session-member.js';
 import type { LeaseGrantCommand, RangeQuery } from '../../../server/state/model/command.js';
 import type { SessionInfo } from '../../../server/state/model/result.js';
 import { header } from './fake-member.js';
@@ -14,7 +19,7 @@ export const LEADERSHIP: Leadership = {
   members: [{ id: 2n, name: 'm2', peerUrls: [], clientUrls: ['http://two'] }],
 };
 
-interface AskedWrite extends Writing {
+interface AskedWrite extends SessionWriteRequest {
   readonly options: RequestOptions | undefined;
   readonly answer: Deferred<WriteAnswer>;
   isAbandoned: boolean;
@@ -49,7 +54,7 @@ export class FakeSessions implements SessionMember {
     return this.onFind(id);
   }
 
-  write(writing: Writing, options?: RequestOptions) {
+  write(writing: SessionWriteRequest, options?: RequestOptions) {
     const asked: AskedWrite = { ...writing, options, answer: createDeferred<WriteAnswer>(), isAbandoned: false };
     this.writes.push(asked);
     return {

@@ -6,7 +6,7 @@ import { silentLogger } from '../../../server/lib/logger.js';
 import { seededRandom } from '../../../server/lib/random.js';
 import { NodeAuthMember } from '../../../server/member/auth/auth-member.js';
 import { Tokens } from '../../../server/member/auth/tokens.js';
-import { OverheardTransport } from '../../../server/member/diagnosis/transport-tap.js';
+import { TransportTap } from '../../../server/member/diagnosis/transport-tap.js';
 import { Stats } from '../../../server/stats/stats.js';
 import { KvMember } from '../../../server/member/kv-member.js';
 import { NodeGrantMember } from '../../../server/member/grant-member.js';
@@ -67,7 +67,7 @@ export async function serveMember({
       members: ids.map((id) => ({ id, name: `m${id}`, peerUrls: [], clientUrls: [] })),
     },
   });
-  const transport = new OverheardTransport({
+  const transport = new TransportTap({
     start: async () => undefined,
     send: () => undefined,
     levelOf: () => undefined,
@@ -106,7 +106,7 @@ export async function serveMember({
       store,
       kv,
       transport,
-      measures,
+      stats: measures,
       clock: systemClock,
       clusterId: 0xc1n,
       electionMs,

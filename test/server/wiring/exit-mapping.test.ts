@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { reasonOf, startFailure } from '../../../server/wiring/exit-mapping.js';
 import { InvariantError } from '../../../server/lib/assert.js';
-import { diskFailure, turnFailure } from '../../../server/node/fatal.js';
+import { diskFailure, loopFailure } from '../../../server/node/fatal.js';
 import { LostEntriesError } from '../../../server/raft/log.js';
 import { EngineError } from '../../../server/storage/engine/engine.js';
 import { DAMAGE_ADVICE, DataDirectoryError, StorageCorruptionError } from '../../../server/storage/storage-errors.js';
@@ -58,7 +58,7 @@ test.each([
 });
 
 test('a member that has forgotten what it confirmed has an old copy of its data', () => {
-  const fatal = turnFailure(new LostEntriesError(46, 5));
+  const fatal = loopFailure(new LostEntriesError(46, 5));
   expect(reasonOf(fatal)).toBe('badDataDir');
   expect(fatal.error).toMatchObject({ message: expect.stringMatching(/entry 46, and its log ends at 5: .* old copy/) });
 });

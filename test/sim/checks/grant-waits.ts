@@ -5,7 +5,7 @@
 import type { Header, RequestOptions } from '../../../server/member/member.js';
 import type {
   AcquireAnswer,
-  AttemptPlace,
+  AwaitRequest,
   AwaitAnswer,
   DescribeAnswer,
   GrantMember,
@@ -64,8 +64,8 @@ export class GrantWaits implements GrantMember {
   describe(...asked: Parameters<GrantMember['describe']>): Promise<DescribeAnswer> {
     return this.#parts.grants.describe(...asked);
   }
-  holderBefore(attempt: string, options?: RequestOptions): string {
-    return this.#parts.grants.holderBefore(attempt, options);
+  blockingHolder(attempt: string, options?: RequestOptions): string {
+    return this.#parts.grants.blockingHolder(attempt, options);
   }
   ranked(ranking: Ranking, limit: number, options?: RequestOptions): Promise<RankedAnswer> {
     return this.#parts.grants.ranked(ranking, limit, options);
@@ -77,7 +77,7 @@ export class GrantWaits implements GrantMember {
     return this.#parts.grants.timeMs;
   }
 
-  granted(place: AttemptPlace, options?: RequestOptions): Promise<AwaitAnswer> {
+  granted(place: AwaitRequest, options?: RequestOptions): Promise<AwaitAnswer> {
     const { attempt, name, change, until } = place;
     return this.#during(this.#parts.grants.granted(place, options), () => {
       const { grants } = this.#parts.node.machine;

@@ -50,7 +50,7 @@ export const CRON_MUTANTS: readonly Mutant[] = [
     hazard: 'Its instance stood still between its claim and the lock.',
     replacements: [
       {
-        file: 'client/cron/place.ts',
+        file: 'client/cron/run-lock.ts',
         find: 'isPassed = await hasNewerRun(parts);',
         replace: 'isPassed = false;',
       },
@@ -61,7 +61,7 @@ export const CRON_MUTANTS: readonly Mutant[] = [
     hazard: 'A job that fails is tried again for ever, and nobody can tell one attempt from the other.',
     replacements: [
       {
-        file: 'client/cron/board.ts',
+        file: 'client/cron/schedule-state.ts',
         find: 'return [{ slot, attempt: run.attempt + 1, at, noted }];',
         replace: 'return [{ slot, attempt: run.attempt, at, noted }];',
       },

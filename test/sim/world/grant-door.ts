@@ -4,7 +4,7 @@
  */
 import type {
   AcquireAnswer,
-  AttemptPlace,
+  AwaitRequest,
   AwaitAnswer,
   DescribeAnswer,
   GrantMember,
@@ -66,7 +66,7 @@ export class GrantDoor implements GrantTarget {
   }
 
   /** The header is of this member's own state, which may be behind. */
-  granted(place: AttemptPlace, options?: RequestOptions): Promise<AwaitAnswer> {
+  granted(place: AwaitRequest, options?: RequestOptions): Promise<AwaitAnswer> {
     const make: Call<AwaitAnswer>['make'] = (_, local) => this.#grants.granted(place, local);
     return this.#door.call(options, { name: 'granted', isLinearizable: false, make, headerOf: ({ header }) => header });
   }

@@ -1,6 +1,6 @@
 /** Whoever looks after users: makes and deletes them, gives them roles and takes those away, through any member and at any moment. */
 import type { Random } from '../../../server/lib/random.js';
-import { OWN_ACCOUNT } from '../../../server/member/member.js';
+import { AS_MEMBER } from '../../../server/member/member.js';
 import type { AuthChange } from '../../../server/state/model/auth-change.js';
 import type { Permission, Right } from '../../../server/state/model/auth-records.js';
 import { between, pick, streamOf } from '../plan/draws.js';
@@ -47,7 +47,7 @@ export class UserChanges {
     const told = (outcome: string): void =>
       trace.event(() => `${change.kind} of users through m${slot.id}: ${outcome}`, Number(slot.id), 15);
     process.run(() => {
-      asked.auth.change(change, OWN_ACCOUNT).then(
+      asked.auth.change(change, AS_MEMBER).then(
         () => told('done'),
         (error: unknown) => told(String(error)),
       );

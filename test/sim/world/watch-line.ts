@@ -30,7 +30,7 @@ export interface Outlet {
   end(why: string): void;
 }
 
-export interface LineParts {
+export interface KeyQueueParts {
   readonly process: MemberProcess;
   readonly time: VirtualTime;
   readonly random: Random;
@@ -43,7 +43,7 @@ export interface LineParts {
 }
 
 export class WatchLine implements WatchConnection, Outlet {
-  readonly #parts: LineParts;
+  readonly #parts: KeyQueueParts;
   readonly #listener: WatchListener;
   #served: ServedWatch | undefined;
   #isReading = true;
@@ -59,7 +59,7 @@ export class WatchLine implements WatchConnection, Outlet {
   /** Taken, and the member does not know it yet. */
   #taken = 0;
 
-  constructor(listener: WatchListener, parts: LineParts) {
+  constructor(listener: WatchListener, parts: KeyQueueParts) {
     this.#listener = listener;
     this.#parts = parts;
   }

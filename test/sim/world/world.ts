@@ -338,7 +338,7 @@ export class World {
         // Whoever is refused asks again in the next turn, which would come at once for ever.
         ...(hasBudget ? small('pendingReadsMax', 20) : {}),
       },
-      ...(hasBudget ? {} : { turnBudgetMs: 0 }),
+      ...(hasBudget ? {} : { iterationBudgetMs: 0 }),
     };
   }
 

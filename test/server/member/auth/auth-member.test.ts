@@ -90,7 +90,7 @@ describe('a user', () => {
     );
     const alice = follower.auth.callerOf(withToken(token));
     const ends: string[] = [];
-    follower.auth.attend(alice, ({ code }) => ends.push(code));
+    follower.auth.onCallerRevoked(alice, ({ code }) => ends.push(code));
     const change = { kind: 'setPassword', name: 'alice', password: 'new' } as const;
     await cluster.run(leader.auth.changePassword(change, { caller: root }));
     await cluster.quiet();
@@ -239,7 +239,7 @@ describe('without a leader', () => {
     await cluster.until(() => follower.node.leader === 0n);
     const from = cluster.clock.now();
     const may = (caller: Caller, action: typeof LOOK | typeof ADMINISTER): Promise<string> =>
-      codeOf(follower.auth.allowHere(action, { caller }));
+      codeOf(follower.auth.allowLocally(action, { caller }));
     expect([await may(root, LOOK), await may(root, ADMINISTER)]).toEqual(['done', 'done']);
     expect([await may(alice, LOOK), await may(alice, ADMINISTER)]).toEqual(['done', 'PERMISSION_DENIED']);
     expect(await may(NOBODY, LOOK)).toBe('USER_EMPTY');
@@ -256,6 +256,6 @@ describe('without a leader', () => {
     const bob = await login(follower, 'bob');
     const granted = leader.auth.change({ kind: 'grantRole', user: 'bob', role: 'root' }, { caller: root });
     await cluster.run(granted);
-    expect(await codeOf(follower.auth.allowHere(ADMINISTER, { caller: bob }))).toBe('done');
+    expect(await codeOf(follower.auth.allowLocally(ADMINISTER, { caller: bob }))).toBe('done');
   });
 });

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import type { Member } from '../../../../server/member/member.js';
-import { type Turn, WaitingLine } from '../../../../server/member/concurrency/key-queue.js';
+import { type Turn, KeyQueue } from '../../../../server/member/concurrency/key-queue.js';
 import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
 import { get, put } from '../../node/requests.js';
 
@@ -18,7 +18,7 @@ async function start(members: number): Promise<RunningMember> {
   return leader;
 }
 
-const lineOf = ({ kv }: RunningMember): WaitingLine => new WaitingLine({ kv, watches: kv }, 'lock');
+const lineOf = ({ kv }: RunningMember): KeyQueue => new KeyQueue({ kv, watches: kv }, 'lock');
 
 /** What became of a call so far. */
 interface Watched {
@@ -62,12 +62,17 @@ describe('a waiting line', () => {
     const first = await enter(leader, 2n);
     const second = await enter(follower(), 1n);
     const third = await enter(leader, 3n);
-    expect(turnOf(first)).toMatchObject({ key: 'lock/2', lease: 2n, createRevision: 2, turnHeader: { revision: 2 } });
+    expect(turnOf(first)).toMatchObject({
+      key: 'lock/2',
+      lease: 2n,
+      createRevision: 2,
+      acquiredHeader: { revision: 2 },
+    });
     expect([second.outcome, third.outcome]).toEqual([undefined, undefined]);
 
     await cluster.run(leader.kv.deleteRange({ kind: 'deleteRange', key: 'lock/2', rangeEnd: '', prevKv: false }));
     await cluster.clock.advance(100);
-    expect(turnOf(second)).toMatchObject({ key: 'lock/1', createRevision: 3, turnHeader: { revision: 5 } });
+    expect(turnOf(second)).toMatchObject({ key: 'lock/1', createRevision: 3, acquiredHeader: { revision: 5 } });
     expect(third.outcome).toBeUndefined();
 
     // The end of its lease ends a turn as well.
@@ -201,7 +206,7 @@ describe('a waiting line', () => {
         return Promise.reject(new QuorateError('TIMEOUT'));
       },
     };
-    const waiter = watched(new WaitingLine({ kv, watches: leader.kv }, 'lock').enter(2n, undefined, undefined));
+    const waiter = watched(new KeyQueue({ kv, watches: leader.kv }, 'lock').enter(2n, undefined, undefined));
     await cluster.clock.advance(100);
     expect([unconfirmed, waiter.outcome]).toEqual([3, undefined]);
     await cluster.run(leader.leases.revoke(1n));

@@ -5,7 +5,7 @@ import { connect } from '../../../../client/index.js';
 import { createConfig, startServer } from '../../../../server/index.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import { AutoCompaction, type KeptHistory } from '../../../../server/member/maintenance/auto-compaction.js';
+import { AutoCompaction, type Retention } from '../../../../server/member/maintenance/auto-compaction.js';
 import { VirtualClock } from '../../node/virtual-clock.js';
 import { callOn } from '../../rpc/call-on.js';
 
@@ -13,7 +13,7 @@ const MINUTE = 60_000;
 
 /** A store that gets a revision each second. Answers what was compacted when. */
 async function compactions(
-  kept: Partial<KeptHistory>,
+  kept: Partial<Retention>,
   minutes: number,
   {
     leads = () => true,

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { seededRandom } from '../../../../server/lib/random.js';
-import { Tidying } from '../../../../server/member/maintenance/auto-defrag.js';
+import { AutoDefrag } from '../../../../server/member/maintenance/auto-defrag.js';
 import { VirtualClock } from '../../node/virtual-clock.js';
 
 const MIB = 1024 * 1024;
@@ -16,7 +16,7 @@ function setup(used: number, allocated: number, freed: number) {
       return files.used;
     },
   };
-  const tidying = new Tidying({
+  const tidying = new AutoDefrag({
     node: { machine: machine as never, status: () => ({ logBytes: 0 }) as never },
     store: { allocatedBytes: async () => files.allocated },
     member: {

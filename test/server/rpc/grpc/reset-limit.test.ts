@@ -31,7 +31,7 @@ afterEach(() => member.close());
 /** Resolves with whether every stream received DATA, rather than a reset or the end of the connection. */
 async function areAnswered(client: RawClient, ids: readonly number[]): Promise<boolean> {
   for (const id of ids) {
-    const last = await client.heard(
+    const last = await client.waitForFrame(
       ({ type, stream }) => stream === id && (type === frameType.data || type === frameType.reset),
     );
     if (last?.type !== frameType.data) return false;
@@ -45,14 +45,14 @@ it.each<[path: string, count: number, call: (id: number) => readonly Buffer[]]>(
   ['gzip gRPC', 1_400, (id) => [requestFrame(id, KEEP_ALIVE, GZIP), renewal(id, GZIP)]],
   ['/watch', 1_400, (id) => [requestFrame(id, 'GET /watch/other', {}, flag.endStream)]],
 ])('%s: cancelling %i answered streams leaves other streams open', async (_, count, call) => {
-  const client = RawClient.greet(member.port);
-  client.say(frame('window', 0, number32(2 ** 30)), requestFrame(1, 'GET /watch/key', {}, flag.endStream));
+  const client = RawClient.connect(member.port);
+  client.send(frame('window', 0, number32(2 ** 30)), requestFrame(1, 'GET /watch/key', {}, flag.endStream));
   expect(await areAnswered(client, [1])).toBe(true);
   for (let done = 0; done < count; done += BATCH) {
     const ids = streamIds(3 + 2 * done, BATCH);
-    client.say(...ids.flatMap(call));
+    client.send(...ids.flatMap(call));
     expect(await areAnswered(client, ids), `after ${done} resets`).toBe(true);
-    client.say(...ids.map(cancel));
+    client.send(...ids.map(cancel));
   }
   await member.ask('/kv/key', { method: 'PUT', body: 'v' });
   expect(await areAnswered(client, [1])).toBe(true);
@@ -62,8 +62,8 @@ it.each<[path: string, count: number, call: (id: number) => readonly Buffer[]]>(
 
 it('too many resets of unanswered calls close the connection, with one warning per host', async () => {
   for (const _ of [1, 2]) {
-    const client = RawClient.greet(member.port);
-    client.say(...streamIds(1, RESET_BURST_MAX + 1).flatMap((id) => [requestFrame(id, KEEP_ALIVE, GRPC), cancel(id)]));
+    const client = RawClient.connect(member.port);
+    client.send(...streamIds(1, RESET_BURST_MAX + 1).flatMap((id) => [requestFrame(id, KEEP_ALIVE, GRPC), cancel(id)]));
     expect(await client.ended()).toBe('ENHANCE_YOUR_CALM');
     client.socket.destroy();
   }

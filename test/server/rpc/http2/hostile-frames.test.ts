@@ -32,7 +32,7 @@ beforeAll(async () => {
     echoes.push(echo);
     return echo;
   });
-  other = RawClient.greet(served.port);
+  other = RawClient.connect(served.port);
 });
 afterEach(() => other.settled());
 afterAll(() => served.close());
@@ -48,8 +48,8 @@ describe('ends the connection', () => {
     ['CONTINUATION frames', [frame('headers', 1), ...Array<Buffer>(2_000).fill(frame('continuation', 1))]],
     ['windows that change all the time', Array.from({ length: 5_000 }, () => Buffer.concat(settings))],
   ])('thousands of %s', async (_, said) => {
-    const client = RawClient.greet(served.port);
-    client.say(...said);
+    const client = RawClient.connect(served.port);
+    client.send(...said);
     expect(await client.ended()).toBe('ENHANCE_YOUR_CALM');
     client.socket.destroy();
   });
@@ -65,26 +65,26 @@ describe('ends the stream alone', () => {
     ['headers that are too large', 'ENHANCE_YOUR_CALM', tooLarge],
     ['too many headers', 'ENHANCE_YOUR_CALM', [headersFrame(1, 0, Buffer.alloc(200, 0x90))]],
   ])('%s: %s', async (_, code, said) => {
-    const client = RawClient.greet(served.port);
+    const client = RawClient.connect(served.port);
     // A window of one byte keeps the two-byte response from completing first.
-    client.say(frame('settings', 0, setting(WINDOW, 1)));
-    client.say(...said);
+    client.send(frame('settings', 0, setting(WINDOW, 1)));
+    client.send(...said);
     const before = echoes.length;
     expect(await client.ended(1)).toBe(code);
     await client.settled();
-    client.say(headersFrame(3), frame('data', 3, Buffer.of(7), flag.endStream));
-    const echoed = await client.heard(({ type, stream }) => type === frameType.data && stream === 3);
+    client.send(headersFrame(3), frame('data', 3, Buffer.of(7), flag.endStream));
+    const echoed = await client.waitForFrame(({ type, stream }) => type === frameType.data && stream === 3);
     expect(echoed?.payload).toEqual(Buffer.of(7));
     expect(echoes.slice(before).every(({ closes }) => closes <= 1)).toBe(true);
     client.socket.destroy();
   });
 
   it('a call beyond those that a connection may have', async () => {
-    const client = RawClient.greet(served.port);
-    client.say(...Array.from({ length: 101 }, (_, at) => headersFrame(2 * at + 1)));
+    const client = RawClient.connect(served.port);
+    client.send(...Array.from({ length: 101 }, (_, at) => headersFrame(2 * at + 1)));
     expect(await client.ended(201)).toBe('REFUSED_STREAM');
-    client.say(frame('reset', 1, number32(8)), headersFrame(203), frame('data', 203, Buffer.of(7)));
-    await client.heard(({ type, stream }) => type === frameType.data && stream === 203);
+    client.send(frame('reset', 1, number32(8)), headersFrame(203), frame('data', 203, Buffer.of(7)));
+    await client.waitForFrame(({ type, stream }) => type === frameType.data && stream === 203);
     client.socket.destroy();
   });
 });
@@ -94,8 +94,8 @@ describe('is of no interest', () => {
     ['that the client goes away', [frame('goAway', 0, Buffer.alloc(8))]],
     ['data without bytes', [open, ...Array(2_000).fill(frame('data', 1))]],
   ])('%s', async (_, said) => {
-    const client = RawClient.greet(served.port);
-    client.say(...said);
+    const client = RawClient.connect(served.port);
+    client.send(...said);
     await client.settled();
     expect(client.frames.filter(({ type }) => type === frameType.goAway || type === frameType.reset)).toEqual([]);
     client.socket.destroy();
@@ -107,8 +107,8 @@ describe('is of no interest', () => {
     data[9] = 2;
     const said = Buffer.concat([PREFACE, frame('settings', 0), open, data]);
     client.socket.setNoDelay(true);
-    for (const byte of said) client.say(Buffer.of(byte));
-    const echoed = await client.heard(({ type }) => type === frameType.data);
+    for (const byte of said) client.send(Buffer.of(byte));
+    const echoed = await client.waitForFrame(({ type }) => type === frameType.data);
     expect(echoed?.payload.toString()).toBe('hello');
     client.socket.destroy();
   });

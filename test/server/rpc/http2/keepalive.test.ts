@@ -24,7 +24,7 @@ beforeEach(async () => {
     },
   };
   served = await serve((stream) => new Echo(stream), { clock, keepaliveMs });
-  client = RawClient.greet(served.port);
+  client = RawClient.connect(served.port);
   await client.settled();
 });
 afterEach(() => served.close());
@@ -45,21 +45,21 @@ const isQuestion = ({ type, flags }: Frame): boolean => type === frameType.ping 
 
 it('is asked first, however long this process stood still', async () => {
   await standStill(3_600_000, keepaliveMs.interval);
-  expect(await client.heard(isQuestion)).toBeDefined();
+  expect(await client.waitForFrame(isQuestion)).toBeDefined();
 });
 
 it('is heard when its answer came while this process stood still', async () => {
   await standStill(keepaliveMs.interval, keepaliveMs.interval);
-  await client.heard(isQuestion);
+  await client.waitForFrame(isQuestion);
   const answer = frame('ping', 0, Buffer.alloc(8), flag.ack);
-  await standStill(3_600_000, keepaliveMs.timeout, () => client.say(answer));
+  await standStill(3_600_000, keepaliveMs.timeout, () => client.send(answer));
   await client.settled();
   expect(client.socket.destroyed).toBe(false);
 });
 
 it('is given up when it does not answer', async () => {
   await standStill(keepaliveMs.interval, keepaliveMs.interval);
-  await client.heard(isQuestion);
+  await client.waitForFrame(isQuestion);
   await standStill(keepaliveMs.timeout, keepaliveMs.timeout);
   await client.closed;
 });

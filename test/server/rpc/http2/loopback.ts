@@ -140,13 +140,13 @@ export class RawClient {
   }
 
   /** Connects, and sends the preface and a SETTINGS frame. */
-  static greet(port: number, ...settings: readonly Buffer[]): RawClient {
+  static connect(port: number, ...settings: readonly Buffer[]): RawClient {
     const client = new RawClient(port);
-    client.say(PREFACE, frame('settings', 0, Buffer.concat(settings)));
+    client.send(PREFACE, frame('settings', 0, Buffer.concat(settings)));
     return client;
   }
 
-  say(...bytes: readonly Buffer[]): void {
+  send(...bytes: readonly Buffer[]): void {
     this.socket.write(Buffer.concat(bytes));
   }
 
@@ -154,7 +154,7 @@ export class RawClient {
    * Resolves with the first matching frame, including frames received earlier, or undefined if the connection closes
    * first.
    */
-  async heard(fits: (frame: Frame) => boolean): Promise<Frame | undefined> {
+  async waitForFrame(fits: (frame: Frame) => boolean): Promise<Frame | undefined> {
     for (;;) {
       const found = this.frames.find(fits);
       if (found !== undefined || this.socket.destroyed) return found;
@@ -167,14 +167,14 @@ export class RawClient {
   /** Resolves when the server has processed every frame sent so far. */
   async settled(): Promise<void> {
     const before = this.frames.length;
-    this.say(frame('ping', 0, PING));
-    await this.heard((heard) => this.frames.indexOf(heard) >= before && heard.type === frameType.ping);
+    this.send(frame('ping', 0, PING));
+    await this.waitForFrame((heard) => this.frames.indexOf(heard) >= before && heard.type === frameType.ping);
   }
 
   /** Resolves with the error code of the GOAWAY, or of the RST_STREAM for `stream`. */
   async ended(stream = 0): Promise<string | undefined> {
     const type = stream === 0 ? frameType.goAway : frameType.reset;
-    const last = await this.heard((heard) => heard.type === type && heard.stream === stream);
+    const last = await this.waitForFrame((heard) => heard.type === type && heard.stream === stream);
     return last && codeName(last.payload.readUInt32BE(stream === 0 ? 4 : 0));
   }
 }

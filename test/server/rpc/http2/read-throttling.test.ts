@@ -40,9 +40,9 @@ it.each([
     return undefined;
   };
   const door = await serve(accept, { pace, streamsMax: REQUESTS });
-  const client = RawClient.greet(door.port);
-  client.say(MUCH, ...requests(REQUESTS));
-  await client.heard(({ stream }) => stream === 2 * REQUESTS - 1);
+  const client = RawClient.connect(door.port);
+  client.send(MUCH, ...requests(REQUESTS));
+  await client.waitForFrame(({ stream }) => stream === 2 * REQUESTS - 1);
   // One write may still arrive as two reads.
   if (isShared) expect(turns).toBeGreaterThanOrEqual(4);
   else expect(turns).toBeLessThanOrEqual(1);
@@ -59,18 +59,18 @@ it('who asks much waits while many requests wait for the cluster, and goes on by
     return IDLE_READER;
   };
   const door = await serve(accept, { pace, streamsMax: 2 * MANY });
-  const client = RawClient.greet(door.port);
-  const other = RawClient.greet(door.port);
-  client.say(...requests(MANY), MUCH);
-  await client.heard(({ stream }) => stream === 1);
-  client.say(headersFrame(last, flag.endStream));
-  other.say(headersFrame(1, flag.endStream));
-  await other.heard(({ stream }) => stream === 1);
+  const client = RawClient.connect(door.port);
+  const other = RawClient.connect(door.port);
+  client.send(...requests(MANY), MUCH);
+  await client.waitForFrame(({ stream }) => stream === 1);
+  client.send(headersFrame(last, flag.endStream));
+  other.send(headersFrame(1, flag.endStream));
+  await other.waitForFrame(({ stream }) => stream === 1);
   // Long enough for an unexpected response to arrive.
   await delay(200);
   expect(client.frames.some(({ stream }) => stream === last)).toBe(false);
   backlog = 0;
-  await client.heard(({ stream }) => stream === last);
+  await client.waitForFrame(({ stream }) => stream === last);
   await door.close();
 });
 
@@ -82,11 +82,11 @@ it('a large value does not wait for what others ask of the cluster', async () =>
     closed: () => undefined,
   });
   const door = await serve(accept, { pace: stuckPace() });
-  const client = RawClient.greet(door.port);
-  client.say(headersFrame(1), ...Array.from({ length: 15 }, () => frame('data', 1, Buffer.alloc(16_000))));
+  const client = RawClient.connect(door.port);
+  client.send(headersFrame(1), ...Array.from({ length: 15 }, () => frame('data', 1, Buffer.alloc(16_000))));
   await client.settled();
-  client.say(frame('data', 1, Buffer.alloc(8_000), flag.endStream));
-  expect(await client.heard(({ stream, type }) => stream === 1 && type === frameType.headers)).toBeDefined();
+  client.send(frame('data', 1, Buffer.alloc(8_000), flag.endStream));
+  expect(await client.waitForFrame(({ stream, type }) => stream === 1 && type === frameType.headers)).toBeDefined();
   await door.close();
 });
 
@@ -95,13 +95,13 @@ it.each([
   ['wait for something else than the cluster', flag.endStream],
 ])('a caller is read on while others keep the cluster busy, and its many open calls %s', async (_, flags) => {
   const door = await serve(() => IDLE_READER, { pace: new Pace(systemClock, () => 1_000), streamsMax: 2 * MANY });
-  const client = RawClient.greet(door.port);
-  client.say(...Array.from({ length: MANY }, (_, place) => headersFrame(2 * place + 1, flags)), MUCH);
+  const client = RawClient.connect(door.port);
+  client.send(...Array.from({ length: MANY }, (_, place) => headersFrame(2 * place + 1, flags)), MUCH);
   for (let round = 0; round < 3; round += 1) {
     await client.settled();
-    client.say(MUCH);
+    client.send(MUCH);
   }
-  client.say(frame('ping', 0, Buffer.from('the last')));
-  expect(await client.heard(({ payload }) => payload.toString() === 'the last')).toBeDefined();
+  client.send(frame('ping', 0, Buffer.from('the last')));
+  expect(await client.waitForFrame(({ payload }) => payload.toString() === 'the last')).toBeDefined();
   await door.close();
 });

@@ -81,8 +81,8 @@ afterAll(() => served.close());
 
 /** Sends the frames after a valid preface, and resolves when the server has processed them or closed the connection. */
 async function exchange(...frames: readonly Buffer[]): Promise<RawClient> {
-  const client = RawClient.greet(served.port);
-  client.say(...frames);
+  const client = RawClient.connect(served.port);
+  client.send(...frames);
   await client.settled();
   return client;
 }
@@ -181,7 +181,7 @@ it.each<Case>([
   ['a SETTINGS acknowledgment', [PREFACE, frame('settings', 0, NOTHING, flag.ack)]],
 ])('3.4: a preface with %s is a connection error', async (_, bytes) => {
   const client = new RawClient(served.port);
-  client.say(...bytes);
+  client.send(...bytes);
   expect(await client.ended()).toBe('PROTOCOL_ERROR');
 });
 
@@ -395,7 +395,7 @@ describe('frames that the server sends', () => {
   it('6.8 and 8.7: GOAWAY names the last processed stream, and a second GOAWAY names no later one', async () => {
     const client = await exchange(open);
     served.connections.at(-1)?.drain();
-    client.say(headersFrame(3), frame('data', 0));
+    client.send(headersFrame(3), frame('data', 0));
     await client.closed;
     expect(ofType(client, 'goAway').map(({ payload }) => payload.readUInt32BE(0))).toEqual([1, 1]);
   });

@@ -23,9 +23,9 @@ it('a stream that writes again while it waits keeps its place', async () => {
     return SILENT;
   });
   const wide = setting(constants.NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 2 ** 30);
-  const client = RawClient.greet(served.port, wide);
-  client.say(frame('window', 0, number32(2 ** 30)));
-  client.say(...[1, 3, 5, 7, 9, 11].map((id) => headersFrame(id, flag.endStream)));
+  const client = RawClient.connect(served.port, wide);
+  client.send(frame('window', 0, number32(2 ** 30)));
+  client.send(...[1, 3, 5, 7, 9, 11].map((id) => headersFrame(id, flag.endStream)));
   await client.settled();
   const [talker, ...large] = streams;
   const late = large.pop();
@@ -36,7 +36,7 @@ it('a stream that writes again while it waits keeps its place', async () => {
   late?.write(Buffer.alloc(200_000));
   talker?.write(Buffer.of(2));
   for (const stream of [...large, late, talker]) stream?.end();
-  await client.heard((heard) => heard.stream === 11 && (heard.flags & flag.endStream) !== 0);
+  await client.waitForFrame((heard) => heard.stream === 11 && (heard.flags & flag.endStream) !== 0);
   const order = client.frames.filter(({ type }) => type === frameType.data).map(({ stream }) => stream);
   expect(order.indexOf(1)).toBeGreaterThan(order.indexOf(3));
   expect(order.indexOf(1)).toBeLessThan(order.indexOf(11));
@@ -77,8 +77,8 @@ it('RFC 9113, 6.9.1 and 6.9.2: a stream sends exactly what its window allows, ev
   });
   const windowOf = (bytes: number): Buffer =>
     frame('settings', 0, setting(constants.NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, bytes));
-  const client = RawClient.greet(served.port);
-  client.say(windowOf(30_000), headersFrame(1, flag.endStream));
+  const client = RawClient.connect(served.port);
+  client.send(windowOf(30_000), headersFrame(1, flag.endStream));
   const steps: readonly (readonly [said: Buffer, heard: number])[] = [
     [frame('ping', 0, Buffer.alloc(8)), 30_000],
     [windowOf(10), 30_000],
@@ -90,7 +90,7 @@ it('RFC 9113, 6.9.1 and 6.9.2: a stream sends exactly what its window allows, ev
     [windowOf(100_000), 40_000],
   ];
   for (const [said, heard] of steps) {
-    client.say(said);
+    client.send(said);
     await client.settled();
     // Queued data is flushed after this event loop iteration, together with the PING ack or after it.
     await client.settled();
