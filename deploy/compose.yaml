@@ -2,7 +2,7 @@
 name: quorate
 
 x-member: &member
-  image: quorate:0.1.0
+  image: quorate:0.2.0
   build:
     context: ..
     dockerfile: deploy/docker/Dockerfile

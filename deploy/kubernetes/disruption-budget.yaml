@@ -1,4 +1,4 @@
-# A drain takes one member at a time, and none while another one is not ready.
+# A node drain evicts one member at a time, and only while all other members are ready.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

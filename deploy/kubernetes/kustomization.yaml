@@ -7,7 +7,7 @@ resources:
   - statefulset.yaml
   - disruption-budget.yaml
   - network-policy.yaml
-# Where your cluster finds the image: set newName and newTag here or in an overlay.
+# Set newName and newTag to the image in your registry, here or in an overlay.
 images:
   - name: quorate
-    newTag: 0.1.0
+    newTag: 0.2.0

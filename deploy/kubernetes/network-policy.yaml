@@ -1,4 +1,4 @@
-# The peer port is for members alone: whoever reaches it can write into the log.
+# Only members may reach the peer port, because access to that port allows writing to the Raft log.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

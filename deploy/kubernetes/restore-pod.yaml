@@ -1,4 +1,5 @@
-# Not a part of the installation: has the volume of the first member while no member runs. See "Restore a backup" in deploy/README.md.
+# Helper pod, not part of the installation. It mounts the first member's volume while the StatefulSet is scaled to 0.
+# See "Restore a backup" in docs/operations/kubernetes.md.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -18,7 +19,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: restore
-      image: quorate:0.1.0
+      image: quorate:0.2.0
       command: [sleep, infinity]
       env:
         - name: QUORATE_NAME

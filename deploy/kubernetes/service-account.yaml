@@ -1,4 +1,4 @@
-# A member whose pod stops asks whether the StatefulSet gets smaller: then it leaves the cluster. It may read nothing else.
+# A terminating member reads its StatefulSet to detect a scale-down, and then leaves the cluster. It needs no other permission.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

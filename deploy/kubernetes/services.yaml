@@ -1,4 +1,4 @@
-# For clients: the members that are ready.
+# Client Service: routes to the members that are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -18,7 +18,7 @@ spec:
       port: 2379
       targetPort: client
 ---
-# For members: a name for each pod, such as quorate-0.quorate-headless.
+# Headless Service: gives each pod a DNS name for its peers, such as quorate-0.quorate-headless.
 apiVersion: v1
 kind: Service
 metadata:
@@ -29,7 +29,7 @@ metadata:
     app.kubernetes.io/component: member
 spec:
   clusterIP: None
-  # Members have to find each other before any of them can be ready.
+  # Members must resolve each other before any member can become ready.
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: quorate

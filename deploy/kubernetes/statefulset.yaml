@@ -1,4 +1,4 @@
-# The pod template says nothing about the number of replicas: scaling restarts no pod.
+# The pod template does not depend on the number of replicas, so scaling restarts no pod.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -10,7 +10,7 @@ metadata:
 spec:
   replicas: 3
   serviceName: quorate-headless
-  # One after the other would wait for ever: the first pod is ready when a majority runs.
+  # OrderedReady would deadlock: the first pod cannot become ready without a quorum.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -35,18 +35,18 @@ spec:
       serviceAccountName: quorate
       automountServiceAccountToken: true
       enableServiceLinks: false
-      # 5 s before the signal, and what a member needs at most to leave the cluster.
+      # Covers the 5 s preStop sleep and the up to 50 s that a member needs to leave the cluster.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532
-        # By default each start would walk through the whole volume.
+        # The default policy would change the ownership of every file in the volume at each start.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
-      # Wishes, not demands: a cluster of three on one node must still start.
+      # Soft constraints, so that three members can still start on a single node.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -70,14 +70,14 @@ spec:
           imagePullPolicy: IfNotPresent
           args:
             - --peer-service=quorate-headless
-            # How many pods found the cluster. It keeps this value when you scale.
-            - --founding-size=3
+            # Number of initial members. Do not change it when you scale.
+            - --bootstrap-size=3
             - --leave-on-scale-down
             - --listen-client-urls=http://0.0.0.0:2379
             - --listen-peer-urls=http://0.0.0.0:2380
             - --listen-metrics-urls=http://0.0.0.0:2381
             - --auto-compaction-retention=24h
-            # Not the volume's root, which belongs to root and may hold lost+found.
+            # A subdirectory, because the volume's top directory is owned by root and may contain lost+found.
             - --data-dir=/var/lib/quorate/data
           env:
             - name: QUORATE_NAME
@@ -91,14 +91,14 @@ spec:
               containerPort: 2380
             - name: metrics
               containerPort: 2381
-          # 15 minutes to read the disk. Asked often, because readiness is not asked before.
+          # Allows 15 minutes to load the data. The period is short because readiness probes start only after this probe succeeds.
           startupProbe:
             httpGet:
               path: /livez
               port: metrics
             periodSeconds: 2
             failureThreshold: 450
-          # Only a hung process is restarted. A lost majority is no reason: restarts would keep it from coming back.
+          # Restarts only a hung process. Quorum loss does not fail this probe, because restarts would prevent recovery.
           livenessProbe:
             httpGet:
               path: /livez
@@ -106,7 +106,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 6
-          # Three times, so that an election does not take all members out of the Service.
+          # Tolerates two failures in a row, so that a leader election does not remove all members from the Service.
           readinessProbe:
             httpGet:
               path: /readyz
@@ -114,12 +114,12 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 3
             failureThreshold: 3
-          # The Service forgets the pod while it still serves.
+          # Keeps the member serving until Kubernetes has removed the pod from the Service's endpoints.
           lifecycle:
             preStop:
               sleep:
                 seconds: 5
-          # No limit for the CPU: a throttled leader misses its heartbeats.
+          # No CPU limit, because a throttled leader misses heartbeats.
           resources:
             requests:
               cpu: 250m

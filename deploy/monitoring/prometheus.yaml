@@ -1,4 +1,4 @@
-# How Prometheus finds three members. The dashboards and alerts that are published for etcd look for a job with "etcd" in its name.
+# Example scrape job for three members. The published etcd dashboards and alerts need "etcd" in the job name.
 scrape_configs:
   - job_name: quorate-etcd
     static_configs:

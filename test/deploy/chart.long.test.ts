@@ -1,4 +1,4 @@
-/** The chart as helm renders it, and the manifests as kubectl builds them, held against the schemas of Kubernetes. */
+/** Renders the chart with helm and the manifests with kubectl, and validates both against the Kubernetes schemas. */
 import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -33,7 +33,7 @@ async function setOf(chart: string, ...args: readonly string[]): Promise<Statefu
   return set.spec;
 }
 
-/** With every value that the defaults leave empty. */
+/** Sets every chart value that is empty by default. */
 const everyValue = `
 image: { digest: 'sha256:${'0'.repeat(64)}' }
 imagePullSecrets: [{ name: registry }]
@@ -63,11 +63,11 @@ describe.skipIf(tools === undefined)('deploy/', () => {
   it('has a chart that Kubernetes understands, with few values and with all', async () => {
     const values = join(scratch, 'values.yaml');
     await writeFile(values, everyValue);
-    // Values of a release that had no `tls` come with `helm upgrade --reuse-values`.
+    // `helm upgrade --reuse-values` can pass the values of an older chart that had no `tls` key.
     for (const args of [[], ['--values', values], ['--set', 'leaveOnScaleDown=false'], ['--set', 'tls=null']]) {
       const objects = await render(ownChart, ...args);
       expect(brokenRules(objects)).toEqual([]);
-      expect(await tools?.complaints(objects)).toBe('');
+      expect(await tools?.validationErrors(objects)).toBe('');
     }
   });
 
@@ -138,7 +138,7 @@ describe.skipIf(tools === undefined)('deploy/', () => {
     const first = await setOf(ownChart);
     const next = await setOf(await chartWith(/^appVersion: .*$/m, 'appVersion: 7.0.0'));
     expect(JSON.stringify(next)).toContain('quorate:7.0.0');
-    expect(JSON.parse(JSON.stringify(next).replaceAll('quorate:7.0.0', 'quorate:0.1.0'))).toEqual(first);
+    expect(JSON.parse(JSON.stringify(next).replaceAll('quorate:7.0.0', 'quorate:0.2.0'))).toEqual(first);
   });
 
   it.each([
@@ -164,11 +164,11 @@ describe.skipIf(tools === undefined)('deploy/', () => {
     const text = JSON.stringify(await render(ownChart));
     const mistaken = text.replace(right, wrong);
     expect(mistaken).not.toBe(text);
-    expect(await tools?.complaints(JSON.parse(mistaken))).toContain(finding);
+    expect(await tools?.validationErrors(JSON.parse(mistaken))).toContain(finding);
   });
 });
 
-/** Of a copy of the chart with another Chart.yaml. */
+/** Copies the chart, replaces one line of its Chart.yaml, and returns the folder of the copy. */
 async function chartWith(line: RegExp, changed: string): Promise<string> {
   const folder = await mkdtemp(join(scratch, 'chart-'));
   await cp(ownChart, folder, { recursive: true });
@@ -177,7 +177,7 @@ async function chartWith(line: RegExp, changed: string): Promise<string> {
   return folder;
 }
 
-/** By name, without the labels that say who made an object. */
+/** Indexes objects by kind and name, without the labels that only helm adds. */
 function comparable(objects: readonly Rendered[]): Readonly<Record<string, unknown>> {
   const ofHelm = ['app.kubernetes.io/version', 'app.kubernetes.io/managed-by', 'helm.sh/chart'];
   return Object.fromEntries(

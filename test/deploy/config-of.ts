@@ -1,8 +1,8 @@
-/** The options of a deployment, read as a member reads them. */
+/** Parses the flags and variables of a deployment with the member's own config loader. */
 import { expect } from 'vitest';
 import { loadConfig, type ServerConfig } from '../../server/config/config.js';
 
-/** What the product makes of it; an option that it does not know is an error here, also where it only warns. */
+/** Returns the config that a member would use. Fails the test on an ignored option, which a member only warns about. */
 export function configOf(args: readonly string[], environment: Readonly<Record<string, string>>): ServerConfig {
   const loaded = loadConfig(args, environment);
   if (loaded.action !== 'run') throw new Error(`starts nothing: ${loaded.action}`);

@@ -36,7 +36,7 @@ interface Stage {
   entryPoint: string[];
 }
 
-/** Returns the last stage. Absolute paths of the Dockerfile lead into the folder of their stage. */
+/** Runs the Dockerfile and returns its last stage. Absolute paths are resolved inside the folder of their stage. */
 async function build(nodeFolder: string): Promise<Stage> {
   const stageNamed = (name: string): Stage => ({ folder: join(scratch, name), workdir: '/', env: {}, entryPoint: [] });
   let stage = stageNamed('context');
@@ -73,7 +73,7 @@ async function build(nodeFolder: string): Promise<Stage> {
   return stage;
 }
 
-/** npm puts the checkout's own tools on the PATH of a test. */
+/** Returns PATH without the checkout's `node_modules/.bin` folders, which npm adds when it runs the tests. */
 function withoutCheckout(): string {
   return (process.env['PATH'] ?? '')
     .split(delimiter)

@@ -1,6 +1,6 @@
 /**
- * What must hold between the objects of one installation, and what no schema of Kubernetes says: names that lead
- * somewhere, and the fields that a consensus service needs. Pure.
+ * Checks rules that the Kubernetes schemas do not cover: references between objects must resolve, and the StatefulSet
+ * must have the settings that a Raft cluster needs.
  */
 
 type Labels = Readonly<Record<string, string>>;
@@ -79,12 +79,12 @@ export type KubernetesObject =
       readonly subjects: readonly { readonly name: string }[];
     });
 
-/** Of a flag such as --data-dir=/data; the last one wins, as in the product. */
+/** Returns the value of a flag such as --data-dir=/data. As in the server, the last occurrence wins. */
 function argument({ args }: Pick<Container, 'args'>, flag: string): string {
   return args.findLast((arg) => arg.startsWith(`--${flag}=`))?.slice(flag.length + 3) ?? '';
 }
 
-/** A sentence for each rule that is broken; empty: all is well. */
+/** Returns one message for each violated rule. */
 export function brokenRules(objects: readonly KubernetesObject[]): string[] {
   const sets = objects.filter((object) => object.kind === 'StatefulSet');
   const [set] = sets;
@@ -176,7 +176,7 @@ function brokenSet(set: StatefulSet, objects: readonly KubernetesObject[]): stri
   return checks.filter(([holds]) => !holds).map(([, text]) => text);
 }
 
-/** A member that leaves with its pod reads the StatefulSet to find out whether it is to. */
+/** Checks that pods can read their StatefulSet with --leave-on-scale-down, and have no API token without that flag. */
 function brokenRights(set: KubernetesObject & { readonly spec: StatefulSet }, objects: readonly KubernetesObject[]) {
   const { serviceAccountName: account, automountServiceAccountToken: hasToken, containers } = set.spec.template.spec;
   if (!containers[0].args.includes('--leave-on-scale-down')) return hasToken ? ['pods have rights for nothing'] : [];

@@ -1,4 +1,4 @@
-/** What `deploy/` holds, as far as it can be checked without tools of Kubernetes: see also chart.long.test.ts. */
+/** Checks of `deploy/` that need no Kubernetes tools. chart.long.test.ts has the checks that use helm and kubectl. */
 import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -27,16 +27,16 @@ it('a backup is restored as the first member, into its volume', async () => {
   expect(own.securityContext).toEqual(first.securityContext);
   expect(own.volumes[0]?.persistentVolumeClaim?.claimName).toBe('data-quorate-0');
   expect(own.containers[0]?.volumeMounts).toEqual(first.containers[0]?.volumeMounts);
-  const [readme, args] = [await read('README.md'), first.containers[0]?.args ?? []];
-  for (const name of ['--peer-service', '--founding-size', '--listen-peer-urls']) {
-    expect(readme).toContain(args.find((argument) => argument.startsWith(name)));
+  const [guide, args] = [await read('../docs/operations/kubernetes.md'), first.containers[0]?.args ?? []];
+  for (const name of ['--peer-service', '--bootstrap-size', '--listen-peer-urls']) {
+    expect(guide).toContain(args.find((argument) => argument.startsWith(name)));
   }
 });
 
 it('a backup is restored by the image that was pushed', async () => {
-  const readme = await read('README.md');
-  const [, from = '', to = ''] = /sed 's\|(.+)\|(.+)\|' deploy\/kubernetes\/restore-pod.yaml/.exec(readme) ?? [];
-  const [, pushed] = /docker push (\S+)/.exec(readme) ?? [];
+  const guide = await read('../docs/operations/kubernetes.md');
+  const [, from = '', to = ''] = /sed 's\|(.+)\|(.+)\|' deploy\/kubernetes\/restore-pod.yaml/.exec(guide) ?? [];
+  const [, pushed] = /docker push (\S+)/.exec(guide) ?? [];
   const pod: Restoring = parse((await read('kubernetes/restore-pod.yaml')).replace(from, to));
   expect(pod.spec.containers[0]?.image).toBe(pushed);
 });

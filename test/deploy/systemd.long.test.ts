@@ -1,4 +1,4 @@
-/** The unit, as systemd itself reads it. */
+/** Checks the systemd unit with `systemd-analyze`. */
 import { execFile, execFileSync } from 'node:child_process';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -21,7 +21,7 @@ function hasSystemd(): boolean {
   }
 }
 
-/** What `systemd-analyze` says of the unit on a machine where the command is installed. */
+/** Returns the output of `systemd-analyze` for a unit, with ExecStart replaced by a program that exists. */
 async function analyze(text: string, ...args: readonly string[]): Promise<string> {
   const file = join(scratch, 'quorate.service');
   await writeFile(file, text.replace('ExecStart=quorate', `ExecStart=${process.execPath}`));
@@ -36,7 +36,7 @@ describe.skipIf(!hasSystemd())('the unit for systemd', () => {
   });
 
   it('leaves the process little that it could do to the machine', async () => {
-    // In tenths, from 0 to 100; a service without any of it has 96.
+    // The threshold is an exposure score from 0 to 100. A service without sandboxing scores 96.
     const limit = '--threshold=20';
     expect(await analyze(unit, 'security', '--offline=true', limit)).toContain('Overall exposure level');
     const open = unit.replace(/^SystemCallFilter.*$/gm, '').replace('CapabilityBoundingSet=', '');

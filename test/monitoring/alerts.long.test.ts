@@ -1,4 +1,7 @@
-/** Alerts over scrapes of a real cluster: silent while all is well, and the right one when it is not. */
+/**
+ * Evaluates the alert rules on scrapes of a real cluster: none fires while it is healthy, and each fault fires the
+ * expected alerts.
+ */
 import { rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -10,7 +13,7 @@ import { Cluster } from '../harness/cluster.js';
 import { requirePeer } from '../harness/etcd.js';
 import { RawClient } from '../harness/raw-client.js';
 import { startRawWatch } from '../harness/raw-watch.js';
-import { expectAlerts, type Seen } from './alerts.js';
+import { expectAlerts, type MemberScrapes } from './alerts.js';
 import { scrape } from './scrape.js';
 
 const published = resolve(import.meta.dirname, '../testdata/monitoring/etcd-alerts.yaml');
@@ -18,7 +21,7 @@ const own = resolve(import.meta.dirname, '../../deploy/monitoring/quorate-alerts
 const slowDisk = join(tmpdir(), `quorate-slow-disk-${process.pid}`);
 const WAIT_MS = 700;
 const QUOTA_BYTES = 10_000_000;
-/** On a machine that is busy with other tests everything takes long. */
+/** Latency alerts can fire just because other tests load the machine. */
 const SLOW_ANSWERS = ['etcdMemberCommunicationSlow', 'etcdGRPCRequestsSlow'];
 const OWN_SLOW = ['QuorateProcessBusy', 'QuorateLeasesRenewedLate'];
 const SLOW_DISK = ['QuorateDiskSlow', 'etcdHighCommitDurations', 'etcdHighFsyncDurations'];
@@ -45,13 +48,13 @@ describe.skipIf(!requirePeer('quorate', 'promtool'))('the alerts for etcd', () =
     await cluster.end();
   });
 
-  /** What every member tells before and after `work`. */
-  async function during(work: () => Promise<unknown>): Promise<readonly Seen[]> {
-    const look = () =>
+  /** Scrapes every member before and after `work`. */
+  async function during(work: () => Promise<unknown>): Promise<readonly MemberScrapes[]> {
+    const scrapeAll = () =>
       Promise.all(cluster.members.map(async ({ isRunning, spec }) => (isRunning ? scrape(spec.endpoint) : undefined)));
-    const before = await look();
+    const before = await scrapeAll();
     await work();
-    const after = await look();
+    const after = await scrapeAll();
     return cluster.members.map(({ name }, place) => {
       const [first, second] = [before[place], after[place]];
       return { name, scrapes: first !== undefined && second !== undefined ? [first, second] : undefined };
@@ -101,12 +104,12 @@ describe.skipIf(!requirePeer('quorate', 'promtool'))('the alerts for etcd', () =
 
   it('name a cluster that refuses to store more', async () => {
     const seen = await during(async () => {
-      // Files take a small part of it.
+      // These values compress well, so the files stay far below the quota.
       for (let count = 0; count < 10; count += 1) await client.kv.put(`large/${count}`, 'a'.repeat(QUOTA_BYTES / 10));
       const refused = client.kv.put('key', 'more', { timeout: 60_000 });
       await expect(refused).rejects.toThrow('NO_SPACE');
     });
-    // Whoever was refused may not ask again.
+    // The alert must keep firing even if the rejected client never retries.
     const idle = await during(() => delay(WAIT_MS));
     const { revision } = await client.kv.delete({ prefix: 'large/' });
     await client.kv.compact(revision, { physical: true });

@@ -1,4 +1,4 @@
-/** Which alerts fire when a cluster goes on for hours as it did between two scrapes. Debian's promtool decides. */
+/** Extrapolates two scrapes of each member over time, and uses promtool to find out which alerts would fire. */
 import { execFile } from 'node:child_process';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -9,11 +9,11 @@ import { metricOf, type Scrape } from './scrape.js';
 
 const run = promisify(execFile);
 const STEP_SECONDS = 60;
-/** Longer than any alert waits before it fires. */
+/** Simulated duration, longer than the `for` clause of any alert. */
 const MINUTES = 35;
 
-/** Of one member: undefined when it does not answer. */
-export interface Seen {
+/** Two scrapes of one member. `scrapes` is undefined if the member is down. */
+export interface MemberScrapes {
   readonly name: string;
   readonly scrapes: readonly [Scrape, Scrape] | undefined;
 }
@@ -24,16 +24,16 @@ interface InputSeries {
 }
 
 export interface Expected {
-  /** Exactly these fire within that time. */
+  /** Exactly these alerts must fire within the simulated duration. */
   readonly firing: readonly string[];
-  /** Whether these do depends on the machine that runs the test. */
+  /** Alerts that may or may not fire, depending on the load of the test machine. */
   readonly ignored?: readonly string[];
 }
 
-/** Rejects unless it is so. */
+/** Rejects unless exactly the expected alerts fire. */
 export async function expectAlerts(
   rules: readonly string[],
-  seen: readonly Seen[],
+  seen: readonly MemberScrapes[],
   { firing, ignored = [] }: Expected,
 ): Promise<void> {
   const texts = await Promise.all(rules.map((file) => readFile(file, 'utf8')));
@@ -57,13 +57,13 @@ export async function expectAlerts(
   }
 }
 
-function seriesOf({ name, scrapes }: Seen, rules: string): readonly InputSeries[] {
+function seriesOf({ name, scrapes }: MemberScrapes, rules: string): readonly InputSeries[] {
   const target = `job="quorate-etcd",instance="${name}"`;
   const up = { series: `up{${target}}`, values: `${Number(scrapes !== undefined)}x${MINUTES}` };
   if (scrapes === undefined) return [up];
   const [first, second] = scrapes;
   const isGauge = (series: string): boolean => second.types.get(metricOf(series, second)) === 'gauge';
-  // What has never happened makes no difference to any of them, and takes promtool most of its time.
+  // Counters that are still zero affect no alert, and would take most of promtool's time.
   const read = [...second.series].filter(
     ([series, value]) => rules.includes(series.replace(/\{.*$/, '')) && (value !== 0 || isGauge(series)),
   );
@@ -81,13 +81,13 @@ interface RuleFile {
   readonly groups: readonly { readonly rules: readonly { readonly alert: string; readonly expr: string }[] }[];
 }
 
-/** What the rules of a file ask Prometheus. */
+/** Returns the PromQL expressions of all rules in a file. */
 export async function expressionsIn(file: string): Promise<readonly string[]> {
   const { groups }: RuleFile = parse(await readFile(file, 'utf8'));
   return groups.flatMap(({ rules }) => rules.map(({ expr }) => expr));
 }
 
-/** Names of metrics of ours that an expression reads. */
+/** Returns the names of the member metrics that a PromQL expression uses. */
 export function metricsIn(expression: string): readonly string[] {
   const names = expression.match(/\b(etcd|grpc_server|process|nodejs|os_fd|quorate)_[a-z0-9_]+/g) ?? [];
   return [...new Set(names)];

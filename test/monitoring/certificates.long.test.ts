@@ -1,4 +1,4 @@
-/** The alert about certificates, as Debian's promtool reads it: also once the member's certificate keeps Prometheus out. */
+/** Tests the certificate expiry alert with promtool, including after the expired certificate makes scrapes fail. */
 import { it } from 'vitest';
 import { requirePeer } from '../harness/etcd.js';
 import { runRuleTest } from './rule-test.js';
@@ -16,18 +16,18 @@ it.skipIf(!requirePeer('promtool'))('a certificate that has ended goes on to rin
         exp_annotations: {
           summary: `The certificate of m1 for its client port ${text}`,
           description:
-            'Renew the certificate, or its authority if that ends first: the member reads the files again by itself.',
+            'Renew the certificate, or its CA if that expires first. The member reloads the files automatically.',
         },
       },
     ],
   });
   const series = `quorate_certificate_end_time_seconds{job="${labels.job}",instance="m1",port="client"}`;
   const test = {
-    // Nothing is read any more after the second hour, when it ends.
+    // The certificate expires after two hours, and the scrapes stop at that time.
     input_series: [{ series, values: `${DAY_SECONDS / 12}x120 stale` }],
     alert_rule_test: [
-      alertAt('1h', 'ends in 1h 0m 0s. Then nobody connects to it.'),
-      alertAt('3h', 'has ended. Nobody new can connect to it.'),
+      alertAt('1h', 'expires in 1h 0m 0s. New connections will then fail.'),
+      alertAt('3h', 'has expired. New connections fail.'),
     ],
   };
   await runRuleTest(test);

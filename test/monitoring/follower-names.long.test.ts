@@ -1,4 +1,4 @@
-/** The leader knows a follower that falls behind by its id alone, and whoever is called at night wants to know where it is. */
+/** The leader reports a lagging follower only by its ID. The alert must translate that ID into an instance address. */
 import { it } from 'vitest';
 import { requirePeer } from '../harness/etcd.js';
 import { runRuleTest } from './rule-test.js';
@@ -12,8 +12,8 @@ it.skipIf(!requirePeer('promtool'))(
     const alert = (id: string, name: string) => ({
       exp_labels: { ...labels, To: id },
       exp_annotations: {
-        summary: `Member ${name} lacks 3.5k entries of the log, and more and more.`,
-        description: `Look at its disk, and at its link to the leader. \`quoratectl members ls\` says which member has the id ${id}.`,
+        summary: `Member ${name} is 3.5k log entries behind, and the lag is growing.`,
+        description: `Check the follower's disk and its network connection to the leader. \`quoratectl members ls\` shows which member has the ID ${id}.`,
       },
     });
     const lag = (id: string) => ({

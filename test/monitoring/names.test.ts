@@ -1,4 +1,4 @@
-/** Dashboards and alerts must not ask for what no member tells. */
+/** Dashboards and alerts must use only metrics that a member exports. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -28,7 +28,7 @@ beforeAll(async () => {
   });
   server = await startServer(config);
   const { host } = new URL(server.metricsUrls[0] ?? '');
-  // The member tells the cluster about itself: from then on there is something that was applied.
+  // The apply metric appears once the member has applied its first entry, which publishes its own attributes.
   page = await until('something that was applied', 60_000, async () => {
     const found = await scrape(host);
     const isThere = [...found.series.keys()].some((series) => series.startsWith('etcd_server_apply_duration_seconds'));
@@ -44,7 +44,9 @@ function unknownIn(expressions: readonly string[]): readonly string[] {
   return expressions.flatMap(metricsIn).filter((name) => !page.types.has(metricOf(name, page)));
 }
 
-/** What other dashboards and collectors for etcd read. Names that end with `_total` are gauges where they are in etcd. */
+/**
+ * Metrics that third-party etcd dashboards and collectors use. As in etcd, some names that end in `_total` are gauges.
+ */
 const COLLECTED = {
   counter: `etcd_server_heartbeat_send_failures_total etcd_server_slow_apply_total etcd_server_slow_read_indexes_total
     etcd_server_read_indexes_failed_total etcd_server_learner_promote_successes etcd_server_learner_promote_failures
@@ -102,11 +104,11 @@ describe('a member tells what is read by', () => {
 
 it('requests are timed by the names of etcd, and so is a backup', async () => {
   const host = new URL(server.clientUrls[0] ?? '').host;
-  const ask = async (path: string, request: object): Promise<string> =>
+  const post = async (path: string, request: object): Promise<string> =>
     (await fetch(`http://${host}/v3/${path}`, { method: 'POST', body: JSON.stringify(request) })).text();
-  await ask('kv/put', { key: 'aw==', value: 'dg==' });
-  await ask('kv/compaction', { revision: 99 });
-  expect(await ask('maintenance/snapshot', {})).toContain('blob');
+  await post('kv/put', { key: 'aw==', value: 'dg==' });
+  await post('kv/compaction', { revision: 99 });
+  expect(await post('maintenance/snapshot', {})).toContain('blob');
   const { series } = await scrape(host);
   const timed = [...series].filter(([name]) => name.startsWith('etcd_server_request_duration_seconds_count'));
   expect(Object.fromEntries(timed)).toEqual({
@@ -121,7 +123,7 @@ it('requests are timed by the names of etcd, and so is a backup', async () => {
 
 it('the size that alerts compare with the quota is what the quota counts', async () => {
   const host = new URL(server.clientUrls[0] ?? '').host;
-  // Files take much less of it, and what they take is looked up from time to time.
+  // The value compresses well and file sizes are only sampled periodically, so the file size would fail these bounds.
   await fetch(`http://${host}/kv/large`, { method: 'PUT', body: 'a'.repeat(1_000_000) });
   const { series } = await scrape(host);
   expect(series.get('etcd_mvcc_db_total_size_in_bytes')).toBeGreaterThan(1_000_000);

@@ -1,4 +1,4 @@
-/** What an alert says of series that a test makes up, as Debian's promtool reads it. */
+/** Runs promtool unit tests against Quorate's alert rules. */
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -9,7 +9,7 @@ import { stringify } from 'yaml';
 const run = promisify(execFile);
 const rules = resolve(import.meta.dirname, '../../deploy/monitoring/quorate-alerts.yaml');
 
-/** `test`: in the words of promtool. Rejects with what it says unless all is as expected. */
+/** Runs one test case in promtool's format. Rejects with promtool's output if the test fails. */
 export async function runRuleTest(test: object): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-rules-'));
   try {

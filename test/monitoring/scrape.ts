@@ -1,11 +1,11 @@
-/** What a member tells under /metrics, as Prometheus reads it. */
+/** One parsed response of /metrics. */
 
 export interface Scrape {
-  /** Of metrics, as in their TYPE lines. */
+  /** The type of each metric, from its TYPE line. */
   readonly types: ReadonlyMap<string, string>;
-  /** Values by series: the name with its labels, as written. */
+  /** The value of each series. The key is the metric name with its labels, exactly as exported. */
   readonly series: ReadonlyMap<string, number>;
-  /** Monotonic ms. */
+  /** Time of the scrape, in monotonic milliseconds. */
   readonly at: number;
 }
 
@@ -31,7 +31,7 @@ export function parsePage(page: string): Omit<Scrape, 'at'> {
   return { types, series };
 }
 
-/** Without labels, and without what histograms add to their name. */
+/** Returns the metric name of a series, without labels and without a histogram suffix such as `_bucket`. */
 export function metricOf(series: string, { types }: Pick<Scrape, 'types'>): string {
   const name = series.replace(/\{.*$/, '');
   return types.has(name) ? name : name.replace(/_(bucket|sum|count)$/, '');

@@ -1,4 +1,7 @@
-/** For `node --import`: as long as the file in QUORATE_TEST_SLOW_DISK is there, the disk takes 600 ms to make a write durable. */
+/**
+ * Preload for `node --import`: delays each synced write by 600 ms while the file named by QUORATE_TEST_SLOW_DISK
+ * exists.
+ */
 import { existsSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { ClassicLevel } from 'classic-level';

@@ -1,14 +1,16 @@
 /**
- * The commands in the documents are what a newcomer types, so they are typed here: in a fresh clone, in order, with
- * nothing installed by hand. A comment before each shell block says what is done with it:
+ * Runs the shell commands of the documentation in a copy of the checkout. A comment before each `sh` block says how:
  *
- *   docs: serves     starts in the background and must come to serve; it runs until the next one, or the end
- *   docs: runs       every line must succeed, one after the other, in one shell; with etcdctl, once for each release of it
- *   docs: mentions   is run elsewhere (this test would start itself)
+ *   docs: serves     Starts in the background and must elect a leader. Runs until the next such block.
+ *   docs: runs       Every line must succeed, in one shell. A block that uses etcdctl runs once for each etcdctl release.
+ *   docs: mentions   Is not run here, for example because it needs Kubernetes or would start this test again.
+ *
+ * A page without a `serves` block runs against the local cluster of docs/operations/bootstrap.md.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -18,100 +20,140 @@ import { newerEtcdctlFolder, requirePeer } from '../harness/etcd.js';
 
 const run = promisify(execFile);
 const root = fileURLToPath(new URL('../..', import.meta.url));
-const documents = [
-  'README.md',
-  'docs/operations/configuration.md',
-  'docs/reference/http.md',
-  'docs/operations/monitoring.md',
-  'docs/reference/quoratectl.md',
-  'docs/operations/backup.md',
-  'docs/operations/authentication.md',
-  'docs/operations/security.md',
-  'examples/README.md',
-  'CONTRIBUTING.md',
-];
+const localClusterPage = 'docs/operations/bootstrap.md';
 const serveTimeoutMs = 180_000;
 
+/** Skips `npm ci`. CI has run it in a fresh checkout just before the tests, and the copy uses that installation. */
+const shellPrelude = 'npm() { [ "$*" = ci ] || command npm "$@"; }\n';
+
 interface Block {
-  readonly document: string;
   readonly kind: string;
   readonly script: string;
 }
 
-async function blocksOf(document: string): Promise<readonly Block[]> {
-  const text = await readFile(join(root, document), 'utf8');
-  const found = [...text.matchAll(/(?:<!-- docs: (\w+) -->\n)?```sh\n([\s\S]*?)```/g)];
-  return found.map(([, kind = 'unmarked', script = '']) => ({ document, kind, script }));
+interface Page {
+  readonly path: string;
+  readonly blocks: readonly Block[];
 }
 
-/** Ends a server with everything it has started: it was made the leader of a process group. */
-async function end(server: ChildProcess | undefined): Promise<void> {
-  if (server?.pid === undefined || server.exitCode !== null) return;
+/** Returns the paths that `git ls-files` lists for the checkout. */
+async function gitFiles(...args: readonly string[]): Promise<readonly string[]> {
+  const { stdout } = await run('git', ['ls-files', '-z', '--exclude-standard', ...args], { cwd: root });
+  return stdout.split('\0').filter((path) => path !== '' && existsSync(join(root, path)));
+}
+
+async function readPage(path: string): Promise<Page> {
+  const text = await readFile(join(root, path), 'utf8');
+  const found = [...text.matchAll(/(?:<!-- docs: (\w+) -->\n+)? *```(?:sh|bash)\n([\s\S]*?)```/g)];
+  return { path, blocks: found.map(([, kind = 'unmarked', script = '']) => ({ kind, script })) };
+}
+
+const has = ({ blocks }: Page, kind: string): boolean => blocks.some((block) => block.kind === kind);
+
+/** The local cluster starts first, then the pages that use it run, then the pages that start their own members. */
+function rank(page: Page): number {
+  if (page.path === localClusterPage) return 0;
+  return has(page, 'serves') ? 2 : 1;
+}
+
+// install.long.test.ts runs getting-started.md against the installed package.
+const paths = await gitFiles('--cached', '--others', '*.md', ':!test/', ':!docs/getting-started.md');
+const pages = (await Promise.all(paths.map(readPage))).toSorted((a, b) => rank(a) - rank(b));
+
+/** Copies the sources and the build output into a new git repository, and links the installed packages. */
+async function copyCheckout(target: string): Promise<void> {
+  const ignored = await gitFiles('--others', '--ignored', '--directory');
+  const sources = await gitFiles('--cached', '--others', ':!test/');
+  const built = ignored.filter((path) => /(^|\/)dist\/$|\.tsbuildinfo$/.test(path) && !path.startsWith('test/'));
+  // With the original timestamps, `tsc -b` has nothing to rebuild.
+  const options = { recursive: true, preserveTimestamps: true, verbatimSymlinks: true };
+  for (const path of [...sources, ...built]) await cp(join(root, path), join(target, path), options);
+
+  for (const folder of ignored.filter((path) => path.endsWith('node_modules/'))) {
+    await mkdir(join(target, folder), { recursive: true });
+    for (const name of await readdir(join(root, folder))) {
+      const [from, to] = [join(root, folder, name), join(target, folder, name)];
+      // The links to our own workspaces are relative, so their copies point into `target`.
+      await (name === '@quorate' ? cp(from, to, options) : symlink(from, to));
+    }
+  }
+  await run('git', ['init', '--quiet'], { cwd: target });
+  await run('git', ['add', '--all'], { cwd: target });
+}
+
+/** Stops a `serves` block and all its child processes, which share its process group. */
+async function stop(server: ChildProcess | undefined): Promise<void> {
+  if (server?.pid === undefined || server.exitCode !== null || server.signalCode !== null) return;
   const closed = once(server, 'close');
   process.kill(-server.pid, 'SIGINT');
   await closed;
 }
 
-async function serve(script: string, cwd: string): Promise<ChildProcess> {
-  const server = spawn('bash', ['-c', script], { cwd, detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
+async function untilLeader(server: ChildProcess): Promise<void> {
   let output = '';
   await new Promise<void>((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error(`does not serve: ${script}\n${output}`)), serveTimeoutMs);
-    const look = (chunk: Buffer): void => {
+    const timer = setTimeout(() => reject(new Error(`no leader was elected:\n${output}`)), serveTimeoutMs);
+    const onOutput = (chunk: Buffer): void => {
       output += chunk.toString();
       if (!output.includes('leader known')) return;
       clearTimeout(timer);
       resolve();
     };
-    server.stdout.on('data', look);
-    server.stderr.on('data', look);
-    server.once('exit', () => reject(new Error(`ended: ${script}\n${output}`)));
+    server.stdout?.on('data', onOutput);
+    server.stderr?.on('data', onOutput);
+    server.once('exit', () => {
+      clearTimeout(timer);
+      reject(new Error(`the server exited:\n${output}`));
+    });
   });
-  return server;
 }
 
-/** The PATH under which `etcdctl` is Debian's own, and the one under which it is the newer release. */
+/** Returns one PATH with Debian's `etcdctl`, and one with the newer release if that is installed. */
 function etcdctlPaths(): readonly string[] {
   const path = process.env['PATH'] ?? '';
   return requirePeer('etcdctl 3.5') ? [path, `${newerEtcdctlFolder}${delimiter}${path}`] : [path];
 }
 
-describe.skipIf(!requirePeer('etcdctl'))('the commands of the documents', () => {
-  let clone = '';
+it('every shell block in the documentation has a marker', () => {
+  const unmarked = pages.flatMap(({ path, blocks }) =>
+    blocks.filter(({ kind }) => !['serves', 'runs', 'mentions'].includes(kind)).map(({ script }) => ({ path, script })),
+  );
+  expect(unmarked).toEqual([]);
+  expect(pages[0]?.path).toBe(localClusterPage);
+});
+
+describe.skipIf(!requirePeer('etcdctl'))('the commands in the documentation', () => {
+  let cwd = '';
   let server: ChildProcess | undefined;
 
   beforeAll(async () => {
-    clone = await mkdtemp(join(tmpdir(), 'quorate-docs-'));
-    await run('git', ['clone', '--quiet', root, clone]);
+    cwd = await mkdtemp(join(tmpdir(), 'quorate-docs-'));
+    await copyCheckout(cwd);
   });
 
   afterAll(async () => {
-    await end(server);
-    await rm(clone, { recursive: true, force: true });
+    await stop(server);
+    await rm(cwd, { recursive: true, force: true });
   });
 
-  it('say of every shell block what is to be done with it', async () => {
-    const blocks = (await Promise.all(documents.map(blocksOf))).flat();
-    expect(blocks.length).toBeGreaterThanOrEqual(6);
-    expect(blocks.filter(({ kind }) => !['serves', 'runs', 'mentions'].includes(kind))).toEqual([]);
-  });
-
-  it('work when typed one after the other in a fresh clone', { timeout: 600_000 }, async () => {
-    for (const { kind, script } of (await Promise.all(documents.map(blocksOf))).flat()) {
+  it.each(pages.filter((page) => has(page, 'serves') || has(page, 'runs')))('work in $path', async ({ blocks }) => {
+    for (const { kind, script } of blocks) {
       if (kind === 'serves') {
-        await end(server);
-        server = await serve(script, clone);
+        await stop(server);
+        server = spawn('bash', ['-c', shellPrelude + script], { cwd, detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
+        await untilLeader(server);
       } else if (kind === 'runs') {
         for (const PATH of script.includes('etcdctl') ? etcdctlPaths() : [process.env['PATH']]) {
-          const { stderr, stdout } = await run('bash', ['-euc', script], { cwd: clone, env: { ...process.env, PATH } });
+          const env = { ...process.env, PATH };
+          const { stderr, stdout } = await run('bash', ['-euc', shellPrelude + script], { cwd, env });
           expect(`${stdout}${stderr}`).not.toBe('');
         }
       }
     }
   });
 
-  it('leave nothing behind that git would take for a change', async () => {
-    const { stdout } = await run('git', ['status', '--porcelain'], { cwd: clone });
+  it('leave no modified or untracked file', async () => {
+    const { stdout } = await run('git', ['ls-files', '--modified', '--others', '--exclude-standard'], { cwd });
     expect(stdout).toBe('');
   });
 });

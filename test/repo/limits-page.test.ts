@@ -33,96 +33,96 @@ const UNITS: Record<string, number> = {
   '%': 0.01,
 };
 
-/** In bytes and milliseconds. Code spans, protocol versions and HTTP status codes are no limits. */
+/** Returns the numbers in a table cell, in bytes and milliseconds. Skips code spans and HTTP status codes. */
 function numbersIn(text: string): number[] {
-  const plain = text.replaceAll(/`.*?`|HTTP\/[\d.]+|it 503/g, '');
-  return [...plain.matchAll(/(-?\d+(?:,\d{3})*(?:\.\d+)?)(?: (KiB|MiB|GiB|s\b|minutes|%))?/g)].map(
+  const plain = text.replaceAll(/`.*?`|status 503/g, '');
+  return [...plain.matchAll(/(-?\d+(?:,\d{3})*(?:\.\d+)?)(?: ?(KiB|MiB|GiB|s\b|minutes|%))?/g)].map(
     ([, digits = '', unit = '']) => Number(digits.replaceAll(',', '')) * (UNITS[unit] ?? 1),
   );
 }
 
 const defaults = optionsSchema.parse({});
-const connections = (name: string): number => constant('rpc/transport/connections-max', name);
+const connections = (name: string): number => constant('rpc/listener/connection-limits', name);
 const heapOfAllWatchers = 2 ** 32;
 
 const expected: Record<string, () => number[]> = {
-  'a request that writes': () => [defaults['max-request-bytes']],
-  'operations in a transaction': () => [defaults['max-txn-ops']],
-  'keys that its compares look at': () => [LIMITS.comparedKeysMax],
-  'nested transactions': () => [constant('state/check-request', 'TXN_DEPTH_MAX')],
-  'requests in flight at one member': () => [LIMITS.proposalsMax, LIMITS.readsMax],
-  'keys written by one request': () => [REQUEST_WRITES_MAX, REQUEST_WRITE_BYTES_MAX],
-  leases: () => [constant('member/lease-member', 'LEASES_MAX')],
-  'keys attached to one lease': () => [LEASE_KEYS_MAX, LEASE_KEY_BYTES_MAX],
-  'keys that one read selects': () => [constant('member/range-reader', 'RANGE_KEYS_MAX')],
-  'an answer': () => [constant('rpc/transport/request-gate', 'answerBytesMax')],
-  'requests, and answers not read': () => [constant('rpc/transport/request-gate', 'bytesHeldMax')],
-  'headers of one call': () =>
+  "Size of a write request": () => [defaults['max-request-bytes']],
+  "Operations in a transaction": () => [defaults['max-txn-ops']],
+  "Keys that a transaction's comparisons examine": () => [LIMITS.comparedKeysMax],
+  "Transaction nesting": () => [constant('state/check-request', 'TXN_DEPTH_MAX')],
+  "Requests in flight per member": () => [LIMITS.proposalsMax, LIMITS.readsMax],
+  "Keys written by one request": () => [REQUEST_WRITES_MAX, REQUEST_WRITE_BYTES_MAX],
+  "Leases": () => [constant('member/lease-member', 'LEASES_MAX')],
+  "Keys attached to one lease": () => [LEASE_KEYS_MAX, LEASE_KEY_BYTES_MAX],
+  "Keys selected by one read": () => [constant('member/range-reader', 'RANGE_KEYS_MAX')],
+  "Response size": () => [constant('rpc/call/request-limiter', 'answerBytesMax')],
+  "Memory for requests and unread responses": () => [constant('rpc/call/request-limiter', 'bytesHeldMax')],
+  "Headers per call": () =>
     ['HEADERS_MAX', 'headerBytesMax'].map((name) => constant('rpc/http2/header-decoder', name)),
-  'a request in JSON': () => [
+  "JSON request body": () => [
     2 * constant('rpc/client-services', 'receiveOverheadBytes'),
     constant('http/body', 'BODY_MS'),
   ],
-  'requests ahead of their answers': () => [constant('http/turns', 'WAITING_MAX')],
-  'a list over HTTP': () => ['LIMIT_MAX', 'BYTES_MAX'].map((name) => constant('http/plain/list', name)),
-  sessions: () => [sessions.SESSIONS_MAX, constant('member/session-member', 'SESSION_TTL_MS')],
-  'replies kept for repeated writes': () => [
+  "Pipelined HTTP/1.1 requests": () => [constant('http/pipelining', 'WAITING_MAX')],
+  "Page of an HTTP key list": () => ['LIMIT_MAX', 'BYTES_MAX'].map((name) => constant('http/rest/list', name)),
+  "SDK sessions": () => [sessions.SESSIONS_MAX, constant('member/session-member', 'SESSION_TTL_MS')],
+  "Responses stored to deduplicate retries": () => [
     sessions.WINDOW_REPLIES,
     sessions.WINDOW_BYTES,
     sessions.REPLIES_BYTES_MAX,
     sessions.REPLY_BYTES_MAX,
   ],
-  'requests of a session in flight': () => [constant('rpc/session/session-exchange', 'requestsInFlightMax')],
-  'data sent ahead of its reader': () =>
+  "Requests in flight per session stream": () => [constant('rpc/session/session-exchange', 'requestsInFlightMax')],
+  "Flow control window": () =>
     ['rpc/client-server', 'rpc/peer/peer-transport'].map((file) => constant(file, 'WINDOW_BYTES')),
-  'watchers of one member': () => {
+  "Watchers per member": () => {
     const { watchersMax, watchedKeyBytesMax } = WATCH_LIMITS;
     expect(watchLimitsWithin(heapOfAllWatchers)).toEqual({ watchersMax, watchedKeyBytesMax });
     return [watchersMax, watchedKeyBytesMax, heapOfAllWatchers];
   },
-  'keys, values and their index': () => [constant('member/heap-space', 'HEAP_FULL')],
+  "Keys, values and index in memory": () => [constant('member/maintenance/heap-space', 'HEAP_FULL')],
   // The second number is etcd's default.
-  'keys, values and their history': () => [defaults['quota-backend-bytes'], 2],
-  history: () => [],
-  alarms: () => [constant('state/alarms', 'ALARMS_MAX')],
-  'users, roles': () => [
+  "Keys, values and history (quota)": () => [defaults['quota-backend-bytes'], 2],
+  "History": () => [],
+  "Alarms": () => [constant('state/alarms', 'ALARMS_MAX')],
+  "Users and roles": () => [
     ...new Set([auth.USERS_MAX, auth.ROLES_MAX]),
     auth.ROLES_PER_USER_MAX,
     auth.PERMISSIONS_PER_ROLE_MAX,
   ],
-  'bcrypt cost of `hashedPassword`': () =>
+  "bcrypt cost of `hashedPassword`": () =>
     ['BCRYPT_COST_MIN', 'BCRYPT_COST_MAX'].map((name) => constant('lib/bcrypt-hash', name)),
-  'a backup that is restored': () => [
+  "Backup to restore": () => [
     constant('storage/etcd-snapshot/restored-state', 'RESTORED_RECORDS_MAX'),
-    constant('backup-input', 'COPY_BYTES_MAX'),
+    constant('backup/backup-input', 'COPY_BYTES_MAX'),
   ],
-  connections: () => [
+  "Client connections": () => [
     connections('MOST'),
-    constant('rpc/transport/caller-counts', 'connectionsOfOneMax'),
+    constant('rpc/listener/connection-counts', 'connectionsOfOneMax'),
     connections('MOST') + connections('KEPT'),
   ],
-  'connections of members': () => [connections('INNER'), 16 * connections('INNER')],
-  'a connection without a call': () => [
-    constant('rpc/transport/reception', 'arrivalMs'),
+  "Peer connections": () => [connections('INNER'), 16 * connections('INNER')],
+  "Idle time of a connection": () => [
+    constant('rpc/listener/accept', 'arrivalMs'),
     constant('rpc/grpc/connections', 'unusedMs'),
   ],
-  'resets of unanswered calls': () =>
+  "Canceled calls (stream resets)": () =>
     ['RESET_BURST_MAX', 'RESETS_PER_SECOND'].map((name) => constant('rpc/http2/reset-limit', name)),
-  'names in use at one time': () => [grants.GRANT_NAMES_MAX],
-  'length of a name': () => [grants.GRANT_NAME_BYTES_MAX],
-  'names of one `multiLock`': () => [grants.NAMES_PER_ENTRY_MAX],
-  'holders and waiters of one name': () => [grants.ENTRIES_PER_NAME_MAX],
-  'holders and waiters on one lease': () => [grants.ENTRIES_PER_LEASE_MAX],
-  'holders and waiters of all names': () => [constant('member/grant-room', 'GRANT_ENTRIES_MAX')],
-  'permits of a semaphore': () => [grants.GRANT_CAPACITY_MAX],
-  "a holder's owner name": () => [grants.OWNER_LENGTH_MAX],
-  "metadata, or a leader's value": () => [grants.GRANT_METADATA_BYTES_MAX],
-  priority: () => [-grants.GRANT_PRIORITY_MAX, grants.GRANT_PRIORITY_MAX],
-  'lock delay': () => [grants.LOCK_DELAY_MS_MAX],
+  "Names in use at one time": () => [grants.GRANT_NAMES_MAX],
+  "Length of a name": () => [grants.GRANT_NAME_BYTES_MAX],
+  "Names in one `multiLock`": () => [grants.NAMES_PER_ENTRY_MAX],
+  "Holders and waiters per name": () => [grants.ENTRIES_PER_NAME_MAX],
+  "Holders and waiters per lease": () => [grants.ENTRIES_PER_LEASE_MAX],
+  "Holders and waiters in total": () => [constant('member/grant-room', 'GRANT_ENTRIES_MAX')],
+  "Permits of a semaphore": () => [grants.GRANT_CAPACITY_MAX],
+  "Owner name of a holder": () => [grants.OWNER_LENGTH_MAX],
+  "Lock metadata or election value": () => [grants.GRANT_METADATA_BYTES_MAX],
+  "Priority": () => [-grants.GRANT_PRIORITY_MAX, grants.GRANT_PRIORITY_MAX],
+  "Lock-delay": () => [grants.LOCK_DELAY_MS_MAX],
 };
 
 it('the limits page has one row for each limit, with the values of the constants', () => {
-  const rows = [...read('docs/reference/limits.md').matchAll(/^\| (?!subject|-)(.+?) +\| (.+?) +\|/gm)];
+  const rows = [...read('docs/reference/limits.md').matchAll(/^\| (?!Subject|-)(.+?) +\| (.+?) +\|/gm)];
   const documented = rows.map(([, subject, limit = '']) => [subject, numbersIn(limit)]);
   const enforced = Object.entries(expected).map(([subject, values]) => [subject, values()]);
   expect(Object.fromEntries(documented)).toEqual(Object.fromEntries(enforced));

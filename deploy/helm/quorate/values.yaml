@@ -1,65 +1,66 @@
-# How many members run: 3 or 5; 1 for a try.
+# Number of members: 3 or 5 in production, 1 for testing.
 replicaCount: 3
-# How many members found the cluster, at most replicaCount. Never change it after the installation.
+# Number of initial members (--bootstrap-size), at most replicaCount. Never change it after installation.
 foundingSize: 3
-# Members leave the cluster when the StatefulSet gets smaller. Each may read this one object to find that out.
+# Members leave the cluster automatically on scale-down. Gives the pods RBAC permission to read their StatefulSet.
 leaveOnScaleDown: true
 
 image:
   repository: quorate
-  tag: "" # the chart's appVersion
-  digest: "" # sha256:..., wins over the tag
+  tag: "" # defaults to the chart's appVersion
+  digest: "" # sha256:...; overrides the tag
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Of each member. The current keys and values are in memory. A limit for the CPU would make leaders miss heartbeats.
+# Resources of each member. All current keys and values must fit into memory: see docs/operations/sizing.md.
+# Do not set a CPU limit, because a throttled leader misses heartbeats.
 resources:
   requests: { cpu: 250m, memory: 1Gi }
   limits: { memory: 1Gi }
 
-# Kubernetes lets no upgrade change the first three.
+# Volume of each member. Kubernetes does not allow an upgrade to change size, storageClass or accessMode.
 persistence:
   size: 8Gi
-  storageClass: "" # the cluster's default
-  accessMode: ReadWriteOnce # ReadWriteOncePod where the driver has it: never two pods on one disk
-  whenDeleted: Retain # Delete: the data goes with the release
+  storageClass: "" # empty uses the default StorageClass
+  accessMode: ReadWriteOnce # prefer ReadWriteOncePod if the driver supports it: it keeps two pods off one volume
+  whenDeleted: Retain # with Delete, uninstalling the release deletes the data
 
-# Of the Service for clients.
+# The Service that clients connect to.
 service:
   type: ClusterIP
   annotations: {}
 
-# Secrets with tls.crt, tls.key and ca.crt, as cert-manager makes them. Empty: plain text.
+# Names of Secrets with tls.crt, tls.key and ca.crt, as cert-manager creates them. An empty name disables TLS on that port.
 tls:
-  clientSecret: "" # for clients, at the name of the Service
-  clientCertAuth: true # each client must show a certificate of ca.crt; false: TLS for passwords
-  peerSecret: "" # for members, at *.NAME-headless
+  clientSecret: "" # client port; the certificate must be valid for the Service name and *.NAME-headless
+  clientCertAuth: true # require client certificates signed by ca.crt; set to false if clients use passwords
+  peerSecret: "" # peer port; the certificate must be valid for *.NAME-headless
 
 networkPolicy:
   enabled: true
-  clients: [] # who may connect, as in a NetworkPolicy's `from`; empty: everybody
+  clients: [] # sources that may reach the client port, as in a NetworkPolicy's `from`; empty allows all
 
 podDisruptionBudget:
   enabled: true
 livenessProbe:
   enabled: true
-# For the Prometheus operator: it scrapes the members. See docs/operations/monitoring.md.
+# Creates a ServiceMonitor for the Prometheus Operator. See docs/operations/monitoring.md.
 serviceMonitor:
   enabled: false
-  labels: {} # those by which your Prometheus chooses
-# For the Prometheus operator: the alerts of deploy/monitoring. They cover all clusters that it scrapes: one installation with them is enough.
+  labels: {} # labels that your Prometheus selects on
+# Creates a PrometheusRule with the alerts of deploy/monitoring. The rules cover all scraped clusters, so enable them in one release only.
 prometheusRule:
   enabled: false
-  labels: {} # those by which your Prometheus chooses
-# Pods with a lower number keep the old version. Go down from replicaCount to 0 to update in steps.
+  labels: {} # labels that your Prometheus selects on
+# Pods with a lower ordinal keep the old version. For a staged upgrade, lower this value from replicaCount to 0.
 updatePartition: 0
 
 nodeSelector: {}
 tolerations: []
 affinity: {}
-topologySpreadConstraints: [] # empty: spread over nodes and zones where possible
+topologySpreadConstraints: [] # empty spreads the pods over nodes and zones where possible
 priorityClassName: ""
 podAnnotations: {}
 
-extraArgs: [] # flags of `quorate --help`; they win over those of the chart
+extraArgs: [] # additional flags (see `quorate --help`); they override the chart's flags
 extraEnv: []

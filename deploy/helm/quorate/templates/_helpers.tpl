@@ -6,7 +6,7 @@
 {{- end -}}
 {{- end -}}
 
-{{/* What selects the pods. Kubernetes never lets it change, so nothing here may follow a version or a value. */}}
+{{/* Pod selector labels. A selector is immutable, so these labels must not depend on a version or a value. */}}
 {{- define "quorate.selector" -}}
 app.kubernetes.io/name: quorate
 app.kubernetes.io/instance: {{ .Release.Name }}

@@ -15,7 +15,7 @@ spec:
   endpoints:
     - port: metrics
       relabelings:
-        # Dashboards and alerts for etcd look for a job with "etcd" in its name.
+        # The published etcd dashboards and alerts need "etcd" in the job name.
         - targetLabel: job
           replacement: {{ include "quorate.fullname" . }}-etcd
 {{- end }}

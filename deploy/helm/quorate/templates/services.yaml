@@ -25,7 +25,7 @@ metadata:
     {{- include "quorate.labels" . | nindent 4 }}
 spec:
   clusterIP: None
-  # Members have to find each other before any of them can be ready.
+  # Members must resolve each other before any member can become ready.
   publishNotReadyAddresses: true
   selector:
     {{- include "quorate.selector" . | nindent 4 }}

@@ -1,6 +1,6 @@
-{{- /* `helm upgrade --reuse-values` may bring the values of a release that had no tls. */}}
+{{- /* `helm upgrade --reuse-values` may pass the values of an older chart that had no tls key. */}}
 {{- $tls := .Values.tls | default dict }}
-{{- /* Nothing in the pod template may follow replicaCount or the chart's version: each change restarts every member. */}}
+{{- /* The pod template must not depend on replicaCount or the chart version, because any change to it restarts every member. */}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -10,7 +10,7 @@ metadata:
 spec:
   replicas: {{ .Values.replicaCount }}
   serviceName: {{ include "quorate.fullname" . }}-headless
-  # One after the other would wait for ever: the first pod is ready when a majority runs.
+  # OrderedReady would deadlock: the first pod cannot become ready without a quorum.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -67,14 +67,14 @@ spec:
               {{- include "quorate.selector" $ | nindent 14 }}
         {{- end }}
         {{- end }}
-      # 5 s before the signal, and what a member needs at most to leave the cluster.
+      # Covers the 5 s preStop sleep and the up to 50 s that a member needs to leave the cluster.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532
-        # By default each start would walk through the whole volume.
+        # The default policy would change the ownership of every file in the volume at each start.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
@@ -84,7 +84,7 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
             - --peer-service={{ include "quorate.fullname" . }}-headless
-            - --founding-size={{ .Values.foundingSize }}
+            - --bootstrap-size={{ .Values.foundingSize }}
             {{- if .Values.leaveOnScaleDown }}
             - --leave-on-scale-down
             {{- end }}
@@ -92,7 +92,7 @@ spec:
             - --listen-peer-urls={{ ternary "https" "http" (not (empty $tls.peerSecret)) }}://0.0.0.0:2380
             - --listen-metrics-urls=http://0.0.0.0:2381
             - --auto-compaction-retention=24h
-            # Not the volume's root, which belongs to root and may hold lost+found.
+            # A subdirectory, because the volume's top directory is owned by root and may contain lost+found.
             - --data-dir=/var/lib/quorate/data
             {{- if $tls.clientSecret }}
             - --cert-file=/etc/quorate/client/tls.crt
@@ -124,7 +124,7 @@ spec:
               containerPort: 2380
             - name: metrics
               containerPort: 2381
-          # 15 minutes to read the disk. Asked often, because readiness is not asked before.
+          # Allows 15 minutes to load the data. The period is short because readiness probes start only after this probe succeeds.
           startupProbe:
             httpGet:
               path: /livez
@@ -132,7 +132,7 @@ spec:
             periodSeconds: 2
             failureThreshold: 450
           {{- if .Values.livenessProbe.enabled }}
-          # Only a hung process is restarted. A lost majority is no reason: restarts would keep it from coming back.
+          # Restarts only a hung process. Quorum loss does not fail this probe, because restarts would prevent recovery.
           livenessProbe:
             httpGet:
               path: /livez
@@ -141,7 +141,7 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 6
           {{- end }}
-          # Three times, so that an election does not take all members out of the Service.
+          # Tolerates two failures in a row, so that a leader election does not remove all members from the Service.
           readinessProbe:
             httpGet:
               path: /readyz
@@ -149,7 +149,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 3
             failureThreshold: 3
-          # The Service forgets the pod while it still serves.
+          # Keeps the member serving until Kubernetes has removed the pod from the Service's endpoints.
           lifecycle:
             preStop:
               sleep:
