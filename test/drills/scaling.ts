@@ -8,7 +8,7 @@ export const scaling: Drill = {
   isSmooth: true,
   async run(stage) {
     const { set } = stage;
-    const load = await stage.begin(1, '--founding-size=1');
+    const load = await stage.begin(1, '--bootstrap-size=1');
     for (const replicas of [3, 5, 3, 1]) {
       await set.scale(replicas);
       await set.untilReady();

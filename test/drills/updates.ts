@@ -38,9 +38,9 @@ export const otherOptions: Drill = {
   async run(stage) {
     const { set } = stage;
     // The other two have joined: no option says where they are.
-    const load = await stage.begin(3, '--founding-size=1');
+    const load = await stage.begin(3, '--bootstrap-size=1');
     await set.update({ ...withArguments(set.spec, '--peer-service=quorate-peers'), serviceName: 'quorate-peers' });
-    await set.update(withArguments(set.spec, '--founding-size=5'));
+    await set.update(withArguments(set.spec, '--bootstrap-size=5'));
     await untilVoters(set.pods);
     await load.untilWritten();
   },

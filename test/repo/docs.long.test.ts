@@ -140,7 +140,11 @@ describe.skipIf(!requirePeer('etcdctl'))('the commands in the documentation', ()
     for (const { kind, script } of blocks) {
       if (kind === 'serves') {
         await stop(server);
-        server = spawn('bash', ['-c', shellPrelude + script], { cwd, detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
+        server = spawn('bash', ['-c', shellPrelude + script], {
+          cwd,
+          detached: true,
+          stdio: ['ignore', 'pipe', 'pipe'],
+        });
         await untilLeader(server);
       } else if (kind === 'runs') {
         for (const PATH of script.includes('etcdctl') ? etcdctlPaths() : [process.env['PATH']]) {

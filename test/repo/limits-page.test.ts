@@ -46,79 +46,78 @@ const connections = (name: string): number => constant('rpc/listener/connection-
 const heapOfAllWatchers = 2 ** 32;
 
 const expected: Record<string, () => number[]> = {
-  "Size of a write request": () => [defaults['max-request-bytes']],
-  "Operations in a transaction": () => [defaults['max-txn-ops']],
+  'Size of a write request': () => [defaults['max-request-bytes']],
+  'Operations in a transaction': () => [defaults['max-txn-ops']],
   "Keys that a transaction's comparisons examine": () => [LIMITS.comparedKeysMax],
-  "Transaction nesting": () => [constant('state/check-request', 'TXN_DEPTH_MAX')],
-  "Requests in flight per member": () => [LIMITS.proposalsMax, LIMITS.readsMax],
-  "Keys written by one request": () => [REQUEST_WRITES_MAX, REQUEST_WRITE_BYTES_MAX],
-  "Leases": () => [constant('member/lease-member', 'LEASES_MAX')],
-  "Keys attached to one lease": () => [LEASE_KEYS_MAX, LEASE_KEY_BYTES_MAX],
-  "Keys selected by one read": () => [constant('member/range-reader', 'RANGE_KEYS_MAX')],
-  "Response size": () => [constant('rpc/call/request-limiter', 'answerBytesMax')],
-  "Memory for requests and unread responses": () => [constant('rpc/call/request-limiter', 'bytesHeldMax')],
-  "Headers per call": () =>
-    ['HEADERS_MAX', 'headerBytesMax'].map((name) => constant('rpc/http2/header-decoder', name)),
-  "JSON request body": () => [
+  'Transaction nesting': () => [constant('state/check-request', 'TXN_DEPTH_MAX')],
+  'Requests in flight per member': () => [LIMITS.proposalsMax, LIMITS.readsMax],
+  'Keys written by one request': () => [REQUEST_WRITES_MAX, REQUEST_WRITE_BYTES_MAX],
+  Leases: () => [constant('member/lease-member', 'LEASES_MAX')],
+  'Keys attached to one lease': () => [LEASE_KEYS_MAX, LEASE_KEY_BYTES_MAX],
+  'Keys selected by one read': () => [constant('member/range-reader', 'RANGE_KEYS_MAX')],
+  'Response size': () => [constant('rpc/call/request-limiter', 'answerBytesMax')],
+  'Memory for requests and unread responses': () => [constant('rpc/call/request-limiter', 'bytesHeldMax')],
+  'Headers per call': () => ['HEADERS_MAX', 'headerBytesMax'].map((name) => constant('rpc/http2/hpack-decoder', name)),
+  'JSON request body': () => [
     2 * constant('rpc/client-services', 'receiveOverheadBytes'),
     constant('http/body', 'BODY_MS'),
   ],
-  "Pipelined HTTP/1.1 requests": () => [constant('http/pipelining', 'WAITING_MAX')],
-  "Page of an HTTP key list": () => ['LIMIT_MAX', 'BYTES_MAX'].map((name) => constant('http/rest/list', name)),
-  "SDK sessions": () => [sessions.SESSIONS_MAX, constant('member/session-member', 'SESSION_TTL_MS')],
-  "Responses stored to deduplicate retries": () => [
+  'Pipelined HTTP/1.1 requests': () => [constant('http/pipelining', 'WAITING_MAX')],
+  'Page of an HTTP key list': () => ['LIMIT_MAX', 'BYTES_MAX'].map((name) => constant('http/rest/list', name)),
+  'SDK sessions': () => [sessions.SESSIONS_MAX, constant('member/session-member', 'SESSION_TTL_MS')],
+  'Responses stored to deduplicate retries': () => [
     sessions.WINDOW_REPLIES,
     sessions.WINDOW_BYTES,
     sessions.REPLIES_BYTES_MAX,
     sessions.REPLY_BYTES_MAX,
   ],
-  "Requests in flight per session stream": () => [constant('rpc/session/session-exchange', 'requestsInFlightMax')],
-  "Flow control window": () =>
+  'Requests in flight per session stream': () => [constant('rpc/session/session-exchange', 'requestsInFlightMax')],
+  'Flow control window': () =>
     ['rpc/client-server', 'rpc/peer/peer-transport'].map((file) => constant(file, 'WINDOW_BYTES')),
-  "Watchers per member": () => {
+  'Watchers per member': () => {
     const { watchersMax, watchedKeyBytesMax } = WATCH_LIMITS;
     expect(watchLimitsWithin(heapOfAllWatchers)).toEqual({ watchersMax, watchedKeyBytesMax });
     return [watchersMax, watchedKeyBytesMax, heapOfAllWatchers];
   },
-  "Keys, values and index in memory": () => [constant('member/maintenance/heap-space', 'HEAP_FULL')],
+  'Keys, values and index in memory': () => [constant('member/maintenance/heap-space', 'HEAP_FULL')],
   // The second number is etcd's default.
-  "Keys, values and history (quota)": () => [defaults['quota-backend-bytes'], 2],
-  "History": () => [],
-  "Alarms": () => [constant('state/alarms', 'ALARMS_MAX')],
-  "Users and roles": () => [
+  'Keys, values and history (quota)': () => [defaults['quota-backend-bytes'], 2],
+  History: () => [],
+  Alarms: () => [constant('state/alarms', 'ALARMS_MAX')],
+  'Users and roles': () => [
     ...new Set([auth.USERS_MAX, auth.ROLES_MAX]),
     auth.ROLES_PER_USER_MAX,
     auth.PERMISSIONS_PER_ROLE_MAX,
   ],
-  "bcrypt cost of `hashedPassword`": () =>
+  'bcrypt cost of `hashedPassword`': () =>
     ['BCRYPT_COST_MIN', 'BCRYPT_COST_MAX'].map((name) => constant('lib/bcrypt-hash', name)),
-  "Backup to restore": () => [
+  'Backup to restore': () => [
     constant('storage/etcd-snapshot/restored-state', 'RESTORED_RECORDS_MAX'),
     constant('backup/backup-input', 'COPY_BYTES_MAX'),
   ],
-  "Client connections": () => [
+  'Client connections': () => [
     connections('MOST'),
     constant('rpc/listener/connection-counts', 'connectionsOfOneMax'),
     connections('MOST') + connections('KEPT'),
   ],
-  "Peer connections": () => [connections('INNER'), 16 * connections('INNER')],
-  "Idle time of a connection": () => [
+  'Peer connections': () => [connections('INNER'), 16 * connections('INNER')],
+  'Idle time of a connection': () => [
     constant('rpc/listener/accept', 'arrivalMs'),
     constant('rpc/grpc/connections', 'unusedMs'),
   ],
-  "Canceled calls (stream resets)": () =>
+  'Canceled calls (stream resets)': () =>
     ['RESET_BURST_MAX', 'RESETS_PER_SECOND'].map((name) => constant('rpc/http2/reset-limit', name)),
-  "Names in use at one time": () => [grants.GRANT_NAMES_MAX],
-  "Length of a name": () => [grants.GRANT_NAME_BYTES_MAX],
-  "Names in one `multiLock`": () => [grants.NAMES_PER_ENTRY_MAX],
-  "Holders and waiters per name": () => [grants.ENTRIES_PER_NAME_MAX],
-  "Holders and waiters per lease": () => [grants.ENTRIES_PER_LEASE_MAX],
-  "Holders and waiters in total": () => [constant('member/grant-room', 'GRANT_ENTRIES_MAX')],
-  "Permits of a semaphore": () => [grants.GRANT_CAPACITY_MAX],
-  "Owner name of a holder": () => [grants.OWNER_LENGTH_MAX],
-  "Lock metadata or election value": () => [grants.GRANT_METADATA_BYTES_MAX],
-  "Priority": () => [-grants.GRANT_PRIORITY_MAX, grants.GRANT_PRIORITY_MAX],
-  "Lock-delay": () => [grants.LOCK_DELAY_MS_MAX],
+  'Names in use at one time': () => [grants.GRANT_NAMES_MAX],
+  'Length of a name': () => [grants.GRANT_NAME_BYTES_MAX],
+  'Names in one `multiLock`': () => [grants.NAMES_PER_ENTRY_MAX],
+  'Holders and waiters per name': () => [grants.ENTRIES_PER_NAME_MAX],
+  'Holders and waiters per lease': () => [grants.ENTRIES_PER_LEASE_MAX],
+  'Holders and waiters in total': () => [constant('member/grant-room', 'GRANT_ENTRIES_MAX')],
+  'Permits of a semaphore': () => [grants.GRANT_CAPACITY_MAX],
+  'Owner name of a holder': () => [grants.OWNER_LENGTH_MAX],
+  'Lock metadata or election value': () => [grants.GRANT_METADATA_BYTES_MAX],
+  Priority: () => [-grants.GRANT_PRIORITY_MAX, grants.GRANT_PRIORITY_MAX],
+  'Lock-delay': () => [grants.LOCK_DELAY_MS_MAX],
 };
 
 it('the limits page has one row for each limit, with the values of the constants', () => {

@@ -46,7 +46,7 @@ export async function readSetSpec(): Promise<SetSpec> {
   return parse(await readFile(manifest, 'utf8')).spec;
 }
 
-/** `changed` are flags such as --founding-size=1. They take the place of those with the same name. */
+/** `changed` are flags such as --bootstrap-size=1. They take the place of those with the same name. */
 export function withArguments(set: SetSpec, ...changed: readonly string[]): SetSpec {
   const nameOf = (argument: string): string => argument.split('=', 1)[0] ?? '';
   const { spec } = set.template;
