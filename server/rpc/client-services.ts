@@ -22,7 +22,6 @@ import type { Member, WatchSource } from '../member/member.js';
 import type { SessionMember } from '../member/session-member.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import { wireStatusOf } from './call/errors.js';
-import type { LocalDoor } from './call/in-process.js';
 import { IGNORING_READER } from './call/message-stream.js';
 import { type MethodRegistry, methodPath, StreamCalls } from './call/registry.js';
 import { accessRuleOf } from './access-rules.js';
@@ -91,10 +90,6 @@ export const servedServices = [
   CoordinationDefinition,
   DiagnosisDefinition,
 ];
-
-export function serveClients(_: unknown, door: LocalDoor, gate: RequestGate, options: ClientServicesOptions): void {
-  registerClientServices(door.methods, gate, options);
-}
 
 /** Registers every method of the client API, whichever transport will carry its calls. */
 export function registerClientServices(

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectHttp2 } from 'node:http2';
 import { once } from 'node:events';
+import { setTimeout as delay } from 'node:timers/promises';
 import { text } from 'node:stream/consumers';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../client/index.js';
@@ -63,20 +64,23 @@ it('members with different gRPC servers replicate, transfer snapshots and serve 
   // Each kind of server misses writes that the leader compacts away, and so has to receive a snapshot.
   const writer = await connectTo('a');
   for (const name of ['b', 'c'] as const) {
-    await running.get(name)?.stop();
-    for (let count = 1; count <= 40; count += 1) await writer.kv.put(name, `${count}`);
-    logged.length = 0;
-    await start(name);
-    const reader = await connectTo(name);
-    expect((await reader.kv.get(name))?.text()).toBe('40');
-    await reader.close();
-    expect(logged.join('\n')).toMatch(new RegExp(`^${name}: .*snapshot`, 'm'));
+    do {
+      await running.get(name)?.stop();
+      // The leader keeps its log for a follower that was active within the last two election timeouts.
+      await delay(1_000);
+      await Promise.all(Array.from({ length: 20 }, () => writer.kv.put('filler', name)));
+      await writer.kv.put('last', name);
+      await start(name);
+      const reader = await connectTo(name);
+      expect((await reader.kv.get('last'))?.text()).toBe(name);
+      await reader.close();
+    } while (!logged.includes(`${name}: snapshot installed`));
   }
   await writer.close();
 
   // HTTP/1.1 still works on the client port.
-  const [response] = await once(get(`${urlOf('a')}/kv/c`, { ...tls, agent: false }), 'response');
-  expect(await text(response)).toContain('40');
+  const [response] = await once(get(`${urlOf('a')}/kv/last`, { ...tls, agent: false }), 'response');
+  expect(await text(response)).toBe('c');
 
   // Only grpc-js announces the encodings that it accepts.
   for (const name of NAMES) {

@@ -73,5 +73,3 @@ function counted(stream: MessageStream, serve: ServeStream, method: MethodStats,
     },
   };
 }
-
-export type Carrier = { readonly methods: MethodRegistry };

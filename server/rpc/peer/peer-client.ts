@@ -1,5 +1,12 @@
 /** A connection of grpc-js to another member, for what is said only now and then. */
-import { type ChannelCredentials, Client, credentials, InterceptingCall, type Interceptor } from '@grpc/grpc-js';
+import {
+  type ChannelCredentials,
+  Client,
+  connectivityState,
+  credentials,
+  InterceptingCall,
+  type Interceptor,
+} from '@grpc/grpc-js';
 import { PeerDefinition } from '@quorate/proto/quorate/internal/peer.js';
 import { addressOf, isSecure, parseEndpointUrl } from '../../lib/endpoint-url.js';
 import type { Certificates } from '../../tls/certificates.js';
@@ -35,6 +42,7 @@ const PEER_CONNECT_TIMEOUT_MS = 5_000;
 /** A client for one call. It fails the call when it cannot connect in time, and `close` destroys its sockets. */
 class PeerClient extends Client {
   readonly #sockets: AbortController;
+  readonly #connectTimer: NodeJS.Timeout;
 
   constructor(address: string, channelCredentials: ChannelCredentials, sockets = new AbortController()) {
     const { target, options } = abortableTarget(address, sockets.signal);
@@ -50,15 +58,17 @@ class PeerClient extends Client {
       });
     super(target, channelCredentials, { ...PEER_CHANNEL_OPTIONS, ...options, interceptors: [explainTimeout] });
     this.#sockets = sockets;
-    this.waitForReady(Date.now() + PEER_CONNECT_TIMEOUT_MS, (error) => {
-      if (error === undefined || sockets.signal.aborted) return;
+    // Not waitForReady: after `close` it makes the channel connect again, and that channel then retries forever.
+    this.#connectTimer = setTimeout(() => {
+      if (this.getChannel().getConnectivityState(false) === connectivityState.READY) return;
       isLate = true;
       this.close();
-    });
+    }, PEER_CONNECT_TIMEOUT_MS);
   }
 
   override close(): void {
     if (this.#sockets.signal.aborted) return;
+    clearTimeout(this.#connectTimer);
     this.#sockets.abort();
     super.close();
   }

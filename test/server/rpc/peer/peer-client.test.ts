@@ -1,4 +1,8 @@
-import { expect, it } from 'vitest';
+import { createServer } from 'node:net';
+import { setTimeout as delay } from 'node:timers/promises';
+import { expect, it, onTestFinished } from 'vitest';
+import { askDescription } from '../../../../server/rpc/peer/describe.js';
+import { freePort } from '../../../harness/ports.js';
 import { fetchState } from '../../../../server/rpc/peer/state-fetch.js';
 import { hello } from '../../../../server/rpc/peer/peer-frames.js';
 import { portThatDropsPackets, portThatStaysSilent, recordSockets } from '../../../harness/silent-addresses.js';
@@ -19,3 +23,17 @@ it('a call to a peer fails at the connect deadline and closes its socket', async
   await Promise.all(ports.map((port) => expect(fetch(port)).rejects.toThrow('no connection within 5000 ms')));
   expect(sockets().map(({ destroyed }) => destroyed)).toEqual([true, true]);
 }, 20_000);
+
+it('a client that is closed after a failed call leaves no connection to a peer that starts later', async () => {
+  const port = await freePort();
+  const sockets = recordSockets(port);
+  const failed = askDescription({ url: `http://127.0.0.1:${port}`, certificates: undefined });
+  await expect(failed).rejects.toThrow('ECONNREFUSED');
+  const peer = createServer((socket) => socket.on('error', () => undefined).resume()).listen(port, '127.0.0.1');
+  onTestFinished(() => void peer.close());
+  // Several times the first reconnect backoff of 100 ms.
+  await delay(400);
+  // The failed attempt, and the retry that grpc-js had already scheduled.
+  expect(sockets().length).toBeLessThanOrEqual(2);
+  await expect.poll(() => sockets().filter(({ destroyed }) => !destroyed)).toEqual([]);
+});
