@@ -72,7 +72,7 @@ export class AdminMember implements Admin {
     const { member, type } = change.alarm;
     if (change.change === 'clear') {
       const found = await this.#requests.read(command, LINEARIZABLE, options, () => this.#alarms());
-      // Older members need not learn of alarms for that.
+      // Skip the proposal if there is nothing to clear. It would raise the feature level for no reason.
       if (!found.alarms.some((one) => one.member === member && one.type === type)) return { ...found, alarms: [] };
     }
     return this.#requests.propose(command, options, (applied) => ({
@@ -163,15 +163,15 @@ export class AdminMember implements Admin {
   }
 
   async openBackup(): Promise<Backup> {
-    // Else whoever saves it has an empty cluster, and may not notice.
+    // The backup would silently contain an empty cluster.
     if (this.#node.core.conf.voters.length === 0) throw new QuorateError('NO_LEADER', 'this member has no data yet');
-    // What was acknowledged is in it.
+    // Flush first, so that the backup includes every write that this member has acknowledged.
     await this.#node.written();
     const reader = await this.#store.openBackup();
     return { ...reader, header: this.#requests.header(reader.revision) };
   }
 
-  /** Tells the cluster this member's name and client URLs, as often as it takes. Resolves once applied, or stopped. */
+  /** Publishes this member's name and client URLs through the log. Retries until that succeeds or the node stops. */
   async publish(name: string, clientUrls: readonly string[]): Promise<void> {
     const { id } = this.#node;
     for (;;) {

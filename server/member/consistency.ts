@@ -1,12 +1,12 @@
-/** How fresh the answer to a read must be. */
+/** The consistency level of a read. */
 export type Consistency =
-  /** The newest of the whole cluster. */
+  /** Sees every write that was acknowledged before the read began. */
   | { readonly kind: 'linearizable' }
-  /** This member's own state, however old. */
+  /** Reads this member's local state, however stale. */
   | { readonly kind: 'serializable' }
-  /** This member's own state, but never older than a revision that the client has seen: waits for it. */
+  /** Reads local state, after waiting until it includes the latest revision that the client has seen. */
   | { readonly kind: 'session'; readonly seenRevision: number }
-  /** This member's own state, at most so old. Where that is not known it becomes a linearizable read, which finds out. */
+  /** Reads local state if it is known to be at most `ms` old, and otherwise falls back to a linearizable read. */
   | { readonly kind: 'maxStaleness'; readonly ms: number };
 
 export const LINEARIZABLE: Consistency = { kind: 'linearizable' };

@@ -1,5 +1,5 @@
 /**
- * The release of etcd whose API is served. Clients choose features by it and parse it as three plain integers, so it
- * is never a version of ours.
+ * The etcd version that members report. Clients select features by it and parse it as three integers, so it is never
+ * Quorate's own version.
  */
 export const etcdApiVersion = '3.5.30';

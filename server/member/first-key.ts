@@ -1,8 +1,7 @@
-/** Where people look for a request when they ask what is busy: at the first key that it names. */
 import type { ByteString } from '../lib/bytes.js';
 import type { Command, TxnOp } from '../state/model/command.js';
 
-/** Undefined: it is about no key. */
+/** Returns the first key that a request names, for the statistics by key prefix. Undefined if it names no key. */
 export function firstKeyOf(request: Command | TxnOp): ByteString | undefined {
   let found: Command | TxnOp | undefined = request;
   while (found?.kind === 'txn') {

@@ -1,7 +1,7 @@
 /**
- * What a door may ask of a member about grants. The same promises as in member.ts. That a grant was given is told from
- * this member's own state, which may be behind: what the state said is so, and whether it still is so only a transaction
- * can tell that requires it.
+ * Serves requests about grants (ownership of locks, semaphore permits and elections). The guarantees in member.ts
+ * apply. A waiter learns of its grant from this member's local state, which may lag: the grant was really given, but
+ * only a transaction that compares its token can prove that it is still held.
  */
 import type { ByteString } from '../lib/bytes.js';
 import type { Clock } from '../lib/clock.js';
@@ -26,32 +26,32 @@ import { Requests, resultOf } from './requests.js';
 
 export interface GrantAnswer {
   readonly header: Header;
-  /** 0: it waits. */
+  /** The fencing token, or 0 if the attempt has not been granted. */
   readonly token: number;
   readonly slots: readonly number[];
-  /** The version of all grants. */
+  /** The change counter of the grant table, which versions all grants. */
   readonly change: number;
-  /** An attempt that holds what this one waits for, or held it last. Default: none that the caller may know of. */
+  /** The id of an attempt that holds, or last held, what this one waits for. Absent if the caller may see none. */
   readonly holder?: string;
 }
 
 export interface AwaitAnswer extends GrantAnswer {
-  /** The attempt holds the name, and somebody waits for it. */
+  /** True if the attempt holds the name and another attempt waits for it. */
   readonly isWanted: boolean;
 }
 
 export interface AcquireAnswer extends GrantAnswer {
-  /** 0: it was not free, and the request did not want to wait. */
+  /** The attempt's place in the queue order, or 0 if the name was not free and the request chose not to wait. */
   readonly place: number;
 }
 
 export interface QueueAnswer {
   readonly name: ByteString;
   readonly change: number;
-  /** At most GRANTED_TOLD_MAX. */
+  /** The holders, up to LISTED_HOLDERS_MAX. */
   readonly granted: readonly GrantEntry[];
   readonly grantedCount: number;
-  /** At most WAITING_TOLD_MAX. */
+  /** The first waiters, up to LISTED_WAITERS_MAX. */
   readonly waiting: readonly GrantEntry[];
   readonly waitingCount: number;
 }
@@ -60,54 +60,61 @@ export interface DescribeAnswer {
   readonly header: Header;
   readonly queues: readonly QueueAnswer[];
   readonly more: boolean;
-  /** The cluster's time. */
+  /** The current cluster time. */
   readonly timeMs: number;
 }
 
 export interface RankedAnswer extends DescribeAnswer {
-  /** After it the next page begins; undefined: this was the last one. */
+  /** The cursor for the next page, or undefined on the last page. */
   readonly last: RankedName | undefined;
 }
 
 export interface AwaitRequest {
   readonly attempt: string;
   readonly name: ByteString;
-  /** An older state says nothing about the attempt. */
+  /** The grant table's change counter that this member must reach before its state is valid for the attempt. */
   readonly change: number;
-  /** What is waited for: its grant; that somebody waits for what it holds; or its end alone. */
+  /**
+   * What to wait for. `granted`: the grant. `wanted`: a waiter for the held name. `lost`: only the end of the attempt.
+   */
   readonly until: 'granted' | 'wanted' | 'lost';
 }
 
-/** As many as a limited capacity has room for. */
-export const GRANTED_TOLD_MAX = GRANT_CAPACITY_MAX;
-export const WAITING_TOLD_MAX = 100;
+/** Enough for all holders of a semaphore with the largest finite capacity. */
+export const LISTED_HOLDERS_MAX = GRANT_CAPACITY_MAX;
+export const LISTED_WAITERS_MAX = 100;
 export const DESCRIBE_NAMES_MAX = 1_000;
-/** Characters of what an operator says about it. */
+/** Maximum length, in characters, of the reason that an operator gives for a forced release. */
 export const FORCE_REASON_MAX = 4_096;
 
 export interface GrantMember {
-  /** LEASE_NOT_FOUND, INVALID_GRANT, GRANT_OWNED, TOO_MANY_GRANTS. */
+  /** Rejects with LEASE_NOT_FOUND, INVALID_GRANT, GRANT_OWNED or TOO_MANY_GRANTS. */
   acquire(command: GrantAcquireCommand, options?: RequestOptions): Promise<AcquireAnswer>;
-  /** GRANT_NOT_FOUND where who is to come next does not wait. */
+  /** Rejects with GRANT_NOT_FOUND if the command names a successor that is not waiting. */
   release(command: GrantReleaseCommand, options?: RequestOptions): Promise<{ header: Header; released: boolean }>;
-  /** GRANT_NOT_FOUND. */
+  /** Updates the value of a held grant. Rejects with GRANT_NOT_FOUND if it is not held. */
   proclaim(command: GrantProclaimCommand, options?: RequestOptions): Promise<{ header: Header }>;
-  /** GRANT_NOT_FOUND. */
+  /** Forcibly releases a grant. Rejects with GRANT_NOT_FOUND if it is not held. */
   force(command: GrantForceCommand, options?: RequestOptions): Promise<{ header: Header }>;
-  /** Resolves once it is so, or at the deadline as it stands. GRANT_NOT_FOUND: it is lost, or was given up. */
+  /**
+   * Long poll: resolves when the `until` condition holds, or at the deadline with the attempt's current state. Rejects
+   * with GRANT_NOT_FOUND if the attempt was lost or released.
+   */
   granted(place: AwaitRequest, options?: RequestOptions): Promise<AwaitAnswer>;
-  /** An attempt that holds what this one waits for, as this member knows it. '': none that the caller may know of. */
+  /** Returns the id of an attempt that blocks `attempt`, from local state. Returns '' if the caller may see none. */
   blockingHolder(attempt: string, options?: RequestOptions): string;
-  /** At most DESCRIBE_NAMES_MAX names; `range` undefined: of all. Default: linearizable. */
+  /** Lists the queues in `range` (default: all names), up to DESCRIBE_NAMES_MAX. Linearizable by default. */
   describe(
     range: KeyRange | undefined,
     limit: number,
     options?: RequestOptions,
     consistency?: Consistency,
   ): Promise<DescribeAnswer>;
-  /** The same in another order, page by page. Queues may change between two pages, and change their places. */
+  /** Like `describe`, but sorted by `ranking` and paginated. Queues can change, and so move, between pages. */
   ranked(ranking: Ranking, limit: number, options?: RequestOptions, consistency?: Consistency): Promise<RankedAnswer>;
-  /** The state of a name that is newer than `change`, as soon as there is one; what the signal was aborted with. */
+  /**
+   * Resolves with the queue of `name` once the change counter exceeds `change`. Rejects with the signal's abort reason.
+   */
   next(name: ByteString, change: number, options: RequestOptions): Promise<QueueAnswer>;
   readonly timeMs: number;
   header(): Header;
@@ -171,7 +178,7 @@ export class NodeGrantMember implements GrantMember {
       const { changes } = grants.clock;
       return { header: this.header(), token: entry.token, slots: entry.slots, change: changes, isWanted, holder };
     };
-    const look = (): AwaitAnswer | undefined => {
+    const check = (): AwaitAnswer | undefined => {
       const { grants } = this.#node.machine;
       if (!this.#isFresh(change)) return undefined;
       const entry = grants.find(attempt);
@@ -182,7 +189,7 @@ export class NodeGrantMember implements GrantMember {
       return until === 'granted' || now.isWanted ? now : undefined;
     };
     const late = (): AwaitAnswer => answer(this.#node.machine.grants.find(attempt) ?? { token: 0, slots: [] });
-    return this.#until({ name, action, options, look, end: { at: deadline, late } });
+    return this.#until({ name, action, options, check, end: { at: deadline, late } });
   }
 
   blockingHolder(attempt: string, options?: RequestOptions): string {
@@ -204,11 +211,11 @@ export class NodeGrantMember implements GrantMember {
   ): Promise<DescribeAnswer> {
     return this.#requests.read({ kind: 'readGrants', ...(range ?? EVERY_NAME) }, consistency, options, () => {
       const max = Math.min(limit, DESCRIBE_NAMES_MAX);
-      // One more than is told says whether there are more.
+      // Fetch one extra name to find out whether there are more.
       const names = namesIn(this.#node.machine.grants, range, max + 1);
-      const told = names.slice(0, max);
-      const queues = told.map((name) => this.#queueAnswer(name, options));
-      return { header: this.header(), queues, more: names.length > told.length, timeMs: this.timeMs };
+      const listed = names.slice(0, max);
+      const queues = listed.map((name) => this.#queueAnswer(name, options));
+      return { header: this.header(), queues, more: names.length > listed.length, timeMs: this.timeMs };
     });
   }
 
@@ -217,34 +224,36 @@ export class NodeGrantMember implements GrantMember {
     return this.#requests.read(action, consistency, options, async () => {
       const max = Math.min(limit, DESCRIBE_NAMES_MAX);
       const found = await rankedNames(() => this.#node.machine.grants, ranking, max + 1, this.#clock);
-      // It took its time.
+      // Authorize again, because permissions may have changed during the scan.
       this.#requests.assertAllowed(action, options);
-      const told = found.slice(0, max);
-      const more = found.length > told.length;
-      const queues = told.map(({ name }) => this.#queueAnswer(name, options));
-      return { header: this.header(), queues, more, timeMs: this.timeMs, last: more ? told.at(-1) : undefined };
+      const listed = found.slice(0, max);
+      const more = found.length > listed.length;
+      const queues = listed.map(({ name }) => this.#queueAnswer(name, options));
+      return { header: this.header(), queues, more, timeMs: this.timeMs, last: more ? listed.at(-1) : undefined };
     });
   }
 
   async next(name: ByteString, change: number, options: RequestOptions): Promise<QueueAnswer> {
     const action = { kind: 'readGrants', key: name, rangeEnd: '' } as const;
     await this.#requests.allow(action, options);
-    const look = (): QueueAnswer | undefined =>
+    const check = (): QueueAnswer | undefined =>
       this.#isFresh(change + 1) ? this.#queueAnswer(name, options) : undefined;
-    return this.#until({ name, action, options, look });
+    return this.#until({ name, action, options, check });
   }
 
-  /** Of a state that is being replaced nothing is told. */
+  /** Whether local state has reached `change`. False while a snapshot is replacing the state. */
   #isFresh(change: number): boolean {
     return this.#node.isServing && this.#node.machine.grants.clock.changes >= change;
   }
 
-  /** Looks now, and whenever the name has changed, as long as whoever asks may know. */
-  #until<T>({ name, action, options, look, end }: Looking<T>): Promise<T> {
+  /**
+   * Runs `check` now and after each change to `name` until it returns a value. Rejects if the caller loses permission.
+   */
+  #until<T>({ name, action, options, check, end }: GrantWait<T>): Promise<T> {
     const signal = options?.signal;
     const allowed = (): T | undefined => {
       this.#requests.assertAllowed(action, options);
-      return look();
+      return check();
     };
     return new Promise<T>((resolve, reject) => {
       const cleanUps: (() => void)[] = [];
@@ -281,22 +290,22 @@ export class NodeGrantMember implements GrantMember {
 
   #queueAnswer(name: ByteString, options: RequestOptions | undefined): QueueAnswer {
     const { grants } = this.#node.machine;
-    const seen = (entry: GrantEntry): GrantEntry => this.#withoutSecrets(entry, options);
+    const seen = (entry: GrantEntry): GrantEntry => this.#redact(entry, options);
     const queue = grants.queue(name);
     const waiting = queue?.waiting ?? [];
     const granted = queue?.granted ?? [];
     return {
       name,
       change: grants.clock.changes,
-      granted: granted.slice(0, GRANTED_TOLD_MAX).map(seen),
+      granted: granted.slice(0, LISTED_HOLDERS_MAX).map(seen),
       grantedCount: granted.length,
-      waiting: waiting.slice(0, WAITING_TOLD_MAX).map(seen),
+      waiting: waiting.slice(0, LISTED_WAITERS_MAX).map(seen),
       waitingCount: waiting.length,
     };
   }
 
-  /** Whoever may look at one name of an attempt may not know the others. */
-  #withoutSecrets(entry: GrantEntry, options: RequestOptions | undefined): GrantEntry {
+  /** Removes the names that the caller may not read from an attempt that spans several names. */
+  #redact(entry: GrantEntry, options: RequestOptions | undefined): GrantEntry {
     if (entry.names.length === 1) return entry;
     return { ...entry, names: entry.names.filter((name) => this.#maySee(name, options)) };
   }
@@ -307,12 +316,12 @@ export class NodeGrantMember implements GrantMember {
   }
 }
 
-interface Looking<T> {
+interface GrantWait<T> {
   readonly name: ByteString;
   readonly action: Action;
   readonly options: RequestOptions | undefined;
-  readonly look: () => T | undefined;
-  /** What is told when nothing has come by then. */
+  readonly check: () => T | undefined;
+  /** A deadline, and a function that builds the response when it passes. */
   readonly end?: { readonly at: number; readonly late: () => T };
 }
 

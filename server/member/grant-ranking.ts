@@ -1,14 +1,14 @@
-/** Names of grants in another order than their own. All of them have to be looked at for that, so it is done in slices. */
+/** Sorts grant names by hold time or number of waiters. That needs a full scan, so it yields between slices. */
 import { type ByteString, compareByteStrings } from '../lib/bytes.js';
 import type { Clock } from '../lib/clock.js';
 import type { GrantView } from '../state/grant/grant-table.js';
 import { endOf, isSingleKey, type KeyRange } from '../state/model/key-range.js';
 import { SlicedSort } from '../state/mvcc/sliced-sort.js';
 
-/** `oldest`: what has been held for longest comes first. `mostAwaited`: what most attempts wait for does. */
+/** `oldest`: longest held first. `mostAwaited`: most waiters first. */
 export type GrantOrder = 'oldest' | 'mostAwaited';
 
-/** The lowest comes first, and among equals the name decides. */
+/** A name with its sort key. Lower ranks come first, and ties are broken by name. */
 export interface RankedName {
   readonly rank: number;
   readonly name: ByteString;
@@ -17,13 +17,13 @@ export interface RankedName {
 export interface Ranking {
   readonly order: GrantOrder;
   readonly range: KeyRange;
-  /** The last one of the page before. */
+  /** The last entry of the previous page. */
   readonly after?: RankedName | undefined;
 }
 
 type Queue = NonNullable<ReturnType<GrantView['queue']>>;
 
-/** Undefined: it has no place in that order. */
+/** The rank function of each order. It returns undefined to exclude a queue from the result. */
 const RANKS: Readonly<Record<GrantOrder, (queue: Queue) => number | undefined>> = {
   oldest: ({ heldSinceMs }) => heldSinceMs,
   mostAwaited: ({ waiting }) => (waiting.length === 0 ? undefined : -waiting.length),
@@ -31,7 +31,7 @@ const RANKS: Readonly<Record<GrantOrder, (queue: Queue) => number | undefined>> 
 
 const SLICE_NAMES = 2_000;
 
-/** The first `max` of them. */
+/** Returns the first `max` names in the requested order. */
 export async function rankedNames(
   grants: () => GrantView,
   { order, range, after }: Ranking,

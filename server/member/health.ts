@@ -1,4 +1,6 @@
-/** What a member says of its own health. Who asks often costs the cluster nothing: the member looks by itself. */
+/**
+ * A member's health checks. The member probes the quorum in the background, so frequent polling adds no cluster load.
+ */
 import type { Clock, Timer } from '../lib/clock.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { isVoter } from '../raft/membership.js';
@@ -6,29 +8,29 @@ import { durationText } from './diagnosis/format.js';
 
 export interface Check {
   readonly name: string;
-  /** Undefined: all is well. */
+  /** What is wrong, or undefined if the check passes. */
   readonly problem: string | undefined;
 }
 
 export interface Health {
-  /** Whether clients should come to this member. All of them must be well. Asks nobody. */
+  /** Returns the readiness checks, from local data only. The member is ready for clients if all of them pass. */
   checks(): readonly Check[];
   /**
-   * Why a read of this moment cannot be answered, or which alarm is raised. `isSerializable`: from this member's own state, perhaps an old
-   * one. `excluded`: names of alarms that do not count.
+   * Resolves with an active alarm or the reason why a read fails now, or with undefined if the member is healthy.
+   * `isSerializable` tests a local read instead of a linearizable one. `excluded` lists alarm names to ignore.
    */
   readProblem(isSerializable: boolean, excluded?: readonly string[]): Promise<string | undefined>;
 }
 
-/** In the words of etcd. */
+/** etcd's names for the alarm types. */
 export const alarmNames = { noSpace: 'NOSPACE', corrupt: 'CORRUPT' } as const;
 
-/** Longer than an election with the default timeouts. */
+/** How recent the last confirmed read must be. Longer than an election takes with the default timeouts. */
 const FRESH_MS = 5_000;
-/** Reads of clients confirm more often than that; without them the member asks by itself. */
-const ASK_AFTER_MS = 2_000;
-const LOOK_MS = 500;
-/** A disk that takes longer is why a member does not keep up. */
+/** If no client read has confirmed the quorum for this long, the member issues a read itself. */
+const PROBE_AFTER_MS = 2_000;
+const CHECK_INTERVAL_MS = 500;
+/** A disk operation pending for this long is reported as the reason why the member lags. */
 const DISK_SLOW_MS = 1_000;
 
 type Node = Pick<
@@ -42,10 +44,10 @@ export class MemberHealth implements Health {
   readonly #diskCallMs: () => number;
   #timer: Timer | undefined;
   #isStopping = false;
-  #isAsking = false;
+  #isProbing = false;
   #reading: Promise<string | undefined> | undefined;
 
-  /** `diskCallMs`: for how long the disk has not answered; 0: it has nothing to do. */
+  /** `diskCallMs` returns how long the current disk operation has been pending, or 0 if the disk is idle. */
   constructor(node: Node, clock: Clock, diskCallMs: () => number = () => 0) {
     this.#node = node;
     this.#clock = clock;
@@ -53,10 +55,10 @@ export class MemberHealth implements Health {
   }
 
   start(): void {
-    this.#look();
+    this.#check();
   }
 
-  /** Not ready from now on. */
+  /** Stops probing, and makes the `shutdown` check fail from now on. */
   stop(): void {
     this.#isStopping = true;
     this.#timer?.cancel();
@@ -66,8 +68,8 @@ export class MemberHealth implements Health {
     const { core, id } = this.#node;
     return [
       { name: 'voter', problem: isVoter(core.conf, id) ? undefined : 'this member does not vote' },
-      { name: 'state', problem: this.#lag() },
-      { name: 'quorum', problem: this.#silence() },
+      { name: 'state', problem: this.#lagProblem() },
+      { name: 'quorum', problem: this.#quorumProblem() },
       { name: 'shutdown', problem: this.#isStopping ? 'this member is stopping' : undefined },
     ];
   }
@@ -78,16 +80,16 @@ export class MemberHealth implements Health {
     if (alarm !== undefined) return Promise.resolve(`ALARM ${alarmNames[alarm.type]}`);
     if (isSerializable) return Promise.resolve(isServing ? undefined : 'RANGE ERROR:the state is being replaced');
     if (leader === 0n) return Promise.resolve('RAFT NO LEADER');
-    // One at a time, however many ask: they must not take the places of clients.
+    // Concurrent probes share one read, so that they cannot fill the read queue that clients need.
     this.#reading ??= this.#read(this.#node.requestTimeoutMs).finally(() => (this.#reading = undefined));
     return this.#reading;
   }
 
-  /** Only what the others have confirmed can be missing. */
-  #lag(): string | undefined {
+  /** Reports if this member is behind on applying committed entries. A lost quorum is reported by `#quorumProblem`. */
+  #lagProblem(): string | undefined {
     const { freshness, isServing } = this.#node;
     const { freshAt, confirmedAt } = freshness;
-    // The first confirmed read has all that was committed before it.
+    // The member has caught up once its first linearizable read has completed.
     if (freshAt === -Infinity || !isServing) return 'this member does not have all committed data yet';
     const now = this.#clock.now();
     if (now - freshAt <= FRESH_MS || now - confirmedAt > FRESH_MS) return undefined;
@@ -96,7 +98,7 @@ export class MemberHealth implements Health {
     return `this member lacks what was committed in the last ${durationText(now - freshAt)}${why}`;
   }
 
-  #silence(): string | undefined {
+  #quorumProblem(): string | undefined {
     const { freshness, leader } = this.#node;
     const { confirmedAt } = freshness;
     const age = this.#clock.now() - confirmedAt;
@@ -106,13 +108,13 @@ export class MemberHealth implements Health {
     return leader === 0n ? `${since}, and no leader is known` : since;
   }
 
-  #look(): void {
-    this.#timer = this.#clock.setTimer(() => this.#look(), LOOK_MS);
+  #check(): void {
+    this.#timer = this.#clock.setTimer(() => this.#check(), CHECK_INTERVAL_MS);
     const { freshness, leader } = this.#node;
-    // Without a leader the question would only wait, and a stop with it.
-    if (this.#isAsking || leader === 0n || this.#clock.now() - freshness.freshAt < ASK_AFTER_MS) return;
-    this.#isAsking = true;
-    void this.#read(ASK_AFTER_MS).then(() => (this.#isAsking = false));
+    // Without a leader the read would only wait, and would delay a shutdown.
+    if (this.#isProbing || leader === 0n || this.#clock.now() - freshness.freshAt < PROBE_AFTER_MS) return;
+    this.#isProbing = true;
+    void this.#read(PROBE_AFTER_MS).then(() => (this.#isProbing = false));
   }
 
   #read(timeoutMs: number): Promise<string | undefined> {

@@ -1,5 +1,5 @@
 /**
- * The member as the doors see it: turns requests into proposals and reads, results into answers.
+ * Serves the KV and watch APIs: turns requests into proposals and reads on the node, and their results into responses.
  */
 import type { Clock } from '../lib/clock.js';
 import type { MeasuredHeap } from '../lib/heap-usage.js';
@@ -18,7 +18,7 @@ import type { MemberStore } from '../storage/member-store.js';
 import type { WatchLoad } from '../watch/watch-hub.js';
 import type { WatchLimits } from '../watch/watch-limits.js';
 import { AdminMember } from './admin-member.js';
-import { Answers, map } from './answers.js';
+import { Replies, map } from './replies.js';
 import { type Consistency, LINEARIZABLE, SERIALIZABLE } from './consistency.js';
 import type {
   DeleteRangeAnswer,
@@ -40,25 +40,25 @@ import { cursorOf, errorOf, Requests } from './requests.js';
 import { WatchFeeder } from './watch/watch-feeder.js';
 
 export interface KvMemberOptions {
-  /** Overrides. */
+  /** Overrides of the default watch limits. */
   readonly watchLimits?: Partial<WatchLimits>;
-  /** What stays in memory. Undefined: not known yet. */
+  /** Returns the retained heap size, or undefined before the first measurement. */
   readonly heap?: MeasuredHeap;
-  /** Settles when the others say that this member has none any more: the leader may not get to answer it. */
+  /** Resolves when the peers report that this member was removed, which the leader may never confirm to it. */
   readonly removed?: Promise<void>;
 }
 
 export class KvMember implements Member, WatchSource {
   readonly admin: AdminMember;
   readonly #node: RaftNode;
-  /** Of sessions too: what reads may fetch counts for all of them together. */
+  /** Shared with session reads, so that the memory limits apply to all reads together. */
   readonly ranges: RangeReader;
-  readonly #folders: HotPrefixes;
-  readonly #answers: Answers;
+  readonly #hotPrefixes: HotPrefixes;
+  readonly #replies: Replies;
   readonly #watches: WatchFeeder;
   readonly #requests: Requests;
 
-  /** To be made before the node starts. */
+  /** Must be created before the node starts. */
   constructor(
     node: RaftNode,
     store: MemberStore,
@@ -68,32 +68,32 @@ export class KvMember implements Member, WatchSource {
   ) {
     this.#node = node;
     this.ranges = new RangeReader(node, store, clock, heap);
-    this.#folders = new HotPrefixes(clock);
+    this.#hotPrefixes = new HotPrefixes(clock);
     this.#watches = new WatchFeeder(node, store, clock, { limits: watchLimits, heap });
     this.#requests = new Requests(node, clock, clusterId);
     this.admin = new AdminMember(node, store, clock, this.#requests, removed);
-    this.#answers = new Answers(node, this.ranges, (revision) => this.header(revision));
+    this.#replies = new Replies(node, this.ranges, (revision) => this.header(revision));
   }
 
   put(command: PutCommand, options?: RequestOptions): Promise<PutAnswer> {
-    this.asked(command);
-    return this.#requests.propose(command, options, (applied) => this.#answers.put(applied));
+    this.countRequest(command);
+    return this.#requests.propose(command, options, (applied) => this.#replies.put(applied));
   }
 
   deleteRange(command: DeleteRangeCommand, options?: RequestOptions): Promise<DeleteRangeAnswer> {
-    this.asked(command);
-    return this.#requests.propose(command, options, (applied) => this.#answers.deleteRange(applied));
+    this.countRequest(command);
+    return this.#requests.propose(command, options, (applied) => this.#replies.deleteRange(applied));
   }
 
   txn(command: TxnCommand, options?: RequestOptions): Promise<TxnAnswer> {
     const isRead = isReadOnlyTxn(command);
-    this.asked(command, isRead);
-    if (!isRead) return this.#requests.propose(command, options, (applied) => this.#answers.txn(applied));
+    this.countRequest(command, isRead);
+    if (!isRead) return this.#requests.propose(command, options, (applied) => this.#replies.txn(applied));
     return this.#requests.read(command, isSerializableTxn(command) ? SERIALIZABLE : LINEARIZABLE, options, () => {
-      this.#requests.assertQuick(command);
+      this.#requests.assertCompareCost(command);
       const applied = this.#node.machine.readTxn(command);
       if (!applied.outcome.ok) throw errorOf(applied.outcome);
-      return this.#answers.txn(applied);
+      return this.#replies.txn(applied);
     });
   }
 
@@ -101,9 +101,9 @@ export class KvMember implements Member, WatchSource {
     return this.read(query, query.serializable ? SERIALIZABLE : LINEARIZABLE, options);
   }
 
-  /** As fresh as `consistency` says; what the query itself says of that counts for nothing. */
+  /** Reads a range at the given consistency level. `query.serializable` is ignored. */
   read(query: RangeQuery, consistency: Consistency, options?: RequestOptions): Promise<RangeAnswer> {
-    this.asked(query, true);
+    this.countRequest(query, true);
     return this.#requests.read(query, consistency, options, () => {
       const cursor = cursorOf(this.#node.machine.openRange(query));
       const header = this.header(cursor.revision);
@@ -124,30 +124,29 @@ export class KvMember implements Member, WatchSource {
     return this.#watches.open(reader, caller);
   }
 
-  /** Counts a request for the folder of its first key. Those of sessions, too. */
-  asked(request: Command | RangeQuery, isRead = false): void {
+  /** Counts a request toward the statistics of its first key's prefix. Session requests are counted here too. */
+  countRequest(request: Command | RangeQuery, isRead = false): void {
     const key = firstKeyOf(request);
-    if (key !== undefined) this.#folders.add(key, !isRead);
+    if (key !== undefined) this.#hotPrefixes.add(key, !isRead);
   }
 
-  /** What requests of the last minute were about, the busiest folder first. */
+  /** The busiest key prefixes of the last minute, busiest first. */
   get hotPrefixes(): readonly PrefixLoad[] {
-    return this.#folders.busiest();
+    return this.#hotPrefixes.busiest();
   }
 
-  /** How many there are on this member. */
   get watchers(): number {
     return this.#watches.watchers;
   }
 
-  /** Those that have not been told everything yet. */
+  /** The number of watchers that are still catching up on events. */
   get watchersBehind(): number {
     return this.#watches.watchersBehind;
   }
 
-  /** Reads that hold on to a revision until they are done. */
+  /** The number of reads in progress. Each pins a revision against compaction. */
   get openReads(): number {
-    return this.ranges.underWay + this.admin.openHashes + Number(this.#watches.isReading);
+    return this.ranges.inProgress + this.admin.openHashes + Number(this.#watches.isReading);
   }
 
   watchLoad(): WatchLoad {

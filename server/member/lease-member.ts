@@ -1,4 +1,4 @@
-/** What the doors may ask of a member about leases. The same promises as in member.ts. Times are whole seconds here. */
+/** Serves the lease API, with TTLs in whole seconds. The guarantees in member.ts apply. */
 import type { Clock } from '../lib/clock.js';
 import { type ByteString, compareBigints } from '../lib/bytes.js';
 import { isFull, type MeasuredHeap } from '../lib/heap-usage.js';
@@ -23,57 +23,60 @@ export interface LeaseGrantAnswer {
 }
 
 export interface LeaseKeepAliveAnswer {
-  /** Taken before the time was started anew. */
+  /** The header as of just before the renewal. */
   readonly header: Header;
   readonly id: bigint;
-  /** As granted; 0n: there is no such lease. */
+  /** The granted TTL, or 0n if the lease does not exist. */
   readonly ttl: bigint;
 }
 
 export interface LeaseTimeToLiveAnswer {
   readonly header: Header;
   readonly id: bigint;
-  /** What is left, rounded down; -1n: there is no such lease. */
+  /** The remaining TTL, rounded down, or -1n if the lease does not exist. */
   readonly ttl: bigint;
-  /** 0n: there is no such lease. */
+  /** 0n if the lease does not exist. */
   readonly grantedTtl: bigint;
-  /** In byte order; empty unless they were asked for. */
+  /** The attached keys in byte order. Empty unless they were requested. */
   readonly keys: readonly ByteString[];
 }
 
 export interface LeaseListAnswer {
   readonly header: Header;
-  /** What ends first comes first, as far as this member knows: only the leader counts the time. */
+  /** Sorted by expiry. On a follower the order is approximate, because only the leader tracks deadlines. */
   readonly ids: readonly bigint[];
 }
 
 export interface LeaseMember {
-  /** `id` 0n: the member chooses. A ttl below the least one is raised to it; LEASE_TTL_TOO_LARGE, LEASE_EXISTS, TOO_MANY_LEASES. */
+  /**
+   * Grants a lease, with a random id if `id` is 0n. A TTL below the minimum is raised to it. Rejects with
+   * LEASE_TTL_TOO_LARGE, LEASE_EXISTS or TOO_MANY_LEASES.
+   */
   grant(request: { readonly id: bigint; readonly ttl: bigint }, options?: RequestOptions): Promise<LeaseGrantAnswer>;
-  /** LEASE_NOT_FOUND. */
+  /** Rejects with LEASE_NOT_FOUND if the lease does not exist. */
   revoke(id: bigint, options?: RequestOptions): Promise<{ readonly header: Header }>;
-  /** NO_LEADER, or TIMEOUT when the leader cannot confirm that it is one. */
+  /** Renews a lease. Rejects with NO_LEADER, or with TIMEOUT if the leader cannot confirm its leadership. */
   keepAlive(id: bigint, options?: RequestOptions): Promise<LeaseKeepAliveAnswer>;
   timeToLive(
     request: { readonly id: bigint; readonly keys: boolean },
     options?: RequestOptions,
   ): Promise<LeaseTimeToLiveAnswer>;
-  /** From this member's own state. */
+  /** Lists leases from this member's local state. */
   leases(options?: RequestOptions): Promise<LeaseListAnswer>;
 }
 
 /**
- * Far more than users bring; each takes memory on every member. Counted at the door: what the log says of a grant stays the same for members
- * of all releases. So the grants that are under way may come on top.
+ * Maximum number of leases; each uses memory on every member. A member checks the limit before it proposes, so a log
+ * entry means the same to every release. Requests in flight can exceed the limit.
  */
 export const LEASES_MAX = 1_000_000;
 
-const LOOK = { kind: 'anyUser' } as const;
-/** A chosen id that is taken is a strange chance; twice is a broken source of randomness. */
+const ANY_USER = { kind: 'anyUser' } as const;
+/** Tries for a lease with a random id. One collision is bad luck; repeated ones mean a broken random source. */
 const GRANT_ATTEMPTS = 3;
 const SECOND_MS = 1000;
 const TTL_MAX = BigInt(LEASE_TTL_MS_MAX / SECOND_MS);
-/** A lease must outlive an election, and a little more: in election timeouts, as in etcd. */
+/** The minimum TTL in election timeouts, as in etcd. A lease must outlast a leader election. */
 const TTL_MIN_ELECTIONS = 1.5;
 
 export interface LeaseMemberParts {
@@ -82,7 +85,7 @@ export interface LeaseMemberParts {
   readonly random: Random;
   readonly clusterId: bigint;
   readonly electionMs: number;
-  /** What stays in memory. Undefined: not known yet. */
+  /** Returns the retained heap size, or undefined before the first measurement. */
   readonly heap?: MeasuredHeap;
 }
 
@@ -108,7 +111,7 @@ export class NodeLeaseMember implements LeaseMember {
     }
   }
 
-  /** What grant() proposes. Throws LEASE_TTL_TOO_LARGE or TOO_MANY_LEASES. */
+  /** Builds the command that `grant` proposes. Throws LEASE_TTL_TOO_LARGE or TOO_MANY_LEASES. */
   grantCommand({ id, ttl }: { id: bigint; ttl: bigint }): LeaseGrantCommand {
     if (ttl > TTL_MAX) throw new QuorateError('LEASE_TTL_TOO_LARGE', `${ttl} s, at most ${TTL_MAX}`);
     this.#assertRoom();
@@ -116,7 +119,10 @@ export class NodeLeaseMember implements LeaseMember {
     return { kind: 'leaseGrant', id: id === 0n ? this.#randomId() : id, ttlMs: Number(granted) * SECOND_MS };
   }
 
-  /** A cluster without space for keys goes on granting leases, because locks need them: until there is no memory either. */
+  /**
+   * Throws TOO_MANY_LEASES at the count limit or if the heap is full. A NOSPACE alarm does not block leases: locks need
+   * them.
+   */
   #assertRoom(): void {
     const { node, heap } = this.#parts;
     const { size } = node.machine.leases;
@@ -135,7 +141,7 @@ export class NodeLeaseMember implements LeaseMember {
   async keepAlive(id: bigint, options?: RequestOptions): Promise<LeaseKeepAliveAnswer> {
     await this.#requests.allow({ kind: 'renewLease', id }, options);
     const header = this.#headerNow();
-    const { ttlMs } = await this.#ask(id, true, options);
+    const { ttlMs } = await this.#requestFromLeader(id, true, options);
     return { header, id, ttl: seconds(ttlMs) };
   }
 
@@ -144,15 +150,15 @@ export class NodeLeaseMember implements LeaseMember {
     options?: RequestOptions,
   ): Promise<LeaseTimeToLiveAnswer> {
     const within = { ...options, deadline: this.#requests.deadline(options) };
-    await this.#requests.allow(LOOK, within);
+    await this.#requests.allow(ANY_USER, within);
     for (;;) {
       const before = this.#grantOf(id);
-      const { ttlMs, leftMs } = await this.#ask(id, false, within);
-      // The leader has said so. This member may still have the lease, and show its keys to whoever asks next.
-      if (ttlMs === 0) return this.#requests.read(LOOK, LINEARIZABLE, within, () => this.#noLease(id));
+      const { ttlMs, leftMs } = await this.#requestFromLeader(id, false, within);
+      // The lease is gone on the leader. Catch up first, so that a later read here does not still show its keys.
+      if (ttlMs === 0) return this.#requests.read(ANY_USER, LINEARIZABLE, within, () => this.#noLease(id));
       const time = { id, ttl: seconds(leftMs), grantedTtl: seconds(ttlMs) };
       if (!keys) return { header: this.#headerNow(), ...time, keys: [] };
-      // The keys are this member's own, as of now or later; by then the id may name another lease than the leader told of.
+      // The keys come from local state. Retry if the id was reused for another lease since the leader responded.
       const answer = await this.#requests.read({ kind: 'readLease', id }, LINEARIZABLE, within, () => {
         const grant = this.#grantOf(id);
         if (grant === undefined) return this.#noLease(id);
@@ -164,18 +170,25 @@ export class NodeLeaseMember implements LeaseMember {
   }
 
   leases(options?: RequestOptions): Promise<LeaseListAnswer> {
-    return this.#requests.read(LOOK, SERIALIZABLE, options, () => this.#list(options?.caller ?? NOBODY));
+    return this.#requests.read(ANY_USER, SERIALIZABLE, options, () => this.#list(options?.caller ?? NOBODY));
   }
 
-  /** Without those of whose keys the caller may not know. */
+  /** Lists the leases, omitting those with keys that the caller may not read. */
   async #list(caller: Caller): Promise<LeaseListAnswer> {
     const { node, clock } = this.#parts;
     const header = this.#headerNow();
     const { machine } = node;
     const leases = [...machine.leases.all()]
       .filter(({ id }) => machine.authorize(caller, { kind: 'readLease', id }) === undefined)
-      .map(({ id, ttlMs, remainingMs }) => ({ id, endsAt: node.timedLease(id)?.deadline ?? (remainingMs || ttlMs) }));
-    const sort = new SlicedSort(leases, (a, b) => a.endsAt - b.endsAt || compareBigints(a.id, b.id), leases.length);
+      .map(({ id, ttlMs, remainingMs }) => ({
+        id,
+        expiresAt: node.timedLease(id)?.deadline ?? (remainingMs || ttlMs),
+      }));
+    const sort = new SlicedSort(
+      leases,
+      (a, b) => a.expiresAt - b.expiresAt || compareBigints(a.id, b.id),
+      leases.length,
+    );
     for (;;) {
       const sorted = sort.step(LIMITS.leaseSlice);
       if (sorted !== undefined) return { header, ids: sorted.map(({ id }) => id) };
@@ -190,15 +203,15 @@ export class NodeLeaseMember implements LeaseMember {
     });
   }
 
-  #ask(id: bigint, renew: boolean, options: RequestOptions | undefined): Promise<LeaseTime> {
+  #requestFromLeader(id: bigint, renew: boolean, options: RequestOptions | undefined): Promise<LeaseTime> {
     const deadline = this.#requests.deadline(options);
     return new Promise((resolve, reject) => {
-      const ask = { id, renew, caller: options?.address };
-      this.#parts.node.askLease(ask, deadline, { answered: resolve, failed: reject });
+      const request = { id, renew, caller: options?.address };
+      this.#parts.node.requestLease(request, deadline, { answered: resolve, failed: reject });
     });
   }
 
-  /** Which lease the id names here. */
+  /** Returns the log index of the lease's grant, which distinguishes leases that reuse an id. */
   #grantOf(id: bigint): LogIndex | undefined {
     return this.#parts.node.machine.leases.get(id)?.grantedIndex;
   }
@@ -211,7 +224,7 @@ export class NodeLeaseMember implements LeaseMember {
     return this.#requests.header(this.#parts.node.machine.revision);
   }
 
-  /** Positive, 63 bits. */
+  /** Returns a positive 63-bit id. */
   #randomId(): bigint {
     const { random } = this.#parts;
     const id = (BigInt(random.below(2 ** 31)) << 32n) | BigInt(random.below(2 ** 32));

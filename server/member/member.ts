@@ -1,6 +1,7 @@
 /**
- * What the doors may ask of a member. Every promise settles exactly once, by the deadline at the latest, and rejects
- * with QuorateError only: a definite code says the request surely did not happen, OUTCOME_UNKNOWN that it may have.
+ * The interface through which the gRPC, HTTP and in-process servers call a member. Every promise settles exactly once,
+ * by its deadline, and rejects only with QuorateError. OUTCOME_UNKNOWN means that the request may have taken effect; a
+ * definite error code means that it did not.
  */
 import type { BackupReader } from '../storage/member-store.js';
 import { type Caller, MEMBER } from '../state/model/caller.js';
@@ -23,23 +24,23 @@ export type { StreamReader, WatchStream } from '../watch/watch-stream.js';
 
 export interface Header {
   readonly clusterId: bigint;
-  /** The member that answers, also when another one leads. */
+  /** The responding member, which need not be the leader. */
   readonly memberId: bigint;
   readonly revision: number;
   readonly raftTerm: number;
 }
 
 export interface RequestOptions {
-  /** Monotonic milliseconds of the member's Clock. The member's own request timeout holds in any case. */
+  /** In monotonic milliseconds on the member's Clock. The member's own request timeout also applies. */
   readonly deadline?: number;
   readonly signal?: AbortSignal;
-  /** Who asks; default: nobody has said, which is enough as long as users do not count. */
+  /** The authenticated caller. Default: anonymous, which suffices while authentication is disabled. */
   readonly caller?: Caller;
-  /** Where the request comes from, for people who want to know who keeps a lease alive. */
+  /** The client's address, recorded so that operators can see which client keeps a lease alive. */
   readonly address?: string;
 }
 
-/** For what a member does on its own account. */
+/** Options for requests that the member makes itself, rather than on behalf of a client. */
 export const AS_MEMBER: RequestOptions = { caller: MEMBER };
 
 export interface PutAnswer {
@@ -76,7 +77,7 @@ export type TxnOpAnswer =
 
 export interface MemberStatus {
   readonly header: Header;
-  /** 0n: no leader known. */
+  /** 0n if no leader is known. */
   readonly leader: bigint;
   readonly commitIndex: number;
   readonly appliedIndex: number;
@@ -84,14 +85,14 @@ export interface MemberStatus {
   readonly allocatedBytes: number;
   readonly liveBytes: number;
   readonly alarms: readonly Alarm[];
-  /** Older releases that do not know it cannot take part. */
+  /** The cluster's feature level. Releases that do not support it cannot be members. */
   readonly featureLevel: number;
 }
 
 export interface HashAnswer {
   readonly header: Header;
   readonly hash: number;
-  /** -1 when never compacted. */
+  /** -1 if the history was never compacted. */
   readonly compactRevision: number;
   readonly hashRevision: number;
 }
@@ -115,15 +116,15 @@ export interface AlarmsAnswer {
 export interface Member {
   put(command: PutCommand, options?: RequestOptions): Promise<PutAnswer>;
   deleteRange(command: DeleteRangeCommand, options?: RequestOptions): Promise<DeleteRangeAnswer>;
-  /** Takes the read path when the transaction only reads, the log otherwise. */
+  /** Runs a transaction: as a read if it is read-only, and otherwise through the log. */
   txn(command: TxnCommand, options?: RequestOptions): Promise<TxnAnswer>;
   range(query: RangeQuery, options?: RequestOptions): Promise<RangeAnswer>;
-  /** With `physical` it answers only when the old revisions are gone from this member's disk. */
+  /** Compacts history. With `physical`, resolves only after the old revisions are deleted from this member's disk. */
   compact(command: CompactCommand, physical: boolean, options?: RequestOptions): Promise<{ readonly header: Header }>;
   readonly admin: Admin;
-  /** It has no vote and may be far behind: doors refuse most of what is asked of it. */
+  /** Whether this member is a learner. A learner may lag far behind, so the servers reject most requests to it. */
   readonly isLearner: boolean;
-  /** Whether a leader is known and this member serves. Drives the health service. */
+  /** Whether this member is serving and knows a leader. The gRPC health service reports this. */
   readonly isReady: boolean;
   onReadyChange(listener: (isReady: boolean) => void): void;
 }
@@ -131,30 +132,32 @@ export interface Member {
 /** The operations behind etcd's Cluster and Maintenance services. */
 export interface Admin {
   members(linearizable: boolean, options?: RequestOptions): Promise<readonly ListedMember[]>;
-  /** Resolves with all members once the change is applied. */
+  /** Changes the membership, and resolves with the new member list once the change is applied. */
   changeMember(change: MemberChange, options?: RequestOptions): Promise<readonly ListedMember[]>;
-  /** Of the whole cluster, as of now or later. */
+  /** Lists the alarms of the whole cluster, with a linearizable read. */
   alarms(options?: RequestOptions): Promise<AlarmsAnswer>;
-  /** Answers with the alarm; with none when there was none to clear. */
+  /** Raises or clears an alarm. The response lists that alarm, or nothing if there was none to clear. */
   changeAlarm(change: AlarmChange, options?: RequestOptions): Promise<AlarmsAnswer>;
-  /** Resolves once the other one leads. Only the leader can do that. */
+  /** Transfers leadership to `to`, and resolves once another member leads. Must be called on the leader. */
   moveLeader(to: bigint, options?: RequestOptions): Promise<void>;
   status(): Promise<MemberStatus>;
-  /** CRC-32 over the kept history up to `revision` (0: current), equal on all members for equal revisions. */
+  /**
+   * Returns the CRC-32 of the retained history up to `revision` (0: current). All members agree for the same revision.
+   */
   hashKv(revision: number, options?: RequestOptions): Promise<HashAnswer>;
-  /** CRC-32 over all of the kept history. */
+  /** Returns the CRC-32 of all retained history. */
   hash(options?: RequestOptions): Promise<HashAnswer>;
-  /** Gives the disk back what was deleted, while the member serves. Whoever asks meanwhile waits for the same work. */
+  /** Reclaims the disk space of deleted data while the member keeps serving. Concurrent calls share one run. */
   defragment(): Promise<void>;
-  /** This member's state as a file that etcd restores. Whoever opens it closes it. */
+  /** Opens this member's state as an etcd snapshot file. The caller must close it. */
   openBackup(): Promise<Backup>;
 }
 
-/** What a door needs to serve watches: they are served by every member, from its own state. */
+/** The interface for serving watches. Every member serves them from its local state. */
 export interface WatchSource {
-  /** Opens a stream for watchers of what `caller` may read. Whoever opens it closes it. */
+  /** Opens a watch stream that is limited to the keys `caller` may read. The caller must close it. */
   watch(reader: StreamReader, caller?: Caller): WatchStream;
-  /** What an answer of this member is headed with that speaks of `revision`. */
+  /** Returns this member's response header for `revision`. */
   header(revision: number): Header;
   readonly isReady: boolean;
   onReadyChange(listener: (isReady: boolean) => void): void;

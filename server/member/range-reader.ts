@@ -1,6 +1,6 @@
 /**
- * Takes reads from an open cursor to the answer: at once when everything is in memory and small, else slice by slice
- * with the loop free in between, and values of older revisions fetched from the store.
+ * Runs a range cursor to completion. A small in-memory read completes synchronously. Other reads run in slices that
+ * yield to the event loop, and load the values of old revisions from the store.
  */
 import type { Clock } from '../lib/clock.js';
 import type { MeasuredHeap } from '../lib/heap-usage.js';
@@ -12,9 +12,12 @@ import type { MemberStore, StoredRevision } from '../storage/member-store.js';
 import { LIMITS } from '../node/limits.js';
 import type { RaftNode } from '../node/raft-node.js';
 
-/** Each key takes some 30 bytes until the answer is made: a quarter of the heap for all reads that are under way. */
+/**
+ * Heap limit per key that reads may select. A key costs about 30 bytes, so all reads together get a quarter of the
+ * heap.
+ */
 const HEAP_BYTES_PER_KEY = 128;
-/** Where it is not known yet how much Node.js may take: its usual limit on a large machine. */
+/** The heap limit assumed before the first measurement: the Node.js default on a large machine. */
 const HEAP_BYTES_USUAL = 4 * 1024 ** 3;
 
 /** Keys that one read may select. A read keeps them in one array, and V8 aborts the process at about 112 million elements. */
@@ -25,10 +28,10 @@ export class RangeReader {
   readonly #store: MemberStore;
   readonly #clock: Clock;
   readonly #heap: MeasuredHeap | undefined;
-  /** By all reads at hand. */
+  /** Bytes of old versions that all reads in progress have loaded. */
   #fetched = 0;
   #keys = 0;
-  #underWay = 0;
+  #inProgress = 0;
 
   constructor(node: RaftNode, store: MemberStore, clock: Clock, heap?: MeasuredHeap) {
     this.#heap = heap;
@@ -37,12 +40,15 @@ export class RangeReader {
     this.#clock = clock;
   }
 
-  /** Reads that are not answered yet. Each keeps what it needs from compaction. */
-  get underWay(): number {
-    return this.#underWay;
+  /** The number of reads in progress. Each pins its revision against compaction. */
+  get inProgress(): number {
+    return this.#inProgress;
   }
 
-  /** Small reads are answered in the same turn. Rejects with RESPONSE_TOO_LARGE, or TOO_MANY_REQUESTS beside other reads. */
+  /**
+   * Returns a small result synchronously. Rejects with RESPONSE_TOO_LARGE, or TOO_MANY_REQUESTS if concurrent reads use
+   * too much memory.
+   */
   read(cursor: RangeCursor): RangeResult | Promise<RangeResult> {
     return cursor.progress === 'done' ? cursor.result() : this.#finish(cursor, this.#node.machine);
   }
@@ -60,7 +66,7 @@ export class RangeReader {
       this.#fetched += bytes;
       this.#checkFetched(fetched);
     };
-    this.#underWay += 1;
+    this.#inProgress += 1;
     try {
       while (cursor.progress !== 'done') {
         countKeys();
@@ -70,14 +76,17 @@ export class RangeReader {
       }
       return cursor.result();
     } finally {
-      this.#underWay -= 1;
+      this.#inProgress -= 1;
       this.#fetched -= fetched;
       this.#keys -= keys;
       cursor.close();
     }
   }
 
-  /** `count` is told the bytes of each part as it comes, and throws where they are too many. */
+  /**
+   * Loads the old versions that the cursor needs. `count` receives each chunk's size, and throws if a limit is
+   * exceeded.
+   */
   async #supply(cursor: RangeCursor, machine: StateMachine, count: (bytes: number) => void): Promise<void> {
     await this.#node.written();
     const revisions = cursor.missing();
@@ -93,14 +102,14 @@ export class RangeReader {
     cursor.supply(records);
   }
 
-  /** One read alone always gets its answer, or hears that it is too large. */
+  /** Enforces the key limits. A read that runs alone never fails with TOO_MANY_REQUESTS, so retries can succeed. */
   #checkKeys(selected: number): void {
     if (selected > RANGE_KEYS_MAX) {
       const detail = `the read selects at least ${selected} keys, at most ${RANGE_KEYS_MAX}: use a smaller range`;
       throw new QuorateError('RESPONSE_TOO_LARGE', detail);
     }
     const keysMax = Math.floor((this.#heap?.()?.limitBytes ?? HEAP_BYTES_USUAL) / HEAP_BYTES_PER_KEY);
-    if (this.#keys <= keysMax || this.#underWay === 1) return;
+    if (this.#keys <= keysMax || this.#inProgress === 1) return;
     const detail = `reads that are under way have ${this.#keys} keys, at most ${keysMax}: use a limit`;
     throw new QuorateError('TOO_MANY_REQUESTS', detail);
   }

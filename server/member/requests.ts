@@ -1,6 +1,6 @@
 /**
- * Between a member's methods and the driver: what is proposed or read is answered exactly once, by its deadline, and
- * what goes wrong is told with an honest code.
+ * Submits a member's proposals and reads to the node. It authorizes each request, completes it exactly once by its
+ * deadline, and picks error codes that distinguish a definite failure from an unknown outcome.
  */
 import { InvariantError } from '../lib/assert.js';
 import type { Clock } from '../lib/clock.js';
@@ -23,16 +23,16 @@ import type { RaftNode } from '../node/raft-node.js';
 
 export type Maybe<T> = T | Promise<T>;
 
-export interface Asking {
+export interface Write {
   readonly command: Command;
-  /** Of a write of a session. */
+  /** Set for session writes: identifies the write for deduplication. */
   readonly stamp?: Stamp;
   readonly options: RequestOptions | undefined;
 }
 
 export interface PendingWrite<T> {
   readonly answer: Promise<T>;
-  /** Nobody waits for it any more. What waits for a leader is not proposed then. */
+  /** Stops waiting for the write. If it has not been given to a leader yet, it is never proposed. */
   readonly abandon: () => void;
 }
 
@@ -47,7 +47,7 @@ export class Requests {
     this.#clusterId = clusterId;
   }
 
-  /** Of an answer that speaks of `revision`. */
+  /** Returns the response header for `revision`. */
   header(revision: number): Header {
     return { clusterId: this.#clusterId, memberId: this.#node.id, revision, raftTerm: this.#node.core.term };
   }
@@ -62,43 +62,46 @@ export class Requests {
     answer: (applied: Applied) => Maybe<T>,
   ): Promise<T> {
     if (options?.signal?.aborted === true) return Promise.reject(new QuorateError('CANCELED'));
-    const asked = this.ask({ command, options }, answer);
-    options?.signal?.addEventListener('abort', () => asked.abandon(), { once: true });
-    return asked.answer;
+    const pending = this.submit({ command, options }, answer);
+    options?.signal?.addEventListener('abort', () => pending.abandon(), { once: true });
+    return pending.answer;
   }
 
-  /** For whoever takes it back by hand: that is much cheaper than a signal, of which nothing is looked at here. */
-  ask<T>(asking: Asking, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {
-    const { command, options } = asking;
-    if (!this.#needsFreshState(command, options)) return this.#propose(asking, answer);
+  /** Like `propose`, but ignores `options.signal`: the caller cancels with `abandon`, which is much cheaper. */
+  submit<T>(write: Write, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {
+    const { command, options } = write;
+    if (!this.#needsFreshState(command, options)) return this.#propose(write, answer);
     let isAbandoned = false;
     let abandon = (): void => {
       isAbandoned = true;
     };
     const allowed = this.allow(command, options).then(() => {
       if (isAbandoned) throw new QuorateError('CANCELED');
-      const asked = this.#propose(asking, answer);
-      ({ abandon } = asked);
-      return asked.answer;
+      const pending = this.#propose(write, answer);
+      ({ abandon } = pending);
+      return pending.answer;
     });
     return { answer: allowed.catch(asOfWrite), abandon: () => abandon() };
   }
 
-  #propose<T>({ command, stamp, options }: Asking, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {
-    const waiting = new Waiting(this, this.deadline(options), answer);
+  #propose<T>({ command, stamp, options }: Write, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {
+    const waiter = new ResultWaiter(this, this.deadline(options), answer);
     const { caller = NOBODY } = options ?? {};
     try {
-      if (command.kind === 'txn') this.assertQuick(command);
+      if (command.kind === 'txn') this.assertCompareCost(command);
       if (command.kind === 'grantAcquire') assertGrantRoom(this.#node.machine.grants, command);
-      const { abandon } = this.#node.propose(command, waiting.deadline, waiting, { stamp, caller });
-      return { answer: waiting.promise, abandon };
+      const { abandon } = this.#node.propose(command, waiter.deadline, waiter, { stamp, caller });
+      return { answer: waiter.promise, abandon };
     } catch (error) {
       return { answer: Promise.reject(error), abandon: () => undefined };
     }
   }
 
-  /** Throws TOO_MANY_OPS for a transaction whose compares would keep a member from everything else for too long: a write all members at once. */
-  assertQuick(txn: TxnCommand): void {
+  /**
+   * Throws TOO_MANY_OPS if a transaction's compares would block the event loop too long. A write would block all
+   * members.
+   */
+  assertCompareCost(txn: TxnCommand): void {
     const keys = Math.round(this.#node.machine.comparedKeys(txn));
     if (keys <= LIMITS.comparedKeysMax) return;
     throw new QuorateError(
@@ -108,14 +111,16 @@ export class Requests {
   }
 
   /**
-   * Rejects unless whoever asks may do that. This member may be behind the change that allowed it, and whoever made the change has been
-   * told that it is done: so nobody is refused without a second look.
+   * Rejects unless the caller may perform `action`. Before it denies, it catches up with the leader, because this
+   * member may not yet have applied an acknowledged change that grants the permission.
    */
   async allow(action: Action, options: RequestOptions | undefined): Promise<void> {
     if (this.#needsFreshState(action, options)) await this.read(action, LINEARIZABLE, options, () => undefined);
   }
 
-  /** For whoever was allowed to do it before. */
+  /**
+   * Throws unless local state allows `action`. Use it on fresh state, or to recheck a caller that `allow` has admitted.
+   */
   assertAllowed(action: Action, options: RequestOptions | undefined): void {
     const refusal = this.#refusalOf(action, options);
     if (refusal?.code === 'PERMISSION_DENIED') {
@@ -137,17 +142,17 @@ export class Requests {
     return usesUnknownLease(this.#node.machine, options?.caller ?? NOBODY, action);
   }
 
-  /** `look` runs as soon as this member's state is as fresh as it must be, if whoever asks may do `action` then. */
+  /** Runs `query` once local state satisfies `consistency`, provided that the caller may then perform `action`. */
   read<T>(
     action: Action,
     consistency: Consistency,
     options: RequestOptions | undefined,
-    look: () => Maybe<T>,
+    query: () => Maybe<T>,
   ): Promise<T> {
     const deadline = this.deadline(options);
     const allowed = (): Maybe<T> => {
       this.assertAllowed(action, options);
-      return look();
+      return query();
     };
     return new Promise((resolve, reject) => {
       const ready = (): void => settle(resolve, reject, () => this.within(deadline, 'TIMEOUT', allowed()));
@@ -173,8 +178,9 @@ export class Requests {
   }
 
   /**
-   * An answer that takes slices or a look at the disk has the same deadline as the decision before it. `late` is what to
-   * say when it does not come, and for a write (OUTCOME_UNKNOWN) whatever else keeps the answer away: it has happened.
+   * Applies the request's deadline to a response that is built asynchronously, and rejects with the code `late` on
+   * timeout. For a write, `late` is OUTCOME_UNKNOWN and also replaces expected errors, because the write has already
+   * been applied.
    */
   within<T>(deadline: number, late: 'TIMEOUT' | 'OUTCOME_UNKNOWN' | 'TRANSFER_TIMEOUT', answer: Maybe<T>): Maybe<T> {
     if (!(answer instanceof Promise)) return answer;
@@ -183,7 +189,7 @@ export class Requests {
       const wait = Math.max(0, deadline - this.#clock.now());
       const timer = this.#clock.setTimer(() => refuse('not answered in time'), wait);
       const failed = (error: unknown): void => {
-        // Neither a refusal nor the closed store of a member that stops: a bug or a broken disk, told as it is.
+        // This is neither a request error nor a store closed by shutdown. Pass the bug or disk failure through.
         if (!(error instanceof QuorateError) && this.#node.isServing) reject(error);
         else if (late === 'OUTCOME_UNKNOWN') refuse('done, but the answer cannot be told', error);
         else reject(error instanceof QuorateError ? error : new QuorateError('STOPPED', '', { cause: error }));
@@ -194,10 +200,10 @@ export class Requests {
 }
 
 /**
- * Whoever waits for what was proposed. No closure, because closures keep what others of their scope have seen: the command,
- * with all its bytes, for as long as the answer takes.
+ * Waits for a proposal's result. It is a class because a closure would keep its whole scope alive, including the
+ * command's bytes, until the response is ready.
  */
-class Waiting<T> implements ProposalWaiter {
+class ResultWaiter<T> implements ProposalWaiter {
   readonly deadline: number;
   readonly #requests: Requests;
   readonly #answer: (applied: Applied) => Maybe<T>;
@@ -242,13 +248,16 @@ function isKind<K extends CommandResult['kind']>(
   return result.kind === kind;
 }
 
-/** Nothing was proposed when a look at the rights was not confirmed in time. */
+/** Converts a timeout during authorization to DEADLINE_EXCEEDED, which tells the client that nothing was proposed. */
 function asOfWrite(error: unknown): never {
   const isLate = error instanceof QuorateError && error.code === 'TIMEOUT';
   throw isLate ? new QuorateError('DEADLINE_EXCEEDED', 'no leader confirmed in time what the caller may do') : error;
 }
 
-/** A refusal is an answer; whatever else is thrown is a bug, which stops the node: nobody must wait for it in vain. */
+/**
+ * Settles a promise with the result of `work`. An error other than QuorateError is a bug: the request is rejected so
+ * that it does not hang, and the error is rethrown to stop the node.
+ */
 function settle<T>(
   resolve: (value: Maybe<T>) => void,
   reject: (error: QuorateError) => void,
@@ -270,7 +279,7 @@ export function errorOf(refusal: Extract<Outcome, { ok: false }>): QuorateError 
   return new QuorateError(refusal.code, refusal.detail);
 }
 
-/** Throws what the refusal says. */
+/** Returns the opened cursor, or throws the error that prevented opening it. */
 export function cursorOf<Cursor>(opened: Opened<Cursor>): Cursor {
   if (!opened.ok) throw errorOf(opened);
   return opened.cursor;

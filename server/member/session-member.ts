@@ -1,6 +1,6 @@
 /**
- * What a door may ask of a member about sessions. The same promises as in member.ts; a write that is sent again is told
- * what it was told before.
+ * Serves client sessions, which make writes exactly-once: a retried write gets the response of its first execution. The
+ * guarantees in member.ts apply.
  */
 import { assert } from '../lib/assert.js';
 import type { Clock } from '../lib/clock.js';
@@ -16,7 +16,7 @@ import {
   WINDOW_BYTES,
   WINDOW_REPLIES,
 } from '../state/session/session-limits.js';
-import { Answers, map } from './answers.js';
+import { Replies, map } from './replies.js';
 import { type Consistency, LINEARIZABLE } from './consistency.js';
 import type { AcquireAnswer } from './grant-member.js';
 import type { KvMember } from './kv-member.js';
@@ -31,7 +31,7 @@ export type { PendingWrite as Asked } from './requests.js';
 export type { Leadership } from '../node/status-notifier.js';
 export type { SessionWrite } from '../state/model/command-kinds.js';
 
-/** What was applied under the number of a write: where a client uses a number twice, not what it asks for now. */
+/** The result stored for a write's sequence number. If a client reuses a number, it gets the earlier write's result. */
 export type WriteAnswer =
   | { readonly kind: 'put'; readonly answer: PutAnswer }
   | { readonly kind: 'deleteRange'; readonly answer: DeleteRangeAnswer }
@@ -47,28 +47,28 @@ export type WriteAnswer =
 export interface SessionWriteRequest {
   readonly command: SessionWrite;
   readonly stamp: Stamp;
-  /** A compaction is answered only when the old revisions are gone from this member's disk. */
+  /** For a compaction: respond only after the old revisions are deleted from this member's disk. */
   readonly physical?: boolean;
 }
 
 export interface SessionMember {
-  /** Registers a session, through the log. INVALID_SESSION, TOO_MANY_SESSIONS. */
+  /** Registers a session through the log. Rejects with INVALID_SESSION or TOO_MANY_SESSIONS. */
   register(clientName: string, options?: RequestOptions): Promise<SessionInfo>;
-  /** As of now, or later. Undefined: the caller has no such session. */
+  /** Finds a session with a linearizable read. Resolves with undefined if the caller has no such open session. */
   find(id: number, options?: RequestOptions): Promise<SessionInfo | undefined>;
-  /** `signal` counts for nothing: abandon() does. */
+  /** Proposes a session write. `options.signal` is ignored; cancel with `abandon` on the result. */
   write(writing: SessionWriteRequest, options?: RequestOptions): PendingWrite<WriteAnswer>;
-  /** What grants a lease: `id` 0n is chosen, a ttl below the least one is raised to it. LEASE_TTL_TOO_LARGE. */
+  /** Builds a lease grant command, with a random id for 0n and at least the minimum TTL. Throws LEASE_TTL_TOO_LARGE. */
   grantCommand(request: { readonly id: bigint; readonly ttl: bigint }): LeaseGrantCommand;
   read(query: RangeQuery, consistency: Consistency, options?: RequestOptions): Promise<RangeAnswer>;
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** Of this member's own state. */
+  /** The revision of this member's local state. */
   readonly revision: number;
-  /** What a session may leave unsettled. */
+  /** Limits on the stored replies that a session's client has not yet acknowledged. */
   readonly window: { readonly replies: number; readonly bytes: number };
   readonly leadership: Leadership;
-  /** Returns how to stop listening. */
+  /** Subscribes to leadership changes. Returns a function that unsubscribes. */
   onLeadershipChange(listener: (leadership: Leadership) => void): () => void;
 }
 
@@ -78,7 +78,7 @@ export interface SessionMemberParts {
   readonly clusterId: bigint;
   readonly kv: KvMember;
   readonly leases: NodeLeaseMember;
-  /** How long a session that is registered here lives without a write. Default 5 minutes. */
+  /** How long a session registered through this member survives without a write. Default: 5 minutes. */
   readonly sessionTtlMs?: number;
 }
 
@@ -87,7 +87,7 @@ const SESSION_TTL_MS = 5 * 60_000;
 export class NodeSessionMember implements SessionMember {
   readonly #parts: SessionMemberParts;
   readonly #requests: Requests;
-  readonly #answers: Answers;
+  readonly #replies: Replies;
   readonly window = { replies: WINDOW_REPLIES, bytes: WINDOW_BYTES };
 
   constructor(parts: SessionMemberParts) {
@@ -95,7 +95,7 @@ export class NodeSessionMember implements SessionMember {
     this.#parts = parts;
     this.#requests = new Requests(node, clock, clusterId);
     const header = (revision: number): Header => this.#requests.header(revision);
-    this.#answers = new Answers(node, kv.ranges, header);
+    this.#replies = new Replies(node, kv.ranges, header);
   }
 
   async register(clientName: string, options?: RequestOptions): Promise<SessionInfo> {
@@ -132,9 +132,9 @@ export class NodeSessionMember implements SessionMember {
     { command, stamp, physical = false }: SessionWriteRequest,
     options?: RequestOptions,
   ): PendingWrite<WriteAnswer> {
-    this.#parts.kv.asked(command);
+    this.#parts.kv.countRequest(command);
     const removed = physical && command.kind === 'compact' ? command.revision : undefined;
-    return this.#requests.ask({ command, stamp, options }, (applied) => {
+    return this.#requests.submit({ command, stamp, options }, (applied) => {
       const answer = this.#answer(applied);
       return removed === undefined ? answer : this.#parts.node.compacted(removed).then(() => answer);
     });
@@ -176,11 +176,11 @@ export class NodeSessionMember implements SessionMember {
     const { result } = outcome;
     switch (result.kind) {
       case 'put':
-        return { kind: result.kind, answer: this.#answers.put(applied) };
+        return { kind: result.kind, answer: this.#replies.put(applied) };
       case 'deleteRange':
-        return { kind: result.kind, answer: this.#answers.deleteRange(applied) };
+        return { kind: result.kind, answer: this.#replies.deleteRange(applied) };
       case 'txn':
-        return map(this.#answers.txn(applied), (answer) => ({ kind: result.kind, answer }));
+        return map(this.#replies.txn(applied), (answer) => ({ kind: result.kind, answer }));
       case 'leaseGrant': {
         const { id, ttlMs } = result;
         return { kind: result.kind, answer: { header: this.#requests.header(revision), id, ttl: seconds(ttlMs) } };

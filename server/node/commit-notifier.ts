@@ -1,37 +1,37 @@
 /**
- * When a leader's followers hear that entries are committed. The next append tells them anyway, and under load there is one
- * at once; a message of its own, with its answer, would cost both sides as much as a whole write. So the news waits for an
- * append, and goes alone when none has come for a moment. Whoever awaits an entry is told by the core without delay.
+ * Decides when the leader sends a new commit index to its followers. A separate message and its response cost as much
+ * as a write, and under load the next append carries the index anyway. So the update waits briefly for an append and is
+ * sent alone only if none comes. The core notifies a follower that waits for an entry without delay.
  */
 import type { Clock, Timer } from '../lib/clock.js';
 import type { Raft } from '../raft/raft.js';
 import type { LogIndex } from '../raft/types.js';
 import { LIMITS } from './limits.js';
 
-export interface CommitNewsParts {
+export interface CommitNotifierParts {
   readonly raft: Pick<Raft, 'commitIndex' | 'hasCommitUpdates'>;
   readonly clock: Pick<Clock, 'setTimer'>;
-  /** Asks for a turn. */
+  /** Schedules a loop iteration. */
   readonly schedule: () => void;
 }
 
-export class CommitNews {
-  readonly #parts: CommitNewsParts;
+export class CommitNotifier {
+  readonly #parts: CommitNotifierParts;
   #commitIndex: LogIndex = 0;
   #timer: Timer | undefined;
   #isDue = false;
 
-  constructor(parts: CommitNewsParts) {
+  constructor(parts: CommitNotifierParts) {
     this.#parts = parts;
   }
 
-  /** The core need not send it yet. */
+  /** Whether the core may still defer sending the commit index. */
   get mayWait(): boolean {
     return !this.#isDue;
   }
 
-  /** Called at the end of every turn. */
-  look(): void {
+  /** Starts or restarts the delay timer. Called at the end of each loop iteration. */
+  update(): void {
     const { raft, clock, schedule } = this.#parts;
     this.#isDue = false;
     if (raft.commitIndex !== this.#commitIndex) {
@@ -43,7 +43,7 @@ export class CommitNews {
       this.#timer = undefined;
       this.#isDue = raft.hasCommitUpdates;
       if (this.#isDue) schedule();
-    }, LIMITS.commitNewsMs);
+    }, LIMITS.commitNotifyMs);
   }
 
   stop(): void {

@@ -1,4 +1,4 @@
-/** Waits for conditions that only change in the driver's turns: whoever changes something says so by settle(). */
+/** Lets callers await conditions on the node's state. Code that changes the state calls `settle` to recheck them. */
 import type { Clock } from '../lib/clock.js';
 
 interface Condition {
@@ -14,7 +14,7 @@ export class Conditions {
     this.#clock = clock;
   }
 
-  /** Resolves once `holds`, or after `timeoutMs`: ask again which of them it was. */
+  /** Resolves when `holds` returns true or after `timeoutMs`. Call `holds` again to distinguish the two. */
   async until(holds: () => boolean, timeoutMs = Infinity): Promise<void> {
     if (holds()) return;
     const deadline = this.#clock.now() + timeoutMs;
@@ -24,7 +24,7 @@ export class Conditions {
     });
   }
 
-  /** Called on every tick, and when something has changed that somebody may wait for. */
+  /** Resolves the waits whose condition now holds. Called on each tick and after relevant state changes. */
   settle(): void {
     if (this.#waiting.length === 0) return;
     const done = new Set(this.#waiting.filter(({ holds }) => holds()));

@@ -1,4 +1,4 @@
-/** Why a node stopped by itself. */
+/** An error that made the node stop itself. */
 import { InvariantError } from '../lib/assert.js';
 import { HeapError } from '../lib/heap-usage.js';
 import { NewerReleaseError } from '../lib/newer-release-error.js';
@@ -6,23 +6,28 @@ import { LostEntriesError } from '../raft/log.js';
 import { StorageCorruptionError } from '../storage/storage-errors.js';
 
 export interface Fatal {
-  /** `newerRelease`: the cluster uses a feature that this release does not know. `stateDiffers`: from that of other members. `memory`: the state does not fit. */
+  /**
+   * `newerRelease`: the cluster uses a feature that this release lacks. `stateDiffers`: this member's state hash
+   * differs from its peers'. `memory`: the state does not fit in the heap.
+   */
   readonly cause: 'storage' | 'invariant' | 'newerRelease' | 'stateDiffers' | 'memory';
   readonly error: unknown;
 }
 
-/** What comes back from the disk may also be a rule of ours that was broken on the way there. */
+/** Classifies an error from a storage call. The call may also have failed on one of our own invariants. */
 export function diskFailure(error: unknown): Fatal {
   return { cause: error instanceof InvariantError ? 'invariant' : causeOf(error, 'storage'), error };
 }
 
-/** For an error that escapes a turn of the loop: a bug of ours, with two exceptions. */
+/**
+ * Classifies an exception from the node's loop. It is a bug, unless it reports lost entries, memory or a newer release.
+ */
 export function loopFailure(error: unknown): Fatal {
-  if (error instanceof LostEntriesError) return { cause: 'storage', error: forgotten(error) };
+  if (error instanceof LostEntriesError) return { cause: 'storage', error: lostEntriesError(error) };
   return { cause: causeOf(error, 'invariant'), error };
 }
 
-function forgotten({ confirmed, last }: LostEntriesError): StorageCorruptionError {
+function lostEntriesError({ confirmed, last }: LostEntriesError): StorageCorruptionError {
   const message = `this member has confirmed log entry ${confirmed}, and its log ends at ${last}: its data directory is an old copy, or has \
 lost writes. Remove this member from its cluster, and add it again with an empty data directory`;
   return new StorageCorruptionError(message, last);

@@ -2,10 +2,10 @@ import { FEATURE_LEVEL } from '../lib/feature-level.js';
 import type { Command } from '../state/model/command.js';
 import { levelOf } from '../state/model/command-kinds.js';
 
-/** The features of one release. Tests use other ones. */
+/** The feature levels of a release. Tests substitute other values to imitate other releases. */
 export interface Features {
   readonly known: number;
-  /** The feature level that the cluster must have before the command may stand in the log. */
+  /** Returns the feature level that the cluster must reach before `command` may be appended to the log. */
   readonly levelOf: (command: Command) => number;
 }
 

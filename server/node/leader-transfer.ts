@@ -1,22 +1,22 @@
-/** A leader that must not go on passes its office to the member that can take it up at once. */
+/** Transfers leadership to the most up-to-date voter, for example before the leader shuts down. */
 import type { Raft } from '../raft/raft.js';
 import type { NodeId } from '../raft/types.js';
 import type { NodeParts } from './node-parts.js';
 
 export interface HandOverSteps {
   readonly transfer: (to: NodeId) => void;
-  /** Resolves once `holds`, or after `timeoutMs`. */
+  /** Resolves when `holds` returns true or after `timeoutMs`. */
   readonly until: (holds: () => boolean, timeoutMs: number) => Promise<void>;
 }
 
-/** Resolves when another one leads, or after an election timeout. */
+/** Starts a leadership transfer. Resolves when another member leads, or after an election timeout. */
 export async function handOver(
   raft: Raft,
   { options, logger }: Pick<NodeParts, 'options' | 'logger'>,
   { transfer, until }: HandOverSteps,
 ): Promise<void> {
   if (raft.role !== 'leader' || raft.conf.voters.length === 1) return;
-  // Once in an election timeout a leader forgets who is there, until the next heartbeat is answered.
+  // The leader clears its peers' `recentActive` flags once per election timeout. Wait for a heartbeat response.
   await until(() => successorOf(raft) !== undefined, 2 * options.heartbeatMs);
   const to = successorOf(raft);
   if (to === undefined) return;
@@ -25,7 +25,7 @@ export async function handOver(
   await until(() => raft.role !== 'leader' && raft.leader !== 0n, options.electionMs);
 }
 
-/** The voter that is there and has most of the log. */
+/** Returns the recently active voter with the highest match index. */
 function successorOf(raft: Raft): NodeId | undefined {
   const { peers, conf, id } = raft.status();
   const others = peers.filter((peer) => peer.id !== id && conf.voters.includes(peer.id) && peer.recentActive);

@@ -1,62 +1,64 @@
-/** Every bound of the driver, by name. */
+/** The node's limits and tuning constants. */
 export const LIMITS = {
-  /** Proposals of this member's clients that wait for an answer; beyond it TOO_MANY_REQUESTS. */
+  /** Pending proposals from this member's clients. More fail with TOO_MANY_REQUESTS. */
   proposalsMax: 16_384,
   proposalBytesMax: 128 * 1024 * 1024,
-  /** Linearizable reads that wait; beyond it TOO_MANY_REQUESTS. */
+  /** Pending reads that wait for the leader or for a revision. More fail with TOO_MANY_REQUESTS. */
   readsMax: 16_384,
-  /** Questions about leases of this member's clients that wait for the leader; beyond it TOO_MANY_REQUESTS. */
-  leaseAsksMax: 65_536,
-  leaseAsksPerMessage: 4_096,
-  /** Questions about leases that wait at a leader, from all members; those beyond it are sent back. */
-  leaseQuestionsMax: 4 * 65_536,
-  /** Leases that one command may end, or note the rest of. Only one of either kind is in flight. */
+  /** Pending lease requests from this member's clients. More fail with TOO_MANY_REQUESTS. */
+  leaseRequestsMax: 65_536,
+  leaseRequestsPerMessage: 4_096,
+  /** Pending lease requests at the leader, from all members. More are rejected, and their senders retry. */
+  leaderLeaseRequestsMax: 4 * 65_536,
+  /** Leases per expiry command and per checkpoint command. At most one of each kind is in flight. */
   leasesPerExpiry: 1_000,
   leasesPerCheckpoint: 1_000,
-  /** Leases that a new leader looks at in one turn. */
+  /** Leases that the leader processes in one loop iteration. */
   leaseSlice: 2_000,
-  /** How many sequence numbers back a leader recognises a doubled forward; older ones are refused. */
+  /** How many recent attempt numbers the leader remembers to detect duplicate forwards. Older attempts are ignored. */
   forwardWindow: 4 * 16_384,
-  /** Data of forwarded proposals in one peer message, the last one included whole. */
+  /** Proposal bytes at which a forward message is full. The last proposal may exceed the limit. */
   forwardBytesMax: 1024 * 1024,
-  /** Data of commands that share one entry of the log. */
+  /** Total bytes of the commands that are batched into one log entry. */
   batchBytesMax: 16 * 1024,
-  /** State writes applied in memory and not yet in the engine; apply pauses beyond it. */
+  /** State writes that are applied in memory but not yet in the storage engine. Apply pauses at this limit. */
   pendingWritesMax: 50_000,
   pendingWriteBytesMax: 64 * 1024 * 1024,
-  /** Removals of old revisions in one batch: it is encoded in one go, and writes of clients wait for it. */
+  /** Compaction deletes per disk batch. A batch is encoded synchronously, and client writes wait behind it. */
   pendingRemovalsMax: 4_000,
-  /** A disk that takes less may cost a leader its office: every member writes a large batch as long. */
+  /**
+   * The slowest disk throughput that a leader tolerates. A large batch is slow on every member, so it gets extra time.
+   */
   slowWritesPerMs: 50,
   slowWriteBytesPerMs: 10 * 1024,
-  /** How long state waits for a batch that must be written anyway. */
+  /** How long applied state may wait to share a disk batch with a write that is needed anyway. */
   lazyWriteMs: 50,
-  /** How long followers may go without hearing that an entry is committed, when no append tells them. */
-  commitNewsMs: 1,
-  /** One turn of the loop applies for at most about this long before it lets others run. */
+  /** How long the leader waits for an append to carry a new commit index before it sends the index separately. */
+  commitNotifyMs: 1,
+  /** Approximate time after which a loop iteration yields to the event loop. */
   iterationBudgetMs: 4,
-  /** Ticks made up for in one go after the loop was held up: a paused member listens before it campaigns. */
+  /** Missed ticks to replay after a stall. The cap lets a paused member process queued messages before it campaigns. */
   catchUpTicksMax: 10,
-  /** How often a leader compares its state with those of the others, at least. */
+  /** Maximum interval between the leader's state hash checks. */
   stateCheckMs: 60_000,
-  /** When it asks those again that have not answered. */
+  /** Interval at which the leader repeats unanswered state hash requests. */
   stateCheckRepeatMs: 1_000,
-  /** How long it waits for a member that could tell who is right, where two states differ: one that is just being restarted. */
-  stateDoubtMs: 30_000,
-  /** Revision records read in one slice while the state is rebuilt. */
+  /** How long the leader waits for an absent voter, such as a restarting one, to break a tie between state hashes. */
+  stateTieTimeoutMs: 30_000,
+  /** Records read per slice while the in-memory state is rebuilt from disk. */
   rebuildSliceRecords: 2_000,
-  /** Keys that one slice of a compaction looks at. */
+  /** Keys processed per compaction slice. */
   compactionSliceKeys: 1_000,
-  /** A deletion of more keys is prepared in slices of so many. */
+  /** A deletion of more keys than this is prepared in slices of this size. */
   deletionSliceKeys: 2_000,
-  /** Keys that all compares of a transaction look at: about 0.2 s of work. */
+  /** Keys that the compares of one transaction may examine in total: about 0.2 s of work. */
   comparedKeysMax: 10_000_000,
-  /** Bytes of old versions that reads fetch from the disk: one read, and all at a time. */
+  /** Bytes of old versions that reads may load from disk: per read, and across all concurrent reads. */
   fetchedBytesMax: 128 * 1024 * 1024,
   fetchedBytesTogetherMax: 256 * 1024 * 1024,
-  /** Old versions fetched in one go. Each may be as large as a request. */
+  /** Old versions loaded per disk read. Each can be as large as a request. */
   fetchedVersions: 64,
-  /** Above it the older half of the log goes even if a follower that is on its way still needs it. */
+  /** Above this size the older half of the log is trimmed, even if a follower that is catching up still needs it. */
   logBytesMax: 256 * 1024 * 1024,
   logEntriesMax: 500_000,
 } as const;

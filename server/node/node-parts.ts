@@ -1,4 +1,4 @@
-/** What a node is built from. The composition root plugs in the real ones, tests and the simulator theirs. */
+/** The dependencies of a RaftNode. The server passes real implementations; tests and the simulator pass their own. */
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import type { Random } from '../lib/random.js';
@@ -11,9 +11,9 @@ import type { PeerTransport } from './ports.js';
 export interface NodeParts {
   readonly store: MemberStore;
   readonly loaded: LoadedMember;
-  /** The state at `loaded.applied`. */
+  /** The state machine at the applied point `loaded.applied`. */
   readonly machine: StateMachine;
-  /** Rebuilds the state after a snapshot was installed. */
+  /** Rebuilds the state machine from the store after a snapshot was installed. */
   readonly rebuild: () => Promise<StateMachine>;
   readonly transport: PeerTransport;
   readonly clock: Clock;

@@ -1,12 +1,12 @@
-/** Whoever measures what a member does. It changes nothing, and must not throw. */
+/** Hooks for collecting statistics about the node. They must not change state or throw. */
 import type { Command, Stamp } from '../state/model/command.js';
 import type { Applied } from '../state/model/result.js';
 
 export interface NodeObserver {
-  /** A command is about to be applied. */
+  /** Called before a command is applied. */
   applying(): void;
-  /** It was. With a stamp it is a write of a session. */
+  /** Called after a command was applied. `stamp` is set for session writes. */
   applied(command: Command, applied: Applied, stamp: Stamp | undefined): void;
-  /** This member leads, and a lease was renewed that had so much left of its time. */
+  /** Called on the leader when a lease is renewed. `leftMs` is the time that the lease had left. */
   renewed(leftMs: number, ttlMs: number): void;
 }

@@ -1,4 +1,4 @@
-/** Settings of the driver. Durations in milliseconds. */
+/** Settings of the node. Durations are in milliseconds. */
 import { assert } from '../lib/assert.js';
 import { RAFT_DEFAULTS, type RaftConfig } from '../raft/config.js';
 import type { NodeId } from '../raft/types.js';
@@ -7,40 +7,40 @@ import type { Features } from './features.js';
 export interface NodeOptions {
   readonly heartbeatMs: number;
   readonly electionMs: number;
-  /** Entries applied since the last trim after which the log is trimmed. */
+  /** The log is trimmed when it holds more than this many applied entries. */
   readonly snapshotCount: number;
-  /** Entries kept behind the applied index when it is trimmed, for followers that are briefly slow. */
+  /** Applied entries that a trim keeps, so that slightly lagging followers need no snapshot. */
   readonly snapshotCatchUpEntries: number;
-  /** The log is in memory as well. Default: that of the limits. */
+  /** Size limit of the log, which is also held in memory. Default: `LIMITS.logBytesMax`. */
   readonly logBytesMax?: number;
   /**
-   * A lease that nobody has renewed for this long has what is left of it noted in the log, if it lives longer than that:
-   * a change of the leader extends none of those by much more. Default 5 minutes.
+   * Interval at which the leader checkpoints the remaining time of unrenewed leases whose TTL is longer than this. A
+   * leader change extends such a lease by not much more than the interval. Default: 5 minutes.
    */
   readonly leaseCheckpointMs?: number;
-  /** How often a leader compares its state with those of the others. Default 1 minute. */
+  /** Interval between the leader's state hash checks. Default: 1 minute. */
   readonly stateCheckMs?: number;
-  /** Check the core's invariants after every turn. */
+  /** Whether to check the Raft core's invariants after every loop iteration. */
   readonly checkInvariants: boolean;
-  /** Default: those of this release. */
+  /** Default: the feature levels of this release. */
   readonly features?: Features;
-  /** Overrides of the core's limits, for tests. */
+  /** Overrides of the Raft core's limits, for tests. */
   readonly raft?: Partial<Omit<RaftConfig, 'id' | 'boot' | 'electionTicks' | 'heartbeatTicks'>>;
   readonly iterationBudgetMs?: number;
   readonly deletionSliceKeys?: number;
 }
 
-/** Heartbeats are sent every tenth tick: fine enough that an election starts close to its drawn timeout. */
+/** Ten ticks per heartbeat are fine-grained enough that an election starts close to its randomized timeout. */
 const TICKS_PER_HEARTBEAT = 10;
 
 export function tickMs(options: NodeOptions): number {
   return options.heartbeatMs / TICKS_PER_HEARTBEAT;
 }
 
-/** etcd's, where leases are noted at all. */
+/** The default lease checkpoint interval, the same as etcd's. */
 export const LEASE_CHECKPOINT_MS = 5 * 60_000;
 
-/** How long the server itself waits for a decision: etcd's 5 s plus two election timeouts. */
+/** Returns the server-side request timeout: 5 s plus two election timeouts, as in etcd. */
 export function requestTimeoutMs(options: NodeOptions): number {
   return 5_000 + 2 * options.electionMs;
 }

@@ -1,26 +1,26 @@
-/** What the driver needs of the world besides MemberStore and Clock. The composition root plugs in gRPC. */
+/** The peer transport interface and its message types. The server implements the transport with gRPC. */
 import type { ErrorCode } from '../lib/quorate-error.js';
 import type { LogIndex, Message, NodeId, Term } from '../raft/types.js';
 import type { StateSum } from '../storage/state-hash.js';
 
 /**
- * Carries messages between members. Messages may be lost, doubled and reordered; nothing here depends on more. The
- * transport has checked that both sides belong to one cluster and are who they say.
+ * Carries messages between members. Messages may be lost, duplicated and reordered. The transport has verified the
+ * identity of both ends and that they belong to the same cluster.
  */
 export interface PeerTransport {
   start(receiver: PeerReceiver): Promise<void>;
-  /** Never blocks and never throws: a full queue or a missing peer drops the message. */
+  /** Never blocks or throws. The message is dropped if the queue is full or the peer is not connected. */
   send(to: NodeId, message: PeerMessage): void;
-  /** Streams a snapshot. Resolves when the peer has answered, with the index it holds now; rejects on any failure. */
+  /** Streams a snapshot. Resolves with the peer's resulting log index, and rejects on any failure. */
   sendSnapshot(to: NodeId, snapshot: OutgoingSnapshot): Promise<LogIndex>;
-  /** The feature level that the peer's process knows, as long as there is a connection to it; else undefined. */
+  /** Returns the highest feature level that the peer supports, or undefined if the peer is not connected. */
   levelOf(peer: NodeId): number | undefined;
   stop(): Promise<void>;
 }
 
 export interface OutgoingSnapshot {
   readonly term: Term;
-  /** Framed and checksummed; undefined at the end. */
+  /** Returns the next framed and checksummed chunk, or undefined at the end. */
   nextChunk(): Promise<Buffer | undefined>;
 }
 
@@ -32,9 +32,9 @@ export interface IncomingSnapshot {
 
 export interface PeerReceiver {
   receive(from: NodeId, message: PeerMessage): void;
-  /** Resolves with the index this member holds once the snapshot is installed or found needless. */
+  /** Resolves with this member's log index once the snapshot is installed or found to be unnecessary. */
   receiveSnapshot(snapshot: IncomingSnapshot): Promise<LogIndex>;
-  /** The stream to `peer` broke; what was sent last is probably lost. */
+  /** Reports that the stream to `peer` broke, so recent messages are probably lost. */
   unreachable(peer: NodeId): void;
 }
 
@@ -46,13 +46,13 @@ export type PeerMessage =
   | LeaseAnswers
   | StateCheck;
 
-/** Proposals of a follower for the leader of `term`. A leader of any other term refuses them all. */
+/** Proposals that a follower forwards to the leader of `term`. A leader of any other term appends none of them. */
 export interface Forward {
   readonly kind: 'forward';
   readonly term: Term;
-  /** Which life of the sender this is: with `attempt` it names one try to propose, once and for all. */
+  /** The sender's boot count. Together with `attempt` it uniquely identifies one attempt to forward a proposal. */
   readonly boot: number;
-  /** The feature level that the proposals need. */
+  /** The feature level that the proposals require. */
   readonly level: number;
   readonly proposals: readonly ForwardedProposal[];
 }
@@ -62,7 +62,10 @@ export interface ForwardedProposal {
   readonly data: Uint8Array;
 }
 
-/** What became of forwarded proposals: a place in the log, or a refusal that says they were surely not appended. */
+/**
+ * The leader's response to a Forward. Each proposal gets a log index, or a rejection that guarantees it was not
+ * appended.
+ */
 export interface ForwardResult {
   readonly kind: 'forwardResult';
   readonly term: Term;
@@ -71,7 +74,10 @@ export interface ForwardResult {
   readonly refused: readonly RefusedForward[];
 }
 
-/** `oldMembers`: a member does not know the command, or is not connected. `refused`: for the reason that stands beside it. */
+/**
+ * Why a forwarded proposal was rejected. `oldMembers`: some member is disconnected or does not support the command.
+ * `refused`: the error is in the `refusal` field.
+ */
 export type ForwardRefusal = 'retry' | 'tooManyRequests' | 'oldMembers' | 'refused';
 
 export interface RefusedForward {
@@ -80,20 +86,20 @@ export interface RefusedForward {
   readonly refusal?: { readonly code: ErrorCode; readonly detail: string };
 }
 
-/** What a member wants to know of the leader about leases. Whoever does not lead sends the numbers back as refused. */
+/** Lease renewals and TTL queries for the leader. A member that is not the leader rejects them. */
 export interface LeaseQuestions {
   readonly kind: 'leaseQuestions';
-  /** Which life of the sender asks: with `number` it names the question. */
+  /** The sender's boot count. Together with a request's `number` it uniquely identifies the request. */
   readonly boot: number;
-  readonly asks: readonly LeaseAsk[];
+  readonly asks: readonly LeaseRequest[];
 }
 
-export interface LeaseAsk {
+export interface LeaseRequest {
   readonly number: number;
   readonly id: bigint;
-  /** Its time shall start anew; else the question is only how much is left. */
+  /** True to renew the lease, false to only query its remaining time. */
   readonly renew: boolean;
-  /** The address of the client that renews, for people. */
+  /** Address of the renewing client, for diagnostics. */
   readonly caller?: string | undefined;
 }
 
@@ -101,18 +107,21 @@ export interface LeaseAnswers {
   readonly kind: 'leaseAnswers';
   readonly boot: number;
   readonly answers: readonly LeaseAnswer[];
-  /** Nothing was done: ask whoever leads. */
+  /** Numbers of the requests that were not served. The sender retries them at the current leader. */
   readonly refused: readonly number[];
 }
 
 export interface LeaseAnswer {
   readonly number: number;
-  /** As granted; 0: there is no such lease. */
+  /** The granted TTL, or 0 if the lease does not exist. */
   readonly ttlMs: number;
   readonly leftMs: number;
 }
 
-/** A word about the state at `index`: `sum` is the sender's, or the one of the receiver that is refuted. */
+/**
+ * A message of the state hash check at `index`. For `ask` and `answer`, `sum` is the sender's hash. For `refute`, it is
+ * the receiver's hash, which was found to have diverged.
+ */
 export interface StateCheck {
   readonly kind: 'stateCheck';
   readonly purpose: 'ask' | 'answer' | 'refute';

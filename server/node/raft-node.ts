@@ -1,6 +1,7 @@
 /**
- * The driver: the only place where decisions meet I/O. It feeds the core with messages, ticks and proposals, and carries
- * out each Ready in the order that ready.ts demands. One turn of its loop handles everything that came since the last.
+ * The node: connects the pure Raft core to the disk, the network and the state machine. It feeds messages, ticks and
+ * proposals to the core, and executes each Ready in the order that raft/ready.ts specifies. One iteration of its loop
+ * handles all input since the previous iteration.
  */
 import { createDeferred } from '../lib/deferred.js';
 import { QuorateError } from '../lib/quorate-error.js';
@@ -14,57 +15,56 @@ import type { StateMachine } from '../state/state-machine.js';
 import { Applier } from './apply/applier.js';
 import { encodeCommand, type Origin, type ProposalId } from './codec/command-codec.js';
 import { ClusterLevel } from './propose/cluster-level.js';
-import { CommitNews } from './commit-notifier.js';
+import { CommitNotifier } from './commit-notifier.js';
 import { Conditions } from './conditions.js';
 import { diskFailure, type Fatal, loopFailure } from './fatal.js';
 import { type Features, FEATURES } from './features.js';
 import { DiskWaits } from './apply/disk-waits.js';
 import { handOver } from './leader-transfer.js';
 import { Housekeeping } from './persist/housekeeping.js';
-import type { LeaseWaiter } from './lease/lease-asks.js';
+import type { LeaseWaiter } from './lease/lease-requests.js';
 import type { TimedLease } from './lease/lease-deadlines.js';
 import { Leases } from './lease/leases.js';
 import { LIMITS } from './limits.js';
 import type { NodeParts } from './node-parts.js';
 import { raftConfig, requestTimeoutMs, tickMs } from './options.js';
-import { Placement } from './propose/router.js';
-import type { IncomingSnapshot, LeaseAsk, PeerMessage, PeerReceiver } from './ports.js';
+import { ProposalRouter } from './propose/router.js';
+import type { IncomingSnapshot, LeaseRequest, PeerMessage, PeerReceiver } from './ports.js';
 import { type ProposalWaiter, Proposals } from './propose/proposals.js';
 import { type Freshness, Reads, type ReadWaiter } from './read/reads.js';
-import { SaveLane, type SavedBatch } from './persist/save-queue.js';
-import { StateComparison } from './apply/hash-check.js';
+import { SaveQueue, type SavedBatch } from './persist/save-queue.js';
+import { HashCheck } from './apply/hash-check.js';
 import { StateListeners } from './apply/state-listeners.js';
-import { SessionTime } from './propose/cluster-time.js';
+import { ClusterTime } from './propose/cluster-time.js';
 import { Snapshots } from './persist/snapshots.js';
 import { Ticker } from './ticker.js';
-import { Turns } from './scheduler.js';
-import { type Leadership, Watchman } from './status-notifier.js';
+import { Scheduler } from './scheduler.js';
+import { type Leadership, StatusNotifier } from './status-notifier.js';
 
 export class RaftNode implements PeerReceiver {
   readonly #parts: NodeParts;
   readonly #raft: Raft;
   readonly #features: Features;
-  readonly #lane: SaveLane;
+  readonly #saveQueue: SaveQueue;
   readonly #applier: Applier;
   readonly #proposals = new Proposals();
   readonly #reads: Reads;
   readonly #leases: Leases;
-  readonly #sessionTime: SessionTime;
-  readonly #placement: Placement;
+  readonly #clusterTime: ClusterTime;
+  readonly #router: ProposalRouter;
   readonly #snapshots: Snapshots;
   readonly #fatal = createDeferred<Fatal>();
   readonly #listeners: { readonly applied: (events: readonly Event[]) => void; readonly reloaded: () => void }[] = [];
-  /** Told when grants or rights may be others. */
   readonly stateListeners = new StateListeners();
-  readonly #turns: Turns;
-  readonly #commitNews: CommitNews;
-  readonly #watchman: Watchman;
+  readonly #scheduler: Scheduler;
+  readonly #commitNotifier: CommitNotifier;
+  readonly #statusNotifier: StatusNotifier;
   readonly #conditions: Conditions;
   readonly #diskWaits: DiskWaits;
   readonly #housekeeping: Housekeeping;
-  readonly #comparison: StateComparison;
+  readonly #hashCheck: HashCheck;
   #isReloading = false;
-  /** Nothing new is taken once it is set. */
+  /** Set once `stop` is called. From then on the node accepts no new requests. */
   #stopping: Promise<void> | undefined;
   #isStopped = false;
   readonly #ticker: Ticker;
@@ -75,11 +75,11 @@ export class RaftNode implements PeerReceiver {
     const { hardState, logStart: start, entries, applied } = loaded;
     const core = { hardState, start, entries, appliedIndex: applied.index };
     this.#raft = new Raft(raftConfig(options, loaded.memberId, loaded.boot), core, parts.random);
-    this.#lane = new SaveLane(store, loaded, {
+    this.#saveQueue = new SaveQueue(store, loaded, {
       saved: (batch) => this.#guard(() => this.#saved(batch)),
       failed: (error) => this.#stopFor(diskFailure(error)),
     });
-    this.#turns = new Turns(parts.clock, this.#lane, () => this.#guard(() => this.#turn()));
+    this.#scheduler = new Scheduler(parts.clock, this.#saveQueue, () => this.#guard(() => this.#iterate()));
     const encode = (command: Command): Buffer => encodeCommand(this.#proposalId(this.#proposals.takeSeq()), command);
     this.#leases = new Leases({
       ...parts,
@@ -91,46 +91,56 @@ export class RaftNode implements PeerReceiver {
     });
     const state = () => ({ machine: this.machine, applied: this.#applier.point });
     this.#features = options.features ?? FEATURES;
-    this.#sessionTime = new SessionTime({ raft: this.#raft, state, encode });
+    this.#clusterTime = new ClusterTime({ raft: this.#raft, state, encode });
     this.#applier = new Applier(parts.machine, applied, {
       ...parts,
       raft: this.#raft,
-      lane: this.#lane,
+      saveQueue: this.#saveQueue,
       proposals: this.#proposals,
       leases: this.#leases,
       knownLevel: this.#features.known,
       publish: (events) => this.#listeners.forEach(({ applied }) => applied(events)),
       changes: this.stateListeners,
     });
-    // The answer to a follower takes two round trips: asked anew any sooner, a leader far away would never be heard.
+    // A follower's read takes two round trips. With a shorter retry timeout, a distant leader could never respond in
+    // time.
     this.#reads = new Reads(this.#raft, options.electionMs);
-    this.#placement = new Placement({
+    this.#router = new ProposalRouter({
       raft: this.#raft,
       proposals: this.#proposals,
       transport,
       boot: loaded.boot,
-      silenceMs: options.electionMs / 2,
+      resendMs: options.electionMs / 2,
       level: new ClusterLevel({ raft: this.#raft, transport, features: this.#features, state, encode, logger }),
       machine: () => this.machine,
     });
-    this.#commitNews = new CommitNews({ raft: this.#raft, clock: parts.clock, schedule: () => this.#turns.ask() });
-    this.#watchman = new Watchman(this.#raft, logger, options.checkInvariants);
+    this.#commitNotifier = new CommitNotifier({
+      raft: this.#raft,
+      clock: parts.clock,
+      schedule: () => this.#scheduler.schedule(),
+    });
+    this.#statusNotifier = new StatusNotifier(this.#raft, logger, options.checkInvariants);
     this.#conditions = new Conditions(parts.clock);
     this.#diskWaits = new DiskWaits({
-      lane: this.#lane,
+      saveQueue: this.#saveQueue,
       applier: this.#applier,
-      schedule: () => this.#turns.ask(),
+      schedule: () => this.#scheduler.schedule(),
       until: (holds) => this.#until(holds),
       isStopped: () => this.#isStopped,
     });
     this.#snapshots = new Snapshots(store, transport, logger, (error) => this.#stopFor(diskFailure(error)));
-    this.#housekeeping = new Housekeeping({ ...parts, raft: this.#raft, lane: this.#lane, snapshots: this.#snapshots });
+    this.#housekeeping = new Housekeeping({
+      ...parts,
+      raft: this.#raft,
+      saveQueue: this.#saveQueue,
+      snapshots: this.#snapshots,
+    });
     const compared = { raft: this.#raft, state: () => this.machine, stop: (fatal: Fatal) => this.#stopFor(fatal) };
-    this.#comparison = new StateComparison({ ...parts, ...compared });
+    this.#hashCheck = new HashCheck({ ...parts, ...compared });
     this.#ticker = new Ticker(parts.clock, tickMs(options), (...tick) => this.#guard(() => this.#tick(...tick)));
   }
 
-  /** Settles when the node had to stop by itself; never rejects. */
+  /** Resolves when the node stops itself because of a fatal error. Never rejects. */
   get fatal(): Promise<Fatal> {
     return this.#fatal.promise;
   }
@@ -143,11 +153,11 @@ export class RaftNode implements PeerReceiver {
   get machine(): StateMachine {
     return this.#applier.machine;
   }
-  /** False while the state is rebuilt after a snapshot was installed. */
+  /** False after the node has stopped, and while it rebuilds its state from an installed snapshot. */
   get isServing(): boolean {
     return !this.#isReloading && !this.#isStopped;
   }
-  /** A leader is known and this member serves. */
+  /** Whether this member is serving and knows a leader. */
   get isReady(): boolean {
     return this.#raft.leader !== 0n && this.isServing;
   }
@@ -157,106 +167,117 @@ export class RaftNode implements PeerReceiver {
   status(): RaftStatus {
     return this.#raft.status();
   }
-  /** Cheaper than status(), for whoever looks often. */
+  /** A read-only view of the Raft core. Cheaper than `status()`, for frequent callers. */
   get core(): CoreView {
     return this.#raft;
   }
-  /** What waits here: each of them comes to zero when the load ends. */
+  /** Returns the lengths of the node's queues. All of them drain to zero when the load ends. */
   queues(): Readonly<Record<'proposals' | 'reads' | 'leases' | 'writes', number>> {
     const [proposals, reads, leases] = [this.#proposals.size, this.#reads.size, this.#leases.size];
-    return { proposals, reads, leases, writes: this.#lane.pendingWrites };
+    return { proposals, reads, leases, writes: this.#saveQueue.pendingWrites };
   }
-  /** `reloaded`: a snapshot became the state; nobody was told the events between the one before and `machine`. */
+  /**
+   * Subscribes to watch events. `reloaded` is called when a snapshot replaces the state, which skips the events in
+   * between.
+   */
   onEvents(applied: (events: readonly Event[]) => void, reloaded: () => void = () => undefined): void {
     this.#listeners.push({ applied, reloaded });
   }
   onReadyChange(listener: (isReady: boolean) => void): void {
-    this.#watchman.onReadyChange(listener);
+    this.#statusNotifier.onReadyChange(listener);
   }
-  /** `listener` is told when another one leads, or members say something else of themselves. Returns how to stop. */
+  /** Calls `listener` when the leader, the term or the member list changes. Returns a function that unsubscribes. */
   onLeadershipChange(listener: (leadership: Leadership) => void): () => void {
-    return this.#watchman.onLeadershipChange(listener);
+    return this.#statusNotifier.onLeadershipChange(listener);
   }
-  /** Asks for votes, beginning with a pre-vote. */
+  /** Starts an election, beginning with a pre-vote. */
   campaign(): void {
-    this.#ask(() => this.#raft.campaign(), undefined);
+    this.#callCore(() => this.#raft.campaign(), undefined);
   }
 
   async start(): Promise<void> {
     await this.#parts.transport.start(this);
-    // A single voter has nobody to wait for.
+    // A single voter can elect itself without waiting for the election timeout.
     if (this.#raft.conf.voters.length === 1) this.#raft.campaign();
     this.#ticker.start();
-    this.#turns.ask();
+    this.#scheduler.schedule();
   }
 
   /**
-   * Proposes `command`, with a stamp as a write of a session; `waiter` is told exactly once. Throws TOO_MANY_REQUESTS or
-   * STOPPED when it is not taken.
+   * Proposes `command` and calls `waiter` exactly once with the outcome. `origin.stamp` marks a session write. Throws
+   * TOO_MANY_REQUESTS or STOPPED if the proposal is not accepted.
    */
   propose(command: Command, deadline: number, waiter: ProposalWaiter, origin: Origin = {}): { abandon: () => void } {
-    this.#assertTaking();
+    this.#assertAccepting();
     const id = this.#proposalId(this.#proposals.nextSeq());
     const traits = { isBatchable: command.kind === 'put', level: this.#features.levelOf(command) };
     const proposal = this.#proposals.add(encodeCommand(id, command, origin), deadline, waiter, traits);
-    this.#turns.ask(origin.stamp !== undefined);
+    this.#scheduler.schedule(origin.stamp !== undefined);
     return { abandon: () => this.#proposals.abandon(proposal) };
   }
 
   /**
-   * Waits for a linearizable read point; with `revision` until this member's own state has come to that one, which it has
-   * not yet. Throws TOO_MANY_REQUESTS or STOPPED when it is not taken.
+   * Calls `waiter` when a linearizable read may be served. With `revision`, which must not be applied yet, it waits
+   * only for that revision. Throws TOO_MANY_REQUESTS or STOPPED if the read is not accepted.
    */
   read(waiter: ReadWaiter, revision?: number): void {
-    this.#assertTaking();
+    this.#assertAccepting();
     this.#reads.add(waiter, revision);
-    this.#turns.ask();
+    this.#scheduler.schedule();
   }
 
-  /** How old the state of this member can be, while it serves. */
+  /** Bounds on the staleness of this member's state. Valid only while `isServing`. */
   get freshness(): Freshness {
     return this.#reads;
   }
 
-  /** Asks whoever leads about a lease. Throws TOO_MANY_REQUESTS or STOPPED when the question is not taken. */
-  askLease(ask: Omit<LeaseAsk, 'number'>, deadline: number, waiter: LeaseWaiter): void {
-    this.#assertTaking();
-    this.#leases.ask(ask, deadline, waiter);
-    this.#turns.ask();
+  /** Sends a lease renewal or TTL query to the leader. Throws TOO_MANY_REQUESTS or STOPPED if it is not accepted. */
+  requestLease(request: Omit<LeaseRequest, 'number'>, deadline: number, waiter: LeaseWaiter): void {
+    this.#assertAccepting();
+    this.#leases.request(request, deadline, waiter);
+    this.#scheduler.schedule();
   }
 
-  /** When the lease ends if nobody renews it, and who did. Undefined unless this member counts the time. */
+  /**
+   * Returns a lease's deadline and last renewal. Undefined if the lease does not exist or this member is not the
+   * leader.
+   */
   timedLease(id: bigint): Readonly<TimedLease> | undefined {
     return this.#leases.timed(id);
   }
 
-  /** Resolves once everything applied up to now can be read from the store. */
+  /** Resolves once everything applied so far can be read from the store. */
   written(): Promise<void> {
     return this.#diskWaits.written();
   }
 
-  /** The log keeps nothing for members that are away: they get a snapshot. */
+  /** Trims the log without keeping a tail for inactive members, which will then need a snapshot. */
   trimTail(): void {
-    this.#ask(() => this.#housekeeping.trimTail(), undefined);
+    this.#callCore(() => this.#housekeeping.trimTail(), undefined);
   }
 
-  /** Resolves once old revisions up to `revision` are gone from this member's disk; rejects when it stops before. */
+  /** Resolves when compacted history up to `revision` is deleted from disk. Rejects if the node stops first. */
   compacted(revision: number): Promise<void> {
     return this.#diskWaits.compacted(revision);
   }
 
-  /** Changes one member of the configuration. Only a leader that goes on can; accepted means appended, not committed. */
+  /**
+   * Proposes a single-member configuration change on a leader that is not stopping. Success means appended, not
+   * committed.
+   */
   proposeConfChange(change: ConfChange): ProposeResult {
     const refused: ProposeResult = { ok: false, reason: 'notLeader' };
-    return this.#stopping ? refused : this.#ask(() => this.#raft.proposeConfChange(change, new Uint8Array(0)), refused);
+    return this.#stopping
+      ? refused
+      : this.#callCore(() => this.#raft.proposeConfChange(change, new Uint8Array(0)), refused);
   }
 
-  /** False when this member does not lead or `to` cannot take over. */
+  /** Starts a leadership transfer. Returns false if this member is not the leader or `to` cannot take over. */
   transferLeadership(to: NodeId): boolean {
-    return this.#ask(() => this.#raft.transferLeadership(to), false);
+    return this.#callCore(() => this.#raft.transferLeadership(to), false);
   }
 
-  /** A leader passes its office on. Resolves when another one leads, or after an election timeout. */
+  /** If this member leads, transfers leadership to the best voter. Resolves when done, or after an election timeout. */
   async handOver(): Promise<void> {
     if (this.#isStopped) return;
     await handOver(this.#raft, this.#parts, {
@@ -265,7 +286,7 @@ export class RaftNode implements PeerReceiver {
     });
   }
 
-  /** Stops for good: answers what can still be answered, then closes the store. Idempotent. */
+  /** Shuts down gracefully: transfers leadership, lets pending requests finish, and closes the store. Idempotent. */
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
     return this.#stopping;
@@ -277,12 +298,12 @@ export class RaftNode implements PeerReceiver {
       await this.#until(() => this.#proposals.size === 0 && this.#reads.size === 0, this.#parts.options.electionMs);
     }
     this.#halt();
-    await this.#lane.drained();
+    await this.#saveQueue.drained();
     await this.#parts.transport.stop();
     await this.#parts.store.close();
   }
 
-  #assertTaking(): void {
+  #assertAccepting(): void {
     if (this.#stopping !== undefined || this.#isStopped) throw new QuorateError('STOPPED');
   }
 
@@ -292,31 +313,31 @@ export class RaftNode implements PeerReceiver {
 
   receive(from: NodeId, message: PeerMessage): void {
     this.#guard(() => {
-      // A turn has nothing to do after it.
-      if (message.kind === 'stateCheck') return this.#comparison.receive(from, message);
-      // A snapshot comes as a stream: as a bare message it would promise what is not on the disk.
+      // A state hash check does not involve the Raft core, so it needs no loop iteration.
+      if (message.kind === 'stateCheck') return this.#hashCheck.receive(from, message);
+      // Snapshots arrive as streams. As a plain message, one would make the core accept data that is not on disk.
       if (message.kind === 'raft' && message.message.type === 'installSnapshot') return undefined;
       if (message.kind === 'raft') this.#raft.step(message.message);
-      else if (message.kind === 'forward') this.#placement.take(from, message);
-      else if (message.kind === 'forwardResult') this.#placement.takeResult(message);
+      else if (message.kind === 'forward') this.#router.take(from, message);
+      else if (message.kind === 'forwardResult') this.#router.takeResult(message);
       else this.#leases.receive(from, message);
-      this.#turns.ask(true);
+      this.#scheduler.schedule(true);
     });
   }
 
   async receiveSnapshot(incoming: IncomingSnapshot): Promise<LogIndex> {
-    // The one received before waits to become the state: a new one would take its place on the disk.
+    // A new snapshot would overwrite the staged one that is being installed.
     if (this.#isReloading) throw new QuorateError('TOO_MANY_REQUESTS', 'another snapshot is being installed');
     const { meta, writer, isLatest } = await this.#snapshots.receive(incoming);
     if (!isLatest()) throw new QuorateError('TOO_MANY_REQUESTS', 'another snapshot came after it');
     const { from, term } = incoming;
     this.#guard(() => {
       this.#raft.step({ type: 'installSnapshot', from, to: this.#raft.id, term, meta });
-      this.#turn();
+      this.#iterate();
     });
     if (!this.#isReloading && !this.#isStopped) {
       await writer.abort();
-      // An index would be an answer: a leader that is deposed and does not know it would send the next one at once.
+      // Fail instead of returning an index, or a deposed leader would immediately send another snapshot.
       if (term < this.#raft.term) throw new QuorateError('LEADER_CHANGED', `term ${this.#raft.term}`);
       return this.#raft.commitIndex;
     }
@@ -326,80 +347,83 @@ export class RaftNode implements PeerReceiver {
   }
 
   unreachable(peer: NodeId): void {
-    this.#ask(() => this.#raft.reportUnreachable(peer), undefined);
+    this.#callCore(() => this.#raft.reportUnreachable(peer), undefined);
   }
 
-  #turn(): void {
+  #iterate(): void {
     const { clock, options } = this.#parts;
     const startedAt = clock.now();
     let hasAppended = false;
-    this.#placement.placeWaiting(startedAt);
-    this.#leases.turn(startedAt);
-    this.#reads.ask(startedAt);
+    this.#router.placeWaiting(startedAt);
+    this.#leases.step(startedAt);
+    this.#reads.startRound(startedAt);
     for (;;) {
-      const ready = this.#raft.ready({ canApply: this.#canApply, deferCommitUpdates: this.#commitNews.mayWait });
+      const ready = this.#raft.ready({ canApply: this.#canApply, deferCommitUpdates: this.#commitNotifier.mayWait });
       if (ready === undefined) break;
       this.#execute(ready);
       hasAppended ||= this.#raft.role === 'leader' && ready.entries.length > 0 && ready.messages.length > 0;
-      // Those that came during the round: nothing else would wake them before a tick.
-      if (ready.reads.length > 0) this.#reads.ask(startedAt);
+      // Start a round for reads that arrived during the last one. Otherwise they would wait for the next tick.
+      if (ready.reads.length > 0) this.#reads.startRound(startedAt);
       if (!this.#raft.hasReady) break;
       if (clock.now() - startedAt >= (options.iterationBudgetMs ?? LIMITS.iterationBudgetMs)) {
-        this.#turns.ask();
+        this.#scheduler.schedule();
         break;
       }
     }
-    if (this.#canApply && this.#applier.compactSlice()) this.#turns.ask();
-    if (this.#leases.wantsTurn) this.#turns.ask();
+    if (this.#canApply && this.#applier.compactSlice()) this.#scheduler.schedule();
+    if (this.#leases.wantsIteration) this.#scheduler.schedule();
     this.#leases.flush();
-    this.#commitNews.look();
-    // A leader's appends are on the wire before its own write takes a processor from followers, whose way is longer.
-    if (hasAppended) clock.defer(() => this.#guard(() => this.#lane.flush(clock.now())));
-    else this.#lane.flush(clock.now());
-    this.#watchman.look(this.isReady, this.machine.members());
+    this.#commitNotifier.update();
+    // Let the appends go out before the leader's own write competes for CPU: the followers' path is the longer one.
+    if (hasAppended) clock.defer(() => this.#guard(() => this.#saveQueue.flush(clock.now())));
+    else this.#saveQueue.flush(clock.now());
+    this.#statusNotifier.update(this.isReady, this.machine.members());
   }
 
   get #canApply(): boolean {
-    return !this.#isReloading && !this.#lane.isFull;
+    return !this.#isReloading && !this.#saveQueue.isFull;
   }
 
-  /** See ready.ts: send, save, apply, answer. */
+  /** Executes a Ready in the order that raft/ready.ts specifies: send, save, apply, serve reads. */
   #execute(ready: Ready): void {
     for (const message of ready.messages) this.#send(message);
     if (ready.snapshot !== undefined) this.#isReloading = true;
     this.#save(ready);
-    // The leader waits for a follower's disk, not for what it applies meanwhile.
-    if (this.#raft.role !== 'leader') this.#lane.flush(this.#parts.clock.now());
+    // A follower starts its disk write before it applies entries, because the leader is waiting for that write.
+    if (this.#raft.role !== 'leader') this.#saveQueue.flush(this.#parts.clock.now());
     if (ready.committed.length > 0) this.#applier.apply(ready.committed);
     for (const token of ready.droppedReads) this.#reads.dropped(token);
     for (const read of ready.reads) this.#reads.confirmed(read);
     this.#releaseReads();
   }
 
-  /** Never from a state that a snapshot has replaced on the disk. */
+  /** Serves the reads that are ready, unless a snapshot is replacing the in-memory state. */
   #releaseReads(): void {
     if (!this.#isReloading) this.#reads.release(this.#raft.appliedIndex, this.machine.revision);
   }
 
-  /** Promises wait for every sync before them; one that needs none can be given at once. */
+  /**
+   * Queues a Ready's writes. Its `afterSave` messages wait for its own and all earlier syncs, or go out now if none is
+   * due.
+   */
   #save(ready: Ready): void {
     const { afterSave } = ready;
-    const mustWait = ready.mustSync || this.#lane.isSyncing;
+    const mustWait = ready.mustSync || this.#saveQueue.isSyncing;
     if (!mustWait) for (const message of afterSave) this.#send(message);
     const isEmpty = ready.hardState === undefined && !ready.mustSync && (afterSave.length === 0 || !mustWait);
-    if (!isEmpty) this.#lane.addReady(mustWait ? ready : { ...ready, afterSave: [] });
+    if (!isEmpty) this.#saveQueue.addReady(mustWait ? ready : { ...ready, afterSave: [] });
   }
 
   #saved(batch: SavedBatch): void {
     if (batch.saveId > 0) this.#raft.saved(batch.saveId);
     for (const message of batch.afterSave) {
-      // An answer of an earlier term may speak of entries that were overwritten before they were saved.
+      // Drop messages from an earlier term: they may acknowledge entries that were overwritten before being saved.
       if (message.term >= this.#raft.term) this.#send(message);
     }
     if (batch.snapshot !== undefined) this.#reload(batch.snapshot);
     this.#housekeeping.maybeTrim();
     this.#conditions.settle();
-    this.#turn();
+    this.#iterate();
   }
 
   #send(message: Message): void {
@@ -407,12 +431,12 @@ export class RaftNode implements PeerReceiver {
     if (message.type !== 'installSnapshot') this.#parts.transport.send(to, { kind: 'raft', message });
     else if (!this.#snapshots.isSending(to)) {
       const sent = this.#snapshots.send(to, message.term, message.meta.index);
-      void sent.then((index) => this.#ask(() => this.#raft.reportSnapshot(to, index), undefined));
-      void sent.then((index) => index !== undefined && this.#comparison.snapshotInstalled(to));
+      void sent.then((index) => this.#callCore(() => this.#raft.reportSnapshot(to, index), undefined));
+      void sent.then((index) => index !== undefined && this.#hashCheck.snapshotInstalled(to));
     }
   }
 
-  /** The snapshot is the state on disk now; the state in memory follows before anything else is applied or read. */
+  /** Rebuilds the in-memory state from the snapshot just installed on disk. Nothing is applied or read until then. */
   #reload(point: SnapshotMeta): void {
     this.#proposals.snapshotInstalled(point.index);
     void this.#parts.rebuild().then(
@@ -425,7 +449,7 @@ export class RaftNode implements PeerReceiver {
           this.#parts.logger.info('snapshot installed', { index: point.index, revision: machine.revision });
           this.#conditions.settle();
           this.#releaseReads();
-          this.#turns.ask();
+          this.#scheduler.schedule();
         }),
       (error: unknown) => this.#stopFor(diskFailure(error)),
     );
@@ -435,39 +459,42 @@ export class RaftNode implements PeerReceiver {
     for (let tick = ticks; tick > 0; tick -= 1) this.#raft.tick();
     this.#housekeeping.checkDisk(now);
     this.#proposals.expire(now);
-    this.#placement.tick(now);
+    this.#router.tick(now);
     this.#reads.tick(now);
     this.#leases.tick(now);
-    this.#sessionTime.tick(now);
-    this.#comparison.tick(now);
+    this.#clusterTime.tick(now);
+    this.#hashCheck.tick(now);
     this.#conditions.settle();
-    if (this.#hasWork(now)) this.#turns.ask();
+    if (this.#hasWork(now)) this.#scheduler.schedule();
   }
 
-  /** Whether a turn would get anywhere: most ticks change nothing. */
+  /** Whether a loop iteration has anything to do. Most ticks need none. */
   #hasWork(now: number): boolean {
-    const { hasReady: hasNews, leader } = this.#raft;
-    const isAwaited = this.#proposals.hasWaiting || this.#reads.canAsk;
+    const { hasReady, leader } = this.#raft;
+    const isAwaited = this.#proposals.hasWaiting || this.#reads.canStartRound;
     const isCompacting = this.#canApply && this.#applier.hasCompactionWork;
-    if (hasNews || this.#watchman.hasNews || (isAwaited && leader !== 0n) || isCompacting) return true;
-    return this.#leases.hasWork(now) || this.#lane.isDue(now);
+    if (hasReady || this.#statusNotifier.hasLeaderChanged || (isAwaited && leader !== 0n) || isCompacting) return true;
+    return this.#leases.hasWork(now) || this.#saveQueue.isDue(now);
   }
 
-  /** Resolves once `holds`, when the member stops, or after `timeoutMs`. */
+  /** Resolves when `holds` returns true, when the node stops, or after `timeoutMs`. */
   #until(holds: () => boolean, timeoutMs?: number): Promise<void> {
     return this.#conditions.until(() => this.#isStopped || holds(), timeoutMs);
   }
 
-  #ask<T>(question: () => T, otherwise: T): T {
-    let answer = otherwise;
+  #callCore<T>(call: () => T, otherwise: T): T {
+    let result = otherwise;
     this.#guard(() => {
-      answer = question();
-      this.#turns.ask();
+      result = call();
+      this.#scheduler.schedule();
     });
-    return answer;
+    return result;
   }
 
-  /** Whatever escapes here is a bug of ours: the node stops with its durable state as it is. */
+  /**
+   * Runs `work` unless the node has stopped. An exception is fatal: the node stops and leaves its durable state as it
+   * is.
+   */
   #guard(work: () => void): void {
     if (this.#isStopped) return;
     try {
@@ -487,11 +514,11 @@ export class RaftNode implements PeerReceiver {
   #halt(): void {
     this.#isStopped = true;
     this.#ticker.stop();
-    this.#commitNews.stop();
+    this.#commitNotifier.stop();
     this.#proposals.failAll();
     this.#reads.failAll(new QuorateError('STOPPED'));
     this.#leases.failAll(new QuorateError('STOPPED'));
     this.#conditions.settle();
-    this.#watchman.tellReady(this.isReady);
+    this.#statusNotifier.notifyReady(this.isReady);
   }
 }

@@ -1,33 +1,33 @@
-/** When the driver's next turn comes: one for everything that asks for it meanwhile. */
+/** Schedules the iterations of the node's loop. All requests made before an iteration runs share that iteration. */
 import type { Clock } from '../lib/clock.js';
 import { soon } from '../lib/soon.js';
-import type { SaveLane } from './persist/save-queue.js';
+import type { SaveQueue } from './persist/save-queue.js';
 
-export class Turns {
+export class Scheduler {
   readonly #clock: Pick<Clock, 'defer'>;
-  readonly #lane: Pick<SaveLane, 'isSyncing'>;
-  readonly #turn: () => void;
+  readonly #saveQueue: Pick<SaveQueue, 'isSyncing'>;
+  readonly #iterate: () => void;
   #isDue = false;
 
-  constructor(clock: Pick<Clock, 'defer'>, lane: Pick<SaveLane, 'isSyncing'>, turn: () => void) {
+  constructor(clock: Pick<Clock, 'defer'>, saveQueue: Pick<SaveQueue, 'isSyncing'>, iterate: () => void) {
     this.#clock = clock;
-    this.#lane = lane;
-    this.#turn = turn;
+    this.#saveQueue = saveQueue;
+    this.#iterate = iterate;
   }
 
   /**
-   * After the work that is queued already: whatever that brings joins in. `isFramed`: it came in a frame, from a peer or in a
-   * session, whose sender has put together what there was. Then the turn comes at once, unless the disk is busy: nothing would
-   * be gained by it, and what other connections bring can join in.
+   * Schedules an iteration after the I/O that is already queued, so that it can batch more input. `isFramed` marks
+   * input from a peer or a session, which its sender has already batched. The iteration then runs at once, unless a
+   * sync is in progress: it would have to wait for the disk anyway.
    */
-  ask(isFramed = false): void {
+  schedule(isFramed = false): void {
     if (this.#isDue) return;
     this.#isDue = true;
-    const take = (): void => {
+    const run = (): void => {
       this.#isDue = false;
-      this.#turn();
+      this.#iterate();
     };
-    if (isFramed && !this.#lane.isSyncing) soon(take);
-    else this.#clock.defer(take);
+    if (isFramed && !this.#saveQueue.isSyncing) soon(run);
+    else this.#clock.defer(run);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Looks at the core at the end of every turn: checks its invariants where that is wanted, tells who leads to the log and
- * whether this member is ready to whoever listens. It changes nothing.
+ * Reports the node's status at the end of each loop iteration: logs leader changes, and notifies listeners of changes
+ * in readiness and leadership. If enabled, it also checks the Raft core's invariants.
  */
 import type { Logger } from '../lib/logger.js';
 import { checkState, checkStep } from '../raft/invariants.js';
@@ -9,14 +9,14 @@ import type { NodeId, Term } from '../raft/types.js';
 import type { MemberInfo } from '../state/model/result.js';
 
 export interface Leadership {
-  /** 0n: nobody known. */
+  /** 0n if no leader is known. */
   readonly leader: NodeId;
   readonly term: Term;
-  /** What the members say of themselves. */
+  /** The member list, with the names and URLs that the members have published. */
   readonly members: readonly MemberInfo[];
 }
 
-export class Watchman {
+export class StatusNotifier {
   readonly #raft: Raft;
   readonly #logger: Logger;
   readonly #checksInvariants: boolean;
@@ -24,7 +24,7 @@ export class Watchman {
   #checked: RaftStatus | undefined;
   readonly #leadershipListeners = new Set<(leadership: Leadership) => void>();
   #lastLeader: NodeId = 0n;
-  #told: Leadership | undefined;
+  #notified: Leadership | undefined;
   #wasReady = false;
 
   constructor(raft: Raft, logger: Logger, checksInvariants: boolean) {
@@ -42,34 +42,34 @@ export class Watchman {
     return () => void this.#leadershipListeners.delete(listener);
   }
 
-  /** Whether look() has something to tell. */
-  get hasNews(): boolean {
+  /** Whether the leader has changed since the last `update`. */
+  get hasLeaderChanged(): boolean {
     return this.#raft.leader !== this.#lastLeader;
   }
 
-  /** `members`: a list that never changes; a change makes a new one. */
-  look(isReady: boolean, members: readonly MemberInfo[]): void {
+  /** Reports what has changed. `members` is compared by identity, so a changed list must be a new array. */
+  update(isReady: boolean, members: readonly MemberInfo[]): void {
     if (this.#checksInvariants) {
       const now = checkState(this.#raft);
       if (this.#checked !== undefined) checkStep(this.#checked, now);
       this.#checked = now;
     }
-    this.tellReady(isReady);
+    this.notifyReady(isReady);
     const { leader, term, role } = this.#raft;
-    this.#tellLeadership({ leader, term, members });
+    this.#notifyLeadership({ leader, term, members });
     if (leader === this.#lastLeader) return;
     this.#lastLeader = leader;
     this.#logger.info(leader === 0n ? 'no leader' : 'leader known', { leader, term, role });
   }
 
-  #tellLeadership(leadership: Leadership): void {
-    const { leader, term, members } = this.#told ?? {};
+  #notifyLeadership(leadership: Leadership): void {
+    const { leader, term, members } = this.#notified ?? {};
     if (leader === leadership.leader && term === leadership.term && members === leadership.members) return;
-    this.#told = leadership;
+    this.#notified = leadership;
     for (const listener of [...this.#leadershipListeners]) listener(leadership);
   }
 
-  tellReady(isReady: boolean): void {
+  notifyReady(isReady: boolean): void {
     if (isReady === this.#wasReady) return;
     this.#wasReady = isReady;
     for (const listener of this.#listeners) listener(isReady);

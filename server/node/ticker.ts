@@ -1,6 +1,6 @@
 /**
- * The core's only unit of time, counted by a clock that may be late: how many ticks are due whenever the timer fires. After
- * a pause only a few are made up for: what arrived meanwhile is to be heard first.
+ * Generates Raft ticks from a timer that may fire late, by computing how many ticks are due each time. After a long
+ * pause it replays only a few, so that the node processes queued messages before its election timer expires.
  */
 import type { Clock, Timer } from '../lib/clock.js';
 import { LIMITS } from './limits.js';
@@ -12,7 +12,7 @@ export class Ticker {
   #timer: Timer | undefined;
   #lastTickAt = 0;
 
-  /** `due` may stop the ticker. */
+  /** `due` is called with the number of elapsed ticks. It may call `stop`. */
   constructor(clock: Clock, tickMs: number, due: (ticks: number, now: number) => void) {
     this.#clock = clock;
     this.#tickMs = tickMs;

@@ -1,4 +1,4 @@
-/** What the doors may ask of a member about users and roles. The same promises as in member.ts. */
+/** Serves authentication, authorization and user and role management. The guarantees in member.ts apply. */
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
@@ -15,13 +15,13 @@ import { errorOf, Requests } from '../requests.js';
 import type { Secrets } from './secrets.js';
 import type { TokenScheme } from './tokens.js';
 
-/** What a call says of who makes it. */
+/** The identifying data that arrives with a call. */
 export interface Credentials {
   readonly token: string | undefined;
-  /** The common name of a certificate that was checked. */
+  /** Returns the common name of the client's verified certificate, if there is one. */
   readonly certificateName: () => string | undefined;
   readonly address: () => string;
-  /** As in W3C Trace Context, or whatever else the call says there. Undefined: it does not say. */
+  /** Returns the call's W3C `traceparent` header, unvalidated, if there is one. */
   readonly traceparent?: () => string | undefined;
 }
 
@@ -34,32 +34,34 @@ export interface AuthStatus {
 export type PasswordChange = {
   readonly kind: 'addUser' | 'setPassword';
   readonly name: string;
-  /** In plain text, or a hash to store as it is. Undefined: the user authenticates with a certificate. */
+  /**
+   * A plaintext password, or a hash to store unchanged. Undefined for a user that authenticates only by certificate.
+   */
   readonly password: string | { readonly hash: string } | undefined;
 };
 
 export interface AuthMember {
-  /** Who makes a call. While users do not count, everybody is NOBODY. Throws INVALID_AUTH_TOKEN or AUTH_OLD_REVISION. */
+  /** Identifies the caller: NOBODY while authentication is disabled. Throws INVALID_AUTH_TOKEN or AUTH_OLD_REVISION. */
   callerOf(credentials: Credentials): Caller;
-  /** For people. '': nobody knows. */
+  /** Returns the caller's user name for display, or '' if it is unknown. */
   nameOf(caller: Caller): string;
-  /** Rejects with USER_EMPTY, INVALID_AUTH_TOKEN or PERMISSION_DENIED unless the caller may do that. */
+  /** Rejects with USER_EMPTY, INVALID_AUTH_TOKEN or PERMISSION_DENIED unless the caller may perform `action`. */
   allow(action: Action, options: RequestOptions): Promise<void>;
-  /** The same by what this member knows, where no leader confirms it soon. */
+  /** Like `allow`, but decides from local state if no leader responds quickly. */
   allowLocally(action: Action, options: RequestOptions): Promise<void>;
-  /** Calls `end`, once, as soon as a caller is known no more. Returns how to stop. */
+  /** Calls `end` once if the caller's login becomes invalid. Returns a function that unsubscribes. */
   onCallerRevoked(caller: Caller, end: (error: QuorateError) => void): () => void;
-  /** A token. AUTH_NOT_ENABLED, AUTHENTICATION_FAILED, NO_PASSWORD_USER, TOO_MANY_REQUESTS. */
+  /** Issues a token. Rejects with AUTH_NOT_ENABLED, AUTHENTICATION_FAILED, NO_PASSWORD_USER or TOO_MANY_REQUESTS. */
   authenticate(login: Login, options?: RequestOptions): Promise<{ readonly header: Header; readonly token: string }>;
   enable(options?: RequestOptions): Promise<{ readonly header: Header }>;
   changePassword(change: PasswordChange, options?: RequestOptions): Promise<{ readonly header: Header }>;
   change(change: AuthChange, options?: RequestOptions): Promise<{ readonly header: Header }>;
   status(options?: RequestOptions): Promise<AuthStatus>;
-  /** USER_NOT_FOUND. */
+  /** Rejects with USER_NOT_FOUND if the user does not exist. */
   user(name: string, options?: RequestOptions): Promise<{ readonly header: Header; readonly user: UserRecord }>;
-  /** ROLE_NOT_FOUND. */
+  /** Rejects with ROLE_NOT_FOUND if the role does not exist. */
   role(name: string, options?: RequestOptions): Promise<{ readonly header: Header; readonly role: RoleRecord }>;
-  /** Names, in order. */
+  /** Lists the names of all users or roles, sorted. */
   names(
     of: 'users' | 'roles',
     options?: RequestOptions,
@@ -75,9 +77,12 @@ export interface AuthMemberParts {
   readonly logger: Logger;
 }
 
-/** How long a leader has to say that somebody may do what this member has not heard of. */
-const SECOND_LOOK_MS = 500;
-const LOOK = { kind: 'anyUser' } as const;
+/**
+ * How long `allowLocally` waits for the leader, in case the caller has a permission that this member has not applied
+ * yet.
+ */
+const CATCH_UP_TIMEOUT_MS = 500;
+const ANY_USER = { kind: 'anyUser' } as const;
 const ADMINISTER = { kind: 'administer' } as const;
 
 export class NodeAuthMember implements AuthMember {
@@ -117,8 +122,8 @@ export class NodeAuthMember implements AuthMember {
 
   async allowLocally(action: Action, options: RequestOptions): Promise<void> {
     if (this.#node.leader !== 0n) {
-      const deadline = this.#clock.now() + SECOND_LOOK_MS;
-      // What it refuses, or does not confirm, is decided below.
+      const deadline = this.#clock.now() + CATCH_UP_TIMEOUT_MS;
+      // This only catches up with the leader. The check below decides, so errors are ignored here.
       await this.#requests.allow(action, { ...options, deadline }).catch(() => undefined);
     }
     this.#requests.assertAllowed(action, options);
@@ -126,7 +131,7 @@ export class NodeAuthMember implements AuthMember {
 
   onCallerRevoked(caller: Caller, end: (error: QuorateError) => void): () => void {
     const stop = this.#node.stateListeners.onAuth(() => {
-      const refusal = this.#node.machine.authorize(caller, LOOK);
+      const refusal = this.#node.machine.authorize(caller, ANY_USER);
       if (refusal === undefined) return;
       stop();
       end(errorOf(refusal));
@@ -135,26 +140,27 @@ export class NodeAuthMember implements AuthMember {
   }
 
   async authenticate(login: Login, options?: RequestOptions): Promise<{ header: Header; token: string }> {
-    return (await this.#authenticateHere(login)) ?? this.#authenticate(login, options);
+    return (await this.#authenticateLocally(login)) ?? this.#authenticate(login, options);
   }
 
   /**
-   * Without a leader, whom this member knows: somebody wants to know why there is none. Who has another password by now gets a token
-   * that no other member takes. Whom it does not let in waits for a leader, as everybody else does.
+   * Authenticates against local state while there is no leader, so that operators can diagnose the outage. If the
+   * password has changed meanwhile, up-to-date members reject the token. Returns undefined if there is a leader or the
+   * login fails locally; the normal linearizable path then decides.
    */
-  async #authenticateHere(login: Login): Promise<{ header: Header; token: string } | undefined> {
+  async #authenticateLocally(login: Login): Promise<{ header: Header; token: string } | undefined> {
     const { auth } = this.#node.machine;
     const user = this.#node.leader === 0n && auth.isEnabled ? auth.user(login.name) : undefined;
     if (user === undefined) return undefined;
-    const isRight = await this.#logins.check(login, user).then(
+    const isValid = await this.#logins.check(login, user).then(
       () => true,
       () => false,
     );
-    return isRight ? this.#loggedIn(user) : undefined;
+    return isValid ? this.#loggedIn(user) : undefined;
   }
 
   async #authenticate(login: Login, options?: RequestOptions): Promise<{ header: Header; token: string }> {
-    const user = await this.#read(LOOK, { ...options, caller: MEMBER }, (auth) => {
+    const user = await this.#read(ANY_USER, { ...options, caller: MEMBER }, (auth) => {
       if (!auth.isEnabled) throw new QuorateError('AUTH_NOT_ENABLED');
       return auth.user(login.name);
     });
@@ -164,7 +170,7 @@ export class NodeAuthMember implements AuthMember {
 
   #loggedIn(user: UserRecord | undefined): { header: Header; token: string } {
     const { auth, sessions } = this.#node.machine;
-    // It may have changed meanwhile.
+    // The user may have been deleted or given a new password during the check.
     if (user === undefined || auth.userOf(user.login) === undefined) throw new QuorateError('AUTHENTICATION_FAILED');
     return { header: this.#header(), token: this.#tokens.issue(user, auth, sessions.timeMs) };
   }
@@ -174,7 +180,7 @@ export class NodeAuthMember implements AuthMember {
   }
 
   async changePassword({ password, ...change }: PasswordChange, options?: RequestOptions): Promise<{ header: Header }> {
-    // First, because a hash is dear.
+    // Authorize first, because hashing is expensive.
     await this.#requests.allow(ADMINISTER, options);
     const isPlain = typeof password === 'string';
     const hash = isPlain ? await this.#logins.run(() => this.#secrets.hash(password)) : (password?.hash ?? '');
@@ -188,7 +194,7 @@ export class NodeAuthMember implements AuthMember {
   }
 
   status(options?: RequestOptions): Promise<AuthStatus> {
-    return this.#read(LOOK, { ...options, caller: MEMBER }, ({ settings: { isEnabled, revision } }) => {
+    return this.#read(ANY_USER, { ...options, caller: MEMBER }, ({ settings: { isEnabled, revision } }) => {
       return { header: this.#header(), isEnabled, revision };
     });
   }
@@ -213,8 +219,8 @@ export class NodeAuthMember implements AuthMember {
     return this.#read(ADMINISTER, options, (auth) => ({ header: this.#header(), names: auth[of]() }));
   }
 
-  #read<T>(action: Action, options: RequestOptions | undefined, look: (auth: AuthView) => T): Promise<T> {
-    return this.#requests.read(action, LINEARIZABLE, options, () => look(this.#node.machine.auth));
+  #read<T>(action: Action, options: RequestOptions | undefined, query: (auth: AuthView) => T): Promise<T> {
+    return this.#requests.read(action, LINEARIZABLE, options, () => query(this.#node.machine.auth));
   }
 
   #header(): Header {

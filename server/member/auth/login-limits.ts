@@ -1,13 +1,15 @@
-/** How often somebody may try wrong passwords: counted for a user from one host, and for the host. */
+/** Rate-limits failed logins: per user and client host, and per client host. */
 import type { Clock } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { NAME_LENGTH_MAX } from '../../state/auth/auth-limits.js';
 
 const PERIOD_MS = 60_000;
 export const FAILURES_OF_USER_MAX = 20;
-/** Behind one address may be a whole office. */
+/** High, because many clients can share one address behind NAT. */
 export const FAILURES_OF_HOST_MAX = 1_000;
-/** Beyond it the count begins anew: by then many hosts are at it, and no count of ours stops them. */
+/**
+ * With more counters than this, all are reset. That takes a distributed attack, which these limits cannot stop anyway.
+ */
 const COUNTED_MAX = 65_536;
 
 export class LoginLimits {
@@ -19,7 +21,7 @@ export class LoginLimits {
     this.#clock = clock;
   }
 
-  /** `address`: with its port, which counts for nothing. Throws TOO_MANY_REQUESTS. */
+  /** Throws TOO_MANY_REQUESTS if the user or host has reached its limit. The port in `address` is ignored. */
   check(user: string, address: string): void {
     this.#begin();
     const host = hostOf(address);
@@ -51,7 +53,7 @@ export function hostOf(address: string): string {
   return address.replace(/:\d+$/, '');
 }
 
-/** No host has a space. Names that are too long for a user are counted together: they would take memory. */
+/** Joins host and user with a space, which no host contains. Overlong names share one counter, to bound memory. */
 function keyOf(user: string, host: string): string {
   return `${host} ${user.length > NAME_LENGTH_MAX ? '' : user}`;
 }

@@ -1,6 +1,6 @@
 /**
- * Checks passwords. That is slow on purpose, so only a few are checked at a time, off the event loop; who logs in again with a password
- * that was right a moment ago does not wait for it.
+ * Verifies passwords. Hashing is deliberately slow, so only a few checks run at a time, off the event loop. Recent
+ * results are cached, so a repeated login with the same password is fast.
  */
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
@@ -23,26 +23,26 @@ export interface Login {
   readonly address: string;
 }
 
-const AT_ONCE_MAX = 2;
+const CONCURRENT_MAX = 2;
 const WAITING_MAX = 1_000;
-const REMEMBERED_MAX = 16_384;
-const REMEMBERED_MS = 10 * 60_000;
+const CACHED_MAX = 16_384;
+const CACHE_TTL_MS = 10 * 60_000;
 const LOG_INTERVAL_MS = 60_000;
 
 export class Logins {
   readonly #parts: LoginsParts;
   readonly #limits: LoginLimits;
   readonly #log: LogThrottle;
-  /** Of this life of this member: what it signs is of no use to anybody else. */
+  /** A random key for this process. It signs the cache keys, so they are useless anywhere else. */
   readonly #key: string;
-  /** Signatures of user, hash and password, and until when they count. */
-  readonly #right = new LruMap<string, number>(REMEMBERED_MAX);
-  /** The same of wrong ones: a program with a former password says it again and again, and guesses nothing by that. */
-  readonly #wrong = new LruMap<string, number>(REMEMBERED_MAX);
-  /** By the same signatures: those that are not over. */
+  /** Recent successful logins: maps the signature of (user, hash, password) to the time when the entry expires. */
+  readonly #valid = new LruMap<string, number>(CACHED_MAX);
+  /** Recent failed logins. A client that keeps retrying an old password is not guessing, so it counts only once. */
+  readonly #invalid = new LruMap<string, number>(CACHED_MAX);
+  /** Checks in progress, by login signature. */
   readonly #checks = new Map<string, Promise<boolean>>();
-  /** Of no user: who guesses names waits as long for them as for others. */
-  #nobody: Promise<string> | undefined;
+  /** A dummy hash for unknown users, so that response time does not reveal which user names exist. */
+  #dummyHash: Promise<string> | undefined;
   #running = 0;
   readonly #waiting: (() => void)[] = [];
 
@@ -53,28 +53,31 @@ export class Logins {
     this.#key = parts.secrets.newKey();
   }
 
-  /** `user` undefined: there is none of that name. Rejects with AUTHENTICATION_FAILED, NO_PASSWORD_USER or TOO_MANY_REQUESTS. */
+  /**
+   * Verifies a login; `user` is undefined if no such user exists. Rejects with AUTHENTICATION_FAILED, NO_PASSWORD_USER
+   * or TOO_MANY_REQUESTS.
+   */
   async check(login: Login, user: UserRecord | undefined): Promise<void> {
     const { secrets } = this.#parts;
     const { name, password } = login;
     if (user?.password === '') throw this.#refusal(login, user, 'NO_PASSWORD_USER');
     const signature = secrets.sign(this.#key, JSON.stringify([name, user?.password, password]));
-    const isRight = this.#remembered(signature) ?? (await this.#find(login, user, signature));
-    if (!isRight) throw this.#refusal(login, user, 'AUTHENTICATION_FAILED');
+    const isValid = this.#cached(signature) ?? (await this.#sharedCheck(login, user, signature));
+    if (!isValid) throw this.#refusal(login, user, 'AUTHENTICATION_FAILED');
   }
 
-  #remembered(signature: string): boolean | undefined {
+  #cached(signature: string): boolean | undefined {
     const now = this.#parts.clock.now();
-    if ((this.#right.get(signature) ?? 0) > now) return true;
-    return (this.#wrong.get(signature) ?? 0) > now ? false : undefined;
+    if ((this.#valid.get(signature) ?? 0) > now) return true;
+    return (this.#invalid.get(signature) ?? 0) > now ? false : undefined;
   }
 
-  /** All who say the same at the same time wait for one check: after a restart these are all clients of a service. */
-  async #find(login: Login, user: UserRecord | undefined, signature: string): Promise<boolean> {
+  /** Shares one check among identical concurrent logins, as when all clients of a service reconnect after a restart. */
+  async #sharedCheck(login: Login, user: UserRecord | undefined, signature: string): Promise<boolean> {
     for (let theirs = this.#checks.get(signature); theirs !== undefined; theirs = this.#checks.get(signature)) {
-      // It fails where their host has guessed too often. Then the next one asks.
-      const isRight = await theirs.catch(() => undefined);
-      if (isRight !== undefined) return isRight;
+      // The shared check rejects if its host is rate-limited. The next waiter then runs its own check.
+      const isValid = await theirs.catch(() => undefined);
+      if (isValid !== undefined) return isValid;
     }
     const own = this.#compare(login, user, signature).finally(() => this.#checks.delete(signature));
     this.#checks.set(signature, own);
@@ -88,18 +91,21 @@ export class Logins {
   ): Promise<boolean> {
     const { secrets, clock } = this.#parts;
     this.#limits.check(name, address);
-    const hash = user?.password ?? (await (this.#nobody ??= secrets.hash(secrets.newKey())));
+    const hash = user?.password ?? (await (this.#dummyHash ??= secrets.hash(secrets.newKey())));
     return this.run(async () => {
-      // Others that came at the same time may have failed meanwhile.
+      // Check again: concurrent logins may have reached the limit while this one was queued.
       this.#limits.check(name, address);
-      const isRight = (await secrets.matches(password, hash)) && user !== undefined;
-      if (!isRight) this.#limits.failed(name, address);
-      (isRight ? this.#right : this.#wrong).set(signature, clock.now() + REMEMBERED_MS);
-      return isRight;
+      const isValid = (await secrets.matches(password, hash)) && user !== undefined;
+      if (!isValid) this.#limits.failed(name, address);
+      (isValid ? this.#valid : this.#invalid).set(signature, clock.now() + CACHE_TTL_MS);
+      return isValid;
     });
   }
 
-  /** For the caller; the log of this member says more. A name that no user has may be a password in the wrong place. */
+  /**
+   * Logs the reason and returns an error without it. Unknown user names are not logged, as they may be mistyped
+   * passwords.
+   */
   #refusal(
     { address: caller }: Login,
     user: UserRecord | undefined,
@@ -111,9 +117,9 @@ export class Logins {
     return new QuorateError(code);
   }
 
-  /** Waits for its turn. */
+  /** Runs `work` when one of the hashing slots is free. Throws TOO_MANY_REQUESTS if the queue is full. */
   async run<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#running >= AT_ONCE_MAX) {
+    if (this.#running >= CONCURRENT_MAX) {
       if (this.#waiting.length >= WAITING_MAX) {
         throw new QuorateError('TOO_MANY_REQUESTS', `${WAITING_MAX} passwords wait to be checked`);
       }

@@ -1,14 +1,14 @@
-/** What protects passwords and tokens. The mathematics behind it are not a member's business: see server/secrets. */
+/** The cryptographic operations for passwords and tokens. server/secrets implements them. */
 import type { ByteString } from '../../lib/bytes.js';
 
 export interface Secrets {
-  /** Of a password, to be stored. Slow on purpose, and not on the event loop. */
+  /** Hashes a password for storage. Deliberately slow, and runs off the event loop. */
   hash(password: string): Promise<string>;
-  /** Whether the hash is of the password. As slow; false also for a hash of a kind that is not known. */
+  /** Verifies a password, as slowly as `hash`. Resolves with false if the hash format is unknown. */
   matches(password: string, hash: string): Promise<boolean>;
   sign(key: ByteString, text: string): string;
-  /** Takes as long for every signature. */
+  /** Verifies a signature in constant time. */
   isSigned(key: ByteString, text: string, signature: string): boolean;
-  /** Nobody can guess it. */
+  /** Returns a cryptographically random key. */
   newKey(): ByteString;
 }

@@ -1,6 +1,6 @@
 /**
- * Tokens that every member can check by itself: they name a login and when they end, in the cluster's time, and are signed with a key that
- * all members have. As in etcd each use makes a token live longer, but only the member that sees it knows that.
+ * Signed auth tokens that any member can verify locally. A token holds a login id and an expiry in cluster time, and is
+ * signed with a replicated key. As in etcd, each use extends a token's life, but only on the member that saw the use.
  */
 import { LruMap } from '../../lib/lru-map.js';
 import type { ByteString } from '../../lib/bytes.js';
@@ -10,11 +10,11 @@ import type { Caller } from '../../state/model/caller.js';
 import { CLUSTER_TIME_PERIOD_MS } from '../../state/session/session-limits.js';
 import type { Secrets } from './secrets.js';
 
-/** `timeMs`: the cluster's time. */
+/** Issues and verifies auth tokens. `timeMs` is the current cluster time. */
 export interface TokenScheme {
-  /** Throws where this member can make none. */
+  /** Returns a token for `user`. Throws if this member is not configured to issue tokens. */
   issue(user: UserRecord, auth: AuthView, timeMs: number): string;
-  /** Undefined: it is no token, or not one any more. Throws AUTH_OLD_REVISION. */
+  /** Returns the token's login, or undefined if the token is invalid or expired. May throw AUTH_OLD_REVISION. */
   loginOf(token: string, auth: AuthView, timeMs: number): Caller | undefined;
 }
 
@@ -25,12 +25,12 @@ export interface TokensParts {
 
 interface Known {
   readonly login: Caller;
-  /** Of another key it says nothing. */
+  /** The signing key that the token was verified with. The cache entry is invalid under any other key. */
   readonly key: ByteString;
-  endsAt: number;
+  expiresAt: number;
 }
 
-/** Those of which a member knows the last use, and need not check the signature. */
+/** Size of the cache of verified tokens, which also records their extended expiry. */
 const KNOWN_MAX = 16_384;
 const RADIX = 36;
 const FORM = /^([0-9a-z]{1,11})\.([0-9a-z]{1,11})\.([\w-]{43})$/;
@@ -53,16 +53,16 @@ export class Tokens implements TokenScheme {
     const key = settings.tokenKey;
     const known = this.#known.get(token) ?? this.#checked(key, token);
     if (known === undefined || known.key !== key) return undefined;
-    // At its last use, the time that was told may have been a period old.
-    if (known.endsAt + CLUSTER_TIME_PERIOD_MS < timeMs) return undefined;
-    known.endsAt = Math.max(known.endsAt, timeMs + this.#parts.ttlMs);
+    // Allow one extra period, because cluster time may have lagged by that much at the token's last use.
+    if (known.expiresAt + CLUSTER_TIME_PERIOD_MS < timeMs) return undefined;
+    known.expiresAt = Math.max(known.expiresAt, timeMs + this.#parts.ttlMs);
     return known.login;
   }
 
   #checked(key: ByteString, token: string): Known | undefined {
-    const [, login = '', endsAt = '', signature = ''] = FORM.exec(token) ?? [];
-    if (signature === '' || !this.#parts.secrets.isSigned(key, `${login}.${endsAt}`, signature)) return undefined;
-    const known = { login: Number.parseInt(login, RADIX), key, endsAt: Number.parseInt(endsAt, RADIX) };
+    const [, login = '', expiresAt = '', signature = ''] = FORM.exec(token) ?? [];
+    if (signature === '' || !this.#parts.secrets.isSigned(key, `${login}.${expiresAt}`, signature)) return undefined;
+    const known = { login: Number.parseInt(login, RADIX), key, expiresAt: Number.parseInt(expiresAt, RADIX) };
     this.#known.set(token, known);
     return known;
   }

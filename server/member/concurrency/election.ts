@@ -1,14 +1,11 @@
-/**
- * What etcd's election service does beyond waiting for a turn: the leader tells a value, gives leadership up, and
- * everybody may look who leads, now and from now on.
- */
+/** Implements etcd's election service on top of KeyQueue: campaign, proclaim, resign, leader and observe. */
 import type { ByteString } from '../../lib/bytes.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { TxnOp } from '../../state/model/command.js';
 import type { KeyValue } from '../../state/model/result.js';
 import type { Header, RequestOptions, TxnAnswer } from '../member.js';
-import { patientRead } from './retry-read.js';
-import { callerIn, createdAt, deleteOf, type KeyQueueParts, putOf, type Turn, KeyQueue } from './key-queue.js';
+import { retryRead } from './retry-read.js';
+import { callerIn, createdAt, deleteOf, type KeyQueueParts, putOf, type Ownership, KeyQueue } from './key-queue.js';
 import { watchOf, watchOutputs } from '../watch/watch-outputs.js';
 
 export interface Leadership {
@@ -19,7 +16,7 @@ export interface Leadership {
 
 export interface Observed {
   readonly revision: number;
-  /** The key of the leader; its value is what the leader tells. */
+  /** The election leader's key, with the value that it proclaimed. */
   readonly kv: KeyValue;
 }
 
@@ -30,12 +27,12 @@ export class Election {
     this.#parts = parts;
   }
 
-  /** As KeyQueue.enter: a lease that stands for election already tells the new value at once. */
-  campaign(name: ByteString, lease: bigint, value: ByteString, options: RequestOptions): Promise<Turn> {
+  /** Waits until elected; see `KeyQueue.enter`. If the lease is already a candidate, its value is updated at once. */
+  campaign(name: ByteString, lease: bigint, value: ByteString, options: RequestOptions): Promise<Ownership> {
     return new KeyQueue(this.#parts, name).enter(lease, value, options);
   }
 
-  /** Rejects with NOT_ELECTED when the leadership is over. */
+  /** Updates the election leader's value. Rejects with NOT_ELECTED if the leadership has ended. */
   async proclaim(leadership: Leadership, value: ByteString, options: RequestOptions): Promise<Header> {
     const { key, lease } = leadership;
     const { succeeded, header } = await this.#asLeader(leadership, putOf(key, value, lease), options);
@@ -43,13 +40,13 @@ export class Election {
     return header;
   }
 
-  /** Without effect when the leadership is over already. */
+  /** Gives up the leadership. Does nothing if it has already ended. */
   async resign(leadership: Leadership, options: RequestOptions): Promise<Header> {
     const { header } = await this.#asLeader(leadership, deleteOf(leadership.key), options);
     return header;
   }
 
-  /** Rejects with NO_ELECTED when nobody leads. */
+  /** Returns the election leader's key. Rejects with NO_ELECTED if there is no leader. */
   async leader(name: ByteString, options: RequestOptions): Promise<{ readonly header: Header; readonly kv: KeyValue }> {
     const { header, kv } = await new KeyQueue(this.#parts, name).first(options);
     if (kv === undefined) throw new QuorateError('NO_ELECTED');
@@ -57,24 +54,24 @@ export class Election {
   }
 
   /**
-   * Who leads now, then every leader and every value that a leader tells, in order and never going back; leaders that
-   * came and went while nobody looked may be left out. Ends only by its reader, or by throwing, as watchOutputs does.
+   * Yields the current election leader, then each new leader and proclaimed value, in order. A short-lived leader may
+   * be skipped. The generator ends only when its consumer stops, or with the errors of `watchOutputs`.
    */
   async *observe(name: ByteString, options: RequestOptions): AsyncGenerator<Observed, never> {
-    const line = new KeyQueue(this.#parts, name);
+    const queue = new KeyQueue(this.#parts, name);
     for (;;) {
-      const { header, kv } = await patientRead(() => line.first(callerIn(options)), options.signal);
-      if (kv === undefined) await this.#untilSomebody(line, header.revision + 1, options);
+      const { header, kv } = await retryRead(() => queue.first(callerIn(options)), options.signal);
+      if (kv === undefined) await this.#untilCandidate(queue, header.revision + 1, options);
       else yield* this.#follow(kv, header.revision, options);
     }
   }
 
-  async #untilSomebody(line: KeyQueue, from: number, options: RequestOptions): Promise<void> {
-    const spec = { ...watchOf(line.prefix, line.end, from), noDelete: true };
+  async #untilCandidate(queue: KeyQueue, from: number, options: RequestOptions): Promise<void> {
+    const spec = { ...watchOf(queue.prefix, queue.end, from), noDelete: true };
     for await (const { kind } of watchOutputs(this.#parts.watches, [spec], options)) if (kind !== 'created') return;
   }
 
-  /** One leader, to the end of its key. */
+  /** Yields one leader's values until its key is deleted. */
   async *#follow(leader: KeyValue, revision: number, options: RequestOptions): AsyncGenerator<Observed, void> {
     yield { revision, kv: leader };
     for await (const output of watchOutputs(this.#parts.watches, [watchOf(leader.key, '', revision + 1)], options)) {

@@ -1,9 +1,10 @@
 /**
- * The recipe behind etcd's lock and election services. Below a name each caller has a key that hangs on its lease, and
- * the oldest key, by create revision, has the turn. Three things that etcd's own lacks: a waiter whose key is gone fails
- * at once, because it watches that too; nobody is told that it has the turn unless one look at the store, its own key and
- * everybody before it together, has just said so; and who is answered for a place that it had already marks it, so that
- * an earlier call which gives the place back, late, from another member, does not take it away.
+ * The queue behind etcd's lock and election services. Each caller creates a key under the name, attached to its lease,
+ * and the key with the lowest create revision is the owner. It improves on etcd's recipe in three ways:
+ *
+ * - A waiter also watches its own key, so it fails at once if that key is deleted.
+ * - Ownership is reported only after one transaction has read both the caller's key and its predecessors.
+ * - A call that reuses an existing key rewrites it, so a late cleanup by an earlier call does not delete it.
  */
 import type { ByteString } from '../../lib/bytes.js';
 import { QuorateError } from '../../lib/quorate-error.js';
@@ -11,7 +12,7 @@ import type { Compare, DeleteRangeCommand, PutCommand, RangeQuery, TxnCommand } 
 import { keyQuery } from '../../state/key-query.js';
 import type { KeyValue } from '../../state/model/result.js';
 import type { Header, Member, RequestOptions, TxnAnswer, WatchSource } from '../member.js';
-import { patientRead } from './retry-read.js';
+import { retryRead } from './retry-read.js';
 import { watchOf, watchOutputs } from '../watch/watch-outputs.js';
 
 export interface KeyQueueParts {
@@ -21,20 +22,20 @@ export interface KeyQueueParts {
 
 export interface Place {
   readonly key: ByteString;
-  /** Rises with every place: whoever writes elsewhere under its turn can be told from those before it. */
+  /** Increases with each new key, so it can serve as a fencing token. */
   readonly createRevision: number;
   readonly lease: bigint;
-  /** Of the moment when the place was taken, or found. */
+  /** The response header of the transaction that created or found the key. */
   readonly header: Header;
 }
 
-/** A place at the head of the line. */
-export interface Turn extends Place {
-  /** When that was so. */
+/** A queue entry that has reached the front, and so owns the lock or the leadership. */
+export interface Ownership extends Place {
+  /** The response header of the read that confirmed ownership. */
   readonly acquiredHeader: Header;
 }
 
-/** What a caller may make of the entry that takes a place: its key, or the prefix, stands there again and again. */
+/** Estimates the size of the log entry that enqueues a caller. Its transaction repeats the name up to nine times. */
 export function enqueueBytes(nameBytes: number, valueBytes: number): number {
   return 9 * nameBytes + valueBytes;
 }
@@ -42,7 +43,7 @@ export function enqueueBytes(nameBytes: number, valueBytes: number): number {
 interface Entry {
   readonly key: ByteString;
   readonly lease: bigint;
-  /** Undefined: of a place that there is already, the value stays. */
+  /** Undefined keeps the value of an existing key. */
   readonly value: ByteString | undefined;
 }
 
@@ -54,7 +55,7 @@ interface Entered {
 
 export class KeyQueue {
   readonly #parts: KeyQueueParts;
-  /** Of all places. */
+  /** The common prefix of all keys in the queue. */
   readonly prefix: ByteString;
 
   constructor(parts: KeyQueueParts, name: ByteString) {
@@ -62,17 +63,17 @@ export class KeyQueue {
     this.prefix = `${name}/`;
   }
 
-  /** The first key behind all places: the prefix ends with a slash, so its last byte has a successor. */
+  /** The exclusive end of the queue's key range: the prefix with its final `/` replaced by the next byte, `0`. */
   get end(): ByteString {
     return `${this.prefix.slice(0, -1)}0`;
   }
 
   /**
-   * Takes a place and waits until it has the turn. A lease has one place: who has it already is answered for that one,
-   * which is written anew, with `value` unless that is undefined. Rejects with LEASE_NOT_FOUND; with TURN_LOST when the
-   * place is lost while it waits; with what the signal was aborted with. The place that this call took it gives back then.
+   * Joins the queue and waits until the caller is first. A lease has at most one key in the queue: an existing key is
+   * reused and rewritten, with `value` if that is defined. Rejects with LEASE_NOT_FOUND, with TURN_LOST if the key is
+   * deleted while waiting, or with the signal's abort reason. On failure, a key that this call created is deleted.
    */
-  async enter(lease: bigint, value: ByteString | undefined, options: RequestOptions = {}): Promise<Turn> {
+  async enter(lease: bigint, value: ByteString | undefined, options: RequestOptions = {}): Promise<Ownership> {
     const key = `${this.prefix}${lease.toString(16)}`;
     const caller = callerIn(options);
     const { place, isNew, isFirst } = await this.#take({ key, lease, value }, caller);
@@ -84,14 +85,16 @@ export class KeyQueue {
     }
   }
 
-  /** Whose turn it is, as of `header`. */
+  /** Returns the first key in the queue as of `header`, if there is one. */
   async first(options?: RequestOptions): Promise<{ readonly header: Header; readonly kv: KeyValue | undefined }> {
-    const answer = await this.#look([this.#oldest()], options);
-    const [result] = answer.results;
-    return { header: answer.header, kv: result?.kind === 'range' ? result.kvs[0] : undefined };
+    const response = await this.#read([this.#oldest()], options);
+    const [result] = response.results;
+    return { header: response.header, kv: result?.kind === 'range' ? result.kvs[0] : undefined };
   }
 
-  /** Not given up half way: what was taken must be known, to be given back. */
+  /**
+   * Creates or reuses the caller's key. It cannot be aborted, because cleanup needs to know whether a key was created.
+   */
   async #take({ key, lease, value }: Entry, caller: RequestOptions): Promise<Entered> {
     const entering: TxnCommand = {
       kind: 'txn',
@@ -108,11 +111,11 @@ export class KeyQueue {
   async #untilFirst(place: Place, isFirst: boolean, options: RequestOptions): Promise<Header> {
     const { key, createRevision } = place;
     const { signal } = options;
-    // Where nobody is there any more to be told, nobody else shall wait for that.
+    // If the caller has aborted, fall through and throw, so that its key is deleted and does not block others.
     if (isFirst && signal?.aborted !== true) return place.header;
     for (;;) {
       const ranges = [keyQuery(key), this.#youngestBefore(createRevision)];
-      const { header, results } = await patientRead(() => this.#look(ranges, callerIn(options)), signal);
+      const { header, results } = await retryRead(() => this.#read(ranges, callerIn(options)), signal);
       const [own, before] = results.map((result) => (result.kind === 'range' ? result.kvs[0] : undefined));
       if (own?.createRevision !== createRevision) throw new QuorateError('TURN_LOST');
       if (before === undefined) return header;
@@ -120,14 +123,17 @@ export class KeyQueue {
     }
   }
 
-  /** That one of them was deleted, or that it cannot be told any more: in both cases it is worth to look again. */
+  /**
+   * Resolves when one of `keys` is deleted or its watch is canceled. In both cases the caller should read the queue
+   * again.
+   */
   async #untilDeleted(keys: readonly ByteString[], from: number, options: RequestOptions): Promise<void> {
     const specs = keys.map((key) => ({ ...watchOf(key, '', from), noPut: true }));
     for await (const { kind } of watchOutputs(this.#parts.watches, specs, options)) if (kind !== 'created') return;
   }
 
-  /** All ranges at one point of history that nothing acknowledged before the call is missing from. */
-  #look(ranges: readonly RangeQuery[], options?: RequestOptions): Promise<TxnAnswer> {
+  /** Reads all `ranges` in one linearizable transaction. */
+  #read(ranges: readonly RangeQuery[], options?: RequestOptions): Promise<TxnAnswer> {
     return this.#parts.kv.txn({ kind: 'txn', compares: [], success: ranges, failure: [] }, options);
   }
 
@@ -139,7 +145,9 @@ export class KeyQueue {
     return { ...this.#oldest(), sortOrder: 'descend', maxCreateRevision: createRevision - 1, keysOnly: true };
   }
 
-  /** Whoever waited has gone, and nobody has come back for the place; if this fails, it goes with its lease. */
+  /**
+   * Deletes the key of a failed call, unless a later call has reused it. If this fails, the key expires with its lease.
+   */
   async #leave({ key, createRevision }: Place, caller: RequestOptions): Promise<void> {
     const compares = [unchangedSince(key, createRevision)];
     try {
@@ -150,7 +158,9 @@ export class KeyQueue {
   }
 }
 
-/** For a request that goes on however long its caller waits. */
+/**
+ * Returns options with only the caller's identity, for a request that must ignore the deadline and the abort signal.
+ */
 export function callerIn({ caller }: RequestOptions): RequestOptions {
   return caller === undefined ? {} : { caller };
 }
@@ -171,7 +181,7 @@ function unchangedSince(key: ByteString, revision: number): Compare {
   return { key, rangeEnd: '', result: 'equal', target: 'mod', operand: revision };
 }
 
-/** Changes nothing but the revision. */
+/** Returns a put that changes only the key's mod revision and version. */
 function markOf(key: ByteString): PutCommand {
   return { ...putOf(key, '', 0n), ignoreValue: true, ignoreLease: true };
 }

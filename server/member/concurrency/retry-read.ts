@@ -1,9 +1,9 @@
-/** Reads for those who wait anyway: a cluster without a leader is no reason to give up, they wait for that to end too. */
+/** Reads for lock and election waiters, which keep waiting while the cluster has no leader. */
 import { orAborted } from '../../lib/aborted.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 
-/** Asks again whenever `read` was not confirmed in time, until `signal` is aborted. */
-export async function patientRead<T>(read: () => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+/** Retries `read` after each TIMEOUT, until `signal` is aborted. */
+export async function retryRead<T>(read: () => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   for (;;) {
     try {
       return await orAborted(read(), signal);

@@ -1,9 +1,9 @@
-/** What has happened to the cluster as this member saw it. In memory: it begins anew with each process. */
+/** A bounded log of the cluster events that this member has observed. It is in memory only, so a restart clears it. */
 import { type Clock, wallTimeOf } from '../../lib/clock.js';
 
 export const EVENTS_MAX = 1_000;
 
-/** Programs know them, so none ever changes its meaning. diagnosis.proto says what each means. */
+/** The event kinds are public API and never change their meaning. diagnosis.proto documents each. */
 export type EventKind =
   | 'member-started'
   | 'leader-known'
@@ -24,12 +24,12 @@ export type EventKind =
   | 'warning';
 
 export interface ClusterEvent {
-  /** Rises by one with each event. */
+  /** A sequence number that increases by one with each event. */
   readonly number: number;
   readonly wallTimeMs: number;
   readonly kind: EventKind;
   readonly text: string;
-  /** Names of locks and users that it is about: not everybody may know them. */
+  /** The lock and user names involved. They are separate from `text` because only administrators may see them. */
   readonly names: string;
 }
 
@@ -52,7 +52,7 @@ export class ClusterEvents {
     if (this.#events.length > EVENTS_MAX) this.#events.shift();
   }
 
-  /** Those after a number, in their order; at most `max`, the newest. */
+  /** Returns the newest `max` events whose number is greater than `number`, oldest first. */
   after(number: number, max = EVENTS_MAX): readonly ClusterEvent[] {
     return this.#events
       .filter((event) => event.number > number)

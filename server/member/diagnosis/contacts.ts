@@ -1,6 +1,6 @@
 /**
- * Since when other members are silent. Those that follow the same leader have nothing to say to each other. So silence counts
- * only where there is no connection, or where a word is owed: an answer, or a leader's heartbeat.
+ * Tracks how long each peer has been silent. Followers do not talk to each other, so silence counts only while a peer
+ * is disconnected or a message from it is expected: a response, or the leader's heartbeat.
  */
 import type { Clock } from '../../lib/clock.js';
 import type { PeerStatsTable } from '../../stats/peer-stats.js';
@@ -9,27 +9,27 @@ import type { NodeId } from '../../raft/types.js';
 
 export interface ContactsParts {
   readonly transport: Pick<PeerTransport, 'levelOf'>;
-  readonly measures: Pick<PeerStatsTable, 'all'>;
-  /** Why there is no connection to a member. */
+  readonly peerStats: Pick<PeerStatsTable, 'all'>;
+  /** Returns why a peer is not connected, if known. */
   readonly problemOf: (peer: NodeId) => string | undefined;
   readonly clock: Pick<Clock, 'now'>;
-  /** A leader has to be heard at least twice in that time. */
+  /** The election timeout. A leader that sends nothing for half of it counts as silent. */
   readonly electionMs: number;
 }
 
 export interface Contact {
   readonly isConnected: boolean;
-  /** Undefined: never heard of since this process began. */
+  /** How long the peer has been silent, or undefined if this process has never had contact with it. */
   readonly silenceMs: number | undefined;
-  /** Why there is no connection, where that is known. */
+  /** Why the peer is not connected, if known. */
   readonly problem: string | undefined;
 }
 
 export class Contacts {
   readonly #parts: ContactsParts;
-  /** Since when a word is owed, unless one was heard later. */
-  readonly #owedSince = new Map<NodeId, number>();
-  /** When there was surely a connection. */
+  /** Since when a message from each peer has been expected. Any message after that time ends the silence. */
+  readonly #expectedSince = new Map<NodeId, number>();
+  /** The last time at which each peer was seen to be connected. */
   readonly #connectedAt = new Map<NodeId, number>();
 
   constructor(parts: ContactsParts) {
@@ -37,24 +37,24 @@ export class Contacts {
   }
 
   heardAt(peer: NodeId): number | undefined {
-    return this.#parts.measures.all().get(peer)?.heardAt;
+    return this.#parts.peerStats.all().get(peer)?.heardAt;
   }
 
-  /** It was asked something that each member answers at once. */
-  asked(peer: NodeId): void {
-    if (this.#silenceOf(peer) === undefined) this.#owedSince.set(peer, this.#parts.clock.now());
+  /** Records that `peer` was sent a request that it should respond to immediately. */
+  requestSent(peer: NodeId): void {
+    if (this.#silenceOf(peer) === undefined) this.#expectedSince.set(peer, this.#parts.clock.now());
   }
 
-  /** To be looked at from time to time: else nobody knows when a connection broke. */
+  /** Returns the peer's contact status. Call it periodically, because the time of a disconnect is found by polling. */
   of(peer: NodeId, isLeader: boolean): Contact {
     const { transport, problemOf, clock, electionMs } = this.#parts;
     const now = clock.now();
     const heardAt = this.heardAt(peer) ?? -Infinity;
-    // It stays owed when another one leads: the new leader asks, and must not think that the silence began then.
-    if (isLeader && now - heardAt > electionMs / 2 && heardAt !== -Infinity) this.#owedSince.set(peer, heardAt);
+    // Record the silence, so that it keeps its start time when this member later sends the peer requests.
+    if (isLeader && now - heardAt > electionMs / 2 && heardAt !== -Infinity) this.#expectedSince.set(peer, heardAt);
     if (transport.levelOf(peer) === undefined) {
       const lastSign = Math.max(heardAt, this.#connectedAt.get(peer) ?? -Infinity);
-      // 0 would say that nothing was ever heard of it.
+      // At least 1, because on the wire 0 means that the peer was never reached.
       const silenceMs = lastSign === -Infinity ? undefined : Math.max(1, now - lastSign);
       return { isConnected: false, silenceMs, problem: problemOf(peer) };
     }
@@ -62,16 +62,16 @@ export class Contacts {
     return { isConnected: true, silenceMs: this.#silenceOf(peer) ?? 0, problem: undefined };
   }
 
-  /** Undefined: it owes no word. */
+  /** Returns how long an expected message from `peer` is overdue, or undefined if none is expected. */
   #silenceOf(peer: NodeId): number | undefined {
-    const since = this.#owedSince.get(peer);
-    const isOwed = since !== undefined && (this.heardAt(peer) ?? -Infinity) <= since;
-    return isOwed ? this.#parts.clock.now() - since : undefined;
+    const since = this.#expectedSince.get(peer);
+    const isExpected = since !== undefined && (this.heardAt(peer) ?? -Infinity) <= since;
+    return isExpected ? this.#parts.clock.now() - since : undefined;
   }
 
-  /** It is no member any more. */
+  /** Drops the records of a peer that was removed from the cluster. */
   forget(peer: NodeId): void {
-    this.#owedSince.delete(peer);
+    this.#expectedSince.delete(peer);
     this.#connectedAt.delete(peer);
   }
 }

@@ -1,4 +1,4 @@
-/** What a member tells of itself and of the others as it sees them. It asks nobody for it, so it answers without a leader, too. */
+/** A member's diagnostic view of itself and its peers. It uses only local data, so it works without a leader. */
 import type { CallTotals } from '../../stats/call-stats.js';
 import type { PrefixLoad } from '../../stats/hot-prefixes.js';
 import type { LastMinute } from '../../stats/timings.js';
@@ -11,14 +11,14 @@ import type { SlowRequest } from './slow-requests.js';
 export type { ClusterEvent } from './cluster-events.js';
 export type { SlowRequest } from './slow-requests.js';
 
-/** What does not change while the process runs. */
+/** Properties of a member that are constant while its process runs. */
 export interface MemberIdentity {
   readonly name: string;
-  /** The release. */
+  /** The Quorate version. */
   readonly version: string;
-  /** Of Node.js. */
+  /** The Node.js version. */
   readonly runtime: string;
-  /** What stores the data. */
+  /** The name of the storage engine. */
   readonly engine: string;
 }
 
@@ -26,14 +26,14 @@ export interface PeerView {
   readonly id: bigint;
   readonly name: string;
   readonly isConnected: boolean;
-  /** 0 without a connection: nothing was heard of it since this process began. */
+  /** How long the peer has been silent. For a disconnected peer, 0 means that this process never reached it. */
   readonly silenceMs: number;
   readonly roundTrips: LastMinute;
-  /** Of a leader only; 0: not known. */
+  /** The peer's replicated log index. Only the leader knows it; 0 means unknown. */
   readonly matchIndex: number;
   readonly isLearner: boolean;
   readonly takesSnapshot: boolean;
-  /** Why there is no connection; '': there is one, or nobody knows. */
+  /** Why the peer is not connected. Empty if it is connected or the reason is unknown. */
   readonly problem: string;
 }
 
@@ -42,7 +42,7 @@ export interface MemberReport extends MemberIdentity {
   readonly upMs: number;
   readonly wallTimeMs: number;
   readonly role: Role | 'learner';
-  /** 0n: none known. */
+  /** 0n if no leader is known. */
   readonly leader: bigint;
   readonly vote: bigint;
   readonly leaderSilenceMs: number;
@@ -53,31 +53,31 @@ export interface MemberReport extends MemberIdentity {
   readonly peers: readonly PeerView[];
   readonly syncs: LastMinute;
   readonly loopDelays: LastMinute;
-  /** Their callers are told to those alone who may know everything. */
+  /** The slowest recent requests. Their `caller` is empty unless the requester is an administrator. */
   readonly slowRequests: readonly SlowRequest[];
   readonly dataBytes: number;
-  /** Undefined: the data is on no disk, or the disk does not say. */
+  /** Free and total bytes of the data disk. Undefined for in-memory storage, or if the disk does not report them. */
   readonly disk: { readonly free: number; readonly size: number } | undefined;
-  /** 0: as much as there is. */
+  /** The storage quota, or 0 for no limit. */
   readonly quotaBytes: number;
   readonly usedBytes: number;
-  /** Of the port whose certificate ends first, in milliseconds since 1970; 0: there is none. */
+  /** The earliest expiry of this member's TLS certificates, in Unix milliseconds, or 0 if it has none. */
   readonly certificateEndsMs: number;
   readonly sessions: number;
   readonly watchersBehind: number;
   readonly warnings: readonly string[];
-  /** -1: never compacted. */
+  /** -1 if the history was never compacted. */
   readonly compactRevision: number;
-  /** By kind, since the process began. */
+  /** Request totals by method since the process started. */
   readonly requests: readonly CallTotals[];
-  /** What those of the last minute were about. Told to those alone who may know everything. */
+  /** The busiest key prefixes of the last minute. Empty unless the requester is an administrator. */
   readonly folders: readonly PrefixLoad[];
 }
 
 export interface Renewal {
   readonly lease: bigint;
   readonly ageMs: number;
-  /** '': the member that passed it on does not say. */
+  /** Address of the renewing client. Empty if the member that forwarded the renewal did not include it. */
   readonly caller: string;
 }
 
@@ -85,11 +85,16 @@ export const RENEWALS_MAX = 1_000;
 
 export interface Diagnosis {
   report(caller: Caller): Promise<MemberReport>;
-  /** Those after a number, the newest `max` of them. What their names are is told to those alone who may know everything. */
+  /**
+   * Returns the newest `max` events with a number above `after`. `names` is empty unless `caller` is an administrator.
+   */
   events(after: number, max: number, caller: Caller): readonly ClusterEvent[];
-  /** INVALID_LEASE for more than RENEWALS_MAX. */
+  /**
+   * Returns the last renewal of each lease, which only the leader knows. Throws INVALID_LEASE above RENEWALS_MAX
+   * leases.
+   */
   renewals(leases: readonly bigint[]): { readonly isLeader: boolean; readonly renewals: readonly Renewal[] };
-  /** What an operator should know, though the member works. */
+  /** Returns problems that an operator should know about, even though the member is running. */
   warnings(): readonly string[];
   header(): Header;
 }

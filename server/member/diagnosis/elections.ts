@@ -1,6 +1,6 @@
 /**
- * Who leads, why nobody does, and what became of this member's attempts to be elected. It learns that from what the members say
- * to each other.
+ * Observes Raft messages to record leader changes and this member's election attempts, and to explain why there is no
+ * leader.
  */
 import type { Clock } from '../../lib/clock.js';
 import type { RaftNode } from '../../node/raft-node.js';
@@ -17,15 +17,15 @@ export interface ElectionsParts {
   readonly clock: Pick<Clock, 'now'>;
   readonly electionMs: number;
   readonly nameOf: (id: NodeId) => string;
-  /** For how long the disk has not answered; 0: it has nothing to do. */
+  /** Returns how long the current disk operation has been pending, or 0 if the disk is idle. */
   readonly diskCallMs: () => number;
 }
 
-/** This member has asked the others for their votes, or whether they would give them. */
+/** One round of vote or pre-vote requests by this member. */
 interface Round {
   readonly isPre: boolean;
   readonly term: Term;
-  readonly answers: Map<NodeId, 'none' | 'granted' | 'refused'>;
+  readonly votes: Map<NodeId, 'none' | 'granted' | 'refused'>;
 }
 
 const JUST_STARTED = 'it has just started';
@@ -34,21 +34,21 @@ export class Elections {
   readonly #parts: ElectionsParts;
   #leader: NodeId = 0n;
   #term: Term = 0;
-  /** Of the last leader. */
+  /** When this member last received a message from the current or most recent leader. */
   #lastHeardAt: number;
-  /** Why there is no leader. */
+  /** Why the last leader was lost. */
   #loss = JUST_STARTED;
-  /** A leader passes its office on. */
-  #handOver: string | undefined;
+  /** A description of the leadership transfer in progress, if any. */
+  #transfer: string | undefined;
   #round: Round | undefined;
-  #toldFailure = '';
+  #lastFailure = '';
 
   constructor(parts: ElectionsParts) {
     this.#parts = parts;
     this.#lastHeardAt = parts.clock.now();
   }
 
-  /** For how long this member has not heard from a leader; 0: it leads. */
+  /** Time since the last message from a leader, or 0 if this member is the leader. */
   get leaderSilenceMs(): number {
     const { node, contacts, clock } = this.#parts;
     if (node.leader === node.id) return 0;
@@ -63,38 +63,38 @@ export class Elections {
     this.#leader = leader;
     this.#term = term;
     this.#round = undefined;
-    this.#handOver = undefined;
-    this.#toldFailure = '';
+    this.#transfer = undefined;
+    this.#lastFailure = '';
     events.add('leader-known', `${leader === node.id ? 'this member' : nameOf(leader)} leads in term ${term}`);
   }
 
-  said(to: NodeId, message: Message): void {
-    if (message.type === 'heartbeat') this.#parts.contacts.asked(to);
-    else if (message.type === 'timeoutNow') this.#handOver = `it hands over to ${this.#parts.nameOf(to)}`;
+  sent(to: NodeId, message: Message): void {
+    if (message.type === 'heartbeat') this.#parts.contacts.requestSent(to);
+    else if (message.type === 'timeoutNow') this.#transfer = `it hands over to ${this.#parts.nameOf(to)}`;
     else if (message.type === 'voteRequest') {
-      // The loss itself is told at the end of the turn, and it came first.
+      // Record the leader loss first, to keep events in order. The node reports it only at the end of the iteration.
       this.#lose();
-      this.#parts.contacts.asked(to);
-      this.#roundOf(to, message.pre, message.term).answers.set(to, 'none');
+      this.#parts.contacts.requestSent(to);
+      this.#roundOf(to, message.pre, message.term).votes.set(to, 'none');
     }
   }
 
-  heard(from: NodeId, message: Message): void {
-    // What is measured of a member is forgotten when it is removed, and it may lead until then.
+  received(from: NodeId, message: Message): void {
+    // Keep our own timestamp: a removed member's stats are dropped, and it may be the leader until then.
     if (from === this.#leader) this.#lastHeardAt = this.#parts.clock.now();
-    if (message.type === 'timeoutNow') this.#handOver = 'it hands over to this member';
+    if (message.type === 'timeoutNow') this.#transfer = 'it hands over to this member';
     else if (message.type === 'voteRequest' && message.transfer) {
-      this.#handOver = `it hands over to ${this.#parts.nameOf(from)}`;
+      this.#transfer = `it hands over to ${this.#parts.nameOf(from)}`;
     } else if (message.type === 'voteResponse') {
-      const { isPre, answers } = this.#round ?? {};
-      if (isPre === message.pre && answers?.has(from) === true) {
-        answers.set(from, message.granted ? 'granted' : 'refused');
+      const { isPre, votes } = this.#round ?? {};
+      if (isPre === message.pre && votes?.has(from) === true) {
+        votes.set(from, message.granted ? 'granted' : 'refused');
       }
     }
   }
 
-  /** Undefined while there is a leader, or an election may just be under way. */
-  whyNone(): string | undefined {
+  /** Explains why there is no leader. Returns undefined if there is one, or for the first two election timeouts. */
+  leaderlessReason(): string | undefined {
     const { node, electionMs } = this.#parts;
     const silenceMs = this.leaderSilenceMs;
     if (node.leader !== 0n || silenceMs < 2 * electionMs) return undefined;
@@ -111,12 +111,12 @@ export class Elections {
       return `an election needs ${needed} of ${voters.length} votes, and ${missing.join(', ')}`;
     }
     if (!isVoter(node.core.conf, node.id)) return 'this member has no vote, and the others elect nobody';
-    const refusing = [...(this.#round?.answers ?? [])].flatMap(([id, answer]) => (answer === 'refused' ? id : []));
+    const refusing = [...(this.#round?.votes ?? [])].flatMap(([id, vote]) => (vote === 'refused' ? id : []));
     if (refusing.length === 0) return 'an election is under way';
     return `${refusing.map(nameOf).join(' and ')} refused: whoever hears a leader does, and whoever has newer entries`;
   }
 
-  /** Undefined: it is there. */
+  /** Describes why a voter is unreachable, or returns undefined if it is reachable. */
   #absenceOf(id: NodeId): string | undefined {
     const { node, contacts, electionMs, nameOf } = this.#parts;
     if (id === node.id) return undefined;
@@ -130,7 +130,7 @@ export class Elections {
     const former = this.#leader;
     if (former === 0n || this.#parts.node.leader !== 0n) return;
     const { node, contacts, clock, events, nameOf } = this.#parts;
-    const reason = this.#handOver ?? this.#lossOf(former);
+    const reason = this.#transfer ?? this.#lossOf(former);
     this.#lastHeardAt = former === node.id ? clock.now() : (contacts.heardAt(former) ?? this.#lastHeardAt);
     this.#leader = 0n;
     this.#loss = `${former === node.id ? 'this member' : nameOf(former)} leads no more: ${reason}`;
@@ -153,31 +153,33 @@ export class Elections {
     return `no majority has answered it for ${durationText(electionMs)}`;
   }
 
-  /** The one that a request for a vote belongs to: nobody is asked twice in one. */
+  /** Returns the round that a vote request belongs to. A second request to the same peer starts a new round. */
   #roundOf(to: NodeId, isPre: boolean, term: Term): Round {
     const known = this.#round;
-    if (known?.isPre === isPre && known.term === term && !known.answers.has(to)) return known;
+    if (known?.isPre === isPre && known.term === term && !known.votes.has(to)) return known;
     const isNext = known?.isPre === true && !isPre && known.term === term;
     if (known === undefined) {
       this.#parts.events.add('election-begun', `this member asks for votes, because ${this.#loss}`);
     } else if (!isNext) this.#failed(known);
-    const round: Round = { isPre, term, answers: new Map() };
+    const round: Round = { isPre, term, votes: new Map() };
     this.#round = round;
     return round;
   }
 
-  /** Told once for each outcome: without a majority there is another round every second or so. */
-  #failed({ answers }: Round): void {
+  /**
+   * Records a failed round, unless it failed like the previous one. Without a quorum, a round fails about every second.
+   */
+  #failed({ votes }: Round): void {
     const { events, nameOf } = this.#parts;
     const named = (wanted: string): string =>
-      [...answers].flatMap(([id, answer]) => (answer === wanted ? nameOf(id) : [])).join(' and ');
+      [...votes].flatMap(([id, vote]) => (vote === wanted ? nameOf(id) : [])).join(' and ');
     const [silent, refusing] = [named('none'), named('refused')];
     const causes = [silent && `${silent} did not answer`, refusing && `${refusing} refused`].filter(
       (one) => one !== '',
     );
     const text = `this member got no majority: ${causes.join(', ') || 'the votes came too late'}`;
-    if (text === this.#toldFailure) return;
-    this.#toldFailure = text;
+    if (text === this.#lastFailure) return;
+    this.#lastFailure = text;
     events.add('election-failed', text);
   }
 }

@@ -1,4 +1,4 @@
-/** Notes what happens to the cluster: what was applied, who comes and goes, what this member is warned of. It decides nothing. */
+/** Records cluster events: notable applied commands, membership changes, peer outages, snapshots and new warnings. */
 import { bytesFrom } from '../../lib/bytes.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
@@ -15,7 +15,7 @@ import type { Contact, Contacts } from './contacts.js';
 import { MassExpiry } from './mass-expiry.js';
 import { durationText, nameIn } from './format.js';
 
-export interface ClusterWatchParts {
+export interface EventRecorderParts {
   readonly node: Pick<
     RaftNode,
     'core' | 'id' | 'leader' | 'machine' | 'onEvents' | 'onLeadershipChange' | 'stateListeners'
@@ -28,8 +28,8 @@ export interface ClusterWatchParts {
   readonly warnings: () => readonly string[];
 }
 
-const LOOK_MS = 500;
-/** A transfer that fails is tried again with the next heartbeat. */
+const CHECK_INTERVAL_MS = 500;
+/** Minimum interval between `snapshot-failed` events for a peer, since each heartbeat retries the transfer. */
 const FAILURE_MS = 60_000;
 
 const ALARMS: Readonly<Record<AlarmType, Readonly<Record<'raise' | 'clear', string>>>> = {
@@ -40,7 +40,7 @@ const ALARMS: Readonly<Record<AlarmType, Readonly<Record<'raise' | 'clear', stri
   },
 };
 
-const NOTED = ['grantForce', 'changeAuth', 'changeAlarm', 'leaseExpire'] as const;
+const RECORDED_COMMANDS = ['grantForce', 'changeAuth', 'changeAlarm', 'leaseExpire'] as const;
 
 const AUTH_CHANGES: Readonly<Record<AuthChange['kind'], string>> = {
   enable: 'clients have to log in from now on',
@@ -56,19 +56,19 @@ const AUTH_CHANGES: Readonly<Record<AuthChange['kind'], string>> = {
   revokePermission: 'a role may do less',
 };
 
-export class ClusterWatch {
-  readonly #parts: ClusterWatchParts;
+export class EventRecorder {
+  readonly #parts: EventRecorderParts;
   readonly #expiry: MassExpiry;
   readonly #failures: LogThrottle;
   readonly #startedAt: number;
   readonly #lost = new Set<NodeId>();
   #members: readonly MemberInfo[];
   #conf: ConfState;
-  /** Without their numbers, which change all the time. */
+  /** The current warnings with their digits removed, so that a changing number does not count as a new warning. */
   #warned: readonly string[] = [];
   #timer: Timer | undefined;
 
-  constructor(parts: ClusterWatchParts) {
+  constructor(parts: EventRecorderParts) {
     const { node, clock, events } = parts;
     this.#parts = parts;
     this.#expiry = new MassExpiry(clock);
@@ -85,11 +85,13 @@ export class ClusterWatch {
           `the state of another member became this one's, at revision ${node.machine.revision}`,
         ),
     );
-    node.stateListeners.onApplied(NOTED, (command, applied, caller) => this.#applied(command, applied, caller));
+    node.stateListeners.onApplied(RECORDED_COMMANDS, (command, applied, caller) =>
+      this.#applied(command, applied, caller),
+    );
   }
 
   start(): void {
-    this.#timer = this.#parts.clock.setTimer(() => this.#look(), LOOK_MS);
+    this.#timer = this.#parts.clock.setTimer(() => this.#check(), CHECK_INTERVAL_MS);
   }
 
   stop(): void {
@@ -108,18 +110,18 @@ export class ClusterWatch {
     this.#parts.events.add('snapshot-failed', `${name} is far behind and could not take the whole state: ${reason}`);
   }
 
-  #look(): void {
+  #check(): void {
     const { node, events } = this.#parts;
-    for (const { id } of this.#members) if (id !== node.id) this.#lookAt(id);
+    for (const { id } of this.#members) if (id !== node.id) this.#checkPeer(id);
     const expired = this.#expiry.take();
     if (expired !== undefined) {
       events.add('leases-expired', `${expired} leases ended within seconds, because their clients did not renew them`);
     }
-    this.#lookAtWarnings();
+    this.#checkWarnings();
     this.start();
   }
 
-  #lookAt(id: NodeId): void {
+  #checkPeer(id: NodeId): void {
     const { node, contacts, clock, electionMs, events, nameOf } = this.#parts;
     const contact = contacts.of(id, id === node.leader);
     const silenceMs = contact.silenceMs ?? clock.now() - this.#startedAt;
@@ -134,20 +136,20 @@ export class ClusterWatch {
     }
   }
 
-  #lookAtWarnings(): void {
+  #checkWarnings(): void {
     const warnings = this.#parts.warnings();
-    const told = warnings.map((warning) => warning.replace(/\d+/g, ''));
-    warnings.forEach((warning, place) => {
-      if (!this.#warned.includes(told[place] ?? '')) this.#parts.events.add('warning', warning);
+    const patterns = warnings.map((warning) => warning.replace(/\d+/g, ''));
+    warnings.forEach((warning, index) => {
+      if (!this.#warned.includes(patterns[index] ?? '')) this.#parts.events.add('warning', warning);
     });
-    this.#warned = told;
+    this.#warned = patterns;
   }
 
   #membersChanged({ members }: Leadership): void {
     const { node, contacts, events } = this.#parts;
     const { conf } = node.core;
     if (members === this.#members && conf === this.#conf) return;
-    // Whoever joins hears of all the others at once, and they were there before.
+    // A joining member learns of all existing members at once. Do not report them as having just joined.
     if (this.#members.length === 0) this.#members = members;
     for (const former of this.#members) {
       if (members.some(({ id }) => id === former.id)) continue;
@@ -203,7 +205,7 @@ function changeOf(
   return former.peerUrls.join() === member.peerUrls.join() ? undefined : `is reached at ${member.peerUrls.join(', ')}`;
 }
 
-/** In quotes, so that text stays text whatever is in it. */
+/** Returns the user and role names in a change, JSON-quoted so that special characters are escaped. */
 function namesIn(change: AuthChange): string {
   const names = [
     'name' in change ? change.name : undefined,

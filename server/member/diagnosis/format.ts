@@ -1,4 +1,4 @@
-/** How events and warnings speak of members and times. */
+/** Formats durations and member names for events and warnings. */
 import { memberName } from '../../lib/member-name.js';
 import type { NodeId } from '../../raft/types.js';
 import type { MemberInfo } from '../../state/model/result.js';
@@ -10,7 +10,7 @@ const UNITS = [
   ['s', 1_000],
 ] as const;
 
-/** In the largest unit of which there are at least two, rounded down. */
+/** Formats a duration in the largest unit that gives a count of at least 2, rounded down. */
 export function durationText(ms: number): string {
   for (const [unit, unitMs] of UNITS) {
     const count = Math.floor(ms / unitMs);
@@ -19,7 +19,7 @@ export function durationText(ms: number): string {
   return `${Math.round(ms)} ms`;
 }
 
-/** By its name, unless it has none yet or shares it. */
+/** Returns a member's name, or its formatted id if the name is empty or ambiguous. */
 export function nameIn(members: readonly MemberInfo[], id: NodeId): string {
   const name = members.find((member) => member.id === id)?.name ?? '';
   const isClear = name !== '' && members.filter((member) => member.name === name).length === 1;

@@ -1,6 +1,6 @@
 /**
- * Says in the log that there is no leader, and what is in the way, as long as that lasts. A member that was started while most
- * others are away would say nothing else: it serves, and everything that it is asked fails.
+ * Periodically logs a warning, with the reason, while there is no leader. Without it, a member that starts without a
+ * quorum would log nothing after `serving`, while all its requests fail.
  */
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
@@ -8,18 +8,18 @@ import type { Logger } from '../../lib/logger.js';
 export interface LeaderlessLogParts {
   readonly clock: Pick<Clock, 'now' | 'setTimer'>;
   readonly logger: Pick<Logger, 'warn'>;
-  /** Undefined while there is a leader, or an election may just be under way. */
-  readonly whyNone: () => string | undefined;
+  /** Explains why there is no leader. Returns undefined if there is one, or an election may still be in progress. */
+  readonly leaderlessReason: () => string | undefined;
 }
 
-/** An election that succeeds is over long before. */
-const LOOK_MS = 10_000;
+/** Much longer than a successful election takes. */
+const CHECK_INTERVAL_MS = 10_000;
 const REPEAT_MS = 60_000;
 
 export class LeaderlessLog {
   readonly #parts: LeaderlessLogParts;
-  /** Of the present lack of a leader. */
-  #saidAt = -Infinity;
+  /** When the current outage was last logged. */
+  #loggedAt = -Infinity;
   #timer: Timer | undefined;
 
   constructor(parts: LeaderlessLogParts) {
@@ -27,19 +27,19 @@ export class LeaderlessLog {
   }
 
   start(): void {
-    this.#timer = this.#parts.clock.setTimer(() => this.#look(), LOOK_MS);
+    this.#timer = this.#parts.clock.setTimer(() => this.#check(), CHECK_INTERVAL_MS);
   }
 
   stop(): void {
     this.#timer?.cancel();
   }
 
-  #look(): void {
-    const { clock, logger, whyNone } = this.#parts;
-    const reason = whyNone();
-    if (reason === undefined) this.#saidAt = -Infinity;
-    else if (clock.now() - this.#saidAt >= REPEAT_MS) {
-      this.#saidAt = clock.now();
+  #check(): void {
+    const { clock, logger, leaderlessReason } = this.#parts;
+    const reason = leaderlessReason();
+    if (reason === undefined) this.#loggedAt = -Infinity;
+    else if (clock.now() - this.#loggedAt >= REPEAT_MS) {
+      this.#loggedAt = clock.now();
       logger.warn('still no leader', { reason });
     }
     this.start();

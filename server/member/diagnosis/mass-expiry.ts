@@ -1,21 +1,21 @@
 /**
- * Many leases that end together say that something happened to their clients, or to the network. A few are daily business, and so
- * are many where it is always so: then it is told rarely.
+ * Detects many leases expiring together, which suggests a client or network outage. A few expiries are normal, and
+ * where mass expiry is routine it is reported only rarely.
  */
 import type { Clock } from '../../lib/clock.js';
 
 const MANY = 10;
-/** What ends within this time ended together. */
+/** Expiries within this window count as one group. */
 const TOGETHER_MS = 5_000;
-/** Until then only at least twice as many are news. */
+/** For this long after a report, only a group at least twice as large is reported. */
 const KNOWN_MS = 600_000;
 
 export class MassExpiry {
   readonly #clock: Pick<Clock, 'now'>;
   #count = 0;
   #since = 0;
-  #toldCount = 0;
-  #toldAt = -Infinity;
+  #reportedCount = 0;
+  #reportedAt = -Infinity;
 
   constructor(clock: Pick<Clock, 'now'>) {
     this.#clock = clock;
@@ -26,16 +26,16 @@ export class MassExpiry {
     this.#count += leases;
   }
 
-  /** How many have ended together, once they have, and it is news. */
+  /** Returns the size of a completed group of expiries if it is worth reporting, and otherwise undefined. */
   take(): number | undefined {
     const now = this.#clock.now();
     if (this.#count === 0 || now - this.#since < TOGETHER_MS) return undefined;
     const count = this.#count;
     this.#count = 0;
-    const isKnown = now - this.#toldAt < KNOWN_MS && count < 2 * this.#toldCount;
+    const isKnown = now - this.#reportedAt < KNOWN_MS && count < 2 * this.#reportedCount;
     if (count < MANY || isKnown) return undefined;
-    this.#toldCount = count;
-    this.#toldAt = now;
+    this.#reportedCount = count;
+    this.#reportedAt = now;
     return count;
   }
 }

@@ -1,4 +1,4 @@
-/** Puts together what the parts of a member know. */
+/** Implements Diagnosis by collecting data from the node, the store and the member's statistics. */
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
@@ -12,7 +12,7 @@ import type { MemberStore } from '../../storage/member-store.js';
 import type { Header } from '../member.js';
 import { Requests } from '../requests.js';
 import { type ClusterEvent, ClusterEvents } from './cluster-events.js';
-import { ClusterWatch } from './event-recorder.js';
+import { EventRecorder } from './event-recorder.js';
 import { Contacts } from './contacts.js';
 import {
   type Diagnosis,
@@ -33,7 +33,7 @@ import { nameIn } from './format.js';
 export interface NodeDiagnosisParts {
   readonly node: RaftNode;
   readonly store: Pick<MemberStore, 'allocatedBytes'>;
-  /** The node's own. */
+  /** The transport that the node uses. */
   readonly transport: TransportTap;
   readonly stats: Stats;
   readonly clock: Clock;
@@ -42,24 +42,24 @@ export interface NodeDiagnosisParts {
   readonly electionMs: number;
   readonly facts: MemberIdentity;
   readonly quotaBytes: number;
-  /** As last seen: a disk that does not answer must not keep the rest from being told. */
+  /** Returns the cached disk usage, so that a hung disk cannot block the report. */
   readonly disk: () => MemberReport['disk'];
-  /** For how long the disk has not answered; 0: it has nothing to do. */
+  /** Returns how long the current disk operation has been pending, or 0 if the disk is idle. */
   readonly diskCallMs: () => number;
-  /** Of the port for clients, in milliseconds since 1970; 0: there is none. */
+  /** Returns the earliest expiry of the TLS certificates, in Unix milliseconds, or 0 without TLS. */
   readonly certificateEndsMs: () => number;
   readonly watchersBehind: () => number;
   readonly hotPrefixes: () => MemberReport['folders'];
-  /** Why there is no connection to a member. */
+  /** Returns why a peer is not connected, if known. */
   readonly problemOf: (peer: NodeId) => string | undefined;
-  /** What the other parts of the member warn of. */
+  /** Returns the warnings of the member's other components. */
   readonly warnings: () => readonly string[];
 }
 
-/** Shorter writes and delays hold nobody up for long. */
+/** Disk syncs and event loop delays shorter than this are not considered as causes of slow requests. */
 const LONG_MS = 20;
-/** For the engine to say how much it has stored. */
-const PATIENCE_MS = 300;
+/** How long a report waits for the storage engine to return its size. */
+const SIZE_TIMEOUT_MS = 300;
 
 export class NodeDiagnosis implements Diagnosis {
   readonly #parts: NodeDiagnosisParts;
@@ -68,29 +68,29 @@ export class NodeDiagnosis implements Diagnosis {
   readonly #events: ClusterEvents;
   readonly #contacts: Contacts;
   readonly #elections: Elections;
-  readonly #watch: ClusterWatch;
+  readonly #recorder: EventRecorder;
   readonly #slow: SlowRequests;
   readonly #slowLog: SlowLog;
   readonly #leaderlessLog: LeaderlessLog;
   #dataBytes = 0;
 
-  /** To be made before the node starts. */
+  /** Must be created before the node starts. */
   constructor(parts: NodeDiagnosisParts) {
     const { node, transport, stats: measures, clock, clusterId, electionMs, diskCallMs, warnings } = parts;
     this.#parts = parts;
     this.#requests = new Requests(node, clock, clusterId);
     this.#startedAt = clock.now();
     this.#events = new ClusterEvents(clock);
-    this.#contacts = new Contacts({ ...parts, measures: measures.peers });
+    this.#contacts = new Contacts({ ...parts, peerStats: measures.peers });
     const shared = { node, contacts: this.#contacts, events: this.#events, clock, electionMs };
     const nameOf = (id: NodeId): string => nameIn(node.machine.members(), id);
     const elections = new Elections({ ...shared, nameOf, diskCallMs });
-    const watch = new ClusterWatch({ ...shared, nameOf, warnings });
+    const recorder = new EventRecorder({ ...shared, nameOf, warnings });
     const causes = new SlowCauses(clock);
     this.#elections = elections;
-    this.#watch = watch;
+    this.#recorder = recorder;
     this.#slowLog = new SlowLog(parts);
-    this.#leaderlessLog = new LeaderlessLog({ ...parts, whyNone: () => elections.whyNone() });
+    this.#leaderlessLog = new LeaderlessLog({ ...parts, leaderlessReason: () => elections.leaderlessReason() });
     this.#slow = new SlowRequests({
       calls: measures.calls,
       causes,
@@ -107,10 +107,10 @@ export class NodeDiagnosis implements Diagnosis {
       elections.leadershipChanged(leader, term);
     });
     transport.listener = {
-      said: (to, message) => elections.said(to, message),
-      heard: (from, message) => elections.heard(from, message),
-      snapshotSent: (to, index) => watch.snapshotSent(to, index),
-      snapshotFailed: (to, error) => watch.snapshotFailed(to, error),
+      sent: (to, message) => elections.sent(to, message),
+      received: (from, message) => elections.received(from, message),
+      snapshotSent: (to, index) => recorder.snapshotSent(to, index),
+      snapshotFailed: (to, error) => recorder.snapshotFailed(to, error),
     };
     causes.leaderChanged(node.leader !== 0n);
   }
@@ -118,12 +118,12 @@ export class NodeDiagnosis implements Diagnosis {
   start(): void {
     const { name, version } = this.#parts.facts;
     this.#events.add('member-started', `${name === '' ? 'this member' : name} has started, with release ${version}`);
-    this.#watch.start();
+    this.#recorder.start();
     this.#leaderlessLog.start();
   }
 
   stop(): void {
-    this.#watch.stop();
+    this.#recorder.stop();
     this.#leaderlessLog.stop();
     this.#slowLog.stop();
   }
@@ -184,7 +184,7 @@ export class NodeDiagnosis implements Diagnosis {
   }
 
   warnings(): readonly string[] {
-    const leaderless = this.#elections.whyNone();
+    const leaderless = this.#elections.leaderlessReason();
     return [...(leaderless === undefined ? [] : [leaderless]), ...this.#parts.warnings()];
   }
 
@@ -192,7 +192,7 @@ export class NodeDiagnosis implements Diagnosis {
     return this.#requests.header(this.#parts.node.machine.revision);
   }
 
-  /** By this member's own state: there may be no other. */
+  /** Whether `caller` is an administrator. It uses local state, because there may be no leader. */
   #isRoot(caller: Caller): boolean {
     return this.#parts.node.machine.authorize(caller, { kind: 'administer' }) === undefined;
   }
@@ -220,11 +220,11 @@ export class NodeDiagnosis implements Diagnosis {
       });
   }
 
-  /** What it was when the engine last said so, if it takes too long now. */
+  /** Returns the size of the store on disk, or the last known size if the engine is slow or fails. */
   #stored(): Promise<number> {
     const { store, clock } = this.#parts;
     return new Promise((resolve) => {
-      const late = clock.setTimer(() => resolve(this.#dataBytes), PATIENCE_MS);
+      const late = clock.setTimer(() => resolve(this.#dataBytes), SIZE_TIMEOUT_MS);
       const done = (): void => {
         late.cancel();
         resolve(this.#dataBytes);

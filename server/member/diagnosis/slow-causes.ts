@@ -1,4 +1,4 @@
-/** What held requests up lately: times without a leader, slow writes of the disk, and times in which the process was busy. */
+/** Records recent periods that delay requests: no leader, slow disk syncs, and a blocked event loop. */
 import type { Clock } from '../../lib/clock.js';
 
 export type SlowCause = 'leader' | 'disk' | 'process';
@@ -8,9 +8,9 @@ interface Span {
   to: number;
 }
 
-/** Of each cause: those before the last ones matter only to requests that were slower than all of them together. */
+/** Periods kept per cause. Older ones would matter only to a request that outlasted all of these. */
 const SPANS_MAX = 100;
-/** Spans that are closer than that are one: a slow disk is slow again and again. */
+/** Periods closer together than this are merged, because a slow disk causes many in a row. */
 const GAP_MS = 20;
 
 export class SlowCauses {
@@ -30,7 +30,7 @@ export class SlowCauses {
     }
   }
 
-  /** It has just ended. */
+  /** Records a period of `ms` that has just ended. */
   lasted(cause: SlowCause, ms: number): void {
     const to = this.#clock.now();
     const from = to - ms;
@@ -44,8 +44,9 @@ export class SlowCauses {
   }
 
   /**
-   * For how much of the last `ms` it was so. `diskCallMs`: for how long the disk has not answered; `lateMs`: for how long the process has been
-   * busy. While it is, it hears no answer of the disk: that time is not the disk's.
+   * Returns how many of the last `ms` milliseconds each cause accounts for. `diskCallMs` is the age of the pending disk
+   * operation, and `lateMs` the current event loop delay. Time when the event loop was blocked is not blamed on the
+   * disk, because a disk completion could not have been processed then.
    */
   shares(ms: number, diskCallMs: number, lateMs: number): Readonly<Record<SlowCause, number>> {
     const now = this.#clock.now();
@@ -55,8 +56,12 @@ export class SlowCauses {
         .filter(({ from, to }) => to > from);
     const busy = lately('process', now - lateMs);
     const disk = lately('disk', now - diskCallMs);
-    const deafMs = disk.reduce((sum, span) => sum + busy.reduce((all, other) => all + overlap(span, other), 0), 0);
-    return { leader: total(lately('leader', this.#leaderlessSince)), disk: total(disk) - deafMs, process: total(busy) };
+    const overlapMs = disk.reduce((sum, span) => sum + busy.reduce((all, other) => all + overlap(span, other), 0), 0);
+    return {
+      leader: total(lately('leader', this.#leaderlessSince)),
+      disk: total(disk) - overlapMs,
+      process: total(busy),
+    };
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Slow requests in the log, with what most of their time went to. The first one of a method is logged at once, and all that
- * follow within ten seconds in one line, which says how many they were and describes the slowest.
+ * Logs slow requests with their main cause. The first slow request of a method is logged at once. Those in the next ten
+ * seconds are summarized in one line, with their count and the slowest of them.
  */
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
@@ -19,7 +19,7 @@ interface Slowest {
   readonly reason: string;
 }
 
-/** What has come of a method since its last line. */
+/** A method's slow requests since its last log line. */
 interface Waiting {
   count: number;
   slowest: Slowest | undefined;
@@ -28,7 +28,7 @@ interface Waiting {
 
 export class SlowLog {
   readonly #parts: SlowLogParts;
-  /** By method: there are as many as this member serves. */
+  /** Keyed by method name, so its size is bounded by the number of methods served. */
   readonly #waiting = new Map<string, Waiting>();
   #isStopped = false;
 
@@ -36,12 +36,12 @@ export class SlowLog {
     this.#parts = parts;
   }
 
-  /** `reasonOf` is asked for the slowest alone: when everything is slow, many calls end here. */
+  /** Records a slow call. `reasonOf` runs only for the slowest call so far, which keeps this cheap under overload. */
   add(call: SlowCall, reasonOf: (call: SlowCall) => string): void {
     if (this.#isStopped) return;
     const waiting = this.#waiting.get(call.name);
     if (waiting === undefined) {
-      this.#say({ call, reason: reasonOf(call) }, 1);
+      this.#log({ call, reason: reasonOf(call) }, 1);
       this.#waiting.set(call.name, { count: 0, slowest: undefined, timer: this.#timerOf(call.name) });
       return;
     }
@@ -51,12 +51,12 @@ export class SlowLog {
     }
   }
 
-  /** Logs what has not been logged yet, and nothing after that. */
+  /** Logs the pending summaries and ignores later calls. */
   stop(): void {
     this.#isStopped = true;
     for (const { count, slowest, timer } of this.#waiting.values()) {
       timer.cancel();
-      if (slowest !== undefined) this.#say(slowest, count);
+      if (slowest !== undefined) this.#log(slowest, count);
     }
     this.#waiting.clear();
   }
@@ -69,11 +69,11 @@ export class SlowLog {
     const { count = 0, slowest } = this.#waiting.get(method) ?? {};
     this.#waiting.delete(method);
     if (slowest === undefined) return;
-    this.#say(slowest, count);
+    this.#log(slowest, count);
     this.#waiting.set(method, { count: 0, slowest: undefined, timer: this.#timerOf(method) });
   }
 
-  #say({ call: { name: method, ms, origin }, reason }: Slowest, count: number): void {
+  #log({ call: { name: method, ms, origin }, reason }: Slowest, count: number): void {
     const trace = traceFields(origin.traceparent?.());
     const facts = { method, ms: Math.round(ms), reason, caller: origin.address(), count };
     this.#parts.logger.warn('slow request', { ...facts, ...trace });

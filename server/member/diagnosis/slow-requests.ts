@@ -1,4 +1,4 @@
-/** The slowest requests of the last hour, each with what most of its time went to. */
+/** Keeps the slowest requests of the last hour, each with its main cause. */
 import { type Clock, wallTimeOf } from '../../lib/clock.js';
 import type { CallStats, SlowCall } from '../../stats/call-stats.js';
 import { RecentSlots } from '../../stats/recent-slots.js';
@@ -6,10 +6,10 @@ import type { SlowCause, SlowCauses } from './slow-causes.js';
 import type { SlowLog } from './slow-log.js';
 
 export interface SlowRequest {
-  /** As in gRPC, /package.Service/Method, or the kind of a session's request. */
+  /** The gRPC method path (/package.Service/Method), or the kind of a session request. */
   readonly method: string;
   readonly ms: number;
-  /** When it ended. */
+  /** When the request completed, in Unix milliseconds. */
   readonly wallTimeMs: number;
   readonly caller: string;
   readonly reason: string;
@@ -24,21 +24,21 @@ export interface SlowRequestsParts {
   readonly causes: SlowCauses;
   readonly log: SlowLog;
   readonly clock: Clock;
-  /** For how long the disk has not answered. */
+  /** Returns how long the current disk operation has been pending. */
   readonly diskCallMs: () => number;
-  /** For how long the process has been busy. */
+  /** Returns the current event loop delay. */
   readonly lateMs: () => number;
-  /** Whether a request may have to wait for other members. */
+  /** Returns whether the cluster has other voters that a request may wait for. */
   readonly hasOthers: () => boolean;
 }
 
-/** What takes less is nobody's trouble. */
+/** Requests that take at least this long count as slow. */
 export const SLOW_MS = 100;
 export const SLOW_REQUESTS_MAX = 20;
-/** Each keeps its own slowest, so that those of the last hour are known when slower ones have aged. */
+/** Each time slot keeps its own slowest requests, so the list stays correct when slower ones age out. */
 const SLOT_MS = 300_000;
 const SLOTS = 12;
-/** A cause that explains less than this share of the time explains nothing. */
+/** A cause is reported only if it accounts for at least this fraction of a request's duration. */
 const SHARE_MIN = 0.3;
 const DIAGNOSIS = '/quorate.v1.Diagnosis/';
 const LARGE_BYTES = 1024 * 1024;
@@ -48,7 +48,7 @@ const REASONS: Readonly<Record<SlowCause, string>> = {
   disk: "waited for this member's disk",
   process: 'waited because the process was busy',
 };
-/** They take their time for other things than the cluster's agreement. */
+/** Methods that are slow because of their own work rather than consensus, with the reason to report. */
 const OWN_WORK: ReadonlyMap<string, string> = new Map([
   ['/etcdserverpb.Maintenance/Status', 'asked the disk how much it stores'],
   ['/etcdserverpb.Maintenance/Hash', 'read all data'],
@@ -60,7 +60,7 @@ const OWN_WORK: ReadonlyMap<string, string> = new Map([
 
 export class SlowRequests {
   readonly #parts: SlowRequestsParts;
-  /** In each, the slowest first. */
+  /** The slow requests of each time slot, slowest first. */
   readonly #slots: RecentSlots<KeptRequest[]>;
 
   constructor(parts: SlowRequestsParts) {
@@ -69,7 +69,7 @@ export class SlowRequests {
     parts.calls.onSlow(SLOW_MS, (call) => this.#ended(call));
   }
 
-  /** The slowest first. */
+  /** Returns the slowest requests of the last hour, slowest first. */
   slowest(): readonly SlowRequest[] {
     return this.#slots.all
       .flat()
@@ -79,12 +79,12 @@ export class SlowRequests {
   }
 
   #ended(call: SlowCall): void {
-    // Whoever looks for slow requests must not find the look itself.
+    // Exclude diagnosis calls, so that an operator's query does not appear in its own results.
     if (call.name.startsWith(DIAGNOSIS)) return;
     this.#parts.log.add(call, (slow) => this.#reasonOf(slow));
     const requests = this.#slots.current;
     const fastest = requests[SLOW_REQUESTS_MAX - 1];
-    // When everything is slow, most calls end here.
+    // Fast exit: under overload, most calls are not among the slowest.
     if (fastest !== undefined && call.ms <= fastest.ms) return;
     const { name: method, ms, origin } = call;
     const endedAt = this.#parts.clock.now();

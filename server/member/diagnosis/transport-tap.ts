@@ -1,22 +1,22 @@
 /**
- * The links to the other members, overheard: what they say to each other about elections and snapshots tells more than the
- * state of this member does. It changes nothing of what passes.
+ * Wraps the peer transport to let a listener observe Raft messages and snapshot transfers, which reveal more about
+ * elections than the node's state does. The traffic passes through unchanged.
  */
 import type { OutgoingSnapshot, PeerMessage, PeerReceiver, PeerTransport } from '../../node/ports.js';
 import type { LogIndex, Message, NodeId } from '../../raft/types.js';
 
-export interface Overhearing {
-  /** This member says something to another one. */
-  said(to: NodeId, message: Message): void;
-  /** Before this member acts on it. */
-  heard(from: NodeId, message: Message): void;
+export interface TransportListener {
+  /** Called when this member sends a Raft message. */
+  sent(to: NodeId, message: Message): void;
+  /** Called when a Raft message arrives, before the node processes it. */
+  received(from: NodeId, message: Message): void;
   snapshotSent(to: NodeId, index: LogIndex): void;
   snapshotFailed(to: NodeId, error: unknown): void;
 }
 
 export class TransportTap implements PeerTransport {
-  /** To be set before the member starts. */
-  listener: Overhearing | undefined;
+  /** Must be set before the node starts. */
+  listener: TransportListener | undefined;
   readonly #transport: PeerTransport;
 
   constructor(transport: PeerTransport) {
@@ -26,7 +26,7 @@ export class TransportTap implements PeerTransport {
   start(receiver: PeerReceiver): Promise<void> {
     return this.#transport.start({
       receive: (from, message) => {
-        if (message.kind === 'raft') this.listener?.heard(from, message.message);
+        if (message.kind === 'raft') this.listener?.received(from, message.message);
         receiver.receive(from, message);
       },
       receiveSnapshot: (snapshot) => receiver.receiveSnapshot(snapshot),
@@ -35,7 +35,7 @@ export class TransportTap implements PeerTransport {
   }
 
   send(to: NodeId, message: PeerMessage): void {
-    if (message.kind === 'raft') this.listener?.said(to, message.message);
+    if (message.kind === 'raft') this.listener?.sent(to, message.message);
     this.#transport.send(to, message);
   }
 

@@ -1,6 +1,6 @@
 /**
- * Compacts old history by itself, when a member is asked to: what is older than a time, or beyond a number of revisions. Every member
- * notes when it was at which revision; the leader of the moment compacts.
+ * Compacts history automatically, by age or by number of revisions, if retention is configured. Every member samples
+ * its revision over time, so that whichever member is the leader can compact.
  */
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
@@ -8,17 +8,17 @@ import { QuorateError } from '../../lib/quorate-error.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { type Member, AS_MEMBER } from '../member.js';
 
-/** How much history stays: what is younger, and the last revisions. 0 for both: all of it. */
+/** How much history to keep: by age in `ms`, or as a number of `revisions`. If both are 0, all history is kept. */
 export interface Retention {
   readonly ms: number;
   readonly revisions: number;
 }
 
-/** History may be a tenth longer than was asked for. */
-const LOOKS = 10;
-const PAUSE_MS_MIN = 1_000;
-/** Where revisions count. */
-const PAUSE_MS = 60_000;
+/** Checks per retention period, so history is kept up to a tenth longer than configured. */
+const CHECKS_PER_PERIOD = 10;
+const INTERVAL_MS_MIN = 1_000;
+/** The check interval for retention by number of revisions. */
+const INTERVAL_MS = 60_000;
 
 interface Sample {
   readonly at: number;
@@ -34,20 +34,20 @@ export interface AutoCompactionParts {
 
 export class AutoCompaction {
   readonly #parts: AutoCompactionParts;
-  readonly #kept: Retention;
-  readonly #pauseMs: number;
-  /** Ascending; the first one may be older than the time. */
+  readonly #retention: Retention;
+  readonly #intervalMs: number;
+  /** Revision samples, oldest first. Only the first can be older than the retention period. */
   #samples: Sample[] = [];
   #timer: Timer | undefined;
 
-  constructor(parts: AutoCompactionParts, kept: Retention) {
+  constructor(parts: AutoCompactionParts, retention: Retention) {
     this.#parts = parts;
-    this.#kept = kept;
-    this.#pauseMs = kept.ms > 0 ? Math.max(kept.ms / LOOKS, PAUSE_MS_MIN) : PAUSE_MS;
+    this.#retention = retention;
+    this.#intervalMs = retention.ms > 0 ? Math.max(retention.ms / CHECKS_PER_PERIOD, INTERVAL_MS_MIN) : INTERVAL_MS;
   }
 
   start(): void {
-    this.#timer = this.#parts.clock.setTimer(() => void this.#look(), this.#pauseMs);
+    this.#timer = this.#parts.clock.setTimer(() => void this.#check(), this.#intervalMs);
   }
 
   stop(): void {
@@ -55,7 +55,7 @@ export class AutoCompaction {
     this.#timer = undefined;
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const { node, member, logger } = this.#parts;
     const revision = this.#target();
     if (node.leader === node.id && revision > Math.max(node.machine.compactedRevision, 0)) {
@@ -63,7 +63,7 @@ export class AutoCompaction {
         await member.compact({ kind: 'compact', revision }, false, AS_MEMBER);
         logger.info('old history compacted', { revision });
       } catch (error) {
-        // The next look tries again.
+        // The next check retries.
         if (!(error instanceof QuorateError && error.code === 'COMPACTED'))
           logger.warn('old history not compacted', { revision, error });
       }
@@ -71,13 +71,13 @@ export class AutoCompaction {
     if (this.#timer !== undefined) this.start();
   }
 
-  /** Up to here nothing has to be kept; 0 or less: everything has. */
+  /** Returns the revision to compact to, or a value of 0 or less if all history must be kept. */
   #target(): number {
     const { clock, node } = this.#parts;
     const { revision } = node.machine;
-    if (this.#kept.revisions > 0) return revision - this.#kept.revisions;
+    if (this.#retention.revisions > 0) return revision - this.#retention.revisions;
     const at = clock.now();
-    const before = at - this.#kept.ms;
+    const before = at - this.#retention.ms;
     this.#samples.push({ at, revision });
     const last = this.#samples.findLastIndex((sample) => sample.at <= before);
     if (last > 0) this.#samples = this.#samples.slice(last);

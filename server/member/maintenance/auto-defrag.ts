@@ -1,6 +1,6 @@
 /**
- * Has the engine free what compactions have left behind, before its files are twice as large as what is in them: by itself it does that
- * only while it writes.
+ * Defragments the store automatically, before its files reach twice the size of their contents. The storage engine on
+ * its own reclaims the space of compacted history only while it is being written to.
  */
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
@@ -9,11 +9,11 @@ import type { RaftNode } from '../../node/raft-node.js';
 import type { MemberStore } from '../../storage/member-store.js';
 import type { Admin } from '../member.js';
 
-const LOOK_MS = 60_000;
-/** Of a small store the engine's own log takes the most, and nobody minds. */
+const CHECK_INTERVAL_MS = 60_000;
+/** Smaller stores are never defragmented: the engine's write-ahead log dominates their size. */
 const BYTES_MIN = 64 * 1024 * 1024;
 const USED_SHARE_MIN = 0.55;
-/** What could not be freed is left alone until so much has changed. */
+/** After a defragmentation, the size on disk must change by this fraction before the next one. */
 const CHANGED_SHARE = 0.2;
 
 export interface AutoDefragParts {
@@ -28,7 +28,7 @@ export interface AutoDefragParts {
 export class AutoDefrag {
   readonly #parts: AutoDefragParts;
   #timer: Timer | undefined;
-  /** What the files took after the last time. */
+  /** The size on disk after the last defragmentation. */
   #leftBytes = 0;
 
   constructor(parts: AutoDefragParts) {
@@ -37,8 +37,8 @@ export class AutoDefrag {
 
   start(): void {
     const { clock, random } = this.#parts;
-    // Not all members at the same moment: it keeps a disk busy.
-    this.#timer = clock.setTimer(() => void this.#look(), LOOK_MS + random.below(LOOK_MS));
+    // Add jitter, so that members do not all load their disks at the same time.
+    this.#timer = clock.setTimer(() => void this.#check(), CHECK_INTERVAL_MS + random.below(CHECK_INTERVAL_MS));
   }
 
   stop(): void {
@@ -46,23 +46,23 @@ export class AutoDefrag {
     this.#timer = undefined;
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const { logger } = this.#parts;
     try {
-      await this.#tidy();
+      await this.#defragmentIfNeeded();
     } catch (error) {
       logger.warn('cannot free space in the files of the data', { error });
     }
     if (this.#timer !== undefined) this.start();
   }
 
-  async #tidy(): Promise<void> {
+  async #defragmentIfNeeded(): Promise<void> {
     const { node, store, member, logger } = this.#parts;
     const usedBytes = node.machine.bytes + node.status().logBytes;
     if (usedBytes < BYTES_MIN || node.machine.hasCompactionWork) return;
     const allocatedBytes = await store.allocatedBytes();
-    const isNews = Math.abs(allocatedBytes - this.#leftBytes) > this.#leftBytes * CHANGED_SHARE;
-    if (usedBytes / allocatedBytes >= USED_SHARE_MIN || !isNews) return;
+    const hasChanged = Math.abs(allocatedBytes - this.#leftBytes) > this.#leftBytes * CHANGED_SHARE;
+    if (usedBytes / allocatedBytes >= USED_SHARE_MIN || !hasChanged) return;
     await member.defragment();
     this.#leftBytes = await store.allocatedBytes();
     logger.info('space freed in the files of the data', { usedBytes, allocatedBytes, leftBytes: this.#leftBytes });

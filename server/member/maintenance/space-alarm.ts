@@ -1,6 +1,6 @@
 /**
- * Raises an alarm when this member has no space left for more data, and clears it as soon as there is enough again. What is refused
- * meanwhile every member decides alike: state/alarms.ts.
+ * Raises the NOSPACE alarm when this member runs out of quota, disk or memory, and clears it when there is enough
+ * again. The state machine decides which writes an alarm blocks, so all members agree; see state/alarms.ts.
  */
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
@@ -8,16 +8,16 @@ import { memberName } from '../../lib/member-name.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { type AlarmChange, type Admin, AS_MEMBER } from '../member.js';
-import { type DiskRoom, Space, type SpaceParts } from './space.js';
+import { type DiskUsage, Space, type SpaceParts } from './space.js';
 
-const LOOK_MS = 200;
+const CHECK_INTERVAL_MS = 200;
 const WARNED_SHARES = [0.9, 0.75];
-/** History that takes more than the keys themselves, and at least so much, is worth a word: nobody may know that it is kept. */
+/** Warn when history exceeds both this size and the live data: the operator may not know that history is retained. */
 const HISTORY_BYTES_MIN = 64 * 1024 * 1024;
-/** Of what was told: below it, it may be told again. */
+/** A warning is logged again only after usage has dropped below this fraction of its threshold. */
 const FORGOTTEN_SHARE = 0.6;
 const FAILURE_LOG_MS = 60_000;
-/** A member that the leader has not heard for so long takes no data: the others go on without it. */
+/** The leader clears the alarm of a member that has been unreachable for this long, so that the others can go on. */
 const MISSING_MS = 60_000;
 
 export interface SpaceAlarmParts extends SpaceParts {
@@ -35,13 +35,13 @@ export class SpaceAlarm {
   readonly #space: Space;
   readonly #failures: LogThrottle;
   #timer: Timer | undefined;
-  #isLooking = false;
-  /** One of them came to its end, and the look that this asks for was or is being taken. */
+  #isChecking = false;
+  /** Whether the quota or the heap is full and a check has already been triggered for it. */
   #isReached = false;
-  #isHistoryTold = false;
-  /** What the log was last warned of. */
+  #hasWarnedOfHistory = false;
+  /** The usage threshold of the last logged warning. */
   #warnedShare = 0;
-  /** Of members with an alarm, when the leader last heard them. */
+  /** When the leader last had contact with each member that has an alarm. */
   readonly #heardAt = new Map<bigint, number>();
 
   constructor(parts: SpaceAlarmParts) {
@@ -52,7 +52,7 @@ export class SpaceAlarm {
   }
 
   start(): void {
-    this.#timer = this.#parts.clock.setTimer(() => void this.#look(), LOOK_MS);
+    this.#timer = this.#parts.clock.setTimer(() => void this.#check(), CHECK_INTERVAL_MS);
   }
 
   stop(): void {
@@ -60,18 +60,18 @@ export class SpaceAlarm {
     this.#timer = undefined;
   }
 
-  /** As last seen; undefined where there is no disk. */
-  get disk(): DiskRoom | undefined {
+  /** The disk usage at the last check, or undefined if there is no disk. */
+  get disk(): DiskUsage | undefined {
     return this.#space.disk;
   }
 
-  /** How near each is to its end. At 1 this member raises the alarm. */
+  /** The used fraction of each resource. This member raises the alarm when one of them reaches 1. */
   get shares(): Readonly<Record<'quota' | 'disk' | 'memory', number>> {
     const { quotaShare: quota, diskShare: disk, heapShare: memory } = this.#space;
     return { quota, disk, memory };
   }
 
-  /** For whoever asks for the status of this member. */
+  /** Returns the space warnings for this member's status and diagnosis. */
   warnings(): readonly string[] {
     const { quotaShare, heapShare, diskShare } = this.#space;
     const { quotaBytes, heapBytes, heapLimitBytes, freeBytes, neededBytes, freeFiles } = this.#space.describe();
@@ -100,25 +100,28 @@ export class SpaceAlarm {
     return bytes - liveBytes >= Math.max(liveBytes, HISTORY_BYTES_MIN);
   }
 
-  /** Much may be written until the next look: the alarm follows the write that reaches the quota, or the end of the memory. */
+  /**
+   * Triggers a check right after the write that fills the quota or the heap. Much could be written before the next
+   * timer.
+   */
   #grown(): void {
     if (this.#isReached || this.#space.grownShare < 1) return;
     this.#isReached = true;
     this.#parts.clock.defer(() => {
-      if (this.#timer === undefined || this.#isLooking) return;
+      if (this.#timer === undefined || this.#isChecking) return;
       this.#timer.cancel();
-      void this.#look();
+      void this.#check();
     });
   }
 
-  async #look(): Promise<void> {
-    this.#isLooking = true;
-    void this.#space.look();
+  async #check(): Promise<void> {
+    this.#isChecking = true;
+    void this.#space.check();
     this.#isReached = this.#space.grownShare >= 1;
     this.#warn();
     const change = this.#ownChange() ?? this.#missingChange();
-    if (change !== undefined) await this.#tell(change);
-    this.#isLooking = false;
+    if (change !== undefined) await this.#propose(change);
+    this.#isChecking = false;
     if (this.#timer !== undefined) this.start();
   }
 
@@ -134,7 +137,9 @@ export class SpaceAlarm {
     return raised.isOwn && this.#space.hasEnough ? { change: 'clear', alarm } : undefined;
   }
 
-  /** It raises the alarm again when it comes back, if it has to. */
+  /**
+   * On the leader, returns a change that clears an unreachable member's alarm. That member raises it again if needed.
+   */
   #missingChange(): AlarmChange | undefined {
     const { node, clock } = this.#parts;
     const alarms = node.machine.alarms.all().filter(({ member, isOwn }) => isOwn && member !== node.id);
@@ -151,7 +156,7 @@ export class SpaceAlarm {
     return alarm && { change: 'clear', alarm };
   }
 
-  async #tell({ change, alarm }: AlarmChange): Promise<void> {
+  async #propose({ change, alarm }: AlarmChange): Promise<void> {
     const { member, logger } = this.#parts;
     const fields = { member: memberName(alarm.member), ...this.#space.describe() };
     try {
@@ -159,13 +164,13 @@ export class SpaceAlarm {
       if (change === 'raise') logger.error('no space left: the cluster refuses to store more', fields);
       else logger.info('the cluster stores data again', fields);
     } catch (error) {
-      // The next look tries again.
+      // The next check retries.
       if (this.#failures.isDue(change)) logger.warn(`the alarm about space: cannot ${change} it`, { ...fields, error });
     }
   }
 
   #warn(): void {
-    if (this.#hasMuchHistory && !this.#isHistoryTold) {
+    if (this.#hasMuchHistory && !this.#hasWarnedOfHistory) {
       this.#parts.logger.warn(
         'old revisions take more space than the keys: compact them, or set --auto-compaction-retention',
         {
@@ -174,7 +179,7 @@ export class SpaceAlarm {
         },
       );
     }
-    this.#isHistoryTold = this.#hasMuchHistory;
+    this.#hasWarnedOfHistory = this.#hasMuchHistory;
     const share = WARNED_SHARES.find((one) => this.#usedShare >= one) ?? 0;
     if (share > this.#warnedShare) {
       this.#parts.logger.warn('space runs out: delete keys and compact', this.#space.describe());

@@ -1,51 +1,51 @@
 /**
- * The space that this member has for more data: what its quota leaves, its disk, and its memory, where all current keys and values are. Each
- * is told as a share of what there is to use, and 1 is the end. Before a disk comes to its end, what is deleted already is freed.
+ * Measures this member's use of its quota, its disk and its heap, each as a fraction where 1 means full. Before the
+ * disk is full, it has the storage engine reclaim the space of deleted data.
  */
 import type { RaftNode } from '../../node/raft-node.js';
 import type { MemberStore } from '../../storage/member-store.js';
-import { ENOUGH, HeapSpace, type HeapSpaceParts } from './heap-space.js';
+import { RECOVERED_SHARE, HeapSpace, type HeapSpaceParts } from './heap-space.js';
 
-/** A member that starts waits for half of it: see disk-space.ts. */
+/** The minimum free disk space. A starting member waits until half of it is free; see bootstrap/wait-for-disk.ts. */
 const FREE_BYTES_MIN = 32 * 1024 * 1024;
-/** Of a small disk. */
+/** On a small disk, the minimum free space is this fraction of its size instead. */
 const FREE_SHARE_MIN = 0.02;
-/** However much data there is, an engine does not write more of it anew at a time. */
+/** The most data that a storage engine rewrites at once, however large the store is. */
 const REWRITTEN_BYTES_MAX = 1024 * 1024 * 1024;
-/** Engines take and free space while they work. */
+/** A full disk counts as full until `diskShare` drops below this, because an engine's disk usage fluctuates. */
 const DISK_ENOUGH = 0.5;
-/** From here on the engine is asked to free some. */
+/** The `diskShare` at which the storage engine starts to reclaim space. */
 const DISK_TIGHT = 0.7;
-/** Of what must be free: when so much has come or gone, there may be something to free. */
+/** Reclaim again only after the data size has changed by this fraction of the required free space. */
 const RECLAIM_SHARE = 0.1;
 
 export interface SpaceParts extends HeapSpaceParts {
   readonly node: Pick<RaftNode, 'isServing' | 'machine' | 'status' | 'trimTail' | 'written'>;
-  /** For keys, values and their history; 0: as much as they like. */
+  /** The quota for keys, values and their history, or 0 for no limit. */
   readonly quotaBytes: number;
-  /** What the disk with the data has, in bytes. Undefined: there is no disk. */
-  readonly disk?: (() => Promise<DiskRoom>) | undefined;
+  /** Returns the free and total bytes of the data disk. Undefined for in-memory storage. */
+  readonly disk?: (() => Promise<DiskUsage>) | undefined;
   readonly store: Pick<MemberStore, 'reclaim'>;
 }
 
-export interface DiskRoom {
+export interface DiskUsage {
   readonly free: number;
   readonly size: number;
-  /** Where it takes hardly any more files: then nothing counts as free. */
+  /** Set only if the file system is almost out of inodes, in which case `free` is 0. */
   readonly freeFiles?: number;
 }
 
 export class Space {
   readonly #parts: SpaceParts;
   readonly #heap: HeapSpace;
-  /** As last seen. */
-  #disk: DiskRoom | undefined;
-  #hasLooked = false;
-  /** It came to its end, and has not had enough since. */
+  /** The disk usage at the last check. */
+  #disk: DiskUsage | undefined;
+  #hasChecked = false;
+  /** Set when `diskShare` reaches 1, and cleared when it drops below DISK_ENOUGH. */
   #isDiskFull = false;
-  #isLooking = false;
+  #isChecking = false;
   #isReclaiming = false;
-  /** What was to be kept when the engine was last asked to free space. */
+  /** The size of the state and the log when space was last reclaimed. */
   #reclaimedAt = -Infinity;
 
   constructor(parts: SpaceParts) {
@@ -53,7 +53,7 @@ export class Space {
     this.#heap = new HeapSpace(parts);
   }
 
-  get disk(): DiskRoom | undefined {
+  get disk(): DiskUsage | undefined {
     return this.#disk;
   }
 
@@ -70,40 +70,40 @@ export class Space {
     return this.#heap.share;
   }
 
-  /** Of what takes more memory with each write. */
+  /** The higher of quota and heap usage: the two that are known immediately after each write. */
   get grownShare(): number {
     return Math.max(this.quotaShare, this.heapShare);
   }
 
   get hasEnough(): boolean {
-    const isDiskKnown = this.#parts.disk === undefined || this.#hasLooked;
-    return isDiskKnown && this.grownShare < ENOUGH && !this.#isDiskFull;
+    const isDiskKnown = this.#parts.disk === undefined || this.#hasChecked;
+    return isDiskKnown && this.grownShare < RECOVERED_SHARE && !this.#isDiskFull;
   }
 
-  /** Looks at the disk, and has the engine free some of it before there is too little. Nothing waits for that: it may take long. */
-  async look(): Promise<void> {
+  /** Updates the heap and disk figures, and starts reclaiming disk space if it is tight. The reclaim is not awaited. */
+  async check(): Promise<void> {
     const { disk } = this.#parts;
-    this.#heap.look();
+    this.#heap.check();
     this.#isDiskFull = this.diskShare >= (this.#isDiskFull ? DISK_ENOUGH : 1);
-    if (disk === undefined || this.#isLooking) return;
-    this.#isLooking = true;
-    // Where it does not say, nothing is known.
+    if (disk === undefined || this.#isChecking) return;
+    this.#isChecking = true;
+    // If the query fails, disk usage is unknown.
     this.#disk = await disk().catch(() => undefined);
-    this.#hasLooked = true;
-    this.#isLooking = false;
+    this.#hasChecked = true;
+    this.#isChecking = false;
     const isTight = this.diskShare >= (this.#isDiskFull ? DISK_ENOUGH : DISK_TIGHT);
     if (this.#disk !== undefined && isTight) void this.#reclaim(this.#disk);
   }
 
-  async #reclaim(disk: DiskRoom): Promise<void> {
+  async #reclaim(disk: DiskUsage): Promise<void> {
     const { node, store } = this.#parts;
     const isNew = Math.abs(this.#keptBytes - this.#reclaimedAt) >= this.#neededBytes(disk) * RECLAIM_SHARE;
     if (this.#isReclaiming || !isNew || node.machine.hasCompactionWork) return;
     this.#isReclaiming = true;
     node.trimTail();
-    // Before the engine begins: it may be past what is deleted meanwhile.
+    // Record the size before the engine starts, because it may miss data that is deleted while it runs.
     this.#reclaimedAt = this.#keptBytes;
-    // What an engine cannot do now it cannot write either, and the next write says so.
+    // Ignore errors: an engine that fails here will also fail the next write, which reports it.
     await node
       .written()
       .then(() => store.reclaim())
@@ -111,7 +111,7 @@ export class Space {
     this.#isReclaiming = false;
   }
 
-  /** For people. */
+  /** Returns usage figures for logs and warnings. */
   describe(): Readonly<Record<string, number>> {
     const { node, quotaBytes } = this.#parts;
     return {
@@ -123,8 +123,11 @@ export class Space {
     };
   }
 
-  /** Engines free space by writing anew what is left of their data, and of the log, before they delete the old files. */
-  #neededBytes({ size }: DiskRoom): number {
+  /**
+   * Returns the free space required. An engine reclaims space by rewriting live data and log before it deletes old
+   * files.
+   */
+  #neededBytes({ size }: DiskUsage): number {
     const least = Math.min(FREE_BYTES_MIN, size * FREE_SHARE_MIN);
     return Math.round(Math.min(Math.max(this.#keptBytes, least), REWRITTEN_BYTES_MAX));
   }

@@ -1,6 +1,6 @@
 /**
- * Drives the watch hub: brings it the events of every applied entry, history to those who are behind, and tells the
- * readers of streams that there is something to read. It works in slices and leaves the loop free in between.
+ * Drives the watch hub: publishes the events of applied entries, loads history for watchers that are behind, and wakes
+ * the readers of streams that have output. It works in time slices and yields to the event loop between them.
  */
 import { InvariantError } from '../../lib/assert.js';
 import type { Clock } from '../../lib/clock.js';
@@ -20,7 +20,7 @@ export class WatchFeeder {
   #isScheduled = false;
   #isReading = false;
 
-  /** To be made before the node starts: it must hear of every event. */
+  /** Must be created before the node starts, so that it misses no event. */
   constructor(node: RaftNode, store: MemberStore, clock: Clock, options: Pick<HubOptions, 'limits' | 'heap'> = {}) {
     this.#node = node;
     this.#clock = clock;
@@ -43,7 +43,7 @@ export class WatchFeeder {
     return this.#hub.watchersBehind;
   }
 
-  /** History, for watchers that are behind. */
+  /** Whether history is being read from disk for watchers that are behind. */
   get isReading(): boolean {
     return this.#isReading;
   }
@@ -52,7 +52,7 @@ export class WatchFeeder {
     return this.#hub.load();
   }
 
-  /** `reader` must close the stream when it goes away. */
+  /** Opens a watch stream. `reader` must close the stream when it is done. */
   open(reader: StreamReader, caller = NOBODY): WatchStream {
     return this.#hub.open(reader, (range) => this.#node.machine.authorize(caller, { kind: 'watch', ...range })?.code);
   }
@@ -60,10 +60,10 @@ export class WatchFeeder {
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    this.#clock.defer(() => this.#turn());
+    this.#clock.defer(() => this.#runSlice());
   }
 
-  #turn(): void {
+  #runSlice(): void {
     this.#isScheduled = false;
     const endAt = this.#clock.now() + LIMITS.iterationBudgetMs;
     do this.#hub.takeReadable()?.reader.readable();
@@ -72,7 +72,7 @@ export class WatchFeeder {
     if (this.#hub.hasReadable) this.#schedule();
   }
 
-  /** One slice at least, so that history comes on whatever else there is to do. */
+  /** Feeds history to watchers that are behind, until `endAt`. It always does one slice, so that they cannot starve. */
   #catchUp(endAt: number): void {
     if (this.#isReading) return;
     do {
@@ -87,9 +87,9 @@ export class WatchFeeder {
     this.#schedule();
   }
 
-  /** From the disk, while the loop is free. */
+  /** Reads a slice of history from disk and feeds it to the hub. */
   async #read(from: number): Promise<void> {
-    // While a snapshot becomes the state there is nothing to read from; after it the hub is told to reload.
+    // Nothing can be read during a snapshot install. The hub is reloaded afterward.
     if (!this.#node.isServing) return;
     this.#isReading = true;
     try {
@@ -104,7 +104,7 @@ export class WatchFeeder {
     if (this.#node.isServing) this.#schedule();
   }
 
-  /** This member cannot read what they need: another one may. */
+  /** Ends the streams that need the unreadable history at `position`, so that their clients can try another member. */
   #end(position: number): void {
     for (const stream of this.#hub.streams) {
       const isConcerned = [...stream.behind].some(({ next }) => next === position);

@@ -1,4 +1,4 @@
-/** Reads a slice of history for watchers that are behind: whole revisions, as the events that they once were. */
+/** Reads slices of history from the store and turns them back into watch events. A slice holds only whole revisions. */
 import { tombstone } from '../../state/mvcc/revision-writer.js';
 import { afterAllOf } from '../../state/mvcc/revision.js';
 import { keyQuery } from '../../state/key-query.js';
@@ -12,7 +12,7 @@ import { LIMITS } from '../../node/limits.js';
 import type { RaftNode } from '../../node/raft-node.js';
 
 export interface HistorySlice {
-  /** All events of the revisions from the one that was asked for up to `to`. */
+  /** All events from the requested revision up to and including `to`. */
   readonly events: readonly Event[];
   readonly to: number;
 }
@@ -24,7 +24,7 @@ interface RecordSlice {
 
 type HistoryNode = Pick<RaftNode, 'machine' | 'isServing' | 'written'>;
 
-/** Records of one read of the store. */
+/** Records per read of the store. */
 const READ_RECORDS = 256;
 
 export class WatchHistory {
@@ -39,12 +39,13 @@ export class WatchHistory {
   }
 
   /**
-   * From `from` on, which is not below the compacted revision and not above the current one. `wantsPrevKv` tells
-   * whether anybody wants to know what was before. Undefined when another state took the place of this one meanwhile.
+   * Reads a slice starting at `from`, which must lie between the compacted and the current revision. `wantsPrevKv`
+   * returns whether any watcher needs previous values. Resolves with undefined if a snapshot replaced the state
+   * meanwhile.
    */
   async read(from: number, wantsPrevKv: (to: number) => boolean): Promise<HistorySlice | undefined> {
     const { machine } = this.#node;
-    // A compaction may come while this reads: it takes effect, but leaves what is being read.
+    // Pin the revision, so that a concurrent compaction does not delete the records being read.
     const pin = machine.pin({ main: from, sub: 0 });
     try {
       const upTo = Math.min(machine.revision, from + this.#limits.sliceRevisionsMax - 1);
@@ -83,8 +84,8 @@ export class WatchHistory {
   }
 
   /**
-   * Ends earlier than `slice` where the keys were large before, and reads a few of them at a time: one revision may have
-   * changed any number. Undefined when another state took the place of `machine` meanwhile.
+   * Builds events with previous values, loading a few at a time because one revision can change any number of keys. It
+   * cuts the slice short if the values are large. Resolves with undefined if a snapshot replaced `machine` meanwhile.
    */
   async #withPrevKvs(machine: StateMachine, { records, to }: RecordSlice): Promise<HistorySlice | undefined> {
     const events: Event[] = [];
@@ -107,8 +108,8 @@ export class WatchHistory {
   }
 
   /**
-   * What the keys were before each revision, where they were anything and no compaction has taken it. Undefined when
-   * another state took the place of `machine` meanwhile, and its disk that of what was asked for.
+   * Loads the previous version of each record's key, where one exists and is not compacted. Resolves with undefined if
+   * a snapshot replaced `machine`, and with it the data on disk, meanwhile.
    */
   async #readBefore(machine: StateMachine, records: readonly StoredRevision[]): Promise<PrevKvs | undefined> {
     const cursors = new Map<StoredRevision, RangeCursor>();
@@ -132,7 +133,7 @@ export class WatchHistory {
 
 type PrevKvs = ReadonlyMap<StoredRevision, KeyValue | undefined>;
 
-/** `found` is what each of them misses, one after the other. */
+/** Distributes loaded records to the cursors. `found` is the concatenation of what each cursor was missing. */
 function supplyAll(waiting: readonly RangeCursor[], found: readonly (StoredRevision | undefined)[]): void {
   let at = 0;
   for (const cursor of waiting) {
@@ -142,7 +143,7 @@ function supplyAll(waiting: readonly RangeCursor[], found: readonly (StoredRevis
   }
 }
 
-/** One key needs no second slice, and no second look at the disk. */
+/** Runs a single-key cursor to completion. It needs no yielding and no further disk read. */
 function finished(cursor: RangeCursor): RangeCursor {
   while (cursor.progress === 'more') cursor.step(1);
   return cursor;

@@ -1,4 +1,4 @@
-/** A watch stream to read with `for await`, for recipes that run on the member itself. */
+/** Adapts a watch stream to `for await`, for the lock and election services that run inside the member. */
 import { abortError } from '../../lib/aborted.js';
 import type { ByteString } from '../../lib/bytes.js';
 import { createDeferred } from '../../lib/deferred.js';
@@ -7,8 +7,8 @@ import type { RequestOptions, WatchOutput, WatchRefusal, WatchSource, WatchSpec 
 import { isWatchFault } from '../member.js';
 
 /**
- * What the watchers of `specs` are told. Ends only by its reader, or by throwing: what the signal was aborted with, STOPPED
- * when this member cannot tell any more, TOO_MANY_REQUESTS when it has no room for another watcher.
+ * Yields the output of the watchers in `specs` until the consumer stops. Throws the signal's abort reason, STOPPED if
+ * this member ends the stream, or TOO_MANY_REQUESTS if it has reached its watcher limit.
  */
 export async function* watchOutputs(
   watches: Pick<WatchSource, 'watch'>,
@@ -44,12 +44,14 @@ export async function* watchOutputs(
   }
 }
 
-/** These watches themselves are well-formed. */
+/**
+ * Maps a watch rejection to an error. These internal watches are well-formed, so a fault can only be the watcher limit.
+ */
 function errorOf(reason: WatchRefusal): QuorateError {
   return isWatchFault(reason) ? new QuorateError('TOO_MANY_REQUESTS', 'too many watchers') : new QuorateError(reason);
 }
 
 export function watchOf(key: ByteString, rangeEnd: ByteString, startRevision: number): WatchSpec {
-  const wishes = { noPut: false, noDelete: false, prevKv: false, progressNotify: false, fragment: false };
-  return { ...wishes, key, rangeEnd, startRevision };
+  const options = { noPut: false, noDelete: false, prevKv: false, progressNotify: false, fragment: false };
+  return { ...options, key, rangeEnd, startRevision };
 }

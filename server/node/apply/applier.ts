@@ -1,6 +1,6 @@
 /**
- * Applies committed entries to the state machine, hands its writes to the save lane together with the applied point,
- * tells whoever waits for a result, and runs compactions a slice at a time. It decides nothing.
+ * Applies committed entries to the state machine, queues the resulting writes together with the applied point, and
+ * resolves the proposals that wait for them. Also runs compactions, one slice at a time.
  */
 import { NewerReleaseError } from '../../lib/newer-release-error.js';
 import type { Raft } from '../../raft/raft.js';
@@ -16,19 +16,19 @@ import { LIMITS } from '../limits.js';
 import type { NodeObserver } from '../observer.js';
 import type { NodeOptions } from '../options.js';
 import type { Proposals } from '../propose/proposals.js';
-import type { SaveLane } from '../persist/save-queue.js';
+import type { SaveQueue } from '../persist/save-queue.js';
 import type { StateListeners } from './state-listeners.js';
 
 export interface ApplierParts {
   readonly raft: Raft;
-  readonly lane: SaveLane;
+  readonly saveQueue: SaveQueue;
   readonly proposals: Proposals;
   readonly loaded: Pick<LoadedMember, 'memberId' | 'boot'>;
-  /** The highest feature level that this release knows. */
+  /** The highest feature level that this release supports. */
   readonly knownLevel: number;
-  /** Of every command that was applied, with its place in the log. */
+  /** Receives each applied command with its log index. */
   readonly leases: Pick<Leases, 'applied'>;
-  /** Events of one revision, in order. */
+  /** Publishes the watch events of one revision, in order. */
   readonly publish: (events: readonly Event[]) => void;
   readonly changes: Pick<StateListeners, 'applied' | 'grantsChanged' | 'authChanged'>;
   readonly options: Pick<NodeOptions, 'deletionSliceKeys'>;
@@ -40,9 +40,11 @@ export class Applier {
   #machine: StateMachine;
   #point: AppliedPoint;
   #lastIndex: LogIndex;
-  /** Up to which revision old history is gone from the disk. */
   #removedRevision: number;
-  /** The decoded commands of the next entry, if it had to wait. The machine keeps a preparation by command object. */
+  /**
+   * The decoded commands of an entry whose apply was postponed. They are cached because the state machine keys a
+   * prepared deletion by the identity of the command object.
+   */
   #waiting: { readonly index: LogIndex; readonly commands: readonly LoggedCommand[] } | undefined;
 
   constructor(machine: StateMachine, point: AppliedPoint, parts: ApplierParts) {
@@ -56,26 +58,29 @@ export class Applier {
   get machine(): StateMachine {
     return this.#machine;
   }
-  /** What the machine stands for. */
+  /** The log position that the state machine reflects. */
   get point(): AppliedPoint {
     return this.#point;
   }
-  /** Of the last entry that was begun: whoever is told of its result asks before the point has moved. */
+  /** Index of the entry being applied, or of the last applied one. Proposal callbacks run before `point` advances. */
   get lastIndex(): LogIndex {
     return this.#lastIndex;
   }
-  /** Old revisions that compactions up to here made unreachable are gone, or their removal is on its way to the disk. */
+  /** Compacted history up to this revision is deleted from disk, or its deletion is in the save queue. */
   get removedRevision(): number {
     return this.#removedRevision;
   }
 
-  /** Stops early when the disk is behind and at a large deletion; the core hands out the rest again. */
+  /**
+   * Applies entries in order. Stops early if the save queue is full or a large deletion needs more preparation; the
+   * Raft core then returns the remaining entries again.
+   */
   apply(entries: readonly Entry[]): void {
-    const { raft, lane } = this.#parts;
+    const { raft, saveQueue } = this.#parts;
     const before = this.#point;
     for (const entry of entries) {
       const commands = this.#takeCommands(entry);
-      if (this.#mustPrepare(commands) || lane.isFull) {
+      if (this.#mustPrepare(commands) || saveQueue.isFull) {
         this.#waiting = { index: entry.index, commands };
         break;
       }
@@ -85,19 +90,19 @@ export class Applier {
       this.#point = {
         index: entry.index,
         term: entry.term,
-        // Taken over even where nothing changes: every kind of entry moves the applied point.
+        // Entries without a command advance the applied point too.
         conf: entry.kind === 'conf' ? entry.conf : this.#point.conf,
         revision: this.#machine.revision,
         level: this.#machine.level,
       };
-      lane.endEntry(this.#machine.revision);
+      saveQueue.endEntry(this.#machine.revision);
     }
     if (this.#point === before) return;
-    lane.addApplied(this.#point);
+    saveQueue.addApplied(this.#point);
     raft.applied(this.#point.index);
   }
 
-  /** A snapshot became the state: `machine` was rebuilt from it. */
+  /** Switches to `machine`, which was rebuilt from an installed snapshot. */
   replace(machine: StateMachine, point: Omit<AppliedPoint, 'revision' | 'level'>): void {
     this.#waiting = undefined;
     this.#machine = machine;
@@ -106,16 +111,16 @@ export class Applier {
     this.#removedRevision = machine.removedRevision;
   }
 
-  /** Not while the next batch has enough of it. */
+  /** Whether a compaction slice can run now. False while the next disk batch holds its maximum of removals. */
   get hasCompactionWork(): boolean {
-    return this.#machine.hasCompactionWork && !this.#parts.lane.hasEnoughMaintenance;
+    return this.#machine.hasCompactionWork && !this.#parts.saveQueue.hasEnoughMaintenance;
   }
 
-  /** One slice of the removal of old revisions. Whether there is more to do now. */
+  /** Removes one slice of compacted revisions. Returns whether another slice can run now. */
   compactSlice(): boolean {
     if (!this.hasCompactionWork) return false;
     const { writes } = this.#machine.compactionStep(LIMITS.compactionSliceKeys);
-    this.#parts.lane.addMaintenance(writes);
+    this.#parts.saveQueue.addMaintenance(writes);
     this.#removedRevision = this.#machine.removedRevision;
     return this.hasCompactionWork;
   }
@@ -127,7 +132,10 @@ export class Applier {
     return data.length === 0 ? [] : commandsIn(data).map(decodeCommand);
   }
 
-  /** Runs one slice if the entry deletes many keys, and returns whether more slices follow. Only puts share an entry. */
+  /**
+   * Prepares one slice of a large deletion, and returns whether more slices remain. Only the first command is checked,
+   * because only puts are batched into one entry.
+   */
   #mustPrepare(commands: readonly LoggedCommand[]): boolean {
     const command = commands[0]?.command;
     if (command === undefined || command.kind === 'put') return false;
@@ -140,7 +148,7 @@ export class Applier {
     observer?.applying();
     const applied = this.#machine.apply(command, entry.term, entry.index, stamp, caller);
     observer?.applied(command, applied, stamp);
-    this.#parts.lane.addWrites(applied.writes);
+    this.#parts.saveQueue.addWrites(applied.writes);
     for (const events of byRevision(applied.events)) this.#parts.publish(events);
     if (applied.grantNames !== undefined) this.#parts.changes.grantsChanged(applied.grantNames);
     if (command.kind === 'changeAuth') this.#parts.changes.authChanged();
@@ -149,21 +157,23 @@ export class Applier {
     this.#parts.proposals.entryApplied(entry.term, this.#ownSeq(id), applied);
   }
 
-  /** This release may misread the entries that follow, and its state would differ from that of the other members. */
+  /** Throws if this release does not support `level`: it could misread later entries and diverge from its peers. */
   #checkLevel(level: number): void {
     const { knownLevel } = this.#parts;
     if (level <= knownLevel) return;
     throw new NewerReleaseError(`the cluster uses feature level ${level}, this release knows ${knownLevel}`);
   }
 
-  /** Of this life of this member only: nobody waits for what an earlier one proposed. */
+  /**
+   * Returns the proposal's sequence number if this process proposed it. Proposals from before a restart have no waiter.
+   */
   #ownSeq(id: ProposalId): number | undefined {
     const { memberId, boot } = this.#parts.loaded;
     return id.member === memberId && id.boot === boot ? id.seq : undefined;
   }
 }
 
-/** An entry that ends several leases makes a revision for each. */
+/** Groups events by revision. An entry that expires several leases creates one revision per lease. */
 function byRevision(events: readonly Event[]): readonly (readonly Event[])[] {
   const main = events[0]?.revision.main;
   if (main === undefined) return [];

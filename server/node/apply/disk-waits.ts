@@ -1,14 +1,14 @@
-/** Waits for what is on its way to the disk: what was applied, and what a compaction takes away. */
+/** Lets requests wait until applied state, or the deletions of a compaction, have reached the storage engine. */
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Applier } from './applier.js';
-import type { SaveLane } from '../persist/save-queue.js';
+import type { SaveQueue } from '../persist/save-queue.js';
 
 export interface DiskWaitsParts {
-  readonly lane: SaveLane;
+  readonly saveQueue: SaveQueue;
   readonly applier: Pick<Applier, 'lastIndex' | 'removedRevision'>;
-  /** The lane has work that somebody waits for. */
+  /** Schedules a loop iteration, which flushes the save queue. */
   readonly schedule: () => void;
-  /** Resolves once `holds`, or when the member stops. */
+  /** Resolves when `holds` returns true or the node stops. */
   readonly until: (holds: () => boolean) => Promise<void>;
   readonly isStopped: () => boolean;
 }
@@ -20,27 +20,27 @@ export class DiskWaits {
     this.#parts = parts;
   }
 
-  /** Until everything applied up to now can be read from the store, the entry at hand included, or the member stops. */
+  /** Resolves when the store has everything applied so far, including the entry being applied, or the node stops. */
   async written(): Promise<void> {
-    const { lane, applier, until } = this.#parts;
+    const { saveQueue, applier, until } = this.#parts;
     const index = applier.lastIndex;
-    if (lane.writtenPoint.index >= index) return;
+    if (saveQueue.writtenPoint.index >= index) return;
     this.#demand();
-    await until(() => lane.writtenPoint.index >= index);
+    await until(() => saveQueue.writtenPoint.index >= index);
   }
 
-  /** Until old revisions up to `revision` are gone from the disk; rejects when the member stops before. */
+  /** Resolves when compacted history up to `revision` is deleted from disk. Rejects if the node stops first. */
   async compacted(revision: number): Promise<void> {
-    const { lane, applier, until, isStopped } = this.#parts;
+    const { saveQueue, applier, until, isStopped } = this.#parts;
     await until(() => applier.removedRevision >= revision);
-    const batch = lane.lastBatch;
+    const batch = saveQueue.lastBatch;
     this.#demand();
-    await until(() => lane.writtenBatch >= batch);
+    await until(() => saveQueue.writtenBatch >= batch);
     if (isStopped()) throw new QuorateError('OUTCOME_UNKNOWN', 'compacted, but not removed from the disk');
   }
 
   #demand(): void {
-    this.#parts.lane.demand();
+    this.#parts.saveQueue.demand();
     this.#parts.schedule();
   }
 }

@@ -1,7 +1,8 @@
 /**
- * Finds members whose states differ. They apply the same log, so at the same index all must have the same sum. The leader asks each
- * of them for it, and whoever has another one than a majority is wrong. Where no majority tells, all who were compared are
- * refuted, this member included: a lock must not lie. Whoever is refuted notes it on its disk and stops.
+ * Detects members whose state has diverged. All members apply the same log, so their state hashes must be equal at the
+ * same index. The leader requests each member's hash; a member that differs from the majority has diverged. If no
+ * majority agrees, all compared members count as diverged, including the leader, because serving a wrong lock state is
+ * worse than stopping. A diverged member records the fact on disk and stops.
  */
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
@@ -17,7 +18,7 @@ import { LIMITS } from '../limits.js';
 import type { NodeOptions } from '../options.js';
 import type { PeerTransport, StateCheck } from '../ports.js';
 
-export interface StateComparisonParts {
+export interface HashCheckParts {
   readonly raft: Pick<Raft, 'id' | 'role' | 'term' | 'leader' | 'conf' | 'commitIndex' | 'isConfKnown'>;
   readonly transport: Pick<PeerTransport, 'send' | 'levelOf'>;
   readonly store: Pick<MemberStore, 'sums' | 'refute'>;
@@ -28,61 +29,61 @@ export interface StateComparisonParts {
   readonly stop: (fatal: Fatal) => void;
 }
 
-/** One index at which a leader compares. */
+/** One comparison of all members' state hashes at a single log index. */
 interface Round {
   readonly term: Term;
   readonly index: LogIndex;
   readonly sum: StateSum;
   readonly compactedRevision: number;
   readonly beganAt: number;
-  askedAt: number;
-  /** This member's own among them. */
-  readonly answers: Map<NodeId, number>;
+  requestedAt: number;
+  /** State hashes by member, including the leader's own. */
+  readonly hashes: Map<NodeId, number>;
 }
 
-export class StateComparison {
-  readonly #parts: StateComparisonParts;
+export class HashCheck {
+  readonly #parts: HashCheckParts;
   #round: Round | undefined;
   /**
-   * Those that the leader can reach, and the first index at which each can be compared. One that has just joined has heard who the members
-   * are before it applies how they came, and so writes less up to there.
+   * The connected peers, each with the first index at which its hash is comparable. A member that just joined learns
+   * the member list before it applies the changes that led to it, so up to that index it makes fewer writes.
    */
-  readonly #reached = new Map<NodeId, LogIndex>();
-  /** Of those, who has come since the round began. */
-  readonly #newcomers = new Set<NodeId>();
-  /** What a leader has asked, until this member has come to that index. */
-  #question: (StateCheck & { readonly from: NodeId }) | undefined;
-  /** The last index at which this member was found to agree. */
+  readonly #connected = new Map<NodeId, LogIndex>();
+  /** Connected peers that have not been sent a hash request since they connected. */
+  readonly #newlyConnected = new Set<NodeId>();
+  /** The leader's hash request, kept until this member has applied the requested index. */
+  #request: (StateCheck & { readonly from: NodeId }) | undefined;
+  /** The last index at which this member's hash was confirmed to match. */
   #equalAt: LogIndex = 0;
-  #isRefuted = false;
+  #hasDiverged = false;
 
-  constructor(parts: StateComparisonParts) {
+  constructor(parts: HashCheckParts) {
     this.#parts = parts;
   }
 
   receive(from: NodeId, check: StateCheck): void {
     if (check.purpose === 'ask') {
-      this.#question = { ...check, from };
-      this.#answer();
-    } else if (check.purpose === 'answer') this.#take(from, check);
-    else this.#refuted(check);
+      this.#request = { ...check, from };
+      this.#respond();
+    } else if (check.purpose === 'answer') this.#recordHash(from, check);
+    else this.#stopAsDiverged(check);
   }
 
-  /** A member that has installed a snapshot has no sums from before it, so it is compared like a member that has just connected. */
+  /** Treats `member` as newly connected, because it has no hashes from before the snapshot that it installed. */
   snapshotInstalled(member: NodeId): void {
-    this.#reached.delete(member);
+    this.#connected.delete(member);
   }
 
   tick(now: number): void {
-    this.#answer();
+    this.#respond();
     const { raft, options } = this.#parts;
     if (raft.role !== 'leader') {
       this.#round = undefined;
-      this.#reached.clear();
-      this.#newcomers.clear();
+      this.#connected.clear();
+      this.#newlyConnected.clear();
       return;
     }
-    this.#look();
+    this.#trackConnections();
     const round = this.#round;
     if (round?.term !== raft.term) {
       this.#begin(now);
@@ -90,75 +91,75 @@ export class StateComparison {
     }
     const isOld = now - round.beganAt >= (options.stateCheckMs ?? LIMITS.stateCheckMs);
     const isDue = isOld || round.compactedRevision !== this.#parts.state().compactedRevision;
-    // A newcomer may end a doubt, and cannot be asked for the index of this round. The doubt lasts no longer for it.
-    if (this.#hasNewcomer) this.#begin(now, this.#isInDoubt(round) ? round.beganAt : now);
-    // One in doubt goes on: a new one would forget since when.
+    // A newly connected peer can break a tie, but has no hash for this round's index. Keep the tie's start time.
+    if (this.#hasNewlyConnected) this.#begin(now, this.#isTied(round) ? round.beganAt : now);
+    // A round with a mismatch continues, because a new round would reset the tie timeout.
     else if (isDue && !differs(round)) this.#begin(now);
-    else if (now - round.askedAt >= LIMITS.stateCheckRepeatMs) this.#repeat(round, now);
+    else if (now - round.requestedAt >= LIMITS.stateCheckRepeatMs) this.#repeat(round, now);
   }
 
-  #look(): void {
+  #trackConnections(): void {
     const { raft, transport } = this.#parts;
     for (const id of [...raft.conf.voters, ...raft.conf.learners]) {
       if (id === raft.id) continue;
       if (transport.levelOf(id) === undefined) {
-        this.#reached.delete(id);
-        this.#newcomers.delete(id);
-        this.#round?.answers.delete(id);
-      } else if (!this.#reached.has(id) && raft.isConfKnown) {
-        this.#reached.set(id, raft.commitIndex);
-        this.#newcomers.add(id);
+        this.#connected.delete(id);
+        this.#newlyConnected.delete(id);
+        this.#round?.hashes.delete(id);
+      } else if (!this.#connected.has(id) && raft.isConfKnown) {
+        this.#connected.set(id, raft.commitIndex);
+        this.#newlyConnected.add(id);
       }
     }
   }
 
-  /** One that can be compared by now: it may have read another state from its disk than it had. */
-  get #hasNewcomer(): boolean {
-    return [...this.#newcomers].some((id) => this.#isComparable(id, this.#parts.store.sums.index));
+  /** Whether a newly connected peer is comparable now. It needs a check: a restart may have loaded corrupt state. */
+  get #hasNewlyConnected(): boolean {
+    return [...this.#newlyConnected].some((id) => this.#isComparable(id, this.#parts.store.sums.index));
   }
 
-  #isInDoubt(round: Round): boolean {
-    return differs(round) && minorityOf(round.answers, this.#parts.raft.conf.voters) === undefined;
+  #isTied(round: Round): boolean {
+    return differs(round) && minorityOf(round.hashes, this.#parts.raft.conf.voters) === undefined;
   }
 
   #isComparable(id: NodeId, index: LogIndex): boolean {
-    return (this.#reached.get(id) ?? Infinity) <= index;
+    return (this.#connected.get(id) ?? Infinity) <= index;
   }
 
   #begin(now: number, beganAt = now): void {
     const { raft, store, state } = this.#parts;
     const { compactedRevision } = state();
     const { index, latest: sum } = store.sums;
-    const answers = new Map([[raft.id, sum.sum]]);
-    const round = { term: raft.term, index, sum, compactedRevision, beganAt, askedAt: now };
-    this.#round = { ...round, answers };
-    this.#askSilent(this.#round);
+    const hashes = new Map([[raft.id, sum.sum]]);
+    const round = { term: raft.term, index, sum, compactedRevision, beganAt, requestedAt: now };
+    this.#round = { ...round, hashes };
+    this.#requestMissing(this.#round);
   }
 
-  /** Messages are lost; older releases never answer. */
+  /** Repeats unanswered hash requests. Messages can be lost, and older releases never respond. */
   #repeat(round: Round, now: number): void {
-    round.askedAt = now;
-    this.#askSilent(round);
-    const wrong = this.#wrongOf(round);
-    this.#refute(round, wrong);
-    // Whoever was refuted before and is still there has not heard of it, and may have forgotten what it had at that index.
-    if (wrong.length > 0) this.#begin(now);
+    round.requestedAt = now;
+    this.#requestMissing(round);
+    const diverged = this.#divergedMembers(round);
+    this.#reportDiverged(round, diverged);
+    // A diverged peer that is still connected missed the notice and may no longer have its hash for this index.
+    if (diverged.length > 0) this.#begin(now);
   }
 
-  #askSilent({ index, sum, answers }: Round): void {
-    for (const id of this.#reached.keys()) {
-      if (answers.has(id) || !this.#isComparable(id, index)) continue;
-      this.#newcomers.delete(id);
+  #requestMissing({ index, sum, hashes }: Round): void {
+    for (const id of this.#connected.keys()) {
+      if (hashes.has(id) || !this.#isComparable(id, index)) continue;
+      this.#newlyConnected.delete(id);
       this.#parts.transport.send(id, { kind: 'stateCheck', purpose: 'ask', index, sum });
     }
   }
 
-  #answer(): void {
+  #respond(): void {
     const { raft, transport, store } = this.#parts;
-    const question = this.#question;
-    if (question === undefined || store.sums.index < question.index) return;
-    this.#question = undefined;
-    const { from, index, sum } = question;
+    const request = this.#request;
+    if (request === undefined || store.sums.index < request.index) return;
+    this.#request = undefined;
+    const { from, index, sum } = request;
     if (from === raft.leader) store.sums.follow(index, sum);
     const own = store.sums.at(index);
     if (own === undefined) return;
@@ -166,20 +167,20 @@ export class StateComparison {
     transport.send(from, { kind: 'stateCheck', purpose: 'answer', index, sum: own });
   }
 
-  #take(from: NodeId, { index, sum }: StateCheck): void {
+  #recordHash(from: NodeId, { index, sum }: StateCheck): void {
     const round = this.#round;
     if (round === undefined || round.index !== index || round.sum.origin !== sum.origin) return;
-    round.answers.set(from, sum.sum);
+    round.hashes.set(from, sum.sum);
     if (!differs(round)) this.#equalAt = index;
-    this.#refute(round, this.#wrongOf(round));
+    this.#reportDiverged(round, this.#divergedMembers(round));
   }
 
-  #refute({ index, sum, answers }: Round, wrong: readonly NodeId[]): void {
+  #reportDiverged({ index, sum, hashes }: Round, diverged: readonly NodeId[]): void {
     const { raft, logger, transport } = this.#parts;
-    for (const id of wrong) {
-      const refuted = { origin: sum.origin, sum: answers.get(id) ?? 0 };
-      const check: StateCheck = { kind: 'stateCheck', purpose: 'refute', index, sum: refuted };
-      if (id === raft.id) this.#refuted(check);
+    for (const id of diverged) {
+      const divergedHash = { origin: sum.origin, sum: hashes.get(id) ?? 0 };
+      const check: StateCheck = { kind: 'stateCheck', purpose: 'refute', index, sum: divergedHash };
+      if (id === raft.id) this.#stopAsDiverged(check);
       else {
         logger.error('the state of a member differs', { member: memberName(id), index, equalAt: this.#equalAt });
         transport.send(id, check);
@@ -187,21 +188,22 @@ export class StateComparison {
     }
   }
 
-  /** Nobody as long as a member could still tell who is right. */
-  #wrongOf(round: Round): readonly NodeId[] {
+  /** Returns the diverged members. Returns none while a missing voter could still break a tie, up to a timeout. */
+  #divergedMembers(round: Round): readonly NodeId[] {
     if (!differs(round)) return [];
-    const { answers, beganAt } = round;
+    const { hashes, beganAt } = round;
     const { voters } = this.#parts.raft.conf;
-    const isWaiting = voters.some((id) => !answers.has(id)) && this.#parts.clock.now() - beganAt < LIMITS.stateDoubtMs;
-    return minorityOf(answers, voters) ?? (isWaiting ? [] : [...answers.keys()]);
+    const isWaiting =
+      voters.some((id) => !hashes.has(id)) && this.#parts.clock.now() - beganAt < LIMITS.stateTieTimeoutMs;
+    return minorityOf(hashes, voters) ?? (isWaiting ? [] : [...hashes.keys()]);
   }
 
-  #refuted({ index, sum }: StateCheck): void {
+  #stopAsDiverged({ index, sum }: StateCheck): void {
     const { store, stop } = this.#parts;
     const own = store.sums.at(index);
-    // Else it is about a state that was replaced since.
-    if (this.#isRefuted || own === undefined || !isEqual(own, sum)) return;
-    this.#isRefuted = true;
+    // A hash that is not ours refers to a state that has since been replaced.
+    if (this.#hasDiverged || own === undefined || !isEqual(own, sum)) return;
+    this.#hasDiverged = true;
     const where = `at index ${index}, revision ${store.sums.revisionAt(index)}`;
     const error = new Error(`other members have another state ${where}; at index ${this.#equalAt} it was the same`);
     store.refute(index).then(
@@ -211,19 +213,19 @@ export class StateComparison {
   }
 }
 
-function differs({ answers }: Round): boolean {
-  return new Set(answers.values()).size > 1;
+function differs({ hashes }: Round): boolean {
+  return new Set(hashes.values()).size > 1;
 }
 
 function isEqual(a: StateSum, b: StateSum): boolean {
   return a.origin === b.origin && a.sum === b.sum;
 }
 
-/** All that differ from what a majority of the voters has. Undefined: no majority has the same. */
-function minorityOf(answers: ReadonlyMap<NodeId, number>, voters: readonly NodeId[]): readonly NodeId[] | undefined {
-  for (const right of new Set(answers.values())) {
-    const count = voters.filter((id) => answers.get(id) === right).length;
-    if (count >= quorumSize(voters.length)) return [...answers.keys()].filter((id) => answers.get(id) !== right);
+/** Returns the members whose hash differs from that of a majority of voters, or undefined if no majority agrees. */
+function minorityOf(hashes: ReadonlyMap<NodeId, number>, voters: readonly NodeId[]): readonly NodeId[] | undefined {
+  for (const right of new Set(hashes.values())) {
+    const count = voters.filter((id) => hashes.get(id) === right).length;
+    if (count >= quorumSize(voters.length)) return [...hashes.keys()].filter((id) => hashes.get(id) !== right);
   }
   return undefined;
 }

@@ -1,4 +1,4 @@
-/** Brings the state in memory back from the disk, in slices: reading each one leaves the loop free for the others. */
+/** Rebuilds the in-memory state machine from disk. It reads in slices, so the event loop stays responsive. */
 import { assertFits, type MeasuredHeap } from '../../lib/heap-usage.js';
 import { StateRebuild } from '../../state/state-rebuild.js';
 import type { StateMachine } from '../../state/state-machine.js';
@@ -6,11 +6,11 @@ import type { MemberStore } from '../../storage/member-store.js';
 import { LIMITS } from '../limits.js';
 
 export interface RebuildOptions {
-  /** Where the state comes into. */
+  /** Reports heap usage, which is checked after each slice. */
   readonly heap?: MeasuredHeap;
 }
 
-/** Rejects with HeapError when the state does not fit into memory. */
+/** Loads the state machine from `store`. Rejects with HeapError if the state does not fit in memory. */
 export async function rebuildState(store: MemberStore, { heap }: RebuildOptions = {}): Promise<StateMachine> {
   const records = await store.openState();
   const inSlices = async <T>(

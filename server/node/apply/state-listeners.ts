@@ -1,4 +1,4 @@
-/** Who wants to know when a part of the state is not what it was. They look for themselves then. */
+/** Listeners for changes to grants and auth data, which read the new state themselves, and for applied commands. */
 import type { ByteString } from '../../lib/bytes.js';
 import type { Caller } from '../../state/model/caller.js';
 import type { Command } from '../../state/model/command.js';
@@ -11,7 +11,7 @@ export class StateListeners {
   readonly #onAuth = new Set<() => void>();
   readonly #onApplied = new Map<Command['kind'], AppliedListener>();
 
-  /** When the holders or waiters of a name are others. Returns how to stop. */
+  /** Calls `listener` when the holders or waiters of `name` change. Returns a function that unsubscribes. */
   onGrants(name: ByteString, listener: () => void): () => void {
     const listeners = this.#byName.get(name) ?? new Set();
     this.#byName.set(name, listeners.add(listener));
@@ -21,13 +21,13 @@ export class StateListeners {
     };
   }
 
-  /** When somebody may do something else than before. Returns how to stop. */
+  /** Calls `listener` when users, roles or permissions change. Returns a function that unsubscribes. */
   onAuth(listener: () => void): () => void {
     this.#onAuth.add(listener);
     return () => void this.#onAuth.delete(listener);
   }
 
-  /** When a command of one of these kinds was applied, refused or not. Each kind has one listener at most. */
+  /** Calls `listener` after each applied command of these kinds, even a rejected one. At most one listener per kind. */
   onApplied(kinds: readonly Command['kind'][], listener: AppliedListener): void {
     for (const kind of kinds) this.#onApplied.set(kind, listener);
   }
@@ -44,7 +44,7 @@ export class StateListeners {
     for (const listener of [...this.#onAuth]) listener();
   }
 
-  /** A snapshot became the state: anything may be different. */
+  /** Notifies all grant and auth listeners, after a snapshot replaced the state. */
   allChanged(): void {
     this.authChanged();
     this.grantsChanged([...this.#byName.keys()]);

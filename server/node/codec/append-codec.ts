@@ -1,6 +1,6 @@
 /**
- * The message that carries entries, as the bytes of a RaftMessage. It goes to each follower with every write of a
- * client, so it is written and read by hand. What the generated code makes of it is the measure; that reads what is rare.
+ * Hand-written protobuf codec for a RaftMessage that holds an AppendRequest. It is a fast path: each client write sends
+ * one to every follower. It must match the generated codec, which also decodes unusual encodings.
  */
 import type { WireReader } from '../../lib/wire-reader.js';
 import { varintFieldSize, varintSize, type WireWriter } from '../../lib/wire-writer.js';
@@ -11,10 +11,10 @@ export type { AppendRequest };
 
 const tag = { from: 0x09, to: 0x11, term: 0x18, appendRequest: 0x32 } as const;
 const appendTag = { prevIndex: 0x08, prevTerm: 0x10, entry: 0x1a, commit: 0x20 } as const;
-/** `from` and `to`. */
+/** Encoded size of the `from` and `to` fields. */
 const ADDRESS_BYTES = 18;
 
-/** How many bytes writeAppend writes. */
+/** Returns the number of bytes that `writeAppend` writes. */
 export function appendSize(message: AppendRequest): number {
   const size = requestSize(message);
   return ADDRESS_BYTES + varintFieldSize(message.term) + 1 + varintSize(size) + size;
@@ -46,7 +46,10 @@ export function writeAppend(writer: WireWriter, message: AppendRequest): void {
   if (commit > 0) writer.varintField(appendTag.commit, commit);
 }
 
-/** Up to `end`; data of entries are views. Undefined for other messages, and for what is not written as nearly all are. */
+/**
+ * Decodes an AppendRequest that ends at offset `end`. Entry data are views into the buffer. Returns undefined for other
+ * message types and unusual encodings, which the generated codec handles.
+ */
 export function readAppend(reader: WireReader, end: number): AppendRequest | undefined {
   reader.expect(tag.from);
   const from = reader.fixed64();

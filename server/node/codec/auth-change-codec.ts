@@ -1,4 +1,4 @@
-/** Changes of users and roles, to the log's words and back. */
+/** Converts user and role changes to and from their protobuf form in the log. */
 import type * as wire from '@quorate/proto/quorate/internal/command.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { NewerReleaseError } from '../../lib/newer-release-error.js';
@@ -35,7 +35,7 @@ export function authChangeToWire(change: AuthChange): WireChange {
   }
 }
 
-/** A change that this release does not know would leave this member with other users than the others. */
+/** Throws NewerReleaseError for an unknown change: skipping it would make this member's auth data diverge. */
 export function authChangeFromWire(change: wire.ChangeAuthCommand['change']): AuthChange {
   switch (change?.$case) {
     case undefined:

@@ -1,7 +1,4 @@
-/**
- * Commands as bytes in the log and back. A command that this release does not know stops the node, and so do bytes that
- * no member can have written.
- */
+/** Encodes and decodes the commands in log entries. An unknown or malformed command stops the node. */
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
 import * as wire from '@quorate/proto/quorate/internal/command.js';
 import { InvariantError, assertNever } from '../../lib/assert.js';
@@ -36,7 +33,7 @@ export function encodeCommand(id: ProposalId, command: Command, { stamp, caller 
   if (command.kind === 'put' && command.lease === 0n) return encodePut(id, command, stamp, caller);
   const message: wire.LogCommand = {
     version: COMMAND_VERSION,
-    // See command.proto: a release that passes over unknown commands must stop here.
+    // Omitting the id stops old releases that would otherwise skip this unknown command. See command.proto.
     id: command.kind === 'raiseLevel' ? undefined : idToWire(id),
     command: toWire(command),
     stamp: stamp && stampToWire(stamp),
@@ -49,10 +46,10 @@ function idToWire({ member, boot, seq }: ProposalId): wire.ProposalId {
   return { member, boot: BigInt(boot), seq: BigInt(seq) };
 }
 
-/** No client waits for the outcome of the entry. */
+/** The proposal id of an entry that no client waits for. */
 const NO_PROPOSAL: ProposalId = { member: 0n, boot: 0, seq: 0 };
 
-/** Throws NewerReleaseError for an unknown command, and InvariantError for bytes that no member can have written. */
+/** Throws NewerReleaseError for an unknown command, and InvariantError for malformed bytes. */
 export function decodeCommand(bytes: Uint8Array): LoggedCommand {
   try {
     return readPut(bytes) ?? loggedFromWire(wire.LogCommand.decode(bytes));
@@ -225,7 +222,7 @@ function fromWire(command: WireCommand): Command {
   }
 }
 
-/** A change that this release does not know would leave this member with another membership than the others. */
+/** Throws NewerReleaseError for an unknown change: skipping it would make this member's member list diverge. */
 function memberChangeFrom(change: wire.MemberChange): ChangeMemberCommand['change'] {
   const known = (Object.keys(MEMBER_CHANGES) as ChangeMemberCommand['change'][]).find(
     (name) => MEMBER_CHANGES[name] === change,
@@ -318,7 +315,7 @@ function opFromWire({ op }: wire.TxnOp): TxnOp {
   }
 }
 
-/** Where each word stands is its number on the wire. */
+/** The array index of each result is its protobuf enum value. */
 const COMPARE_RESULTS: readonly CompareResult[] = ['equal', 'greater', 'less', 'notEqual'];
 
 function compareToWire(compare: Compare): wire.Compare {

@@ -1,19 +1,19 @@
 /**
- * Several commands in one entry of the log: what is done once for an entry, on every member and on every disk, is then
- * done once for all of them. They are applied one after the other, as if each stood in an entry of its own.
+ * Packs several commands into one log entry, so they share the per-entry cost of replication and storage. The commands
+ * are applied in order, exactly as if each had its own entry.
  */
 import { InvariantError } from '../../lib/assert.js';
 import { WireReader } from '../../lib/wire-reader.js';
 import { bytesFieldSize, WireWriter } from '../../lib/wire-writer.js';
 import { LIMITS } from '../limits.js';
 
-/** Of LogBatch. A LogCommand begins with its version, which has another tag. */
+/** The first byte of a LogBatch. A LogCommand starts with its version field, which has a different tag. */
 const COMMAND_TAG = 0x0a;
 
-/** Of its own: entries stay in memory as long as the log keeps them. */
+/** A dedicated writer, because its output stays in memory until the log is trimmed. */
 const writer = new WireWriter();
 
-/** Where `commands` are to be parted, so that each part makes one entry: after so many of them. In their order. */
+/** Splits `commands` into consecutive batches, one per log entry, and returns the number of commands in each. */
 export function batchLengths(commands: readonly { readonly data: Uint8Array; readonly isBatchable: boolean }[]) {
   const lengths: number[] = [];
   let length = 0;
@@ -26,14 +26,14 @@ export function batchLengths(commands: readonly { readonly data: Uint8Array; rea
       bytes = 0;
     }
     length += 1;
-    // After one that stands alone nothing joins.
+    // Zero bytes marks a non-batchable command, which the next command must not join.
     bytes = isBatchable ? bytes + data.length : 0;
   }
   if (length > 0) lengths.push(length);
   return lengths;
 }
 
-/** The data of one entry that holds these commands. */
+/** Returns the data of one log entry that holds `commands`. */
 export function encodeBatch(commands: readonly Uint8Array[]): Uint8Array {
   const [first] = commands;
   if (first !== undefined && commands.length === 1) return first;
@@ -44,7 +44,7 @@ export function encodeBatch(commands: readonly Uint8Array[]): Uint8Array {
   return writer.take();
 }
 
-/** The commands of an entry, as views; what is no batch is a command. */
+/** Returns an entry's encoded commands as views into `data`. An entry that is not a batch holds a single command. */
 export function commandsIn(data: Uint8Array): readonly Uint8Array[] {
   if (data[0] !== COMMAND_TAG) return [data];
   const commands: Uint8Array[] = [];

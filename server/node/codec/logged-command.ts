@@ -1,16 +1,16 @@
 import type { Caller } from '../../state/model/caller.js';
 import type { Command, Stamp } from '../../state/model/command.js';
 
-/** Who proposed an entry: a member, one life of it, and a number that this life uses once. */
+/** Identifies a proposal: the proposing member, its boot count, and a sequence number that is unique in that boot. */
 export interface ProposalId {
   readonly member: bigint;
   readonly boot: number;
   readonly seq: number;
 }
 
-/** Whose command it is. */
+/** The session and the user on whose behalf a command is proposed. */
 export interface Origin {
-  /** Of a write of a session. */
+  /** Set for session writes: identifies the write for deduplication. */
   readonly stamp?: Stamp | undefined;
   readonly caller?: Caller;
 }
@@ -18,7 +18,7 @@ export interface Origin {
 export interface LoggedCommand {
   readonly id: ProposalId;
   readonly command: Command;
-  /** Of a write of a session. */
+  /** Set for session writes: identifies the write for deduplication. */
   readonly stamp?: Stamp;
   readonly caller: Caller;
 }

@@ -1,4 +1,4 @@
-/** Raft messages and entries between the core's words and the protobuf that members exchange. */
+/** Converts Raft messages between the core's types and the protobuf messages that members exchange. */
 import type * as wire from '@quorate/proto/quorate/internal/raft.js';
 import { InvariantError, assertNever } from '../../lib/assert.js';
 import { safeInteger } from '../../lib/integers.js';
@@ -11,7 +11,7 @@ function metaFromWire(meta: wire.SnapshotMeta | undefined): SnapshotMeta {
   return snapshotMetaFrom(meta);
 }
 
-/** For those that carry entries see append-codec.ts. */
+/** Converts a message to protobuf. AppendRequests have their own encoder in append-codec.ts. */
 export function messageToWire(message: Exclude<Message, AppendRequest>): wire.RaftMessage {
   const { from, to, term } = message;
   return { from, to, term: BigInt(term), message: bodyToWire(message) };
@@ -52,7 +52,7 @@ function bodyToWire(message: Exclude<Message, AppendRequest>): wire.RaftMessage[
   }
 }
 
-/** Undefined for a kind of message that this release does not know: a newer member may send it, and it may be lost. */
+/** Returns undefined for an unknown message type. A newer release may send one, and dropping it is safe. */
 export function messageFromWire({ from, to, term, message }: wire.RaftMessage): Message | undefined {
   const envelope = { from, to, term: safeInteger(term) };
   switch (message?.$case) {

@@ -1,6 +1,6 @@
 /**
- * The command that logs are full of: a put without a lease, as the bytes of a LogCommand, written and read by hand. What
- * the generated code makes of the same message is the measure, and the way for every other command.
+ * Hand-written protobuf codec for the most common LogCommand: a put without a lease. It must match the generated codec,
+ * which handles all other commands.
  */
 import { WireReader } from '../../lib/wire-reader.js';
 import { bytesFieldSize, varintFieldSize, varintSize, WireWriter } from '../../lib/wire-writer.js';
@@ -10,7 +10,7 @@ import type { LoggedCommand, ProposalId } from './logged-command.js';
 
 const VERSION = 1;
 const tag = { version: 0x08, id: 0x12, put: 0x1a, stamp: 0x7a, caller: 0xb0 } as const;
-/** Field numbers above 15 take a second byte. */
+/** Second byte of the `caller` tag. Field numbers above 15 need two bytes. */
 const CALLER_TAG_REST = 0x01;
 const idTag = { member: 0x09, boot: 0x10, seq: 0x18 } as const;
 const putTag = { key: 0x0a, value: 0x12, prevKv: 0x20, ignoreValue: 0x28, ignoreLease: 0x30 } as const;
@@ -19,10 +19,10 @@ const VERSION_FIELD_BYTES = 2;
 const MEMBER_FIELD_BYTES = 9;
 const FLAG_FIELD_BYTES = 2;
 
-/** Of its own: commands stay in memory as long as the log keeps them. */
+/** A dedicated writer, because its output stays in memory until the log is trimmed. */
 const writer = new WireWriter();
 
-/** `put` has no lease. */
+/** Encodes a put as a LogCommand. The put must have no lease. */
 export function encodePut(id: ProposalId, put: PutCommand, stamp?: Stamp, caller: Caller = NOBODY): Buffer {
   const { key, value } = put;
   const idSize = MEMBER_FIELD_BYTES + varintFieldSize(id.boot) + varintFieldSize(id.seq);
@@ -67,7 +67,7 @@ function flagsOf({ prevKv, ignoreValue, ignoreLease }: PutCommand): number {
   return Number(prevKv) + Number(ignoreValue) + Number(ignoreLease);
 }
 
-/** Undefined for every other command, and for a put that is not written as encodePut does it. */
+/** Decodes a put in the exact form that `encodePut` writes. Returns undefined for anything else. */
 export function readPut(bytes: Uint8Array): LoggedCommand | undefined {
   const reader = new WireReader(bytes);
   reader.expect(tag.version);

@@ -1,4 +1,4 @@
-/** Words about states, from our plain types to messages and back. */
+/** Converts state hash check messages to and from protobuf. */
 import * as wire from '@quorate/proto/quorate/internal/peer.js';
 import { safeInteger } from '../../lib/integers.js';
 import { sumFrom, sumMessage } from '../../storage/codec/codec.js';
@@ -14,7 +14,7 @@ export function stateCheckToWire({ purpose, index, sum }: StateCheck): wire.Stat
   return { purpose: PURPOSES[purpose], index: BigInt(index), sum: sumMessage(sum) };
 }
 
-/** Undefined: a later release sums up in another way, or wants something that this one does not know. */
+/** Returns undefined for a message from a newer release that has an unknown purpose or hash format. */
 export function stateCheckFromWire({ purpose: code, index, sum }: wire.StateCheck): StateCheck | undefined {
   const purposes = Object.keys(PURPOSES) as StateCheck['purpose'][];
   const purpose = purposes.find((word) => PURPOSES[word] === code);

@@ -1,24 +1,24 @@
 /**
- * When each lease runs out, by the clock of the leader that counts. A renewal only writes the new deadline down; the
- * heap finds out when the old one comes up. So a renewal costs no more than that, however many leases there are.
+ * Lease expiry times on the leader's clock, in a min-heap. A renewal only updates the lease's deadline, so it takes
+ * constant time. The heap position is corrected when the old deadline comes up.
  */
 import { Heap } from '../../lib/heap.js';
 
-/** Live leases whose place in the heap is stale may be this many for each live one before the heap is made anew. */
+/** The heap is purged of removed leases when it exceeds STALE_FACTOR entries per live lease, plus STALE_FREE. */
 const STALE_FACTOR = 2;
 const STALE_FREE = 1_000;
 
 export interface TimedLease {
   readonly id: bigint;
-  /** Monotonic ms. Never moved back. */
+  /** When the lease expires, in monotonic milliseconds. It never decreases. */
   deadline: number;
-  /** The deadline without renewals that are still unconfirmed, which the next leader may not honour. Clients see this one. */
+  /** The deadline without unconfirmed renewals, which the next leader might not honor. Clients see this value. */
   confirmedDeadline: number;
-  /** Monotonic ms; undefined: nobody has renewed it since this member counts. */
+  /** Time of the last renewal in monotonic milliseconds, or undefined if there was none under this leader. */
   renewedAt: number | undefined;
-  /** The address of the client that did so last. */
+  /** Address of the client that last renewed the lease. */
   renewedBy: string;
-  /** Where it stands in the heap: not after its deadline. */
+  /** The lease's sort key in the heap. It is never later than `deadline`. */
   heapAt: number;
   isGone: boolean;
 }
@@ -54,7 +54,7 @@ export class LeaseDeadlines {
     return timed;
   }
 
-  /** What is gone stays in the heap until its time comes, or until there is too much of it. */
+  /** Removes a lease lazily: its heap entry stays until it comes due or the heap is purged. */
   remove(id: bigint): void {
     const timed = this.#byId.get(id);
     if (timed === undefined) return;
@@ -65,15 +65,15 @@ export class LeaseDeadlines {
     }
   }
 
-  /** Whether nextDue may find one. */
+  /** Whether `takeDue` might find an expired lease. */
   mayBeDue(now: number): boolean {
     const { first } = this.#heap;
     return first !== undefined && first.heapAt <= now;
   }
 
   /**
-   * Takes leases that have run out from the heap, at most `max`, after at most `steps` looks. They are still known;
-   * those that live on must be given back.
+   * Pops up to `max` expired leases, examining at most `steps` heap entries. `get` still finds the popped leases. The
+   * caller must `requeue` those that it does not remove.
    */
   takeDue(now: number, max: number, steps: number): readonly TimedLease[] {
     const due: TimedLease[] = [];
@@ -81,12 +81,12 @@ export class LeaseDeadlines {
       const timed = this.#heap.pop();
       if (timed === undefined || timed.isGone) continue;
       if (timed.deadline <= now) due.push(timed);
-      else this.giveBack(timed);
+      else this.requeue(timed);
     }
     return due;
   }
 
-  giveBack(timed: TimedLease): void {
+  requeue(timed: TimedLease): void {
     timed.heapAt = timed.deadline;
     this.#heap.push(timed);
   }

@@ -1,15 +1,15 @@
 /**
- * Counts the time of leases, for one term of office: it begins when a leader has applied an entry of its own term, with
- * what its predecessors wrote down, and ends with its leadership. Time exists nowhere else.
+ * Tracks lease expiry on the leader, for one term. It is created once the leader has applied an entry of its own term,
+ * and thus all earlier checkpoints, and is closed when leadership ends. No other member tracks lease time.
  *
- * A lease never ends early. On taking office every lease gets its full time, or what an earlier leader has noted as
- * left, from that moment on: whatever the predecessor promised, it promised before. A renewal writes nothing to the
- * log: it is answered once a quorum has confirmed, after it came, that this member leads. Whoever leads next takes
- * office after that. Where less than the full time is noted in the log, or about to be, the note goes first.
+ * A lease never expires early. A new leader gives each lease its full TTL, or its checkpointed remaining time, counted
+ * from now; all renewals by earlier leaders happened before now. A renewal writes nothing to the log. It is
+ * acknowledged once a quorum has confirmed this leadership after the renewal arrived, so any successor starts counting
+ * later. If the lease has a checkpoint, applied or in flight, the renewal first clears it through the log.
  *
- * A lease does end. Expiry is proposed by this leader only, under its term and never forwarded: an entry of it that
- * outlives the office comes before everything the successor does. A lease whose end is proposed answers no renewal
- * before the outcome is known.
+ * A lease does expire. Only the leader proposes expiry, in its own term and never by forwarding, so an expiry entry
+ * that survives a leader change precedes all entries of the successor. While a lease's expiry is in flight, its
+ * renewals wait for the outcome.
  */
 import { assert } from '../../lib/assert.js';
 import type { Clock } from '../../lib/clock.js';
@@ -24,21 +24,21 @@ import { LIMITS } from '../limits.js';
 import type { NodeObserver } from '../observer.js';
 import type { ReadWaiter } from '../read/reads.js';
 
-/** What there is to say about a lease: `ttlMs` 0 when there is none. */
+/** The TTL and remaining time of a lease. */
 export interface LeaseTime {
-  /** As granted. */
+  /** The granted TTL, or 0 if the lease does not exist. */
   readonly ttlMs: number;
   readonly leftMs: number;
 }
 
-export interface LeaseQuestion {
+export interface KeeperRequest {
   readonly id: bigint;
-  /** Else it only wants to know. */
+  /** True to renew the lease, false to only query its remaining time. */
   readonly renew: boolean;
-  /** The address of the client that renews. */
+  /** Address of the renewing client. */
   readonly caller?: string | undefined;
   answered(time: LeaseTime): void;
-  /** This member does not lead, or no longer: ask again, whoever leads. Nothing was promised. */
+  /** Called if this leader cannot serve the request. No renewal is promised; retry at the current leader. */
   refused(): void;
 }
 
@@ -46,13 +46,13 @@ export interface KeeperParts {
   readonly term: Term;
   readonly leases: LeaseView;
   readonly clock: Clock;
-  /** Into this member's own log, or nowhere. */
+  /** Appends to this member's own log. It never forwards to another leader. */
   readonly propose: (command: Command) => ProposeResult;
-  /** Throws TOO_MANY_REQUESTS or STOPPED. */
+  /** Requests a linearizable read (ReadIndex). Throws TOO_MANY_REQUESTS or STOPPED. */
   readonly read: (waiter: ReadWaiter) => void;
   readonly requestTimeoutMs: number;
   readonly checkpointMs: number;
-  /** A read point that took longer than this says nothing about now: this process may have been paused meanwhile. */
+  /** A leadership confirmation that took longer than this is discarded, because the process may have been paused. */
   readonly staleMs: number;
   readonly observer?: Pick<NodeObserver, 'renewed'> | undefined;
 }
@@ -64,114 +64,114 @@ export class LeaseKeeper {
   readonly #parts: KeeperParts;
   readonly #since: number;
   readonly #deadlines = new LeaseDeadlines();
-  /** Leases from before this office that have no deadline yet; undefined once all have. */
+  /** Iterates over leases from earlier terms that have no deadline yet. Undefined once all have one. */
   #untimed: Iterator<LeaseInfo> | undefined;
-  /** All that nobody has answered. */
-  readonly #open = new Set<LeaseQuestion>();
-  /** Came since the last turn: no read point covers them yet. */
-  #arrived: LeaseQuestion[] = [];
-  /** The expiry in flight: where it stands in the log, and who waits for the end of its leases. */
+  /** All requests that have no response yet. */
+  readonly #open = new Set<KeeperRequest>();
+  /** Requests that arrived since the last loop iteration. No leadership confirmation covers them yet. */
+  #arrived: KeeperRequest[] = [];
+  /** The expiry command in flight: its log index, its leases, and the renewals that wait for its outcome. */
   #expiry:
     | {
         readonly index: LogIndex;
         readonly taken: readonly TimedLease[];
-        readonly waiting: Map<bigint, LeaseQuestion[]>;
+        readonly waiting: Map<bigint, KeeperRequest[]>;
       }
     | undefined;
-  /** Renewals that wait until no less than the full time is noted in the log; the place of what says so, if any. */
-  readonly #clearing = new Map<bigint, LeaseQuestion[]>();
+  /** Renewals that wait until their lease's checkpoint is cleared. `#clear` is the clearing command in flight. */
+  readonly #clearing = new Map<bigint, KeeperRequest[]>();
   #clear: { readonly index: LogIndex; readonly ids: readonly bigint[] } | undefined;
-  /** A checkpoint in flight. */
-  #note: { readonly index: LogIndex; readonly ids: ReadonlySet<bigint> } | undefined;
-  #noteWalk: Iterator<TimedLease> | undefined;
-  /** Those that the walk has passed, and that the log had no room for: they come first in the next turn. */
-  #unnoted: readonly TimedLease[] = [];
-  #nextNotesAt: number;
+  /** The checkpoint command in flight. */
+  #checkpoint: { readonly index: LogIndex; readonly ids: ReadonlySet<bigint> } | undefined;
+  #checkpointScan: Iterator<TimedLease> | undefined;
+  /** Leases whose checkpoint could not be appended to the log. The next loop iteration retries them first. */
+  #checkpointRetries: readonly TimedLease[] = [];
+  #nextCheckpointAt: number;
 
   constructor(parts: KeeperParts) {
     this.#parts = parts;
     this.term = parts.term;
     this.#since = parts.clock.now();
     this.#untimed = parts.leases.all();
-    this.#nextNotesAt = this.#since + parts.checkpointMs;
+    this.#nextCheckpointAt = this.#since + parts.checkpointMs;
   }
 
-  /** Undefined when there is no such lease. */
+  /** Returns the timing of a lease, or undefined if the lease does not exist. */
   timed(id: bigint): TimedLease | undefined {
     const lease = this.#parts.leases.get(id);
     return lease === undefined ? undefined : this.#timed(lease);
   }
 
-  ask(question: LeaseQuestion): void {
-    if (this.#open.size >= LIMITS.leaseQuestionsMax) {
-      question.refused();
+  submit(request: KeeperRequest): void {
+    if (this.#open.size >= LIMITS.leaderLeaseRequestsMax) {
+      request.refused();
       return;
     }
-    if (question.renew) this.#postponeExpiry(question.id);
-    this.#open.add(question);
-    this.#arrived.push(question);
+    if (request.renew) this.#postponeExpiry(request.id);
+    this.#open.add(request);
+    this.#arrived.push(request);
   }
 
-  /** The office ends: nothing that was not answered will be. */
+  /** Rejects all pending requests when leadership ends. */
   close(): void {
     const open = [...this.#open];
     this.#open.clear();
-    for (const question of open) question.refused();
+    for (const request of open) request.refused();
   }
 
-  /** Whether turn() would get anywhere. */
+  /** Whether `step` has anything to do. */
   hasWork(now: number): boolean {
     return (
       this.#arrived.length > 0 ||
       this.#untimed !== undefined ||
       (this.#expiry === undefined && this.#deadlines.mayBeDue(now)) ||
       (this.#clear === undefined && this.#clearing.size > 0) ||
-      (this.#note === undefined &&
-        (this.#noteWalk !== undefined || this.#unnoted.length > 0 || now >= this.#nextNotesAt))
+      (this.#checkpoint === undefined &&
+        (this.#checkpointScan !== undefined || this.#checkpointRetries.length > 0 || now >= this.#nextCheckpointAt))
     );
   }
 
-  /** Deadlines of leases from before are still being made: a turn should follow at once. */
+  /** Whether leases from earlier terms still need deadlines, in which case the next iteration should run at once. */
   get isTiming(): boolean {
     return this.#untimed !== undefined;
   }
 
-  /** A slice of everything that is due. */
-  turn(now: number): void {
+  /** Does one bounded slice of each kind of pending work. */
+  step(now: number): void {
     this.#timeSlice();
-    this.#askForReadPoint(now);
+    this.#confirmLeadership(now);
     this.#proposeExpiry(now);
     this.#proposeClear();
-    this.#proposeNotes(now);
+    this.#checkpointIdleLeases(now);
   }
 
-  /** A command was applied, whoever proposed it. */
+  /** Updates deadlines and in-flight state after any command was applied. */
   applied(index: LogIndex, command: Command, { outcome }: Applied): void {
     if (!outcome.ok) return;
     if (command.kind === 'leaseGrant') this.#deadlines.add(command.id, this.#parts.clock.now() + command.ttlMs);
     else if (command.kind === 'leaseRevoke') this.#ended(command.id);
     else if (command.kind === 'leaseExpire' && index === this.#expiry?.index) this.#expiryApplied();
     else if (command.kind === 'leaseCheckpoint' && index === this.#clear?.index) this.#clearApplied(this.#clear.ids);
-    else if (command.kind === 'leaseCheckpoint' && index === this.#note?.index) this.#note = undefined;
+    else if (command.kind === 'leaseCheckpoint' && index === this.#checkpoint?.index) this.#checkpoint = undefined;
   }
 
-  // Questions
+  // Requests
 
-  /** One read point for all that came since the last turn: it must be asked for after they came. */
-  #askForReadPoint(now: number): void {
-    const questions = this.#arrived;
-    if (questions.length === 0) return;
+  /** Starts one ReadIndex round for all newly arrived requests. The round must start after they arrived. */
+  #confirmLeadership(now: number): void {
+    const requests = this.#arrived;
+    if (requests.length === 0) return;
     this.#arrived = [];
     const refuseAll = (): void => {
-      for (const question of questions) this.#refuse(question);
+      for (const request of requests) this.#refuse(request);
     };
     try {
       this.#parts.read({
         deadline: now + this.#parts.requestTimeoutMs,
         ready: () => {
-          // Clients count from when they hear of it: what was true before a pause must not be told after it.
+          // Clients count the TTL from the response, so a confirmation from before a process pause is unsafe.
           if (this.#parts.clock.now() - now > this.#parts.staleMs) refuseAll();
-          else for (const question of questions) this.#answer(question);
+          else for (const request of requests) this.#serve(request);
         },
         failed: refuseAll,
       });
@@ -181,47 +181,50 @@ export class LeaseKeeper {
     }
   }
 
-  /** A quorum has confirmed this leadership since the question came, and all that was committed then is applied. */
-  #answer(question: LeaseQuestion): void {
-    if (!this.#open.has(question)) return;
-    const { id, renew } = question;
+  /**
+   * Serves a request. A quorum has confirmed leadership since it arrived, and all entries committed by then are
+   * applied.
+   */
+  #serve(request: KeeperRequest): void {
+    if (!this.#open.has(request)) return;
+    const { id, renew } = request;
     const lease = this.#parts.leases.get(id);
     if (lease === undefined) {
-      this.#tell(question, NO_LEASE);
+      this.#respond(request, NO_LEASE);
       return;
     }
     const ending = this.#expiry?.waiting.get(id);
-    if (!renew) this.#tell(question, { ttlMs: lease.ttlMs, leftMs: ending === undefined ? this.#left(lease) : 0 });
-    else if (ending !== undefined) ending.push(question);
-    else if (lease.remainingMs > 0 || this.#note?.ids.has(id) === true || this.#clearing.has(id)) {
-      this.#waitForClear(question);
-    } else this.#renew(lease, question);
+    if (!renew) this.#respond(request, { ttlMs: lease.ttlMs, leftMs: ending === undefined ? this.#left(lease) : 0 });
+    else if (ending !== undefined) ending.push(request);
+    else if (lease.remainingMs > 0 || this.#checkpoint?.ids.has(id) === true || this.#clearing.has(id)) {
+      this.#waitForClear(request);
+    } else this.#renew(lease, request);
   }
 
-  #waitForClear(question: LeaseQuestion): void {
-    const waiting = this.#clearing.get(question.id);
-    if (waiting === undefined) this.#clearing.set(question.id, [question]);
-    else waiting.push(question);
+  #waitForClear(request: KeeperRequest): void {
+    const waiting = this.#clearing.get(request.id);
+    if (waiting === undefined) this.#clearing.set(request.id, [request]);
+    else waiting.push(request);
   }
 
-  #renew(lease: LeaseInfo, question: LeaseQuestion): void {
+  #renew(lease: LeaseInfo, request: KeeperRequest): void {
     const timed = this.#timed(lease);
-    const { caller = '' } = question;
+    const { caller = '' } = request;
     timed.renewedAt = this.#parts.clock.now();
     this.#parts.observer?.renewed(timed.confirmedDeadline - timed.renewedAt, lease.ttlMs);
     timed.deadline = timed.renewedAt + lease.ttlMs;
     timed.confirmedDeadline = timed.deadline;
-    // Each message brings its own copy of the same address: one for a lease is enough.
+    // Keep the existing string if it is equal, so that the lease does not retain each message's copy.
     if (timed.renewedBy !== caller) timed.renewedBy = caller;
-    this.#tell(question, { ttlMs: lease.ttlMs, leftMs: lease.ttlMs });
+    this.#respond(request, { ttlMs: lease.ttlMs, leftMs: lease.ttlMs });
   }
 
-  #tell(question: LeaseQuestion, time: LeaseTime): void {
-    if (this.#open.delete(question)) question.answered(time);
+  #respond(request: KeeperRequest, time: LeaseTime): void {
+    if (this.#open.delete(request)) request.answered(time);
   }
 
-  #refuse(question: LeaseQuestion): void {
-    if (this.#open.delete(question)) question.refused();
+  #refuse(request: KeeperRequest): void {
+    if (this.#open.delete(request)) request.refused();
   }
 
   #left(lease: LeaseInfo): number {
@@ -235,7 +238,9 @@ export class LeaseKeeper {
     return timed ?? this.#deadlines.add(lease.id, this.#since + (lease.remainingMs || lease.ttlMs));
   }
 
-  /** A renewal may wait long for its response while the leader applies a large entry. If it is in time, it counts from its arrival. */
+  /**
+   * Extends an unexpired lease as soon as a renewal arrives, since a large entry can delay the confirmation for long.
+   */
   #postponeExpiry(id: bigint): void {
     const lease = this.#parts.leases.get(id);
     if (lease === undefined) return;
@@ -255,57 +260,57 @@ export class LeaseKeeper {
   #ended(id: bigint): void {
     this.#deadlines.remove(id);
     for (const waiting of [this.#expiry?.waiting, this.#clearing]) {
-      const questions = waiting?.get(id) ?? [];
+      const requests = waiting?.get(id) ?? [];
       waiting?.delete(id);
-      for (const question of questions) this.#tell(question, NO_LEASE);
+      for (const request of requests) this.#respond(request, NO_LEASE);
     }
   }
 
   // Expiry
 
-  /** One command at a time, of a bounded number of leases: heartbeats and requests go on between two of them. */
+  /** Proposes the expiry of due leases. One bounded command is in flight at a time, so other work can interleave. */
   #proposeExpiry(now: number): void {
     if (this.#expiry !== undefined || !this.#deadlines.mayBeDue(now)) return;
     const due = this.#deadlines.takeDue(now, LIMITS.leasesPerExpiry, LIMITS.leaseSlice);
-    // A renewal that waits for the log gets its chance: its lease is still there, and is looked at again.
-    const { over, spared } = this.#apart(due);
-    for (const timed of spared) this.#deadlines.giveBack(timed);
-    if (over.length === 0) return;
-    const leases = over.map(({ id }) => this.#granted(id));
+    // Spare leases whose renewal is already clearing a checkpoint. They are checked again later.
+    const { expired, spared } = this.#splitSpared(due);
+    for (const timed of spared) this.#deadlines.requeue(timed);
+    if (expired.length === 0) return;
+    const leases = expired.map(({ id }) => this.#granted(id));
     const proposed = this.#parts.propose({ kind: 'leaseExpire', term: this.term, leases });
     if (!proposed.ok) {
-      for (const timed of over) this.#deadlines.giveBack(timed);
+      for (const timed of expired) this.#deadlines.requeue(timed);
       return;
     }
-    const waiting = new Map(over.map(({ id }): [bigint, LeaseQuestion[]] => [id, []]));
-    this.#expiry = { index: proposed.id.index, taken: over, waiting };
+    const waiting = new Map(expired.map(({ id }): [bigint, KeeperRequest[]] => [id, []]));
+    this.#expiry = { index: proposed.id.index, taken: expired, waiting };
   }
 
-  /** As the log knows it: by the time that a word about it is applied, the id may name another lease. */
+  /** Identifies a lease by id and grant index, because the id may be reused before a command about it is applied. */
   #granted(id: bigint): LeaseGranted {
     const lease = this.#parts.leases.get(id);
     assert(lease !== undefined, 'a lease is timed and not there', { id });
     return { id, grantedIndex: lease.grantedIndex };
   }
 
-  #apart(due: readonly TimedLease[]): { readonly over: TimedLease[]; readonly spared: TimedLease[] } {
+  #splitSpared(due: readonly TimedLease[]): { readonly expired: TimedLease[]; readonly spared: TimedLease[] } {
     const clearing = new Set(this.#clear?.ids);
-    const over = due.filter(({ id }) => !clearing.has(id));
-    return { over, spared: due.filter(({ id }) => clearing.has(id)) };
+    const expired = due.filter(({ id }) => !clearing.has(id));
+    return { expired, spared: due.filter(({ id }) => clearing.has(id)) };
   }
 
   #expiryApplied(): void {
     const { taken = [], waiting } = this.#expiry ?? {};
     for (const timed of taken) {
       if (this.#parts.leases.get(timed.id) === undefined) this.#ended(timed.id);
-      // Too much for one entry. It is due still, unless a renewal was faster.
-      else if (!timed.isGone) this.#deadlines.giveBack(timed);
+      // The entry hit its size limit before this lease. It is still due, unless a renewal comes first.
+      else if (!timed.isGone) this.#deadlines.requeue(timed);
     }
     this.#expiry = undefined;
-    for (const questions of waiting?.values() ?? []) for (const question of questions) this.#answer(question);
+    for (const requests of waiting?.values() ?? []) for (const request of requests) this.#serve(request);
   }
 
-  // Notes of what is left
+  // Checkpoints
 
   #proposeClear(): void {
     if (this.#clear !== undefined || this.#clearing.size === 0) return;
@@ -317,51 +322,54 @@ export class LeaseKeeper {
   #clearApplied(ids: readonly bigint[]): void {
     this.#clear = undefined;
     for (const id of ids) {
-      const questions = this.#clearing.get(id) ?? [];
+      const requests = this.#clearing.get(id) ?? [];
       this.#clearing.delete(id);
       const lease = this.#parts.leases.get(id);
-      for (const question of questions) {
-        if (lease === undefined) this.#tell(question, NO_LEASE);
-        else this.#answer(question);
+      for (const request of requests) {
+        if (lease === undefined) this.#respond(request, NO_LEASE);
+        else this.#serve(request);
       }
     }
   }
 
-  /** So that the next leader does not start long leases anew: what is left of those that nobody renews. */
-  #proposeNotes(now: number): void {
-    if (this.#note !== undefined) return;
-    if (this.#noteWalk === undefined && now >= this.#nextNotesAt) {
-      this.#noteWalk = this.#deadlines.all();
-      this.#unnoted = [];
-      this.#nextNotesAt = now + this.#parts.checkpointMs;
+  /**
+   * Checkpoints the remaining time of long leases that are not being renewed, so a new leader does not restart their
+   * TTL.
+   */
+  #checkpointIdleLeases(now: number): void {
+    if (this.#checkpoint !== undefined) return;
+    if (this.#checkpointScan === undefined && now >= this.#nextCheckpointAt) {
+      this.#checkpointScan = this.#deadlines.all();
+      this.#checkpointRetries = [];
+      this.#nextCheckpointAt = now + this.#parts.checkpointMs;
     }
-    const notes: LeaseCheckpointCommand['leases'][number][] = [];
-    const noted: TimedLease[] = [];
-    for (const timed of this.#noteSlice()) {
-      const remainingMs = this.#worthNoting(timed, now);
+    const checkpoints: LeaseCheckpointCommand['leases'][number][] = [];
+    const included: TimedLease[] = [];
+    for (const timed of this.#checkpointCandidates()) {
+      const remainingMs = this.#remainingToCheckpoint(timed, now);
       if (remainingMs === undefined) continue;
-      notes.push({ ...this.#granted(timed.id), remainingMs });
-      noted.push(timed);
+      checkpoints.push({ ...this.#granted(timed.id), remainingMs });
+      included.push(timed);
     }
-    this.#unnoted = [];
-    if (notes.length === 0) return;
-    const index = this.#proposeCheckpoint(notes);
-    if (index === undefined) this.#unnoted = noted;
-    else this.#note = { index, ids: new Set(notes.map(({ id }) => id)) };
+    this.#checkpointRetries = [];
+    if (checkpoints.length === 0) return;
+    const index = this.#proposeCheckpoint(checkpoints);
+    if (index === undefined) this.#checkpointRetries = included;
+    else this.#checkpoint = { index, ids: new Set(checkpoints.map(({ id }) => id)) };
   }
 
-  /** The next ones to be looked at. */
-  #noteSlice(): readonly TimedLease[] {
-    const slice = [...this.#unnoted];
-    while (this.#noteWalk !== undefined && slice.length < LIMITS.leasesPerCheckpoint) {
-      const next = this.#noteWalk.next();
-      if (next.done === true) this.#noteWalk = undefined;
+  /** Returns the next leases to consider for a checkpoint. */
+  #checkpointCandidates(): readonly TimedLease[] {
+    const slice = [...this.#checkpointRetries];
+    while (this.#checkpointScan !== undefined && slice.length < LIMITS.leasesPerCheckpoint) {
+      const next = this.#checkpointScan.next();
+      if (next.done === true) this.#checkpointScan = undefined;
       else slice.push(next.value);
     }
     return slice;
   }
 
-  #worthNoting({ id, deadline, isGone }: TimedLease, now: number): number | undefined {
+  #remainingToCheckpoint({ id, deadline, isGone }: TimedLease, now: number): number | undefined {
     const lease = this.#parts.leases.get(id);
     if (lease === undefined || isGone || this.#clearing.has(id) || this.#expiry?.waiting.has(id) === true)
       return undefined;

@@ -1,6 +1,6 @@
 /**
- * Leases as the driver runs them: a keeper while this member is in office, and questions of this member's clients and
- * of followers on their way to whoever is. It owns no time of its own; the driver's turns and ticks move it.
+ * The node's lease handling. It runs a LeaseKeeper while this member leads, and routes lease requests from local
+ * clients and followers to the leader. It has no timers: the node's loop iterations and ticks drive it.
  */
 import type { Clock } from '../../lib/clock.js';
 import type { QuorateError } from '../../lib/quorate-error.js';
@@ -9,22 +9,22 @@ import type { LogIndex, NodeId, Term } from '../../raft/types.js';
 import type { Command } from '../../state/model/command.js';
 import type { LeaseView } from '../../state/lease/lease-table.js';
 import type { Applied } from '../../state/model/result.js';
-import { LeaseAsks, type LeaseWaiter } from './lease-asks.js';
+import { LeaseRequests, type LeaseWaiter } from './lease-requests.js';
 import type { TimedLease } from './lease-deadlines.js';
 import { LeaseKeeper, type KeeperParts } from './lease-keeper.js';
 import { LIMITS } from '../limits.js';
 import type { NodeObserver } from '../observer.js';
 import { LEASE_CHECKPOINT_MS, type NodeOptions, requestTimeoutMs } from '../options.js';
-import type { LeaseAnswer, LeaseAnswers, LeaseAsk, LeaseQuestions, PeerTransport } from '../ports.js';
+import type { LeaseAnswer, LeaseAnswers, LeaseRequest, LeaseQuestions, PeerTransport } from '../ports.js';
 
 export interface LeasesParts {
   readonly raft: Pick<Raft, 'role' | 'leader' | 'term' | 'proposeOwn'>;
   readonly transport: Pick<PeerTransport, 'send'>;
   readonly clock: Clock;
   readonly boot: number;
-  /** The table as it stands, and the term of the last entry applied to it. */
+  /** Returns the current lease table and the term of the last applied entry. */
   readonly state: () => { readonly leases: LeaseView; readonly appliedTerm: Term };
-  /** As an entry that nobody waits for. */
+  /** Encodes a command as entry data that no client waits for. */
   readonly encode: (command: Command) => Uint8Array;
   readonly read: KeeperParts['read'];
   readonly options: NodeOptions;
@@ -39,58 +39,58 @@ interface Outbox {
 
 export class Leases {
   readonly #parts: LeasesParts;
-  readonly #asks: LeaseAsks;
+  readonly #requests: LeaseRequests;
   #keeper: LeaseKeeper | undefined;
-  /** For followers, by the end of the turn. */
+  /** Responses to send to each follower at the end of the loop iteration. */
   readonly #outboxes = new Map<NodeId, Outbox>();
   #lastLeader: NodeId = 0n;
   #lastTerm: Term = 0;
 
   constructor(parts: LeasesParts) {
     this.#parts = parts;
-    this.#asks = new LeaseAsks(parts.options.electionMs);
+    this.#requests = new LeaseRequests(parts.options.electionMs);
   }
 
-  /** Questions that wait for the leader's answer. */
+  /** The number of local requests that wait for the leader's response. */
   get size(): number {
-    return this.#asks.size;
+    return this.#requests.size;
   }
 
-  /** Undefined unless this member is in office and knows the lease. */
+  /** Returns the timing of a lease, or undefined if this member is not the leader or the lease does not exist. */
   timed(id: bigint): TimedLease | undefined {
     return this.#keeper?.timed(id);
   }
 
-  /** Throws TOO_MANY_REQUESTS. */
-  ask(ask: Omit<LeaseAsk, 'number'>, deadline: number, waiter: LeaseWaiter): void {
-    this.#asks.add(ask, deadline, waiter);
+  /** Queues a renewal or TTL query for the leader. Throws TOO_MANY_REQUESTS. */
+  request(request: Omit<LeaseRequest, 'number'>, deadline: number, waiter: LeaseWaiter): void {
+    this.#requests.add(request, deadline, waiter);
   }
 
   applied(index: LogIndex, command: Command, applied: Applied): void {
-    if (this.#isInOffice()) this.#keeper?.applied(index, command, applied);
+    if (this.#isKeeperCurrent()) this.#keeper?.applied(index, command, applied);
   }
 
-  /** A follower's questions, or the leader's answers. */
+  /** Handles lease requests from a follower, or lease responses from the leader. */
   receive(from: NodeId, message: LeaseQuestions | LeaseAnswers): void {
     const { boot } = message;
     if (message.kind === 'leaseQuestions') {
-      for (const ask of message.asks) this.#put(ask, () => this.#outbox(from, boot));
-    } else if (boot === this.#parts.boot) this.#asks.take(message, this.#parts.clock.now());
+      for (const request of message.asks) this.#serve(request, () => this.#outbox(from, boot));
+    } else if (boot === this.#parts.boot) this.#requests.take(message, this.#parts.clock.now());
   }
 
-  /** Before the core is asked what is ready. */
-  turn(now: number): void {
-    this.#changeOffice();
-    this.#sendAsks(now);
-    this.#keeper?.turn(now);
+  /** Does pending lease work. Runs in each loop iteration before the node takes the core's Ready. */
+  step(now: number): void {
+    this.#followLeadership();
+    this.#sendRequests(now);
+    this.#keeper?.step(now);
   }
 
-  /** Whether a turn should follow at once. */
-  get wantsTurn(): boolean {
+  /** Whether another loop iteration should run at once. */
+  get wantsIteration(): boolean {
     return this.#keeper?.isTiming === true;
   }
 
-  /** At the end of a turn: what it answered goes out in one message to each follower. */
+  /** Sends the queued responses, one message per follower. Runs at the end of each loop iteration. */
   flush(): void {
     for (const [to, { boot, answers, refused }] of this.#outboxes) {
       this.#parts.transport.send(to, { kind: 'leaseAnswers', boot, answers, refused });
@@ -100,37 +100,37 @@ export class Leases {
 
   tick(now: number): void {
     const { raft, options } = this.#parts;
-    // A leader that is silent for so long has probably not got the question. Its answer takes two round trips.
-    this.#asks.tick(now, now - options.electionMs, raft.leader !== 0n);
+    // A response takes two round trips. After an election timeout without one, the request is probably lost.
+    this.#requests.tick(now, now - options.electionMs, raft.leader !== 0n);
   }
 
-  /** Whether a turn would get anywhere. */
+  /** Whether `step` has anything to do. */
   hasWork(now: number): boolean {
     const { raft, state } = this.#parts;
-    const mayTakeOffice = raft.role === 'leader' && state().appliedTerm === raft.term;
-    if (mayTakeOffice !== (this.#keeper !== undefined)) return true;
-    return (this.#asks.hasUnsent && raft.leader !== 0n) || this.#keeper?.hasWork(now) === true;
+    const needsKeeper = raft.role === 'leader' && state().appliedTerm === raft.term;
+    if (needsKeeper !== (this.#keeper !== undefined)) return true;
+    return (this.#requests.hasUnsent && raft.leader !== 0n) || this.#keeper?.hasWork(now) === true;
   }
 
   failAll(error: QuorateError): void {
     this.#keeper?.close();
     this.#keeper = undefined;
-    this.#asks.failAll(error);
+    this.#requests.failAll(error);
   }
 
-  #isInOffice(): boolean {
+  #isKeeperCurrent(): boolean {
     const { raft } = this.#parts;
     return raft.role === 'leader' && raft.term === this.#keeper?.term;
   }
 
-  #changeOffice(): void {
+  #followLeadership(): void {
     const { raft, state } = this.#parts;
     if (raft.leader !== this.#lastLeader || raft.term !== this.#lastTerm) {
       this.#lastLeader = raft.leader;
       this.#lastTerm = raft.term;
-      this.#asks.leaderChanged();
+      this.#requests.leaderChanged();
     }
-    if (this.#keeper !== undefined && !this.#isInOffice()) {
+    if (this.#keeper !== undefined && !this.#isKeeperCurrent()) {
       this.#keeper.close();
       this.#keeper = undefined;
     }
@@ -152,40 +152,42 @@ export class Leases {
     });
   }
 
-  #sendAsks(now: number): void {
+  #sendRequests(now: number): void {
     const { raft, transport, boot } = this.#parts;
-    if (!this.#asks.hasUnsent || raft.leader === 0n) return;
-    const unsent = this.#asks.takeUnsent(now);
+    if (!this.#requests.hasUnsent || raft.leader === 0n) return;
+    const unsent = this.#requests.takeUnsent(now);
     if (raft.role === 'leader') {
-      for (const ask of unsent) this.#put(ask);
+      for (const request of unsent) this.#serve(request);
       return;
     }
-    for (let at = 0; at < unsent.length; at += LIMITS.leaseAsksPerMessage) {
+    for (let at = 0; at < unsent.length; at += LIMITS.leaseRequestsPerMessage) {
       const asks = unsent
-        .slice(at, at + LIMITS.leaseAsksPerMessage)
+        .slice(at, at + LIMITS.leaseRequestsPerMessage)
         .map(({ number, id, renew, caller }) => ({ number, id, renew, caller }));
       transport.send(raft.leader, { kind: 'leaseQuestions', boot, asks });
     }
   }
 
-  /** `outbox`: of the follower that asks; without one the question is this member's own. */
-  #put({ number, id, renew, caller }: LeaseAsk, outbox?: () => Outbox): void {
-    const question = {
+  /**
+   * Passes a request to the keeper. `outbox` collects the response for a follower, and is omitted for local requests.
+   */
+  #serve({ number, id, renew, caller }: LeaseRequest, outbox?: () => Outbox): void {
+    const request = {
       id,
       renew,
       caller,
       answered: ({ ttlMs, leftMs }: { ttlMs: number; leftMs: number }): void => {
         const answer = { number, ttlMs, leftMs };
-        if (outbox === undefined) this.#asks.take({ answers: [answer], refused: [] }, this.#parts.clock.now());
+        if (outbox === undefined) this.#requests.take({ answers: [answer], refused: [] }, this.#parts.clock.now());
         else outbox().answers.push(answer);
       },
       refused: (): void => {
-        if (outbox === undefined) this.#asks.take({ answers: [], refused: [number] }, this.#parts.clock.now());
+        if (outbox === undefined) this.#requests.take({ answers: [], refused: [number] }, this.#parts.clock.now());
         else outbox().refused.push(number);
       },
     };
-    if (this.#isInOffice()) this.#keeper?.ask(question);
-    else question.refused();
+    if (this.#isKeeperCurrent()) this.#keeper?.submit(request);
+    else request.refused();
   }
 
   #outbox(to: NodeId, boot: number): Outbox {

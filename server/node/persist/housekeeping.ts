@@ -1,14 +1,14 @@
-/** What a member does for itself: it trims its log, and gives up an office that its disk cannot carry. */
+/** Periodic node maintenance: trims the log, and makes a leader step down when its disk stalls. */
 import type { Logger } from '../../lib/logger.js';
 import type { Raft } from '../../raft/raft.js';
 import { trimTarget, type TrimOptions } from './log-trim.js';
 import type { NodeOptions } from '../options.js';
-import type { SaveLane } from './save-queue.js';
+import type { SaveQueue } from './save-queue.js';
 import type { Snapshots } from './snapshots.js';
 
 export interface HousekeepingParts {
   readonly raft: Raft;
-  readonly lane: SaveLane;
+  readonly saveQueue: SaveQueue;
   readonly snapshots: Pick<Snapshots, 'neededIndex'>;
   readonly options: NodeOptions;
   readonly logger: Logger;
@@ -25,14 +25,14 @@ export class Housekeeping {
   }
 
   /**
-   * Heartbeats must not keep a leader in office whose disk no longer takes its entries.
-   * What counts is how long it had been waiting at the last check: after a pause of the process its answer is there, and is heard next.
+   * Steps down if a disk write has stalled, since heartbeats would otherwise keep a leader that cannot persist entries.
+   * The stall is measured as of the previous check: after a process pause, the write's completion may just be queued.
    */
   checkDisk(now: number): void {
-    const { raft, lane, options, logger } = this.#parts;
-    const waitingMs = this.#checkedAt - (lane.writingSince ?? now);
+    const { raft, saveQueue, options, logger } = this.#parts;
+    const waitingMs = this.#checkedAt - (saveQueue.writingSince ?? now);
     this.#checkedAt = now;
-    if (waitingMs < options.electionMs + lane.allowedMs || raft.role !== 'leader') return;
+    if (waitingMs < options.electionMs + saveQueue.allowedMs || raft.role !== 'leader') return;
     logger.warn('disk too slow to lead', { waitingMs: Math.round(waitingMs) });
     raft.stepDown();
   }
@@ -41,15 +41,15 @@ export class Housekeeping {
     this.#trim(this.#parts.options);
   }
 
-  /** All that no active follower needs. */
+  /** Trims all applied entries that no active follower needs. */
   trimTail(): void {
     this.#trim(NO_TAIL);
   }
 
   #trim(options: TrimOptions): void {
-    const { raft, lane, snapshots } = this.#parts;
-    const durableIndex = lane.durablePoint.index;
+    const { raft, saveQueue, snapshots } = this.#parts;
+    const durableIndex = saveQueue.durablePoint.index;
     const target = trimTarget(raft.status(), { durableIndex, neededIndex: snapshots.neededIndex }, options);
-    if (target !== undefined) lane.addTrim(raft.trimLog(target));
+    if (target !== undefined) saveQueue.addTrim(raft.trimLog(target));
   }
 }

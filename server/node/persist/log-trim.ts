@@ -1,35 +1,35 @@
 /**
- * How far the log is trimmed. Pure: it looks at where everybody stands and names an index. A tail is kept for members
- * that are briefly slow, all of it for those on their way, and neither when the log would grow out of its limits.
+ * Computes how far to trim the Raft log. It keeps a tail for slightly lagging followers and every entry that an active
+ * follower still needs, unless the log exceeds its size limits.
  */
 import type { PeerStatus } from '../../raft/progress.js';
 import type { LogIndex } from '../../raft/types.js';
 import { LIMITS } from '../limits.js';
 
 export interface LogView {
-  /** The log begins after it. */
+  /** The index just before the first entry of the log. */
   readonly startIndex: LogIndex;
   readonly lastIndex: LogIndex;
   readonly logBytes: number;
-  /** Empty unless this member leads. */
+  /** Replication progress of the peers. Empty unless this member is the leader. */
   readonly peers: readonly Pick<PeerStatus, 'match' | 'mode' | 'recentActive' | 'wasActive'>[];
 }
 
 export interface NeededLog {
-  /** State up to here survives a crash. */
+  /** The applied state up to this index survives a crash. */
   readonly durableIndex: LogIndex;
-  /** The oldest entry that a snapshot transfer under way will need next; Infinity when none is. */
+  /** The lowest index of a snapshot being sent, after which the log must be kept. Infinity if none is being sent. */
   readonly neededIndex: LogIndex;
 }
 
 export interface TrimOptions {
   readonly snapshotCount: number;
   readonly snapshotCatchUpEntries: number;
-  /** Where memory is short. Default: that of the limits. */
+  /** A lower size limit for members with little memory. Default: `LIMITS.logBytesMax`. */
   readonly logBytesMax?: number;
 }
 
-/** The new start of the log; undefined when it stays as it is. */
+/** Returns the new start index of the log, or undefined if nothing should be trimmed. */
 export function trimTarget(log: LogView, needed: NeededLog, options: TrimOptions): LogIndex | undefined {
   const { startIndex, lastIndex, logBytes } = log;
   const { durableIndex, neededIndex } = needed;
@@ -37,14 +37,17 @@ export function trimTarget(log: LogView, needed: NeededLog, options: TrimOptions
     logBytes > (options.logBytesMax ?? LIMITS.logBytesMax) || lastIndex - startIndex > LIMITS.logEntriesMax;
   if (durableIndex - startIndex <= options.snapshotCount && !isFull) return undefined;
   const wanted = Math.min(durableIndex - options.snapshotCatchUpEntries, neededIndex);
-  const kept = Math.min(wanted, ...log.peers.filter(isOnItsWay).map(({ match }) => match));
-  // The older half goes, whoever needs it: what is left serves everybody who is not too far behind.
+  const kept = Math.min(wanted, ...log.peers.filter(isReplicating).map(({ match }) => match));
+  // A full log loses its older half even if a follower needs it. The rest still serves followers that lag less.
   const half = Math.min(startIndex + Math.ceil((durableIndex - startIndex) / 2), neededIndex);
   const target = isFull ? Math.max(kept, half) : kept;
   return target > startIndex ? target : undefined;
 }
 
-/** Catching up must not end in another snapshot. A new leader does not know yet where a peer stands: match is 0 then. */
-function isOnItsWay({ mode, recentActive, wasActive }: LogView['peers'][number]): boolean {
+/**
+ * Whether a peer is replicating from the log. Trimming past its match index would force another snapshot. Under a new
+ * leader, `match` is 0 until the peer responds.
+ */
+function isReplicating({ mode, recentActive, wasActive }: LogView['peers'][number]): boolean {
   return (recentActive || wasActive) && mode !== 'snapshot';
 }

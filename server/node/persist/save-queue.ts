@@ -1,6 +1,6 @@
 /**
- * The one lane to the disk. While a batch is being written, everything that is ready to be saved collects into the
- * next: group commit is the default. Log, hard state, applied state and trims share a batch, so they cannot reorder.
+ * The node's single write queue to the store, with group commit: while one batch is being written, new writes collect
+ * in the next. Log entries, hard state, applied state and trims share a batch, so they cannot be reordered.
  */
 import { assert } from '../../lib/assert.js';
 import type { Ready } from '../../raft/ready.js';
@@ -11,9 +11,9 @@ import { LIMITS } from '../limits.js';
 import type { AppliedPoint, MemberStore, SaveBatch } from '../../storage/member-store.js';
 import type { EntryEnd } from '../../storage/state-hash.js';
 
-/** What is done when a batch is durable, or in the engine for one that needed no sync. */
+/** A completed batch. It is durable if `synced`, and otherwise only written to the storage engine. */
 export interface SavedBatch {
-  /** Readys up to here are saved; 0 when the batch held none. */
+  /** The `saveId` of the last Ready in the batch, or 0 if the batch held none. */
   readonly saveId: number;
   readonly afterSave: readonly Message[];
   readonly snapshot: SnapshotMeta | undefined;
@@ -21,7 +21,7 @@ export interface SavedBatch {
   readonly trimmedTo: SnapshotMeta | undefined;
 }
 
-export interface SaveLaneEvents {
+export interface SaveQueueEvents {
   saved(batch: SavedBatch): void;
   failed(error: unknown): void;
 }
@@ -35,14 +35,14 @@ interface Pending {
   afterSave: Message[];
   writes: StateWrite[];
   ends: EntryEnd[];
-  /** Of keys, values and replies in `writes`. */
+  /** Total bytes of the keys, values and session replies in `writes`. */
   writeBytes: number;
   applied: AppliedPoint | undefined;
   maintenance: StateWrite[];
   trimTo: SnapshotMeta | undefined;
 }
 
-function nothing(): Pending {
+function emptyBatch(): Pending {
   return {
     saveId: 0,
     hardState: undefined,
@@ -59,29 +59,28 @@ function nothing(): Pending {
   };
 }
 
-/** What the lane needs of the store. */
 type SaveStore = Pick<MemberStore, 'save' | 'installSnapshot'>;
 
-export class SaveLane {
+export class SaveQueue {
   readonly #store: SaveStore;
-  readonly #events: SaveLaneEvents;
-  #pending = nothing();
+  readonly #events: SaveQueueEvents;
+  #pending = emptyBatch();
   #inFlight: Promise<void> | undefined;
   #isSyncInFlight = false;
   #isDemanded = false;
-  /** Since when work that is in no hurry waits. */
+  /** When the non-urgent pending writes began to wait. */
   #lazySince: number | undefined;
   #hasFailed = false;
   #writingSince: number | undefined;
   #allowedMs = 0;
-  /** Batches are numbered from 1, in the order in which they are written. */
+  /** The number of the last batch that was started. Batches are numbered from 1. */
   #lastBatch = 0;
   #lastHardState: HardState;
-  /** The applied point in the engine, whether synced or not. */
+  /** The applied point that is in the storage engine, synced or not. */
   #written: AppliedPoint;
   #durable: AppliedPoint;
 
-  constructor(store: SaveStore, start: { hardState: HardState; applied: AppliedPoint }, events: SaveLaneEvents) {
+  constructor(store: SaveStore, start: { hardState: HardState; applied: AppliedPoint }, events: SaveQueueEvents) {
     this.#store = store;
     this.#events = events;
     this.#lastHardState = start.hardState;
@@ -89,41 +88,41 @@ export class SaveLane {
     this.#durable = start.applied;
   }
 
-  /** State up to here can be read from the engine. */
+  /** The applied point up to which state can be read from the storage engine. */
   get writtenPoint(): AppliedPoint {
     return this.#written;
   }
-  /** State up to here survives a crash: the log before it may go. */
+  /** The applied point up to which state survives a crash. The log may be trimmed up to here. */
   get durablePoint(): AppliedPoint {
     return this.#durable;
   }
   get pendingWrites(): number {
     return this.#pending.writes.length + this.#pending.maintenance.length;
   }
-  /** State writes pile up faster than the disk takes them: nothing more is to be applied for now. */
+  /** Whether state writes are queuing faster than the disk takes them. Apply pauses while this is true. */
   get isFull(): boolean {
     return this.pendingWrites >= LIMITS.pendingWritesMax || this.#pending.writeBytes >= LIMITS.pendingWriteBytesMax;
   }
-  /** The next batch has enough of a compaction. */
+  /** Whether the next batch already holds its maximum of compaction deletes. */
   get hasEnoughMaintenance(): boolean {
     return this.#pending.maintenance.length >= LIMITS.pendingRemovalsMax;
   }
   get isIdle(): boolean {
     return this.#inFlight === undefined && !this.#hasWork;
   }
-  /** The batch that holds the last of what was added up to now. */
+  /** The number of the batch that holds the most recently queued write. */
   get lastBatch(): number {
     return this.#hasWork ? this.#lastBatch + 1 : this.#lastBatch;
   }
-  /** In the engine up to this batch. */
+  /** The number of the last batch that is in the storage engine. */
   get writtenBatch(): number {
     return this.#inFlight === undefined ? this.#lastBatch : this.#lastBatch - 1;
   }
-  /** Since when the current batch is being written, by the clock of `flush`; undefined when none is. */
+  /** The `now` of the `flush` that started the write in progress, or undefined if none is in progress. */
   get writingSince(): number | undefined {
     return this.#writingSince;
   }
-  /** How much longer than a small batch the current one may take. */
+  /** Extra time that the write in progress may take, because of its size, before it counts as stalled. */
   get allowedMs(): number {
     return this.#allowedMs;
   }
@@ -133,7 +132,7 @@ export class SaveLane {
     pending.saveId = ready.saveId;
     if (ready.hardState !== undefined) pending.hardState = ready.hardState;
     if (ready.snapshot !== undefined) {
-      // The snapshot replaces the log: entries collected before it are gone.
+      // A snapshot replaces the log and the state, so drop the writes that were queued before it.
       pending.snapshot = ready.snapshot;
       pending.entries = [];
       pending.writes = [];
@@ -148,7 +147,7 @@ export class SaveLane {
     pending.afterSave.push(...ready.afterSave);
   }
 
-  /** Belong to the applied point that addApplied brings next, in the same turn. */
+  /** Queues state writes. `addApplied` must follow in the same loop iteration, with their applied point. */
   addWrites(writes: readonly StateWrite[]): void {
     for (const write of writes) {
       this.#pending.writes.push(write);
@@ -157,7 +156,7 @@ export class SaveLane {
     }
   }
 
-  /** All writes of one entry were added: `revision` is the state's after it. */
+  /** Marks the end of one entry's writes. `revision` is the store revision after that entry. */
   endEntry(revision: number): void {
     const { ends, writes } = this.#pending;
     ends.push({ writes: writes.length, revision });
@@ -176,26 +175,25 @@ export class SaveLane {
     this.#pending.trimTo = trimTo;
   }
 
-  /** An earlier sync is under way or due: what is promised after it must wait for it. */
+  /** Whether a sync is in progress or pending. Later messages that promise durability must wait for it. */
   get isSyncing(): boolean {
     return this.#isSyncInFlight || this.#pending.mustSync;
   }
 
-  /** Somebody waits for what is pending: the next flush writes it, whatever it is. */
+  /** Makes the next `flush` write the pending batch even if it is not urgent, because a request waits for it. */
   demand(): void {
     this.#isDemanded = true;
   }
 
-  /** Whether flush() has something to do now: to write, or to note since when work waits. */
+  /** Whether `flush` would act now: start a write, or start the delay for non-urgent writes. */
   isDue(now: number): boolean {
     if (this.#inFlight !== undefined || this.#hasFailed || !this.#hasWork) return false;
     return this.#lazySince === undefined || now - this.#lazySince >= LIMITS.lazyWriteMs || this.#isUrgent;
   }
 
   /**
-   * Starts the next batch unless one is under way. State and commit index alone are in no hurry, since a crash brings
-   * them back from the log: for a while they wait for a batch that must be written anyway. After a failure nothing is
-   * ever written again.
+   * Starts writing the next batch, unless a write is in progress or has ever failed. A batch with only applied state
+   * and the commit index waits up to `lazyWriteMs` for an urgent write, because the log can restore both after a crash.
    */
   flush(now: number): void {
     if (!this.isDue(now)) return;
@@ -207,7 +205,7 @@ export class SaveLane {
     this.#isDemanded = false;
     this.#isSyncInFlight = this.#pending.mustSync;
     const pending = this.#pending;
-    this.#pending = nothing();
+    this.#pending = emptyBatch();
     if (pending.hardState !== undefined) this.#lastHardState = pending.hardState;
     this.#writingSince = now;
     const writes = pending.writes.length + pending.maintenance.length;
@@ -216,7 +214,7 @@ export class SaveLane {
     this.#inFlight = this.#write(pending).then(
       () => this.#finished(pending),
       (error: unknown) => {
-        // Never a second try: after a failed sync nobody knows what is on the disk.
+        // Never retry: after a failed sync, the contents of the disk are unknown.
         this.#hasFailed = true;
         this.#inFlight = undefined;
         this.#events.failed(error);
@@ -224,7 +222,7 @@ export class SaveLane {
     );
   }
 
-  /** Resolves when nothing is being written. */
+  /** Resolves when no write is in progress. */
   async drained(): Promise<void> {
     while (this.#inFlight !== undefined) await this.#inFlight;
   }
@@ -242,7 +240,7 @@ export class SaveLane {
 
   async #write(pending: Pending): Promise<void> {
     if (pending.snapshot !== undefined) {
-      // Entries that follow the snapshot come in the batch after it: until then nothing beyond it is committed on disk.
+      // Entries after the snapshot are saved in a separate write, so the commit index must not exceed it yet.
       const commit = Math.min(this.#lastHardState.commit, pending.snapshot.index);
       await this.#store.installSnapshot(pending.snapshot, { ...this.#lastHardState, commit });
     }
@@ -279,7 +277,7 @@ export class SaveLane {
   }
 }
 
-/** `later` replaces whatever `earlier` holds at or after its first index. */
+/** Appends `later` to `earlier`, replacing the entries at or after the first index of `later`. */
 function overwrite(earlier: readonly Entry[], later: readonly Entry[]): readonly Entry[] {
   const first = later[0];
   if (first === undefined || earlier.length === 0) return later;

@@ -1,6 +1,6 @@
 /**
- * Snapshots for members that are far behind: sends this member's state, receives another's beside its own. It never
- * touches the live state: a received snapshot becomes it only through the save lane, when the core has decided so.
+ * Sends snapshots to peers that are far behind, and receives snapshots into a staging area. A received snapshot
+ * replaces the live state only through the save queue, after the Raft core has accepted it.
  */
 import { InvariantError } from '../../lib/assert.js';
 import type { Logger } from '../../lib/logger.js';
@@ -14,7 +14,7 @@ import type { IncomingSnapshot, PeerTransport } from '../ports.js';
 export interface ReceivedSnapshot {
   readonly meta: SnapshotMeta;
   readonly writer: SnapshotWriter;
-  /** False once another one has begun to come: the store keeps the latest only, and has thrown this one away. */
+  /** Returns false once another snapshot has started to arrive, at which point the store has discarded this one. */
   readonly isLatest: () => boolean;
 }
 
@@ -25,14 +25,14 @@ export class Snapshots {
   readonly #transport: Pick<PeerTransport, 'sendSnapshot'>;
   readonly #logger: Logger;
   readonly #diskFailed: (error: unknown) => void;
-  /** Peers being sent a snapshot, with its index: the log after it must stay. */
+  /** The peers that are being sent a snapshot, with the snapshot's index. The log after that index must be kept. */
   readonly #sending = new Map<NodeId, LogIndex>();
-  #lastReception = 0;
+  #lastReceiveId = 0;
 
   /**
-   * `diskFailed`: the engine could not write what was received, and takes no write any more, or this member cannot read
-   * its own state. Nobody else would notice: a member that waits for a snapshot may have nothing else to write, and a
-   * leader nothing else to read, so the one would ask for snapshots and the other refuse them for ever.
+   * `diskFailed` is called if the store cannot write a received snapshot or read its own state. The failure could go
+   * unnoticed otherwise: a member that waits for a snapshot may write nothing else, and a leader may read nothing else,
+   * so the transfer would be retried forever.
    */
   constructor(
     store: SnapshotStore,
@@ -46,7 +46,7 @@ export class Snapshots {
     this.#diskFailed = diskFailed;
   }
 
-  /** The oldest entry that a transfer under way will need next; Infinity when none is. */
+  /** The lowest index of a snapshot being sent, after which the log must be kept. Infinity if none is being sent. */
   get neededIndex(): LogIndex {
     return Math.min(Infinity, ...this.#sending.values());
   }
@@ -55,7 +55,10 @@ export class Snapshots {
     return this.#sending.has(to);
   }
 
-  /** Sends one snapshot; at most one at a time to a peer. Resolves with what the peer holds then, undefined on failure. */
+  /**
+   * Sends a snapshot; only one per peer may be in progress. Resolves with the peer's new index, or undefined on
+   * failure.
+   */
   async send(to: NodeId, term: Term, atLeast: LogIndex): Promise<LogIndex | undefined> {
     this.#sending.set(to, atLeast);
     try {
@@ -80,23 +83,25 @@ export class Snapshots {
     }
   }
 
-  /** Receives into the store's staging area and verifies. The caller offers the result to the core, or aborts. */
+  /** Receives a snapshot into the staging area and verifies it. The caller passes it to the Raft core or aborts it. */
   async receive(incoming: IncomingSnapshot): Promise<ReceivedSnapshot> {
-    this.#lastReception += 1;
-    const reception = this.#lastReception;
+    this.#lastReceiveId += 1;
+    const receiveId = this.#lastReceiveId;
     const writer = await this.#onDisk(() => this.#store.receiveSnapshot());
     try {
       for await (const chunk of incoming.chunks) await this.#onDisk(() => writer.writeChunk(chunk));
       const meta = await this.#onDisk(() => writer.finish());
       this.#logger.info('snapshot received', { from: incoming.from, index: meta.index });
-      return { meta, writer, isLatest: () => reception === this.#lastReception };
+      return { meta, writer, isLatest: () => receiveId === this.#lastReceiveId };
     } catch (error) {
       await writer.abort();
       throw error;
     }
   }
 
-  /** What the other end says of its own disk is no failure of this one. */
+  /**
+   * Runs a local store call and reports disk failures. Transport calls are not wrapped: their errors may be the peer's.
+   */
   async #onDisk<T>(work: () => Promise<T>): Promise<T> {
     try {
       return await work();
@@ -107,10 +112,10 @@ export class Snapshots {
   }
 }
 
-/** A closed engine is a member that stops, and an invalid argument the fault of the snapshot. */
+/** Whether `error` is fatal. A closed engine only means shutdown, and an invalid argument means a bad snapshot. */
 function isDiskFailure(error: unknown): boolean {
   if (error instanceof InvariantError || error instanceof StorageCorruptionError) return true;
-  // Every later snapshot would be refused, too.
+  // Every later snapshot would be rejected too.
   if (error instanceof NewerReleaseError) return true;
   return error instanceof EngineError && error.code !== 'CLOSED' && error.code !== 'INVALID_ARGUMENT';
 }

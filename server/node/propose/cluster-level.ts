@@ -1,7 +1,7 @@
 /**
- * Raises the cluster's feature level when a command needs a higher one and every member knows it. The leader appends the new
- * level right before the command, so every member applies the level first. Until a command needs it the level stays, and
- * members can go back to the release before.
+ * Raises the cluster's feature level when a command needs a higher one and every member supports it. The leader appends
+ * the new level just before the command, so every member applies the level first. The level is never raised earlier, so
+ * members can be downgraded until a new feature is used.
  */
 import type { Logger } from '../../lib/logger.js';
 import { memberName } from '../../lib/member-name.js';
@@ -21,15 +21,17 @@ export interface ClusterLevelParts {
   readonly logger: Pick<Logger, 'info'>;
 }
 
-/** The line in the leader's log. */
+/** The message that the leader logs when it raises the feature level. */
 export const LEVEL_RAISED = 'feature level raised: older releases cannot join this cluster any more';
 
-/** `later`: ask again. `refusal`: the reason, for people. */
-export type LevelAnswer = 'reached' | 'later' | { readonly refusal: string };
+/**
+ * `reached`: the command may be appended. `later`: retry. `refusal`: a readable reason why the level cannot be raised.
+ */
+export type LevelResult = 'reached' | 'later' | { readonly refusal: string };
 
 export class ClusterLevel {
   readonly #parts: ClusterLevelParts;
-  /** The last one that this member has raised it to, and its term of office then. */
+  /** The last level that this member proposed, and the term in which it did. */
   #raised: { readonly term: Term; readonly level: number } = { term: 0, level: 0 };
 
   constructor(parts: ClusterLevelParts) {
@@ -37,14 +39,14 @@ export class ClusterLevel {
   }
 
   /**
-   * Whether a command of `level` may be appended next. For a leader. `isRepair`: it cannot wait for members that are away. One that
-   * comes back with an older release stops then, and says which one it needs.
+   * On the leader, raises the feature level to `level` if needed, and returns whether the command may be appended next.
+   * With `isRepair`, disconnected members are ignored. If one returns with an older release, it stops with an error.
    */
-  reach(level: number, isRepair = false): LevelAnswer {
+  reach(level: number, isRepair = false): LevelResult {
     const { raft, state, encode, logger } = this.#parts;
     const { machine, applied } = state();
     if (level <= machine.level) return 'reached';
-    // An earlier leader may have raised it: its entries are applied once one of this term is.
+    // An earlier leader may have raised the level. Its entries are all applied once an entry of this term is.
     if (applied.term !== raft.term) return 'later';
     if (this.#raised.term === raft.term && level <= this.#raised.level) return 'reached';
     const refusal = this.#whyNot(level, isRepair);
@@ -55,7 +57,9 @@ export class ClusterLevel {
     return 'reached';
   }
 
-  /** Learners apply the log as voters do. A member that is away may come back with any release. */
+  /**
+   * Returns why the level cannot be raised, if so. Learners count too, and a disconnected member may run any release.
+   */
   #whyNot(level: number, isRepair: boolean): string | undefined {
     const { raft, transport, features } = this.#parts;
     for (const id of [...raft.conf.voters, ...raft.conf.learners]) {

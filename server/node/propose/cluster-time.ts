@@ -1,8 +1,8 @@
 /**
- * Lets the cluster's time pass while this member leads and there are sessions, grants or tokens: a command a period, and at once when
- * a grant that was lost waits for it, under its own term and
- * never forwarded, the next one only when the one before is applied. It counts by its own monotonic clock from where the
- * state stands, and only the time in which it is in office: so time in which nobody leads does not count.
+ * Advances cluster time, the replicated clock, while this member leads and sessions, grants or auth tokens need it. The
+ * leader proposes one command per period, or sooner if a session or grant is due. Commands are never forwarded, and one
+ * is in flight at a time. Elapsed time comes from the leader's monotonic clock, so cluster time stands still while
+ * there is no leader.
  */
 import type { Raft } from '../../raft/raft.js';
 import type { EntryId, LogIndex, Term } from '../../raft/types.js';
@@ -10,30 +10,30 @@ import type { Command } from '../../state/model/command.js';
 import { CLUSTER_TIME_PERIOD_MS } from '../../state/session/session-limits.js';
 import type { StateMachine } from '../../state/state-machine.js';
 
-export interface SessionTimeParts {
+export interface ClusterTimeParts {
   readonly raft: Pick<Raft, 'role' | 'term' | 'proposeOwn'>;
-  /** The sessions and grants as they stand, and the last entry applied to them. */
+  /** Returns the current state machine and the last applied entry. */
   readonly state: () => {
     readonly machine: Pick<StateMachine, 'sessions' | 'grants' | 'auth'>;
     readonly applied: EntryId;
   };
-  /** As an entry that nobody waits for. */
+  /** Encodes a command as entry data that no client waits for. */
   readonly encode: (command: Command) => Uint8Array;
 }
 
-interface Office {
+interface LeaderTerm {
   readonly term: Term;
-  /** Up to here this office has told the time, by its own clock. */
-  toldTo: number;
-  /** Where the last command stands. */
+  /** The local monotonic time up to which this leader has advanced cluster time. */
+  advancedTo: number;
+  /** Log index of the last proposed `clusterTime` command. */
   index: LogIndex;
 }
 
-export class SessionTime {
-  readonly #parts: SessionTimeParts;
-  #office: Office | undefined;
+export class ClusterTime {
+  readonly #parts: ClusterTimeParts;
+  #leaderTerm: LeaderTerm | undefined;
 
-  constructor(parts: SessionTimeParts) {
+  constructor(parts: ClusterTimeParts) {
     this.#parts = parts;
   }
 
@@ -41,27 +41,27 @@ export class SessionTime {
     const { raft, state } = this.#parts;
     const { machine, applied } = state();
     const { sessions, grants, auth } = machine;
-    // As with leases: whatever the predecessors said is applied by then.
+    // Wait until an entry of this term is applied, and with it all `clusterTime` commands of earlier leaders.
     if (raft.role !== 'leader' || applied.term !== raft.term) {
-      this.#office = undefined;
+      this.#leaderTerm = undefined;
       return;
     }
-    if (this.#office?.term !== raft.term) this.#office = { term: raft.term, toldTo: now, index: 0 };
-    const office = this.#office;
+    if (this.#leaderTerm?.term !== raft.term) this.#leaderTerm = { term: raft.term, advancedTo: now, index: 0 };
+    const leaderTerm = this.#leaderTerm;
     const isTimeNeeded = sessions.size > 0 || grants.size > 0 || auth.isEnabled;
-    if (!isTimeNeeded) office.toldTo = now;
-    if (!isTimeNeeded || applied.index < office.index) return;
-    const passed = now - office.toldTo;
+    if (!isTimeNeeded) leaderTerm.advancedTo = now;
+    if (!isTimeNeeded || applied.index < leaderTerm.index) return;
+    const passed = now - leaderTerm.advancedTo;
     const isWanted = sessions.hasOverdue || grants.needsClusterTime(sessions.timeMs + Math.floor(passed));
-    if (passed >= CLUSTER_TIME_PERIOD_MS || isWanted) this.#tell(office, sessions.timeMs, passed, now);
+    if (passed >= CLUSTER_TIME_PERIOD_MS || isWanted) this.#advance(leaderTerm, sessions.timeMs, passed, now);
   }
 
-  #tell(office: Office, timeMs: number, passed: number, now: number): void {
+  #advance(leaderTerm: LeaderTerm, timeMs: number, passed: number, now: number): void {
     const { raft, encode } = this.#parts;
     const ms = timeMs + Math.min(Math.floor(passed), CLUSTER_TIME_PERIOD_MS);
-    const proposed = raft.proposeOwn(encode({ kind: 'clusterTime', term: office.term, ms }));
+    const proposed = raft.proposeOwn(encode({ kind: 'clusterTime', term: leaderTerm.term, ms }));
     if (!proposed.ok) return;
-    office.toldTo = now;
-    office.index = proposed.id.index;
+    leaderTerm.advancedTo = now;
+    leaderTerm.index = proposed.id.index;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Changes of the membership on their way into a leader's log. The cluster must be able to do with each: as etcd does, the
- * leader refuses what would leave it without a majority that is there. One at a time: raft/membership.ts.
+ * Validates membership changes before the leader appends them. Like etcd, it rejects a change that would leave the
+ * cluster without a reachable quorum. raft/membership.ts enforces one change at a time.
  */
 import { memberName } from '../../lib/member-name.js';
 import type { ErrorCode } from '../../lib/quorate-error.js';
@@ -17,14 +17,16 @@ import type { StateMachine } from '../../state/state-machine.js';
 import { decodeCommand } from '../codec/command-codec.js';
 import type { PeerTransport } from '../ports.js';
 
-export interface MemberChangesParts {
+export interface ConfChangesParts {
   readonly raft: Pick<Raft, 'id' | 'conf' | 'isConfKnown' | 'propose' | 'proposeConfChange' | 'status'>;
   readonly transport: Pick<PeerTransport, 'levelOf'>;
-  /** Up to date: a change is refused until the one before it is applied. */
+  /**
+   * Returns the state machine. Its member list is current, because a change waits until the previous one is applied.
+   */
   readonly machine: () => Pick<StateMachine, 'memberRecords' | 'authorize'>;
 }
 
-/** Why the leader does not append a command, for the client. */
+/** The error that the client gets when the leader does not append its command. */
 export interface Refusal {
   readonly code: ErrorCode;
   readonly detail: string;
@@ -33,36 +35,36 @@ export interface Refusal {
 export type Appended =
   | ProposeResult
   | { readonly ok: false; readonly reason: 'refused'; readonly refusal: Refusal }
-  /** To be asked again soon. */
+  /** The remaining voters have not yet proved that they are alive. Retry soon. */
   | { readonly ok: false; readonly reason: 'unconfirmed' };
 
-/** As etcd has it. */
+/** The same limit as etcd's. */
 const LEARNERS_MAX = 1;
-/** Of the leader's log: what a learner must have to be promoted. */
+/** The fraction of the leader's log that a learner must have before it can be promoted. */
 const IN_SYNC_SHARE = 0.9;
-/** Whoever still wants the change has asked again by then. */
+/** Ticks after which a pending removal is forgotten. A proposal that is still pending is retried sooner. */
 const FORGET_TICKS = 20;
 const CHANGES_LEVEL = levelOf({ kind: 'changeMember', change: 'promote', id: 0n, peerUrls: [] });
 
-export class MemberChanges {
-  readonly #parts: MemberChangesParts;
-  /** Who is to go, and the answers of each member when that was first asked for. */
+export class ConfChanges {
+  readonly #parts: ConfChangesParts;
+  /** The member being removed, and each peer's response count when the removal was first requested. */
   #leaving: { readonly id: NodeId; readonly term: Term; readonly answers: ReadonlyMap<NodeId, number> } | undefined;
   #idleTicks = 0;
 
-  constructor(parts: MemberChangesParts) {
+  constructor(parts: ConfChangesParts) {
     this.#parts = parts;
   }
 
-  /** For a leader: appends a command of any kind, which needs `level`. */
+  /** Appends any command on the leader, validating it if it changes the membership. `level` is its feature level. */
   append(data: Uint8Array, level: number): Appended {
     const { raft } = this.#parts;
     const logged = changeIn(data, level);
     if (logged === undefined) return raft.propose(data);
-    // A refusal is final, and an older state would refuse what the client was just told.
+    // A rejection is final, so do not validate against a state that lacks a change the client has already seen.
     if (!raft.isConfKnown) return { ok: false, reason: 'confChangePending' };
     const { command, caller } = logged;
-    // It cannot be refused any more once it is appended.
+    // Validate now: a configuration change takes effect when it is appended, and cannot be rejected at apply time.
     const refusal = this.#parts.machine().authorize(caller, command) ?? this.#refusal(command);
     if (refusal !== undefined) return { ok: false, reason: 'refused', refusal };
     if (!this.#isConfirmed(command)) return { ok: false, reason: 'unconfirmed' };
@@ -76,8 +78,8 @@ export class MemberChanges {
   }
 
   /**
-   * Whether a majority of those who stay has answered since the change was asked for. The connection of one that has died looks open for
-   * a while.
+   * For the removal of a voter, returns whether a quorum of the remaining voters has responded since it was first
+   * requested. An open connection proves nothing, because a dead peer's connection looks open for a while.
    */
   #isConfirmed({ change, id, replaces }: ChangeMemberCommand): boolean {
     const { raft } = this.#parts;
@@ -97,8 +99,8 @@ export class MemberChanges {
   }
 
   /**
-   * Whether it cannot wait until all members are there: it takes one away, which may be the way to that, or says that one has no space
-   * left, and soon none would be there.
+   * Whether the command must not wait for all members to be connected. That applies to removing or replacing a member,
+   * which may be the disconnected one, and to raising an alarm, without which all members could run out of space.
    */
   isRepair(data: Uint8Array, level: number): boolean {
     if (level < CHANGES_LEVEL) return false;
@@ -112,7 +114,7 @@ export class MemberChanges {
     const records = this.#parts.machine().memberRecords();
     const members = records.filter(({ isRemoved }) => isRemoved !== true);
     const isNew = change === 'add' || change === 'addLearner';
-    // The request may have been under way for longer than the member was there.
+    // A delayed request can arrive after its member was added and removed again.
     if ((isNew || change === 'replace') && records.some((record) => record.id === id && record.isRemoved === true)) {
       return refuse('MEMBER_NOT_FOUND', `${memberName(id)} was removed, and its id never comes back`);
     }
@@ -132,22 +134,22 @@ export class MemberChanges {
         return refuse('TOO_MANY_LEARNERS', `${learners} of at most ${LEARNERS_MAX}`);
       }
       case 'add':
-        return this.#whyNoMoreVoters(members);
+        return this.#checkAddVoter(members);
       case 'promote':
-        return this.#whyNotReady(members, id);
+        return this.#checkPromotion(members, id);
       case 'replace':
-        // It may be the one that is right, and the newcomer a mistake.
-        if (this.#isThere(replaces)) return refuse('UNHEALTHY_CLUSTER', `${memberName(replaces)} is there`);
-        return isLearner(conf, replaces) ? undefined : this.#whyNoFewerVoters(members, replaces);
+        // Never replace a connected member: it may be the real one, and its replacement a mistake.
+        if (this.#isConnected(replaces)) return refuse('UNHEALTHY_CLUSTER', `${memberName(replaces)} is there`);
+        return isLearner(conf, replaces) ? undefined : this.#checkRemoveVoter(members, replaces);
       case 'remove':
-        return isLearner(conf, id) ? undefined : this.#whyNoFewerVoters(members, id);
+        return isLearner(conf, id) ? undefined : this.#checkRemoveVoter(members, id);
     }
   }
 
-  #whyNotReady(members: readonly MemberInfo[], id: NodeId): Refusal | undefined {
+  #checkPromotion(members: readonly MemberInfo[], id: NodeId): Refusal | undefined {
     const { raft } = this.#parts;
     if (isVoter(raft.conf, id)) return refuse('MEMBER_NOT_LEARNER', memberName(id));
-    // Until then whoever has its address and an empty disk gets its id, and would not know of its votes.
+    // Until it has started, any process with its URL and an empty disk can take its id, and could vote twice.
     if (!isStarted(members, id)) return refuse('LEARNER_NOT_READY', `${memberName(id)} has not told its name`);
     const { peers, lastIndex } = raft.status();
     const match = peers.find((peer) => peer.id === id)?.match ?? 0;
@@ -155,36 +157,36 @@ export class MemberChanges {
     return refuse('LEARNER_NOT_READY', `${memberName(id)} has ${match} of ${lastIndex} entries`);
   }
 
-  #whyNoMoreVoters(members: readonly MemberInfo[]): Refusal | undefined {
+  #checkAddVoter(members: readonly MemberInfo[]): Refusal | undefined {
     const voters = this.#voters();
-    // One alone would never get a second one otherwise.
+    // A single-member cluster could never grow if it had to meet the new quorum first.
     if (voters.length === 1) return undefined;
     const quorum = quorumSize(voters.length + 1);
     const running = voters.filter((id) => isStarted(members, id)).length;
     if (running < quorum) return refuse('NOT_ENOUGH_STARTED', `${running} members have started, ${quorum} are needed`);
-    return this.#whyNotThere(voters, quorum);
+    return this.#checkConnected(voters, quorum);
   }
 
-  #whyNoFewerVoters(members: readonly MemberInfo[], id: NodeId): Refusal | undefined {
+  #checkRemoveVoter(members: readonly MemberInfo[], id: NodeId): Refusal | undefined {
     const rest = this.#voters().filter((voter) => voter !== id);
     if (rest.length === 0) return refuse('NOT_ENOUGH_STARTED', 'it is the only member');
     const quorum = quorumSize(rest.length);
     const running = rest.filter((voter) => isStarted(members, voter)).length;
     if (running < quorum)
       return refuse('NOT_ENOUGH_STARTED', `${running} of the ${quorum} members that are needed would remain`);
-    // The change takes effect when it is appended. If those who stay cannot commit it, the leader could never lead again without them, not
-    // even with the one that it removes.
-    return this.#whyNotThere(rest, quorum);
+    // The change takes effect when it is appended. If the remaining voters cannot commit it, this member can never be
+    // elected again without them, not even with the vote of the removed member.
+    return this.#checkConnected(rest, quorum);
   }
 
-  #whyNotThere(voters: readonly NodeId[], quorum: number): Refusal | undefined {
-    const there = voters.filter((id) => this.#isThere(id)).length;
-    return there >= quorum
+  #checkConnected(voters: readonly NodeId[], quorum: number): Refusal | undefined {
+    const connected = voters.filter((id) => this.#isConnected(id)).length;
+    return connected >= quorum
       ? undefined
-      : refuse('UNHEALTHY_CLUSTER', `the leader reaches ${there} of the ${quorum} members that are needed`);
+      : refuse('UNHEALTHY_CLUSTER', `the leader reaches ${connected} of the ${quorum} members that are needed`);
   }
 
-  /** With those that are about to vote. */
+  /** Returns the voters, including learners that will be promoted automatically. */
   #voters(): readonly NodeId[] {
     const { voters, learners } = this.#parts.raft.conf;
     return [...voters, ...learners.filter((id) => this.#willVote(id))];
@@ -197,20 +199,22 @@ export class MemberChanges {
       .some((member) => member.id === id && member.willVote === true);
   }
 
-  #isThere(id: NodeId): boolean {
+  #isConnected(id: NodeId): boolean {
     const { raft, transport } = this.#parts;
     return id === raft.id || transport.levelOf(id) !== undefined;
   }
 }
 
-/** Only commands that need a level can be one, and few do. */
+/**
+ * Returns the membership change in `data`, if any. Commands with a lower feature level, nearly all, are not decoded.
+ */
 function changeIn(data: Uint8Array, level: number): { command: ChangeMemberCommand; caller: Caller } | undefined {
   if (level < CHANGES_LEVEL) return undefined;
   const { command, caller } = decodeCommand(data);
   return command.kind === 'changeMember' ? { command, caller } : undefined;
 }
 
-/** Undefined: the configuration stays as it is. */
+/** Returns the Raft configuration change for a command, or undefined if the command only updates peer URLs. */
 function confChangeOf({ change, id, replaces = 0n }: ChangeMemberCommand): ConfChange | undefined {
   if (change === 'update') return undefined;
   if (change === 'replace') return { kind: 'replace', id, replaces };

@@ -1,7 +1,7 @@
 /**
- * The leader's side of forwarded proposals. The network may double or delay a forward, and an old one may turn up under
- * a new leader, so each is taken at most once: only in the term it was meant for, and only when its sender's life and
- * number were not seen in that term. It also says when a refusal is certain, because the sender proposes again then.
+ * Deduplicates forwarded proposals on the leader. The network may duplicate or delay a forward, even into a later term.
+ * So a proposal is appended only in the term that it was sent for, and only if its boot count and attempt number are
+ * new in that term. This module also determines when a rejection is certain, because the sender then proposes again.
  */
 import type { NodeId, Term } from '../../raft/types.js';
 import { LIMITS } from '../limits.js';
@@ -10,7 +10,7 @@ interface Sender {
   readonly boot: number;
   highest: number;
   readonly seen: Set<number>;
-  /** Those of them that were not appended. */
+  /** The attempts in `seen` that were not appended. */
   readonly refused: Set<number>;
 }
 
@@ -22,17 +22,17 @@ export interface ForwardKey {
 }
 
 export class SeenForwards {
-  /** Of terms up to this one an earlier life of this member may have been the leader, and forgotten what it took. */
-  readonly #bornTerm: Term;
-  /** The last term in which this member, leading, took a forward. */
+  /** The term at startup. In terms up to this one, this member may have led before a restart and appended forwards. */
+  readonly #startupTerm: Term;
+  /** The last term in which this member received a forward as the leader. */
   #term: Term = 0;
   readonly #senders = new Map<NodeId, Sender>();
 
-  constructor(bornTerm: Term) {
-    this.#bornTerm = bornTerm;
+  constructor(startupTerm: Term) {
+    this.#startupTerm = startupTerm;
   }
 
-  /** Called while leading `key.term`. True when the proposal is new; it counts as seen from now on, taken or refused. */
+  /** Returns whether the attempt is new, and marks it as seen. Call only while leading `key.term`. */
   isNew(key: ForwardKey): boolean {
     if (key.term !== this.#term) {
       this.#term = key.term;
@@ -46,19 +46,21 @@ export class SeenForwards {
     return true;
   }
 
-  /** Called while leading `key.term`, for a proposal that was new and is not appended. */
+  /** Records that a new attempt was not appended. Call only while leading `key.term`. */
   refuse(key: ForwardKey): void {
     this.#senderOf(key)?.refused.add(key.attempt);
   }
 
-  /** Called while leading `key.term`, for one that is not new. True: the refusal was lost, and may be told again. */
+  /**
+   * Returns whether a duplicate attempt was rejected before, so the rejection can be resent. Call only while leading.
+   */
   wasRefused(key: ForwardKey): boolean {
     return this.#senderOf(key)?.refused.has(key.attempt) === true;
   }
 
-  /** Called while not leading `key.term`. True when this member certainly never appended the proposal. */
+  /** Returns true if this member certainly never appended the attempt. Call only while not leading `key.term`. */
   isCertainlyNotTaken(key: ForwardKey): boolean {
-    if (key.term <= this.#bornTerm || key.term < this.#term) return false;
+    if (key.term <= this.#startupTerm || key.term < this.#term) return false;
     if (key.term > this.#term) return true;
     const sender = this.#senders.get(key.from);
     return (
@@ -70,7 +72,7 @@ export class SeenForwards {
     return seq <= sender.highest - LIMITS.forwardWindow || sender.seen.has(seq);
   }
 
-  /** Undefined for an earlier life of the sender: whatever it wanted, nobody waits for it. */
+  /** Returns the sender's record, or undefined if the forward predates the sender's restart and so has no waiter. */
   #senderOf(key: ForwardKey): Sender | undefined {
     const known = this.#senders.get(key.from);
     if (known !== undefined && known.boot >= key.boot) return known.boot === key.boot ? known : undefined;

@@ -1,13 +1,14 @@
 /**
- * Proposals of this member's clients, from the request to the answer. Each is answered exactly once: with the result
- * of the entry that carries its id, or with an error that says honestly whether it may still be applied.
+ * Tracks the pending proposals of this member's clients. Each completes exactly once: with the result of the entry that
+ * carries its id, or with an error whose code shows whether it may still be applied. A proposal is in one of three
+ * states:
  *
- *     waiting    no leader to give it to: surely not proposed
- *     forwarded  sent to the leader of a term, not acknowledged: nobody knows
- *     placed     in that leader's log at (term, index)
+ * - `waiting`: not yet given to a leader, so certainly not in the log.
+ * - `forwarded`: sent to the leader of a term and not acknowledged, so possibly in the log.
+ * - `placed`: in that leader's log at (term, index).
  *
- * Terms never fall along the log, and a leader of one term appends nothing in another. So an applied entry of a later
- * term decides all that was forwarded or placed before and is not applied by then: it never will be.
+ * Terms never decrease along the log, and a forward is appended only in the term that it was sent for. So once an entry
+ * of a later term is applied, a pending proposal from an earlier term will never be applied.
  */
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { LogIndex, Term } from '../../raft/types.js';
@@ -15,7 +16,7 @@ import type { Applied } from '../../state/model/result.js';
 import { LIMITS } from '../limits.js';
 
 export interface ProposalWaiter {
-  /** Called in the turn that applied the entry, so that reads of the result can be pinned. */
+  /** Called synchronously when the entry is applied, so that the waiter can pin the state for its reads. */
   applied(applied: Applied, term: Term): void;
   failed(error: QuorateError): void;
 }
@@ -28,9 +29,9 @@ type Place =
 export interface Proposal {
   readonly seq: number;
   readonly data: Uint8Array;
-  /** It may share an entry of the log with others. */
+  /** Whether the proposal may share a log entry with others. */
   readonly isBatchable: boolean;
-  /** The feature level that the cluster must have. */
+  /** The feature level that the command requires. */
   readonly level: number;
   readonly deadline: number;
   readonly waiter: ProposalWaiter;
@@ -39,27 +40,26 @@ export interface Proposal {
 
 const WAITING: Place = { kind: 'waiting' };
 
-/** Of most commands. */
+/** The default traits of a proposal. */
 const PLAIN: Pick<Proposal, 'isBatchable' | 'level'> = { isBatchable: false, level: 0 };
 
-/** One try to forward a proposal. */
+/** One attempt to forward a proposal to the leader. */
 export interface Attempt extends Pick<Proposal, 'data' | 'level'> {
   readonly attempt: number;
 }
 
 export class Proposals {
-  /** Ascending by seq, which is the order of arrival. */
+  /** Pending proposals in order of arrival. */
   readonly #bySeq = new Map<number, Proposal>();
   /**
-   * Each attempt to forward has a number of its own: a leader takes a number once, and only a refusal frees a retry.
-   * Ascending by sentAt.
+   * Forwarded proposals by attempt number, in order of `sentAt`. The leader appends each attempt at most once, so a
+   * proposal gets a new number only when the previous attempt certainly failed.
    */
   readonly #byAttempt = new Map<number, Proposal>();
   #lastAttempt = 0;
   readonly #waiting = new Set<Proposal>();
-  /** Refused by a leader with leave to try again; some may be answered meanwhile. */
+  /** Proposals that a leader rejected with a retryable reason. Some may have completed since. */
   #refused: Proposal[] = [];
-  /** Of the last applied entry. */
   #appliedTerm: Term = 0;
   #lastSeq = 0;
   #bytes = 0;
@@ -73,13 +73,13 @@ export class Proposals {
     return this.#lastSeq + 1;
   }
 
-  /** A number for an entry that nobody waits for. */
+  /** Reserves a sequence number for an entry that no client waits for. */
   takeSeq(): number {
     this.#lastSeq += 1;
     return this.#lastSeq;
   }
 
-  /** `data` carries the id made of nextSeq(). Throws TOO_MANY_REQUESTS when the window is full. */
+  /** Adds a proposal whose `data` was encoded with `nextSeq()`. Throws TOO_MANY_REQUESTS if too many are pending. */
   add(data: Uint8Array, deadline: number, waiter: ProposalWaiter, { isBatchable, level } = PLAIN): Proposal {
     this.assertRoom(data.length);
     this.#lastSeq += 1;
@@ -104,7 +104,9 @@ export class Proposals {
     return this.#waiting.size > 0;
   }
 
-  /** Takes out all that wait for a leader; each must be placed, forwarded, put back or failed. */
+  /**
+   * Removes and returns the proposals that wait for a leader. The caller must place, forward, put back or fail each.
+   */
   takeWaiting(): readonly Proposal[] {
     const waiting = [...this.#waiting];
     this.#waiting.clear();
@@ -116,14 +118,17 @@ export class Proposals {
     this.#waiting.add(proposal);
   }
 
-  /** Returns the number of the attempt, to be sent along. */
+  /** Marks a proposal as forwarded and returns the attempt number to send with it. */
   forwarded(proposal: Proposal, term: Term, now: number): number {
     this.#lastAttempt += 1;
     this.#sent(proposal, term, this.#lastAttempt, now);
     return this.#lastAttempt;
   }
 
-  /** Attempts sent to the leader of `term` by `before` that it is silent about. They count as sent anew, at `now`. */
+  /**
+   * Returns the unacknowledged attempts sent to the leader of `term` at or before `before`, and marks them as sent
+   * `now`.
+   */
   resend(term: Term, before: number, now: number): readonly Attempt[] {
     const silent: Attempt[] = [];
     for (const [attempt, proposal] of this.#byAttempt) {
@@ -141,13 +146,13 @@ export class Proposals {
     proposal.place = { kind: 'placed', term, index };
   }
 
-  /** The leader of `term` said where it appended. Unknown attempts are decided already. */
+  /** Records the index at which the leader of `term` appended an attempt. Ignores attempts that have completed. */
   forwardAccepted(term: Term, attempt: number, index: LogIndex): void {
     const proposal = this.#takeAttempt(term, attempt);
     if (proposal !== undefined) this.placed(proposal, term, index);
   }
 
-  /** The leader of `term` surely did not append it. Without an error it is tried again after retryRefused(). */
+  /** Handles a definite rejection. The proposal fails with `error`, or without one is retried after `retryRefused`. */
   forwardRefused(term: Term, attempt: number, error: QuorateError | undefined): void {
     const proposal = this.#takeAttempt(term, attempt);
     if (proposal === undefined) return;
@@ -159,12 +164,16 @@ export class Proposals {
     this.#refused.push(proposal);
   }
 
-  /** Once per tick: a member that does not know yet who leads would ask the same one again at once, and again. */
+  /**
+   * Requeues rejected proposals. Called once per tick, because an immediate retry would spin on the same former leader.
+   */
   retryRefused(): void {
     for (const proposal of this.#refused.splice(0)) if (this.#bySeq.has(proposal.seq)) this.#waiting.add(proposal);
   }
 
-  /** An entry of `term` was applied; `seq` is ours when this life of this member proposed it. */
+  /**
+   * Completes the proposal `seq`, if this process proposed the applied entry, and settles proposals of earlier terms.
+   */
   entryApplied(term: Term, seq: number | undefined, applied: Applied | undefined): void {
     if (term > this.#appliedTerm) this.#endTermsBefore(term);
     if (seq === undefined || applied === undefined) return;
@@ -174,7 +183,7 @@ export class Proposals {
     proposal.waiter.applied(applied, term);
   }
 
-  /** The state jumped to `index` by a snapshot: what became of entries before it cannot be told here. */
+  /** Fails with OUTCOME_UNKNOWN the proposals that a snapshot up to `index` may contain. */
   snapshotInstalled(index: LogIndex): void {
     for (const proposal of [...this.#bySeq.values()]) {
       const { place } = proposal;
@@ -194,13 +203,13 @@ export class Proposals {
     this.#earliestDeadline = earliest;
   }
 
-  /** The client is gone. Whether the write happens is none of its business any more; the entry may still be applied. */
+  /** Stops tracking a proposal whose client canceled. Its entry may still be applied. */
   abandon(proposal: Proposal): void {
     if (!this.#bySeq.has(proposal.seq)) return;
     this.#fail(proposal, new QuorateError(proposal.place.kind === 'waiting' ? 'CANCELED' : 'OUTCOME_UNKNOWN'));
   }
 
-  /** The member stops: what waits was not proposed, of the rest nobody here will learn. */
+  /** Fails all proposals at shutdown: with STOPPED if never given to a leader, and otherwise with OUTCOME_UNKNOWN. */
   failAll(): void {
     for (const proposal of [...this.#bySeq.values()]) {
       this.#fail(proposal, new QuorateError(proposal.place.kind === 'waiting' ? 'STOPPED' : 'OUTCOME_UNKNOWN'));

@@ -1,7 +1,6 @@
 /**
- * From the window of proposals into a leader's log: this member's own when it leads, else by a forward to the member
- * that does. And the other side: what followers forward here is placed at most once, and refused only when it is
- * certain that it was not.
+ * Routes pending proposals into the leader's log: directly if this member leads, and otherwise by forwarding. It also
+ * handles forwards from followers. Each is appended at most once, and rejected only if it is certainly not in the log.
  */
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Raft } from '../../raft/raft.js';
@@ -10,34 +9,36 @@ import type { ClusterLevel } from './cluster-level.js';
 import { batchLengths, encodeBatch } from '../codec/entry-batch.js';
 import { SeenForwards } from './forwards.js';
 import { LIMITS } from '../limits.js';
-import { MemberChanges, type MemberChangesParts, type Refusal } from './conf-changes.js';
+import { ConfChanges, type ConfChangesParts, type Refusal } from './conf-changes.js';
 import type { Forward, ForwardRefusal, ForwardResult, PeerTransport, RefusedForward } from '../ports.js';
 import type { Attempt, Proposal, Proposals } from './proposals.js';
 
-export interface PlacementParts {
-  readonly raft: Pick<Raft, 'role' | 'leader' | 'term' | 'awaitCommit'> & MemberChangesParts['raft'];
+export interface ProposalRouterParts {
+  readonly raft: Pick<Raft, 'role' | 'leader' | 'term' | 'awaitCommit'> & ConfChangesParts['raft'];
   readonly proposals: Proposals;
   readonly transport: Pick<PeerTransport, 'send' | 'levelOf'>;
   readonly level: Pick<ClusterLevel, 'reach'>;
-  readonly machine: MemberChangesParts['machine'];
+  readonly machine: ConfChangesParts['machine'];
   readonly boot: number;
-  /** A leader that is silent about a forward for this long has probably not got it. */
-  readonly silenceMs: number;
+  /** A forward that is unacknowledged for this long is probably lost, and is sent again. */
+  readonly resendMs: number;
 }
 
-export class Placement {
-  readonly #parts: PlacementParts;
+export class ProposalRouter {
+  readonly #parts: ProposalRouterParts;
   readonly #seen: SeenForwards;
-  readonly #changes: MemberChanges;
+  readonly #changes: ConfChanges;
 
-  /** Made before this life has led: `raft.term` is the last term in which an earlier one may have. */
-  constructor(parts: PlacementParts) {
+  /**
+   * Must be created at startup, when `raft.term` is the last term in which this member may have led before restarting.
+   */
+  constructor(parts: ProposalRouterParts) {
     this.#parts = parts;
-    this.#changes = new MemberChanges(parts);
+    this.#changes = new ConfChanges(parts);
     this.#seen = new SeenForwards(parts.raft.term);
   }
 
-  /** Gives everything that waits to the leader, as soon as one is known. */
+  /** Appends or forwards all waiting proposals, if a leader is known. */
   placeWaiting(now: number): void {
     const { raft, proposals } = this.#parts;
     if (!proposals.hasWaiting || raft.leader === 0n) return;
@@ -58,7 +59,10 @@ export class Placement {
     return { attempt: this.#parts.proposals.forwarded(proposal, this.#parts.raft.term, now), data, level };
   }
 
-  /** An older leader ignores the frame, and the client would wait for its deadline. */
+  /**
+   * Returns whether the leader supports the proposal's feature level; if not, fails or requeues the proposal. An older
+   * leader would ignore the message, and the client would wait until its deadline.
+   */
   #isKnownToLeader(proposal: Proposal): boolean {
     if (proposal.level === 0) return true;
     const { raft, proposals, transport } = this.#parts;
@@ -68,13 +72,13 @@ export class Placement {
     return known !== undefined && known >= proposal.level;
   }
 
-  /** Tries again what was refused, and sends again what may be lost: the leader knows the attempt if it is not. */
+  /** Retries rejected proposals and resends unacknowledged forwards. The leader deduplicates them by attempt number. */
   tick(now: number): void {
-    const { raft, proposals, silenceMs } = this.#parts;
+    const { raft, proposals, resendMs } = this.#parts;
     proposals.retryRefused();
     this.#changes.tick();
     if (raft.role !== 'leader' && raft.leader !== 0n) {
-      this.#forward(proposals.resend(raft.term, now - silenceMs, now));
+      this.#forward(proposals.resend(raft.term, now - resendMs, now));
     }
   }
 
@@ -87,7 +91,7 @@ export class Placement {
     for (const { attempt, data } of forward.proposals) {
       const key = { term, from, boot, attempt };
       if (!isLeader) {
-        // Unless it is certain, silence: the sender would propose again what may stand in the log.
+        // If in doubt, do not respond: after a rejection the sender would repeat a write that may be in the log.
         if (this.#seen.isCertainlyNotTaken(key)) refused.push({ attempt, reason: 'retry' });
         continue;
       }
@@ -95,10 +99,10 @@ export class Placement {
         if (this.#seen.wasRefused(key)) refused.push({ attempt, reason: 'retry' });
         continue;
       }
-      const answer =
+      const levelResult =
         forward.level === 0 ? 'reached' : level.reach(forward.level, this.#changes.isRepair(data, forward.level));
-      if (answer !== 'reached') {
-        refused.push({ attempt, reason: answer === 'later' ? 'retry' : 'oldMembers' });
+      if (levelResult !== 'reached') {
+        refused.push({ attempt, reason: levelResult === 'later' ? 'retry' : 'oldMembers' });
         continue;
       }
       const result = this.#changes.append(data, forward.level);
@@ -124,16 +128,16 @@ export class Placement {
     }
   }
 
-  /** All in one entry. */
+  /** Appends the proposals as one log entry. */
   #place(together: readonly Proposal[]): void {
     const { proposals, level } = this.#parts;
     const needed = together[0]?.level ?? 0;
     const data = encodeBatch(together.map((proposal) => proposal.data));
-    const answer = needed === 0 ? 'reached' : level.reach(needed, this.#changes.isRepair(data, needed));
-    if (answer !== 'reached') {
+    const result = needed === 0 ? 'reached' : level.reach(needed, this.#changes.isRepair(data, needed));
+    if (result !== 'reached') {
       for (const proposal of together) {
-        if (answer === 'later') proposals.putBack(proposal);
-        else proposals.fail(proposal, oldMembers(answer.refusal));
+        if (result === 'later') proposals.putBack(proposal);
+        else proposals.fail(proposal, oldMembers(result.refusal));
       }
       return;
     }
@@ -165,7 +169,7 @@ export class Placement {
     if (part.length > 0) this.#send(part);
   }
 
-  /** All of one level. */
+  /** Sends attempts in one message. They must all have the same feature level. */
   #send(attempts: readonly Attempt[]): void {
     const { raft, transport, boot } = this.#parts;
     const proposals = attempts.map(({ attempt, data }) => ({ attempt, data }));

@@ -1,10 +1,10 @@
 import type { QuorateError } from '../../lib/quorate-error.js';
 
-/** Somebody who waits until this member may answer a read. */
+/** A read request that waits until this member's state is fresh enough to serve it. */
 export interface ReadWaiter {
-  /** Monotonic ms after which the read is refused. */
+  /** The time, in monotonic milliseconds, at which the read fails with TIMEOUT. */
   readonly deadline: number;
-  /** This member's state is as fresh as it must be. */
+  /** Called when the read may be served. */
   ready(): void;
   failed(error: QuorateError): void;
 }

@@ -1,9 +1,10 @@
 /**
- * Reads that wait before they may look at this member's state.
+ * Holds reads until this member's state is fresh enough to serve them.
  *
- * Linearizable ones (Thesis §6.4) share one confirmation round; the next round starts when it is answered. A round that
- * gets no answer is asked again under a new token, never the old one: an answer to the old question says nothing about
- * reads that came later. The last round also says how old this member's state can be. Others wait for a revision alone.
+ * Linearizable reads (ReadIndex, Thesis §6.4) share one confirmation round, and the next round starts when it
+ * completes. An unanswered round is retried under a new token, because a response to the old token does not cover reads
+ * that arrived later. The last round also bounds the staleness of this member's state. Session reads wait only for a
+ * revision.
  */
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { ReadState } from '../../raft/ready.js';
@@ -15,7 +16,7 @@ import { RevisionWaits } from './revision-waits.js';
 export type { ReadWaiter };
 
 export interface ReadPoints {
-  /** Undefined when no leader is known. */
+  /** Starts a ReadIndex round and returns its token, or undefined if no leader is known. */
   requestRead(): number | undefined;
   forgetRead(token: number): void;
 }
@@ -23,31 +24,31 @@ export interface ReadPoints {
 interface Round {
   readonly token: number;
   readonly waiters: ReadWaiter[];
-  readonly askedAt: number;
+  readonly requestedAt: number;
 }
 
-/** Whoever has applied this far knows everything that was acknowledged before `askedAt`. */
+/** A completed ReadIndex round. The state at `index` includes every write acknowledged before `requestedAt`. */
 interface Confirmed {
   readonly index: LogIndex;
   readonly waiters: readonly ReadWaiter[];
-  readonly askedAt: number;
+  readonly requestedAt: number;
 }
 
-/** How old a member's state can be, and why. */
+/** Bounds on the staleness of a member's state, as times on its monotonic clock. */
 export interface Freshness {
-  /** This member's state, as it was released last, holds all that was acknowledged before this moment of its clock. */
+  /** The applied state includes every write that was acknowledged before this time. */
   readonly freshAt: number;
-  /** Then it asked the question to which a majority has answered last. Its state may still lack what that takes. */
+  /** When the last ReadIndex round that a quorum confirmed was started. Its index may not be applied yet. */
   readonly confirmedAt: number;
 }
 
 export class Reads implements Freshness {
   readonly #points: ReadPoints;
-  /** Without an answer for this long, ask again. */
+  /** A ReadIndex round without a response for this long is retried. */
   readonly #retryMs: number;
   #waiting: ReadWaiter[] = [];
   #round: Round | undefined;
-  /** Confirmed, waiting for apply. Ascending by index. */
+  /** Confirmed rounds that wait for their index to be applied, in ascending order of index. */
   #confirmed: Confirmed[] = [];
   #size = 0;
   #earliestDeadline = Infinity;
@@ -72,7 +73,9 @@ export class Reads implements Freshness {
     return this.#confirmedAt;
   }
 
-  /** With `revision` it waits for nothing but that. Throws TOO_MANY_REQUESTS when the queue is full. */
+  /**
+   * Queues a linearizable read, or one that waits only for `revision`. Throws TOO_MANY_REQUESTS if the queue is full.
+   */
   add(waiter: ReadWaiter, revision?: number): void {
     if (this.size >= LIMITS.readsMax) {
       throw new QuorateError('TOO_MANY_REQUESTS', `${LIMITS.readsMax} reads wait already`);
@@ -85,16 +88,16 @@ export class Reads implements Freshness {
     this.#earliestDeadline = Math.min(this.#earliestDeadline, waiter.deadline);
   }
 
-  get canAsk(): boolean {
+  get canStartRound(): boolean {
     return this.#round === undefined && this.#waiting.length > 0;
   }
 
-  /** Starts a round for all that wait, unless one is under way. */
-  ask(now: number): void {
-    if (!this.canAsk) return;
+  /** Starts a ReadIndex round for all waiting reads, unless one is in progress. */
+  startRound(now: number): void {
+    if (!this.canStartRound) return;
     const token = this.#points.requestRead();
     if (token === undefined) return;
-    this.#round = { token, waiters: this.#waiting, askedAt: now };
+    this.#round = { token, waiters: this.#waiting, requestedAt: now };
     this.#waiting = [];
   }
 
@@ -102,16 +105,16 @@ export class Reads implements Freshness {
     const round = this.#round;
     if (round?.token !== state.token) return;
     this.#round = undefined;
-    const { waiters, askedAt } = round;
-    this.#confirmed.push({ index: state.index, waiters, askedAt });
-    this.#confirmedAt = askedAt;
+    const { waiters, requestedAt } = round;
+    this.#confirmed.push({ index: state.index, waiters, requestedAt });
+    this.#confirmedAt = requestedAt;
   }
 
   dropped(token: number): void {
     if (this.#round?.token === token) this.#giveUpRound();
   }
 
-  /** Answers every read that waits for no more than this: the state in memory is at both. */
+  /** Serves the reads that the in-memory state, now at `appliedIndex` and `revision`, satisfies. */
   release(appliedIndex: LogIndex, revision: number): void {
     this.#releaseConfirmed(appliedIndex);
     this.#forRevisions.release(revision);
@@ -119,25 +122,25 @@ export class Reads implements Freshness {
 
   #releaseConfirmed(appliedIndex: LogIndex): void {
     for (let head = this.#confirmed[0]; head !== undefined && head.index <= appliedIndex; head = this.#confirmed[0]) {
-      const { waiters, askedAt } = head;
-      this.#freshAt = askedAt;
-      let told = 0;
+      const { waiters, requestedAt } = head;
+      this.#freshAt = requestedAt;
+      let notified = 0;
       try {
         for (const waiter of waiters) {
-          told += 1;
+          notified += 1;
           this.#size -= 1;
           waiter.ready();
         }
       } finally {
-        // One that throws is a bug that stops the member; the others still wait for their word of that.
-        if (told < waiters.length) this.#confirmed[0] = { ...head, waiters: waiters.slice(told) };
+        // A waiter that throws stops the node. Keep the remaining waiters, so that the shutdown fails them.
+        if (notified < waiters.length) this.#confirmed[0] = { ...head, waiters: waiters.slice(notified) };
         else this.#confirmed.shift();
       }
     }
   }
 
   tick(now: number): void {
-    if (this.#round !== undefined && now - this.#round.askedAt >= this.#retryMs) {
+    if (this.#round !== undefined && now - this.#round.requestedAt >= this.#retryMs) {
       this.#points.forgetRead(this.#round.token);
       this.#giveUpRound();
     }

@@ -1,4 +1,4 @@
-/** Reads that wait until this member has come to a revision that their client has seen elsewhere. */
+/** Holds reads until this member has applied a revision that their client has already seen on another member. */
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { ReadWaiter } from './read-waiter.js';
 
@@ -20,24 +20,24 @@ export class RevisionWaits {
     this.#lowest = Math.min(this.#lowest, revision);
   }
 
-  /** The state in memory is at `revision`. */
+  /** Serves the reads that wait for `revision` or an earlier one. */
   release(revision: number): void {
     if (revision < this.#lowest) return;
     const reached = this.#waiting.filter((waiting) => waiting.revision <= revision);
     this.#keep((waiting) => waiting.revision > revision);
-    let told = 0;
+    let notified = 0;
     try {
       for (const { waiter } of reached) {
-        told += 1;
+        notified += 1;
         waiter.ready();
       }
     } finally {
-      // One that throws is a bug that stops the member; the others still wait for their word of that.
-      if (told < reached.length) this.#waiting.push(...reached.slice(told));
+      // A waiter that throws stops the node. Keep the remaining waiters, so that the shutdown fails them.
+      if (notified < reached.length) this.#waiting.push(...reached.slice(notified));
     }
   }
 
-  /** Answers when to ask again: the earliest deadline of those that still wait. */
+  /** Fails the reads whose deadline has passed, and returns the earliest remaining deadline. */
   expire(now: number): number {
     const late = new QuorateError('TIMEOUT', 'this member has not come so far in time');
     this.#fail(({ deadline }) => deadline <= now, late);

@@ -353,7 +353,7 @@ describe('slow requests', () => {
     await cluster.run(auth.change({ kind: 'grantRole', user: 'root', role: 'root' }));
     await cluster.run(auth.enable());
     ended(leader, PUT, 1_000);
-    leader.kv.asked(put('/secret/plans', ''));
+    leader.kv.countRequest(put('/secret/plans', ''));
     const seenBy = async (name: string): Promise<readonly unknown[]> => {
       const { token } = await cluster.run(auth.authenticate({ name, password: name, address: 'h:1' }));
       const caller = auth.callerOf({ token, certificateName: () => undefined, address: () => 'h:1' });

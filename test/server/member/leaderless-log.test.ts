@@ -7,8 +7,12 @@ it('says what keeps the cluster from having a leader, soon after each loss and t
   const clock = new VirtualClock();
   const lines: (LogFields | undefined)[] = [];
   let reason: string | undefined;
-  const whyNone = (): string | undefined => reason;
-  const log = new LeaderlessLog({ clock, logger: { warn: (_message, fields) => void lines.push(fields) }, whyNone });
+  const leaderlessReason = (): string | undefined => reason;
+  const log = new LeaderlessLog({
+    clock,
+    logger: { warn: (_message, fields) => void lines.push(fields) },
+    leaderlessReason,
+  });
   log.start();
   await clock.advance(30_000);
   expect(lines).toEqual([]);

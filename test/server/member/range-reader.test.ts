@@ -39,5 +39,5 @@ it('refuses reads that would have too many keys together, and never one alone', 
   const refused = Promise.allSettled(Array.from({ length: 50 }, () => Promise.resolve(reader.read(cursorOf(KEYS)))));
   expect((await refused).filter(({ status }) => status === 'rejected').length).toBeGreaterThan(40);
   expect(await reader.read(cursorOf(KEYS))).toBe(KEYS);
-  expect(reader.underWay).toBe(0);
+  expect(reader.inProgress).toBe(0);
 });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { CommitNews } from '../../../server/node/commit-notifier.js';
+import { CommitNotifier } from '../../../server/node/commit-notifier.js';
 import { LIMITS } from '../../../server/node/limits.js';
 import { NodeCluster } from './node-cluster.js';
 import { put } from './requests.js';
@@ -9,10 +9,10 @@ function build() {
   const clock = new VirtualClock();
   const raft = { commitIndex: 0, hasCommitUpdates: false };
   let turns = 0;
-  const news = new CommitNews({ raft, clock, schedule: () => void (turns += 1) });
+  const news = new CommitNotifier({ raft, clock, schedule: () => void (turns += 1) });
   const commit = (index: number): void => {
     Object.assign(raft, { commitIndex: index, hasCommitUpdates: true });
-    news.look();
+    news.update();
   };
   return { clock, raft, news, commit, turns: () => turns };
 }
@@ -22,9 +22,9 @@ describe('news of what is committed', () => {
     const { clock, news, commit, turns } = build();
     commit(5);
     expect([news.mayWait, turns()]).toEqual([true, 0]);
-    await clock.advance(LIMITS.commitNewsMs);
+    await clock.advance(LIMITS.commitNotifyMs);
     expect([news.mayWait, turns()]).toEqual([false, 1]);
-    news.look();
+    news.update();
     expect(news.mayWait).toBe(true);
   });
 
@@ -32,22 +32,22 @@ describe('news of what is committed', () => {
     const { clock, raft, news, commit, turns } = build();
     commit(5);
     raft.hasCommitUpdates = false;
-    await clock.advance(LIMITS.commitNewsMs);
+    await clock.advance(LIMITS.commitNotifyMs);
     expect([news.mayWait, turns(), clock.pendingTimers]).toEqual([true, 0, 0]);
   });
 
   it('is looked after anew with every commit, and when a peer had no room for it', async () => {
     const { clock, news, commit, turns } = build();
     commit(5);
-    await clock.advance(LIMITS.commitNewsMs / 2);
+    await clock.advance(LIMITS.commitNotifyMs / 2);
     commit(6);
-    await clock.advance(LIMITS.commitNewsMs / 2);
+    await clock.advance(LIMITS.commitNotifyMs / 2);
     expect(turns()).toBe(0);
-    await clock.advance(LIMITS.commitNewsMs / 2);
+    await clock.advance(LIMITS.commitNotifyMs / 2);
     expect(turns()).toBe(1);
     // The turn came, and the news is still there.
-    news.look();
-    await clock.advance(LIMITS.commitNewsMs);
+    news.update();
+    await clock.advance(LIMITS.commitNotifyMs);
     expect(turns()).toBe(2);
   });
 
@@ -75,7 +75,7 @@ describe('followers of a leader that holds back what it can', () => {
     const { header } = await cluster.run(leader.kv.put(put('k', 'v')));
     expect(follower.node.machine.revision).toBe(header.revision - 1);
     // The moment itself, and the way there.
-    await cluster.clock.advance(LIMITS.commitNewsMs + 1);
+    await cluster.clock.advance(LIMITS.commitNotifyMs + 1);
     expect(follower.node.machine.revision).toBe(header.revision);
   });
 

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import type { Member } from '../../../../server/member/member.js';
-import { type Turn, KeyQueue } from '../../../../server/member/concurrency/key-queue.js';
+import { type Ownership, KeyQueue } from '../../../../server/member/concurrency/key-queue.js';
 import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
 import { get, put } from '../../node/requests.js';
 
@@ -22,10 +22,10 @@ const lineOf = ({ kv }: RunningMember): KeyQueue => new KeyQueue({ kv, watches: 
 
 /** What became of a call so far. */
 interface Watched {
-  outcome: Turn | string | undefined;
+  outcome: Ownership | string | undefined;
 }
 
-function watched(call: Promise<Turn>): Watched {
+function watched(call: Promise<Ownership>): Watched {
   const result: Watched = { outcome: undefined };
   call.then(
     (turn) => (result.outcome = turn),
@@ -40,7 +40,7 @@ async function enter(member: RunningMember, lease: bigint, signal?: AbortSignal)
   return result;
 }
 
-const turnOf = ({ outcome }: Watched): Turn => {
+const turnOf = ({ outcome }: Watched): Ownership => {
   if (typeof outcome !== 'object') throw new Error(`no turn: ${outcome}`);
   return outcome;
 };

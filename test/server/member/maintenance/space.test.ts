@@ -15,7 +15,7 @@ function spaceWith(bytes: number, quotaBytes = 0) {
   };
   const space = new Space({ node: node as never, quotaBytes, disk: async () => ({ ...disk }), store });
   const look = async (): Promise<void> => {
-    for (let time = 0; time < 10; time += 1) await space.look();
+    for (let time = 0; time < 10; time += 1) await space.check();
   };
   return { space, machine, look };
 }
@@ -52,14 +52,14 @@ it('comes to the end of the memory before the process does, also between two mea
   const store = { reclaim: async () => undefined };
   const node = { machine, isServing: true };
   const space = new Space({ node: node as never, quotaBytes: 0, heap: () => heap, store });
-  await space.look();
+  await space.check();
   expect(space.heapShare).toBeCloseTo(0.625);
   machine.liveBytes += 300 * MIB;
-  await space.look();
+  await space.check();
   expect([space.heapShare, space.hasEnough]).toEqual([1, false]);
   // It was garbage for the most part.
   heap = { ...heap, usedBytes: 700 * MIB };
-  await space.look();
+  await space.check();
   expect([space.heapShare, space.hasEnough]).toEqual([0.875, true]);
 });
 
@@ -71,20 +71,20 @@ it('does not take the memory of two states for that of one, while a snapshot tak
   let heap = { usedBytes: 500 * MIB, limitBytes: 1_000 * MIB };
   const store = { reclaim: async () => undefined };
   const space = new Space({ node: node as never, quotaBytes: 0, heap: () => heap, store });
-  await space.look();
+  await space.check();
   node.isServing = false;
   heap = { ...heap, usedBytes: 700 * MIB };
-  await space.look();
+  await space.check();
   expect(space.heapShare).toBeCloseTo(0.625);
   heap = { ...heap, usedBytes: 900 * MIB };
   Object.assign(node, {
     machine: { bytes: 420 * MIB, liveBytes: 420 * MIB, keyCount: 100, oldVersions: 0 },
     isServing: true,
   });
-  await space.look();
+  await space.check();
   expect(space.heapShare).toBeCloseTo(0.65);
   heap = { ...heap, usedBytes: 880 * MIB };
-  await space.look();
+  await space.check();
   expect(space.heapShare).toBeCloseTo(1.1);
 });
 
@@ -93,7 +93,7 @@ it('leaves memory for a request that deletes many small keys, and knows at once 
   const heap = { usedBytes: 100 * MIB, limitBytes: 200 * MIB };
   const store = { reclaim: async () => undefined };
   const space = new Space({ node: { machine, isServing: true } as never, quotaBytes: 0, heap: () => heap, store });
-  await space.look();
+  await space.check();
   expect(space.heapShare).toBeGreaterThan(1);
   Object.assign(machine, { liveBytes: 10 * MIB, keyCount: 200_000, oldVersions: 0 });
   expect(space.hasEnough).toBe(true);
@@ -104,7 +104,7 @@ it('counts old versions toward the heap between two measurements, and frees them
   const heap = { usedBytes: 400 * MIB, limitBytes: 1_000 * MIB };
   const store = { reclaim: async () => undefined };
   const space = new Space({ node: { machine, isServing: true } as never, quotaBytes: 0, heap: () => heap, store });
-  await space.look();
+  await space.check();
   expect(space.heapShare).toBeCloseTo(0.5);
   machine.oldVersions = 24_000_000;
   expect(space.heapShare).toBeGreaterThan(1);
@@ -123,9 +123,9 @@ it('has the memory measured once more where it only seemed full', async () => {
   const store = { reclaim: async () => undefined };
   const node = { machine, isServing: true } as never;
   const space = new Space({ node, quotaBytes: 0, heap: () => heap, measureHeap, store });
-  for (let looks = 0; looks < 100; looks += 1) await space.look();
+  for (let looks = 0; looks < 100; looks += 1) await space.check();
   expect([measured, space.hasEnough]).toEqual([0, false]);
-  for (let looks = 0; looks < 400; looks += 1) await space.look();
+  for (let looks = 0; looks < 400; looks += 1) await space.check();
   expect([measured, space.hasEnough]).toEqual([1, true]);
 });
 
@@ -134,6 +134,6 @@ it('refuses nothing because of what the program around a member has in memory', 
   const heap = { usedBytes: 950 * MIB, limitBytes: 1_000 * MIB };
   const store = { reclaim: async () => undefined };
   const space = new Space({ node: { machine, isServing: true } as never, quotaBytes: 0, heap: () => heap, store });
-  await space.look();
+  await space.check();
   expect([space.heapShare, space.hasEnough]).toEqual([0, true]);
 });

@@ -5,7 +5,7 @@ import { createDeferred } from '../../../../server/lib/deferred.js';
 import { seededRandom } from '../../../../server/lib/random.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { LIMITS } from '../../../../server/node/limits.js';
-import { StateComparison } from '../../../../server/node/apply/hash-check.js';
+import { HashCheck } from '../../../../server/node/apply/hash-check.js';
 import type { Command } from '../../../../server/state/model/command.js';
 import { StateSums } from '../../../../server/storage/state-hash.js';
 import { type ClusterOptions, NodeCluster, type RunningMember } from '../node-cluster.js';
@@ -224,7 +224,7 @@ describe('where no majority tells who is right', () => {
     misread(wrong);
     await write(leader);
     await nextCheck();
-    await cluster.clock.advance(LIMITS.stateDoubtMs);
+    await cluster.clock.advance(LIMITS.stateTieTimeoutMs);
     expect(stopped()).toEqual([leader.node.id, wrong.node.id].sort(compareBigints));
   });
 });
@@ -254,7 +254,7 @@ describe('a member that has just joined', () => {
     sums.add([], entries(2), 2);
     const asked: [bigint, number][] = [];
     const raft = { id: 1n, role: 'leader', term: 1, leader: 1n, conf: { voters: [1n, 2n], learners: [] } } as const;
-    const comparison = new StateComparison({
+    const comparison = new HashCheck({
       raft: { ...raft, commitIndex: 5, isConfKnown: true },
       transport: {
         levelOf: () => 1,

@@ -30,7 +30,7 @@ describe('deadlines of leases', () => {
           if (random.below(2) === 0) {
             model.set(timed.id, now + 5);
             timed.deadline = now + 5;
-            deadlines.giveBack(timed);
+            deadlines.requeue(timed);
           } else {
             model.delete(timed.id);
             deadlines.remove(timed.id);

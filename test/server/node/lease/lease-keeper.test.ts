@@ -49,8 +49,8 @@ class Scene {
     }
   }
 
-  turn(): void {
-    this.keeper?.turn(this.clock.now());
+  step(): void {
+    this.keeper?.step(this.clock.now());
   }
 
   confirm(): void {
@@ -59,7 +59,7 @@ class Scene {
 
   ask(id: bigint, renew = true): (LeaseTime | 'refused')[] {
     const answers: (LeaseTime | 'refused')[] = [];
-    this.keeper?.ask({
+    this.keeper?.submit({
       id,
       renew,
       answered: (time) => answers.push(time),
@@ -82,7 +82,7 @@ describe('a leader that takes office', () => {
     let turns = 0;
     for (; keeper.isTiming; turns += 1) {
       const from = performance.now();
-      scene.turn();
+      scene.step();
       longestMs = Math.max(longestMs, performance.now() - from);
     }
     const tookMs = performance.now() - startedAt;
@@ -97,9 +97,9 @@ describe('a leader that takes office', () => {
     for (let id = 1n; id <= BigInt(LIMITS.leaseSlice) + 1n; id += 1n) scene.machine.apply(grant(id, 5000), TERM);
     await scene.clock.advance(100);
     const keeper = scene.takeOffice();
-    scene.turn();
+    scene.step();
     await scene.clock.advance(300);
-    scene.turn();
+    scene.step();
     expect(keeper.timed(1n)?.deadline).toBe(5100);
     expect(keeper.timed(BigInt(LIMITS.leaseSlice) + 1n)?.deadline).toBe(5100);
   });
@@ -111,11 +111,11 @@ describe('a question', () => {
     scene.takeOffice();
     scene.apply(grant(1n, 5000));
     const first = scene.ask(1n);
-    scene.turn();
+    scene.step();
     const second = scene.ask(1n);
     scene.confirm();
     expect([first, second]).toEqual([[full], []]);
-    scene.turn();
+    scene.step();
     scene.confirm();
     expect(second).toEqual([full]);
     expect(scene.log).toHaveLength(1);
@@ -126,11 +126,11 @@ describe('a question', () => {
     scene.takeOffice();
     scene.apply(grant(1n, 5000));
     const [inTime, late] = [scene.ask(1n), [] as unknown[]];
-    scene.turn();
+    scene.step();
     await scene.clock.advance(1000);
     scene.confirm();
     late.push(scene.ask(1n));
-    scene.turn();
+    scene.step();
     await scene.clock.advance(1001);
     scene.confirm();
     expect([inTime, late]).toEqual([[full], [['refused']]]);
@@ -141,7 +141,7 @@ describe('a question', () => {
     const keeper = scene.takeOffice();
     scene.apply(grant(1n, 5000));
     const answers = scene.ask(1n);
-    scene.turn();
+    scene.step();
     keeper.close();
     scene.confirm();
     expect(answers).toEqual(['refused']);
@@ -154,15 +154,15 @@ describe('the end of a lease', () => {
     scene.takeOffice();
     scene.apply(grant(1n, 5000));
     await scene.clock.advance(4999);
-    scene.turn();
+    scene.step();
     expect(scene.log).toHaveLength(1);
     await scene.clock.advance(1);
-    scene.turn();
-    scene.turn();
+    scene.step();
+    scene.step();
     expect(scene.log.slice(1)).toEqual([{ kind: 'leaseExpire', term: TERM, leases: [{ id: 1n, grantedIndex: 1 }] }]);
     const renewal = scene.ask(1n);
     const question = scene.ask(1n, false);
-    scene.turn();
+    scene.step();
     scene.confirm();
     expect([renewal, question]).toEqual([[], [{ ttlMs: 5000, leftMs: 0 }]]);
     scene.apply();
@@ -175,10 +175,10 @@ describe('the end of a lease', () => {
     scene.apply(grant(1n, 5000));
     await scene.clock.advance(6000);
     scene.isRefusing = true;
-    scene.turn();
+    scene.step();
     expect(keeper.hasWork(scene.clock.now())).toBe(true);
     scene.isRefusing = false;
-    scene.turn();
+    scene.step();
     expect(scene.log).toHaveLength(2);
   });
 
@@ -189,8 +189,8 @@ describe('the end of a lease', () => {
     for (let id = 1; id <= count; id += 1) scene.apply(grant(BigInt(id), 5000));
     await scene.clock.advance(5000);
     for (let round = 0; round < 3; round += 1) {
-      scene.turn();
-      scene.turn();
+      scene.step();
+      scene.step();
       expect(scene.log).toHaveLength(count + round + 1);
       scene.apply();
     }
@@ -208,7 +208,7 @@ describe('the end of a lease', () => {
     const before = scene.log.length;
     await scene.clock.advance(5003);
     for (let round = 0; round < 3; round += 1) {
-      scene.turn();
+      scene.step();
       scene.apply();
     }
     expect(scene.log.slice(before)).toEqual([
@@ -226,16 +226,16 @@ describe('the end of a lease', () => {
     await scene.clock.advance(5000);
     // Both are in the log already, and not applied.
     scene.log.push(revoke(1n), grant(1n, 9000));
-    scene.turn();
+    scene.step();
     expect(scene.log.at(-1)?.kind).toBe('leaseExpire');
     scene.apply();
     expect(scene.machine.leases.get(1n)?.ttlMs).toBe(9000);
     expect(keeper.timed(1n)?.deadline).toBe(14_000);
     await scene.clock.advance(8999);
-    scene.turn();
+    scene.step();
     expect(scene.log).toHaveLength(4);
     await scene.clock.advance(1);
-    scene.turn();
+    scene.step();
     scene.apply();
     expect(scene.machine.leases.size).toBe(0);
     expect(scene.log).toHaveLength(5);
@@ -246,9 +246,9 @@ describe('the end of a lease', () => {
     scene.takeOffice();
     scene.apply(grant(1n, 5000));
     await scene.clock.advance(5000);
-    scene.turn();
+    scene.step();
     const renewal = scene.ask(1n);
-    scene.turn();
+    scene.step();
     scene.confirm();
     // The revoke was in the log before.
     const expire = scene.log.pop();
@@ -265,11 +265,11 @@ describe('what is left of long leases', () => {
     scene.apply(grant(1n, 100_000), grant(2n, 9000), grant(3n, 100_000));
     await scene.clock.advance(8000);
     const renewal = scene.ask(3n);
-    scene.turn();
+    scene.step();
     scene.confirm();
     expect(renewal).toEqual([{ ttlMs: 100_000, leftMs: 100_000 }]);
     await scene.clock.advance(2000);
-    scene.turn();
+    scene.step();
     const notes = scene.log.filter(({ kind }) => kind === 'leaseCheckpoint');
     const leases = [{ id: 1n, grantedIndex: 1, remainingMs: 90_000 }];
     expect(notes).toEqual([{ kind: 'leaseCheckpoint', term: TERM, leases }]);
@@ -281,13 +281,13 @@ describe('what is left of long leases', () => {
     scene.apply(grant(1n, 100_000), grant(2n, 100_000));
     await scene.clock.advance(10_000);
     scene.isRefusing = true;
-    scene.turn();
+    scene.step();
     expect(scene.log).toHaveLength(2);
     expect(keeper.hasWork(scene.clock.now())).toBe(true);
     scene.apply(revoke(2n), grant(2n, 100_000));
     scene.isRefusing = false;
     await scene.clock.advance(100);
-    scene.turn();
+    scene.step();
     const leases = [{ id: 1n, grantedIndex: 1, remainingMs: 89_900 }];
     expect(scene.log.at(-1)).toEqual({ kind: 'leaseCheckpoint', term: TERM, leases });
     scene.apply();
@@ -299,12 +299,12 @@ describe('what is left of long leases', () => {
     const keeper = scene.takeOffice();
     scene.apply(grant(1n, 100_000));
     await scene.clock.advance(10_000);
-    scene.turn();
+    scene.step();
     if (state === 'applied') scene.apply();
     const renewals = [scene.ask(1n), scene.ask(1n)];
-    scene.turn();
+    scene.step();
     scene.confirm();
-    scene.turn();
+    scene.step();
     expect(renewals).toEqual([[], []]);
     expect(scene.log.at(-1)).toEqual({
       kind: 'leaseCheckpoint',
@@ -327,7 +327,7 @@ describe('a renewal that waits while the leader applies something large', () => 
     await scene.clock.advance(askedAt);
     const answers = scene.ask(1n, renew);
     await scene.clock.advance(5100 - askedAt);
-    scene.turn();
+    scene.step();
     return { scene, answers, ends: () => scene.log.filter(({ kind }) => kind === 'leaseExpire').length };
   }
 
@@ -344,7 +344,7 @@ describe('a renewal that waits while the leader applies something large', () => 
     scene.apply(grant(1n, 5000));
     await scene.clock.advance(4500);
     const answers = scene.ask(1n, false);
-    scene.turn();
+    scene.step();
     scene.ask(1n);
     scene.confirm();
     expect(answers).toEqual([{ ttlMs: 5000, leftMs: 500 }]);
@@ -353,10 +353,10 @@ describe('a renewal that waits while the leader applies something large', () => 
   it('keeps it no longer than it would have when it came', async () => {
     const { scene, ends } = await waiting(true, 4500);
     await scene.clock.advance(4399);
-    scene.turn();
+    scene.step();
     expect(ends()).toBe(0);
     await scene.clock.advance(1);
-    scene.turn();
+    scene.step();
     expect(ends()).toBe(1);
   });
 

@@ -60,9 +60,9 @@ describe('what is left of a lease', () => {
   it('is told together with its own keys, not with those of the next lease of its id', async () => {
     const leader = await start(1);
     await granted(leader, 1n, 60n);
-    const ask = leader.node.askLease.bind(leader.node);
+    const ask = leader.node.requestLease.bind(leader.node);
     let asked = 0;
-    leader.node.askLease = (question, deadline, waiter) =>
+    leader.node.requestLease = (question, deadline, waiter) =>
       ask(question, deadline, {
         ...waiter,
         answered: (time) => {

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { InvariantError } from '../../../../server/lib/assert.js';
 import { createDeferred, type Deferred } from '../../../../server/lib/deferred.js';
 import { LIMITS } from '../../../../server/node/limits.js';
-import { type SavedBatch, SaveLane } from '../../../../server/node/persist/save-queue.js';
+import { type SavedBatch, SaveQueue } from '../../../../server/node/persist/save-queue.js';
 import type { Ready } from '../../../../server/raft/ready.js';
 import type { ConfState, Entry, HardState, Message, SnapshotMeta } from '../../../../server/raft/types.js';
 import type { StateWrite } from '../../../../server/state/model/result.js';
@@ -89,43 +89,43 @@ function build() {
   const store = new HeldStore();
   const saved: SavedBatch[] = [];
   const failures: unknown[] = [];
-  const lane = new SaveLane(store.port, START, {
+  const saveQueue = new SaveQueue(store.port, START, {
     saved: (batch) => saved.push(batch),
     failed: (error) => failures.push(error),
   });
-  return { store, saved, failures, lane };
+  return { store, saved, failures, saveQueue };
 }
 
 describe('the save lane', () => {
   it('has nothing to write at first and flushing it changes nothing', () => {
-    const { lane, store } = build();
-    lane.flush(0);
+    const { saveQueue, store } = build();
+    saveQueue.flush(0);
     expect(store.calls).toEqual([]);
-    expect(lane.isIdle).toBe(true);
-    expect(lane.writingSince).toBeUndefined();
+    expect(saveQueue.isIdle).toBe(true);
+    expect(saveQueue.writingSince).toBeUndefined();
   });
 
   it('writes one batch at a time and collects everything that comes meanwhile into the next', async () => {
-    const { lane, store, saved } = build();
-    lane.addReady(ready(1, { entries: [entry(1, 1)], hardState: hard(1, 0), afterSave: [ack(1, 1)] }));
-    lane.flush(5);
-    expect(lane.writingSince).toBe(5);
-    lane.addReady(ready(2, { entries: [entry(2, 1)], afterSave: [ack(1, 2)] }));
-    lane.flush(6);
-    lane.addReady(ready(3, { hardState: hard(1, 1) }));
-    lane.addWrites([write(2)]);
-    lane.endEntry(2);
-    lane.addApplied(appliedAt(1, 1, 2));
-    lane.addMaintenance([write(1)]);
-    lane.flush(7);
+    const { saveQueue, store, saved } = build();
+    saveQueue.addReady(ready(1, { entries: [entry(1, 1)], hardState: hard(1, 0), afterSave: [ack(1, 1)] }));
+    saveQueue.flush(5);
+    expect(saveQueue.writingSince).toBe(5);
+    saveQueue.addReady(ready(2, { entries: [entry(2, 1)], afterSave: [ack(1, 2)] }));
+    saveQueue.flush(6);
+    saveQueue.addReady(ready(3, { hardState: hard(1, 1) }));
+    saveQueue.addWrites([write(2)]);
+    saveQueue.endEntry(2);
+    saveQueue.addApplied(appliedAt(1, 1, 2));
+    saveQueue.addMaintenance([write(1)]);
+    saveQueue.flush(7);
     expect(store.calls).toHaveLength(1);
     expect(saved).toEqual([]);
-    expect(lane.isIdle).toBe(false);
+    expect(saveQueue.isIdle).toBe(false);
     await store.succeed();
     expect(saved).toEqual([
       { saveId: 1, afterSave: [ack(1, 1)], snapshot: undefined, synced: true, trimmedTo: undefined },
     ]);
-    lane.flush(8);
+    saveQueue.flush(8);
     expect(store.last).toEqual({
       kind: 'save',
       sync: true,
@@ -138,42 +138,42 @@ describe('the save lane', () => {
     });
     await store.succeed();
     expect(saved.map(({ saveId }) => saveId)).toEqual([1, 3]);
-    expect(lane.isIdle).toBe(true);
-    expect(lane.writingSince).toBeUndefined();
+    expect(saveQueue.isIdle).toBe(true);
+    expect(saveQueue.writingSince).toBeUndefined();
   });
 
   it('syncs a batch exactly when something in it has to survive a power cut', async () => {
-    const { lane, store } = build();
-    lane.addReady(ready(1, { hardState: hard(1, 1) }));
-    lane.demand();
-    lane.flush(0);
+    const { saveQueue, store } = build();
+    saveQueue.addReady(ready(1, { hardState: hard(1, 1) }));
+    saveQueue.demand();
+    saveQueue.flush(0);
     expect(store.last).toMatchObject({ sync: false });
     await store.succeed();
-    lane.addReady(ready(2, { hardState: hard(1, 2) }));
-    lane.addReady(ready(3, { hardState: hard(2, 2), mustSync: true }));
-    lane.addReady(ready(4, { hardState: hard(2, 3) }));
-    lane.flush(0);
+    saveQueue.addReady(ready(2, { hardState: hard(1, 2) }));
+    saveQueue.addReady(ready(3, { hardState: hard(2, 2), mustSync: true }));
+    saveQueue.addReady(ready(4, { hardState: hard(2, 3) }));
+    saveQueue.flush(0);
     expect(store.last).toMatchObject({ sync: true, batch: { hardState: hard(2, 3) } });
   });
 
   it('merges entries that were overwritten before they were saved: the last writer of an index stays', () => {
-    const { lane, store } = build();
-    lane.addReady(ready(1, { entries: [entry(1, 1), entry(2, 1), entry(3, 1), entry(4, 1)] }));
-    lane.addReady(ready(2, { entries: [entry(3, 2)], hardState: hard(2, 0) }));
-    lane.addReady(ready(3, { entries: [entry(4, 2), entry(5, 2)] }));
-    lane.flush(0);
+    const { saveQueue, store } = build();
+    saveQueue.addReady(ready(1, { entries: [entry(1, 1), entry(2, 1), entry(3, 1), entry(4, 1)] }));
+    saveQueue.addReady(ready(2, { entries: [entry(3, 2)], hardState: hard(2, 0) }));
+    saveQueue.addReady(ready(3, { entries: [entry(4, 2), entry(5, 2)] }));
+    saveQueue.flush(0);
     expect(store.lastBatch?.entries).toEqual([entry(1, 1), entry(2, 1), entry(3, 2), entry(4, 2), entry(5, 2)]);
   });
 
   it('drops what a snapshot replaces and keeps what comes after it', async () => {
-    const { lane, store, saved } = build();
-    lane.addReady(ready(1, { entries: [entry(1, 1)], afterSave: [ack(1, 1)] }));
-    lane.addWrites([write(1)]);
-    lane.addApplied(appliedAt(1, 1));
-    lane.addMaintenance([write(0)]);
-    lane.addReady(ready(2, { snapshot: meta(10, 2), hardState: hard(2, 10), afterSave: [ack(2, 10)] }));
-    lane.addReady(ready(3, { entries: [entry(11, 2)], hardState: hard(2, 10) }));
-    lane.flush(0);
+    const { saveQueue, store, saved } = build();
+    saveQueue.addReady(ready(1, { entries: [entry(1, 1)], afterSave: [ack(1, 1)] }));
+    saveQueue.addWrites([write(1)]);
+    saveQueue.addApplied(appliedAt(1, 1));
+    saveQueue.addMaintenance([write(0)]);
+    saveQueue.addReady(ready(2, { snapshot: meta(10, 2), hardState: hard(2, 10), afterSave: [ack(2, 10)] }));
+    saveQueue.addReady(ready(3, { entries: [entry(11, 2)], hardState: hard(2, 10) }));
+    saveQueue.flush(0);
     expect(store.last).toMatchObject({ kind: 'install', meta: meta(10, 2) });
     await store.succeed();
     expect(saved).toEqual([]);
@@ -184,109 +184,109 @@ describe('the save lane', () => {
     });
     await store.succeed();
     expect(saved).toMatchObject([{ saveId: 3, snapshot: meta(10, 2), afterSave: [ack(1, 1), ack(2, 10)] }]);
-    expect(lane.durablePoint.index).toBe(10);
-    expect(lane.writtenPoint.index).toBe(10);
+    expect(saveQueue.durablePoint.index).toBe(10);
+    expect(saveQueue.writtenPoint.index).toBe(10);
   });
 
   it('installs a snapshot with no commit index beyond it: the entries behind it are not on the disk yet', async () => {
-    const { lane, store } = build();
-    lane.addReady(ready(1, { snapshot: meta(10, 2), hardState: hard(2, 10) }));
-    lane.addReady(ready(2, { entries: [entry(11, 2), entry(12, 2)], hardState: hard(2, 12) }));
-    lane.flush(0);
+    const { saveQueue, store } = build();
+    saveQueue.addReady(ready(1, { snapshot: meta(10, 2), hardState: hard(2, 10) }));
+    saveQueue.addReady(ready(2, { entries: [entry(11, 2), entry(12, 2)], hardState: hard(2, 12) }));
+    saveQueue.flush(0);
     expect(store.last).toEqual({ kind: 'install', meta: meta(10, 2), hardState: hard(2, 10) });
     await store.succeed();
     expect(store.lastBatch?.hardState).toEqual(hard(2, 12));
   });
 
   it('hands on answers that wait behind an earlier batch, without a write of their own', async () => {
-    const { lane, store, saved } = build();
-    lane.addReady(ready(1, { entries: [entry(1, 1)] }));
-    lane.flush(0);
-    lane.addReady(ready(2, { afterSave: [ack(1, 1)] }));
+    const { saveQueue, store, saved } = build();
+    saveQueue.addReady(ready(1, { entries: [entry(1, 1)] }));
+    saveQueue.flush(0);
+    saveQueue.addReady(ready(2, { afterSave: [ack(1, 1)] }));
     await store.succeed();
-    lane.flush(0);
+    saveQueue.flush(0);
     await microtasks();
     expect(store.calls).toHaveLength(1);
     expect(saved.map(({ afterSave }) => afterSave)).toEqual([[], [ack(1, 1)]]);
   });
 
   it('counts state as durable only when a synced batch has covered it', async () => {
-    const { lane, store } = build();
-    lane.addWrites([write(1)]);
-    lane.addApplied(appliedAt(3, 1));
-    lane.demand();
-    lane.flush(0);
-    expect(lane.writtenPoint.index).toBe(0);
+    const { saveQueue, store } = build();
+    saveQueue.addWrites([write(1)]);
+    saveQueue.addApplied(appliedAt(3, 1));
+    saveQueue.demand();
+    saveQueue.flush(0);
+    expect(saveQueue.writtenPoint.index).toBe(0);
     await store.succeed();
-    expect([lane.writtenPoint.index, lane.durablePoint.index]).toEqual([3, 0]);
-    lane.addReady(ready(1, { entries: [entry(4, 1)] }));
-    lane.flush(0);
-    lane.addApplied(appliedAt(4, 1));
+    expect([saveQueue.writtenPoint.index, saveQueue.durablePoint.index]).toEqual([3, 0]);
+    saveQueue.addReady(ready(1, { entries: [entry(4, 1)] }));
+    saveQueue.flush(0);
+    saveQueue.addApplied(appliedAt(4, 1));
     await store.succeed();
-    expect([lane.writtenPoint.index, lane.durablePoint.index]).toEqual([3, 3]);
+    expect([saveQueue.writtenPoint.index, saveQueue.durablePoint.index]).toEqual([3, 3]);
   });
 
   it('refuses a trim beyond the durable state', async () => {
-    const { lane, store } = build();
-    lane.addWrites([write(1)]);
-    lane.addApplied(appliedAt(3, 1));
-    lane.demand();
-    lane.flush(0);
+    const { saveQueue, store } = build();
+    saveQueue.addWrites([write(1)]);
+    saveQueue.addApplied(appliedAt(3, 1));
+    saveQueue.demand();
+    saveQueue.flush(0);
     await store.succeed();
-    expect(() => lane.addTrim(meta(3, 1))).toThrow(InvariantError);
-    lane.addReady(ready(1, { entries: [entry(4, 1)] }));
-    lane.flush(0);
+    expect(() => saveQueue.addTrim(meta(3, 1))).toThrow(InvariantError);
+    saveQueue.addReady(ready(1, { entries: [entry(4, 1)] }));
+    saveQueue.flush(0);
     await store.succeed();
-    lane.addTrim(meta(3, 1));
-    lane.flush(0);
+    saveQueue.addTrim(meta(3, 1));
+    saveQueue.flush(0);
     expect(store.lastBatch).toEqual({ trimTo: meta(3, 1) });
   });
 
   it('counts the state writes that wait, and forgets them once they are on their way', async () => {
-    const { lane } = build();
-    lane.addWrites([write(1), write(2)]);
-    lane.addApplied(appliedAt(1, 1));
-    lane.addMaintenance([write(3)]);
-    expect(lane.pendingWrites).toBe(3);
-    lane.demand();
-    lane.flush(0);
-    expect(lane.pendingWrites).toBe(0);
+    const { saveQueue } = build();
+    saveQueue.addWrites([write(1), write(2)]);
+    saveQueue.addApplied(appliedAt(1, 1));
+    saveQueue.addMaintenance([write(3)]);
+    expect(saveQueue.pendingWrites).toBe(3);
+    saveQueue.demand();
+    saveQueue.flush(0);
+    expect(saveQueue.pendingWrites).toBe(0);
   });
 
   it('lets state and commit index wait for a batch that must be written anyway, but not for ever', async () => {
-    const { lane, store } = build();
-    lane.addReady(ready(1, { hardState: hard(1, 0) }));
-    lane.addApplied(appliedAt(1, 1));
-    lane.flush(10);
-    lane.flush(10 + LIMITS.lazyWriteMs - 1);
+    const { saveQueue, store } = build();
+    saveQueue.addReady(ready(1, { hardState: hard(1, 0) }));
+    saveQueue.addApplied(appliedAt(1, 1));
+    saveQueue.flush(10);
+    saveQueue.flush(10 + LIMITS.lazyWriteMs - 1);
     expect(store.calls).toEqual([]);
-    expect(lane.isSyncing).toBe(false);
-    lane.flush(10 + LIMITS.lazyWriteMs);
+    expect(saveQueue.isSyncing).toBe(false);
+    saveQueue.flush(10 + LIMITS.lazyWriteMs);
     expect(store.last).toMatchObject({ sync: false });
     await store.succeed();
-    lane.addApplied(appliedAt(2, 1));
-    lane.flush(100);
-    lane.addReady(ready(2, { entries: [entry(3, 1)] }));
-    expect(lane.isSyncing).toBe(true);
-    lane.flush(101);
+    saveQueue.addApplied(appliedAt(2, 1));
+    saveQueue.flush(100);
+    saveQueue.addReady(ready(2, { entries: [entry(3, 1)] }));
+    expect(saveQueue.isSyncing).toBe(true);
+    saveQueue.flush(101);
     expect(store.last).toMatchObject({ sync: true, batch: { state: { applied: appliedAt(2, 1) } } });
-    expect(lane.isSyncing).toBe(true);
+    expect(saveQueue.isSyncing).toBe(true);
     await store.succeed();
-    expect(lane.isSyncing).toBe(false);
+    expect(saveQueue.isSyncing).toBe(false);
   });
 
   it('numbers its batches, so that somebody can wait for what was added up to now', async () => {
-    const { lane, store } = build();
-    expect([lane.lastBatch, lane.writtenBatch]).toEqual([0, 0]);
-    lane.addMaintenance([write(1)]);
-    expect([lane.lastBatch, lane.writtenBatch]).toEqual([1, 0]);
-    lane.demand();
-    lane.flush(0);
-    expect([lane.lastBatch, lane.writtenBatch]).toEqual([1, 0]);
-    lane.addMaintenance([write(2)]);
-    expect([lane.lastBatch, lane.writtenBatch]).toEqual([2, 0]);
+    const { saveQueue, store } = build();
+    expect([saveQueue.lastBatch, saveQueue.writtenBatch]).toEqual([0, 0]);
+    saveQueue.addMaintenance([write(1)]);
+    expect([saveQueue.lastBatch, saveQueue.writtenBatch]).toEqual([1, 0]);
+    saveQueue.demand();
+    saveQueue.flush(0);
+    expect([saveQueue.lastBatch, saveQueue.writtenBatch]).toEqual([1, 0]);
+    saveQueue.addMaintenance([write(2)]);
+    expect([saveQueue.lastBatch, saveQueue.writtenBatch]).toEqual([2, 0]);
     await store.succeed();
-    expect([lane.lastBatch, lane.writtenBatch]).toEqual([2, 1]);
+    expect([saveQueue.lastBatch, saveQueue.writtenBatch]).toEqual([2, 1]);
   });
 
   it('is full at a number of writes or of bytes, and then writes them without delay', () => {
@@ -298,35 +298,35 @@ describe('the save lane', () => {
       [write(1), LIMITS.pendingWritesMax],
       [put(1024 * 1024 - 1), LIMITS.pendingWriteBytesMax / (1024 * 1024)],
     ] as const) {
-      const { lane, store } = build();
-      lane.addWrites(Array.from({ length: max - 1 }, () => one));
-      lane.addApplied(appliedAt(1, 1));
-      lane.flush(0);
-      expect([lane.isFull, store.calls.length]).toEqual([false, 0]);
-      lane.addWrites([one]);
-      lane.addApplied(appliedAt(2, 1));
-      expect(lane.isFull).toBe(true);
-      lane.flush(0);
-      expect([lane.isFull, store.calls.length]).toEqual([false, 1]);
+      const { saveQueue, store } = build();
+      saveQueue.addWrites(Array.from({ length: max - 1 }, () => one));
+      saveQueue.addApplied(appliedAt(1, 1));
+      saveQueue.flush(0);
+      expect([saveQueue.isFull, store.calls.length]).toEqual([false, 0]);
+      saveQueue.addWrites([one]);
+      saveQueue.addApplied(appliedAt(2, 1));
+      expect(saveQueue.isFull).toBe(true);
+      saveQueue.flush(0);
+      expect([saveQueue.isFull, store.calls.length]).toEqual([false, 1]);
     }
   });
 
   it('is final when a write fails: it says so once, writes nothing more and can still be drained', async () => {
-    const { lane, store, saved, failures } = build();
-    lane.addReady(ready(1, { entries: [entry(1, 1)], afterSave: [ack(1, 1)] }));
-    lane.flush(0);
-    lane.addReady(ready(2, { entries: [entry(2, 1)] }));
+    const { saveQueue, store, saved, failures } = build();
+    saveQueue.addReady(ready(1, { entries: [entry(1, 1)], afterSave: [ack(1, 1)] }));
+    saveQueue.flush(0);
+    saveQueue.addReady(ready(2, { entries: [entry(2, 1)] }));
     const error = new Error('EIO');
     await store.fail(error);
     expect(failures).toEqual([error]);
-    lane.flush(1);
-    lane.addReady(ready(3, { entries: [entry(3, 1)] }));
-    lane.flush(2);
+    saveQueue.flush(1);
+    saveQueue.addReady(ready(3, { entries: [entry(3, 1)] }));
+    saveQueue.flush(2);
     await microtasks();
     expect(store.calls).toHaveLength(1);
     expect(saved).toEqual([]);
     let isDrained = false;
-    void lane.drained().then(() => {
+    void saveQueue.drained().then(() => {
       isDrained = true;
     });
     // Bounded by hand: a lane that waits for itself would never let a timer of the test run.
@@ -335,10 +335,10 @@ describe('the save lane', () => {
   });
 
   it('is final when a snapshot cannot be installed: nothing behind it is saved', async () => {
-    const { lane, store, saved, failures } = build();
-    lane.addReady(ready(1, { snapshot: meta(10, 2), hardState: hard(2, 10) }));
-    lane.addReady(ready(2, { entries: [entry(11, 2)] }));
-    lane.flush(0);
+    const { saveQueue, store, saved, failures } = build();
+    saveQueue.addReady(ready(1, { snapshot: meta(10, 2), hardState: hard(2, 10) }));
+    saveQueue.addReady(ready(2, { entries: [entry(11, 2)] }));
+    saveQueue.flush(0);
     await store.fail(new Error('EIO'));
     expect(failures).toHaveLength(1);
     expect(store.calls).toHaveLength(1);
@@ -346,12 +346,12 @@ describe('the save lane', () => {
   });
 
   it('is drained at once when idle, and after the batch in flight otherwise', async () => {
-    const { lane, store } = build();
-    await lane.drained();
-    lane.addReady(ready(1, { entries: [entry(1, 1)] }));
-    lane.flush(0);
+    const { saveQueue, store } = build();
+    await saveQueue.drained();
+    saveQueue.addReady(ready(1, { entries: [entry(1, 1)] }));
+    saveQueue.flush(0);
     let isDrained = false;
-    const drained = lane.drained().then(() => {
+    const drained = saveQueue.drained().then(() => {
       isDrained = true;
     });
     await microtasks();

@@ -1,6 +1,6 @@
 /** Who lets the cluster's time pass, and how fast: by one leader's clock, a period at a time, never for what nobody led. */
 import { describe, expect, it } from 'vitest';
-import { SessionTime } from '../../../../server/node/propose/cluster-time.js';
+import { ClusterTime } from '../../../../server/node/propose/cluster-time.js';
 import type { ProposeResult } from '../../../../server/raft/raft.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
 import { CLUSTER_TIME_PERIOD_MS } from '../../../../server/state/session/session-limits.js';
@@ -16,7 +16,7 @@ class Rig {
   /** Entries that this leader appended and has not applied. */
   readonly #log: Command[] = [];
   #encoded: Command | undefined;
-  readonly time = new SessionTime({
+  readonly time = new ClusterTime({
     raft: this.raft,
     state: () => ({ machine: this.machine, applied: this.applied }),
     encode: (command) => {
@@ -121,7 +121,7 @@ describe("the cluster's time", () => {
     const rig = new Rig();
     const sessions = { ...rig.machine.sessions, size: 2, timeMs: 70_000, hasOverdue: true };
     const proposed: Command[] = [];
-    const time = new SessionTime({
+    const time = new ClusterTime({
       raft: { role: 'leader', term: 3, proposeOwn: () => ({ ok: true, id: { term: 3, index: 6 } }) },
       state: () => ({
         machine: {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { encodeCommand } from '../../../../server/node/codec/command-codec.js';
-import { MemberChanges } from '../../../../server/node/propose/conf-changes.js';
+import { ConfChanges } from '../../../../server/node/propose/conf-changes.js';
 import type { ChangeMemberCommand } from '../../../../server/state/model/command.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
 
@@ -21,7 +21,7 @@ function changes() {
     proposeConfChange: () => proposed,
     status: () => ({ peers: [{ id: 5n, match: 1 }], lastIndex: 1 }) as never,
   };
-  const asked = new MemberChanges({
+  const asked = new ConfChanges({
     raft,
     transport: { levelOf: () => LEVEL },
     machine: () => machine,

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { LevelAnswer } from '../../../../server/node/propose/cluster-level.js';
+import type { LevelResult } from '../../../../server/node/propose/cluster-level.js';
 import { commandsIn } from '../../../../server/node/codec/entry-batch.js';
 import { LIMITS } from '../../../../server/node/limits.js';
-import { Placement } from '../../../../server/node/propose/router.js';
+import { ProposalRouter } from '../../../../server/node/propose/router.js';
 import type { Forward, ForwardResult, PeerMessage } from '../../../../server/node/ports.js';
 import { Proposals } from '../../../../server/node/propose/proposals.js';
 import type { ProposeResult } from '../../../../server/raft/raft.js';
@@ -59,20 +59,20 @@ function build(boot = 4) {
   const raft = new FakeRaft(BORN);
   const proposals = new Proposals();
   const sent: { readonly to: bigint; readonly message: PeerMessage }[] = [];
-  const levels: { ofLeader: number | undefined; answer: LevelAnswer } = { ofLeader: 1, answer: 'reached' };
+  const levels: { ofLeader: number | undefined; answer: LevelResult } = { ofLeader: 1, answer: 'reached' };
   const transport = {
     send: (to: bigint, message: PeerMessage) => void sent.push({ to, message }),
     levelOf: () => levels.ofLeader,
   };
   const level = { reach: () => levels.answer };
-  const placement = new Placement({
+  const placement = new ProposalRouter({
     raft,
     proposals,
     transport,
     level,
     machine: () => StateMachine.create({ members: [] }),
     boot,
-    silenceMs: SILENCE_MS,
+    resendMs: SILENCE_MS,
   });
   const answers: string[] = [];
   const add = (data: string, isBatchable = false, level = 0): void => {

@@ -47,7 +47,7 @@ describe('reads for a revision', () => {
   it('wait for it alone, and not for any round', () => {
     const { points, reads, add } = build();
     const waiters = [add(10_000, 5), add(10_000, 6), add(10_000, 9)];
-    reads.ask(0);
+    reads.startRound(0);
     expect(points.lastToken).toBe(100);
     reads.release(0, 4);
     expect(waiters.map(({ answers }) => answers)).toEqual([[], [], []]);
@@ -89,14 +89,14 @@ describe("how old this member's state can be", () => {
     const { reads, add } = build();
     expect(reads.freshAt).toBe(-Infinity);
     add();
-    reads.ask(40);
+    reads.startRound(40);
     reads.confirmed({ token: 101, index: 7 });
     reads.release(6, 0);
     expect(reads.freshAt).toBe(-Infinity);
     reads.release(7, 0);
     expect(reads.freshAt).toBe(40);
     add();
-    reads.ask(90);
+    reads.startRound(90);
     reads.release(8, 0);
     expect(reads.freshAt).toBe(40);
     reads.confirmed({ token: 102, index: 9 });
@@ -110,7 +110,7 @@ describe("how old this member's state can be", () => {
     const { reads, add } = build();
     for (let place = 0; place < 10; place += 1) {
       add();
-      reads.ask(place * 10);
+      reads.startRound(place * 10);
       reads.confirmed({ token: 101 + place, index: 7 + place });
       // Always one behind.
       reads.release(6 + place, 0);
@@ -121,12 +121,12 @@ describe("how old this member's state can be", () => {
   it('is not told by a round that was given up, whose answer comes late', () => {
     const { reads, add } = build();
     add();
-    reads.ask(0);
+    reads.startRound(0);
     reads.tick(RETRY_MS);
     reads.confirmed({ token: 101, index: 1 });
     reads.release(1, 0);
     expect(reads.freshAt).toBe(-Infinity);
-    reads.ask(600);
+    reads.startRound(600);
     reads.confirmed({ token: 102, index: 1 });
     reads.release(1, 0);
     expect(reads.freshAt).toBe(600);
@@ -137,7 +137,7 @@ describe('linearizable reads', () => {
   it('that wait share one round, and are answered once its index is applied', () => {
     const { points, reads, add } = build();
     const waiters = [add(), add(), add()];
-    reads.ask(0);
+    reads.startRound(0);
     expect(points.lastToken).toBe(101);
     reads.confirmed({ token: 101, index: 7 });
     reads.release(6, 0);
@@ -150,14 +150,14 @@ describe('linearizable reads', () => {
   it('that come while a round is under way wait for the next one: its answer says nothing about them', () => {
     const { points, reads, add } = build();
     const early = add();
-    reads.ask(0);
+    reads.startRound(0);
     const late = add();
-    reads.ask(1);
+    reads.startRound(1);
     expect(points.lastToken).toBe(101);
     reads.confirmed({ token: 101, index: 7 });
     reads.release(100, 0);
     expect([early.answers, late.answers]).toEqual([['ready'], []]);
-    reads.ask(2);
+    reads.startRound(2);
     reads.confirmed({ token: 102, index: 8 });
     reads.release(100, 0);
     expect(late.answers).toEqual(['ready']);
@@ -166,13 +166,13 @@ describe('linearizable reads', () => {
   it('ask again under a new token when no answer comes, and believe no answer to the old one', () => {
     const { points, reads, add } = build();
     const waiter = add();
-    reads.ask(0);
+    reads.startRound(0);
     reads.tick(RETRY_MS - 1);
     expect(points.forgotten).toEqual([]);
     reads.tick(RETRY_MS);
     expect(points.forgotten).toEqual([101]);
     const other = add();
-    reads.ask(RETRY_MS);
+    reads.startRound(RETRY_MS);
     expect(points.lastToken).toBe(102);
     reads.confirmed({ token: 101, index: 1 });
     reads.release(100, 0);
@@ -185,13 +185,13 @@ describe('linearizable reads', () => {
   it('whose round was dropped ask again, in the order in which they came', () => {
     const { reads, add } = build();
     const first = add();
-    reads.ask(0);
+    reads.startRound(0);
     const second = add();
     reads.dropped(999);
-    expect(reads.canAsk).toBe(false);
+    expect(reads.canStartRound).toBe(false);
     reads.dropped(101);
-    expect(reads.canAsk).toBe(true);
-    reads.ask(1);
+    expect(reads.canStartRound).toBe(true);
+    reads.startRound(1);
     reads.confirmed({ token: 101, index: 5 });
     reads.release(5, 0);
     expect(first.answers).toEqual([]);
@@ -204,14 +204,14 @@ describe('linearizable reads', () => {
     const { points, reads, add } = build();
     points.isLed = false;
     const [short, long] = [add(100), add(200)];
-    reads.ask(0);
-    expect(reads.canAsk).toBe(true);
+    reads.startRound(0);
+    expect(reads.canStartRound).toBe(true);
     reads.tick(99);
     expect(short?.answers).toEqual([]);
     reads.tick(100);
     expect([short?.answers, long?.answers]).toEqual([['TIMEOUT'], []]);
     points.isLed = true;
-    reads.ask(101);
+    reads.startRound(101);
     reads.confirmed({ token: 101, index: 1 });
     reads.release(1, 0);
     expect([short?.answers, long?.answers]).toEqual([['TIMEOUT'], ['ready']]);
@@ -220,10 +220,10 @@ describe('linearizable reads', () => {
   it('time out wherever they wait: for a round, in it, and for apply', () => {
     const { reads, add } = build();
     const confirmed = add(100);
-    reads.ask(0);
+    reads.startRound(0);
     reads.confirmed({ token: 101, index: 50 });
     const asked = add(100);
-    reads.ask(0);
+    reads.startRound(0);
     const waiting = add(100);
     expect(reads.size).toBe(3);
     reads.tick(100);
@@ -239,7 +239,7 @@ describe('linearizable reads', () => {
     const { reads, add } = build();
     const waiters = [5, 5, 8].map((index, round) => {
       const waiter = add();
-      reads.ask(0);
+      reads.startRound(0);
       reads.confirmed({ token: 101 + round, index });
       return waiter;
     });
@@ -252,7 +252,7 @@ describe('linearizable reads', () => {
   it('beyond the limit are refused and change nothing, wherever the others wait', () => {
     const { reads, add } = build();
     for (let i = 0; i < LIMITS.readsMax / 2; i += 1) add();
-    reads.ask(0);
+    reads.startRound(0);
     for (let i = 0; i < LIMITS.readsMax / 2; i += 1) add();
     expect(() => add()).toThrow(expect.objectContaining({ code: 'TOO_MANY_REQUESTS' }));
     expect(reads.size).toBe(LIMITS.readsMax);
@@ -280,7 +280,7 @@ describe('linearizable reads', () => {
               waiters.push(add(now + next.deadline * 20, next.revision ?? undefined));
               break;
             case 'ask':
-              reads.ask(now);
+              reads.startRound(now);
               break;
             case 'tick':
               reads.tick((now += 100));

@@ -1,6 +1,6 @@
 /**
- * From what applying a command said to the answer that a door tells. What must be read at the very point where an entry
- * was applied is opened in the turn that applied it.
+ * Builds KV responses from the results of applied commands. Call it synchronously after the entry is applied: a
+ * transaction's ranges must be opened at exactly that state.
  */
 import type { Applied, RangeResult, TxnOpResult } from '../state/model/result.js';
 import type { DeleteRangeAnswer, Header, PutAnswer, TxnAnswer, TxnOpAnswer } from './member.js';
@@ -8,7 +8,7 @@ import type { RangeReader } from './range-reader.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { cursorOf, type Maybe, resultOf } from './requests.js';
 
-export class Answers {
+export class Replies {
   readonly #node: RaftNode;
   readonly #ranges: RangeReader;
   readonly #header: (revision: number) => Header;

@@ -1,28 +1,30 @@
 /**
- * What this member wants to know of the leader about leases, from the request to the answer: renewals, and how much time
- * is left. To renew twice does no harm, so what is lost or refused is simply asked again, until its deadline.
+ * Tracks this member's lease requests to the leader: renewals and time-to-live queries. Both are idempotent, so a lost
+ * or rejected request is retried until its deadline.
  */
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { LeaseTime } from './lease-keeper.js';
 import { LIMITS } from '../limits.js';
-import type { LeaseAnswers, LeaseAsk } from '../ports.js';
+import type { LeaseAnswers, LeaseRequest } from '../ports.js';
 
 export interface LeaseWaiter {
   answered(time: LeaseTime): void;
   failed(error: QuorateError): void;
 }
 
-interface Pending extends LeaseAsk {
-  /** Another for each time it is sent: an answer to an earlier one may be from before a pause of this process. */
+interface Pending extends LeaseRequest {
+  /**
+   * The request number. It changes on each resend, because a response to an earlier send may predate a process pause.
+   */
   number: number;
-  /** Monotonic ms. */
+  /** In monotonic milliseconds. */
   readonly deadline: number;
   readonly waiter: LeaseWaiter;
   sentAt: number;
 }
 
-export class LeaseAsks {
-  /** An answer that took longer than this says nothing about now. */
+export class LeaseRequests {
+  /** A response that took longer than this is stale, and the request is retried. */
   readonly #staleMs: number;
   readonly #byNumber = new Map<number, Pending>();
   #unsent = new Set<Pending>();
@@ -43,21 +45,21 @@ export class LeaseAsks {
     return this.#unsent.size > 0;
   }
 
-  /** Throws TOO_MANY_REQUESTS. */
-  add({ id, renew, caller }: Omit<LeaseAsk, 'number'>, deadline: number, waiter: LeaseWaiter): void {
-    if (this.#byNumber.size >= LIMITS.leaseAsksMax) {
-      throw new QuorateError('TOO_MANY_REQUESTS', `${LIMITS.leaseAsksMax} questions about leases wait already`);
+  /** Queues a request. Throws TOO_MANY_REQUESTS if the queue is full. */
+  add({ id, renew, caller }: Omit<LeaseRequest, 'number'>, deadline: number, waiter: LeaseWaiter): void {
+    if (this.#byNumber.size >= LIMITS.leaseRequestsMax) {
+      throw new QuorateError('TOO_MANY_REQUESTS', `${LIMITS.leaseRequestsMax} questions about leases wait already`);
     }
     this.#lastNumber += 1;
-    // Field by field: a spread costs more than all the rest of a renewal.
+    // Copy field by field: an object spread costs more than the rest of a renewal.
     const pending = { id, renew, caller, number: this.#lastNumber, deadline, waiter, sentAt: Infinity };
     this.#byNumber.set(pending.number, pending);
     this.#unsent.add(pending);
     this.#earliestDeadline = Math.min(this.#earliestDeadline, deadline);
   }
 
-  /** All that has to be sent to whoever leads now. */
-  takeUnsent(now: number): readonly LeaseAsk[] {
+  /** Returns the requests to send to the current leader, and marks them as sent. */
+  takeUnsent(now: number): readonly LeaseRequest[] {
     const unsent = [...this.#unsent];
     this.#unsent.clear();
     for (const pending of unsent) {
@@ -85,14 +87,14 @@ export class LeaseAsks {
     }
   }
 
-  /** Another leader, or none: what the old one was asked is asked anew. */
+  /** Marks all pending requests for resending after a leader change. */
   leaderChanged(): void {
     for (const pending of this.#byNumber.values()) this.#unsent.add(pending);
   }
 
   /**
-   * Once a tick: a member that does not know yet who leads would be refused again at once. What was sent by `before` and
-   * not answered is probably lost.
+   * Requeues rejected requests and those sent at or before `before`, which are probably lost, and fails expired ones.
+   * Rejected requests wait for a tick because an immediate retry would reach the same former leader.
    */
   tick(now: number, before: number, isLeaderKnown: boolean): void {
     for (const pending of this.#refused.splice(0)) if (this.#isOpen(pending)) this.#unsent.add(pending);

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import { LeaseAsks } from '../../../../server/node/lease/lease-asks.js';
+import { LeaseRequests } from '../../../../server/node/lease/lease-requests.js';
 import { LIMITS } from '../../../../server/node/limits.js';
 
 const STALE_MS = 1000;
 
-function asked(asks: LeaseAsks, deadline = 7000): (number | string)[] {
+function asked(asks: LeaseRequests, deadline = 7000): (number | string)[] {
   const heard: (number | string)[] = [];
   asks.add({ id: 1n, renew: true }, deadline, {
     answered: ({ ttlMs }) => heard.push(ttlMs),
@@ -14,7 +14,7 @@ function asked(asks: LeaseAsks, deadline = 7000): (number | string)[] {
   return heard;
 }
 
-function numbers(asks: LeaseAsks, now: number): readonly number[] {
+function numbers(asks: LeaseRequests, now: number): readonly number[] {
   return asks.takeUnsent(now).map(({ number }) => number);
 }
 
@@ -22,7 +22,7 @@ const answer = (number: number) => ({ answers: [{ number, ttlMs: 5, leftMs: 5 }]
 
 describe('questions to the leader', () => {
   it('are sent again under another number, and answers to the old one count no more', () => {
-    const asks = new LeaseAsks(STALE_MS);
+    const asks = new LeaseRequests(STALE_MS);
     const heard = asked(asks);
     expect(numbers(asks, 0)).toEqual([1]);
     asks.tick(400, -100, true);
@@ -38,7 +38,7 @@ describe('questions to the leader', () => {
   });
 
   it('are sent again at the next tick when they are refused or answered too late, and at once to another leader', () => {
-    const asks = new LeaseAsks(STALE_MS);
+    const asks = new LeaseRequests(STALE_MS);
     const heard = asked(asks);
     expect(numbers(asks, 0)).toEqual([1]);
     asks.take({ answers: [], refused: [1] }, 1);
@@ -58,7 +58,7 @@ describe('questions to the leader', () => {
     [true, 'TIMEOUT'],
     [false, 'NO_LEADER'],
   ])('end at their deadline; a leader is known: %s', (isLeaderKnown, code) => {
-    const asks = new LeaseAsks(STALE_MS);
+    const asks = new LeaseRequests(STALE_MS);
     const [heard, later] = [asked(asks), asked(asks, 8000)];
     asks.tick(6999, 6499, isLeaderKnown);
     expect(heard).toEqual([]);
@@ -68,9 +68,9 @@ describe('questions to the leader', () => {
     expect([heard, later, asks.size]).toEqual([[code], ['STOPPED'], 0]);
   });
 
-  it(`are refused beyond ${LIMITS.leaseAsksMax}`, () => {
-    const asks = new LeaseAsks(STALE_MS);
-    for (let count = 0; count < LIMITS.leaseAsksMax; count += 1) asked(asks);
+  it(`are refused beyond ${LIMITS.leaseRequestsMax}`, () => {
+    const asks = new LeaseRequests(STALE_MS);
+    for (let count = 0; count < LIMITS.leaseRequestsMax; count += 1) asked(asks);
     expect(() => asked(asks)).toThrow('TOO_MANY_REQUESTS');
   });
 });
