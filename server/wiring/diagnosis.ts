@@ -8,7 +8,7 @@ import type { PortCertificates } from './certificates.js';
 import type { GrpcPeerTransport } from '../rpc/peer/peer-transport.js';
 import { ownVersion } from '../host/version.js';
 
-type Known = 'node' | 'store' | 'transport' | 'measures' | 'clock' | 'logger' | 'clusterId' | 'diskCallMs';
+type Known = 'node' | 'store' | 'transport' | 'stats' | 'clock' | 'logger' | 'clusterId' | 'diskCallMs';
 
 export interface DiagnosisSources extends Pick<NodeDiagnosisParts, Known> {
   readonly config: ServerConfig;

@@ -10,7 +10,7 @@ import type { LeaderLoss } from './leader-loss.js';
 import type { LongCalls } from './long-calls.js';
 import type { CallInfo } from './unary-call.js';
 
-type StreamAuth = Pick<AuthMember, 'callerOf' | 'allow' | 'attend'>;
+type StreamAuth = Pick<AuthMember, 'callerOf' | 'allow' | 'onCallerRevoked'>;
 
 export interface StreamEndsParts {
   readonly member: Pick<Member, 'isLearner'>;

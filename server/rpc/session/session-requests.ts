@@ -34,7 +34,7 @@ export interface SessionRequestsParts {
   readonly member: Pick<Member, 'txn'>;
   readonly leases: Pick<LeaseMember, 'keepAlive' | 'timeToLive'>;
   readonly sessions: SessionMember;
-  readonly grants: Pick<GrantMember, 'granted' | 'holderBefore'>;
+  readonly grants: Pick<GrantMember, 'granted' | 'blockingHolder'>;
   readonly limits: KvLimits;
 }
 

@@ -11,7 +11,7 @@ import type { SessionSource } from './session-port.js';
 export function serveSessions(
   streams: StreamCalls,
   source: SessionSource,
-  auth: Pick<AuthMember, 'callerOf' | 'attend'>,
+  auth: Pick<AuthMember, 'callerOf' | 'onCallerRevoked'>,
 ): void {
   streams.serve(SessionDefinition, SessionDefinition.methods.exchange, (stream) => {
     let caller: Caller;

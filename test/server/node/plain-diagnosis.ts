@@ -3,7 +3,7 @@ import type { KvMember } from '../../../server/member/kv-member.js';
 import { silentLogger } from '../../../server/lib/logger.js';
 import { NodeDiagnosis, type NodeDiagnosisParts } from '../../../server/member/diagnosis/node-diagnosis.js';
 
-type Needed = 'node' | 'store' | 'transport' | 'measures' | 'clock' | 'clusterId' | 'electionMs';
+type Needed = 'node' | 'store' | 'transport' | 'stats' | 'clock' | 'clusterId' | 'electionMs';
 
 export interface PlainDiagnosisParts
   extends Pick<NodeDiagnosisParts, Needed>,
