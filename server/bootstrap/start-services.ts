@@ -72,7 +72,17 @@ export async function startServices(
   peers.follow(node, member.admin);
   const { heartbeatMs, electionTimeoutMs: electionMs, quotaBackendBytes: quotaBytes } = config;
   const space = spaceAlarmOf({ node, store, member: member.admin, clock, logger }, config, page);
-  const known = { config, node, member, space, links: transport, transport: overheard, measures, clock, clusterId };
+  const known = {
+    config,
+    node,
+    member,
+    space,
+    links: transport,
+    transport: overheard,
+    stats: measures,
+    clock,
+    clusterId,
+  };
   const diagnosis = diagnosisOf({ ...opened, ...context, ...known, diskCallMs: () => context.diskCalls.longestMs });
   const build = { version: ownVersion(), node: process.versions.node, store: opened.engine };
   page.attach({ node, member, space, store, transport, heartbeatMs, quotaBytes, build });
