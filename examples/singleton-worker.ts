@@ -29,7 +29,7 @@ try {
     { ttl: 3_000, signal: ending.signal },
   );
 } catch (error) {
-  // CANCELED means that the process was asked to stop while it was standing by.
+  // CANCELED means that a stop signal arrived while the process was standing by.
   if (!isQuorateError(error, 'CANCELED')) throw error;
 }
 await client.close();

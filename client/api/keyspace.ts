@@ -36,20 +36,26 @@ export interface KeyspaceOptions<Input, Output, Key> {
   readonly codec?: Codec;
 }
 
-/** A decoded key with its validated value. The other fields are those of {@link KeyValue}. */
+/** A decoded key with its validated value. */
 export interface Entry<Key, Value> {
   readonly key: Key;
   readonly value: Value;
+  /** The revision that created the key. */
   readonly createRevision: Revision;
+  /** The revision that last wrote the key. */
   readonly modRevision: Revision;
+  /** The number of writes since the key was created. */
   readonly version: number;
+  /** The lease that the key is attached to, if any. */
   readonly lease: LeaseId | undefined;
 }
 
-/** The result of {@link Keyspace.list}. `more`, `count` and `revision` are those of {@link RangeResult}. */
+/** The result of {@link Keyspace.list}, read at `revision`. */
 export interface EntryList<Key, Value> {
   readonly entries: readonly Entry<Key, Value>[];
+  /** True if `limit` cut the list short. */
   readonly more: boolean;
+  /** The number of keys in the keyspace, regardless of `limit`. */
   readonly count: number;
   readonly revision: Revision;
 }

@@ -49,6 +49,7 @@ export interface ListOptions extends ReadOptions {
 export interface ScanOptions extends ReadOptions {
   /** The number of keys to fetch per request. Default: 1,000. */
   readonly pageSize?: number;
+  /** Returns the keys with empty values. Default: false. */
   readonly keysOnly?: boolean;
 }
 

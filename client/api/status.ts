@@ -24,6 +24,7 @@ export type Status =
   | HistoryChange
   /** Two thirds of the lease's TTL passed without a keepalive response. */
   | { readonly kind: 'leaseAtRisk'; readonly lease: LeaseId; readonly remainingMs: number }
+  /** A lease of this client expired or was revoked elsewhere. */
   | { readonly kind: 'leaseLost'; readonly lease: LeaseId }
   /** The consumer was too slow, and `count` events were dropped before the next one. */
   | { readonly kind: 'missed'; readonly count: number }

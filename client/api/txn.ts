@@ -64,10 +64,13 @@ export function putFields({ lease, prevKv, keepLease }: PutOptions): {
   return { lease: leaseIdOf(lease), prevKv, keepLease };
 }
 
-/** Options of a range read in a transaction. `limit`, `keysOnly` and `sort` are those of {@link ListOptions}. */
+/** Options of a range read in a transaction. */
 export interface GetOptions {
+  /** The maximum number of keys to return. Default: no limit. */
   readonly limit?: number;
+  /** Returns the keys with empty values. Default: false. */
   readonly keysOnly?: boolean;
+  /** The order of the entries. Default: ascending by key. */
   readonly sort?: Sort;
   /** Reads at this past revision. */
   readonly revision?: Revision;
@@ -139,7 +142,9 @@ export interface Comparison {
   readonly modRevision: Property<Revision>;
   /** The lease of the key. Compare with undefined to test for a key without a lease. */
   readonly lease: Property<LeaseLike | undefined>;
+  /** Holds if the key exists. Short for `version.greaterThan(0)`. */
   exists(): Condition;
+  /** Holds if the key does not exist. Short for `version.equals(0)`. */
   absent(): Condition;
 }
 

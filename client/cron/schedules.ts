@@ -21,9 +21,11 @@ import { timezoneWarning } from './zone.js';
 
 /** One entry in the history of a schedule. */
 export interface PastRun {
+  /** The scheduled time of the run, or the time at which it was triggered. */
   readonly scheduledAt: Date;
   /** The recorded state, or `lost` if the instance died or failed to record the end of the run. */
   readonly state: RunState | 'lost';
+  /** The number of the latest attempt, starting at 1. */
   readonly attempt: number;
   /** The instance that claimed the run: the `name` option of its client, or its host name and process ID. */
   readonly by: string;
@@ -31,6 +33,7 @@ export interface PastRun {
    * When the job started. Undefined if it was skipped or has not ended, because the end of a run records both times.
    */
   readonly startedAt: Date | undefined;
+  /** When the job ended. Undefined if it was skipped or has not ended. */
   readonly endedAt: Date | undefined;
   /** The delay from `scheduledAt` to `startedAt`. */
   readonly lateMs: number | undefined;
@@ -48,6 +51,7 @@ export interface ScheduleInfo {
   readonly timezone: string | undefined;
   /** The next scheduled time. A time in the past means that no instance is running the schedule. */
   readonly next: Date | undefined;
+  /** The newest entry of the history, which may be a running or skipped run. */
   readonly lastRun: PastRun | undefined;
   /** The number of failed or lost runs in the retained history. */
   readonly failures: number;

@@ -15,6 +15,7 @@ export interface Claim {
    * must come from one exclusive lock, election or semaphore slot, because concurrent holders would fence each other.
    */
   readonly name: string;
+  /** The grant, election term or cron run whose fencing token is presented. */
   readonly grant: FencingGrant;
 }
 

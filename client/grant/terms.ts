@@ -5,7 +5,7 @@ import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 
 interface Stoppable {
-  /** Aborts the signal of the term, which asks its callback to return. */
+  /** Aborts the signal of the term, so that its callback returns. */
   stop(): void;
 }
 

@@ -30,6 +30,7 @@ export interface EnterOptions {
   readonly ttl?: number;
   /** How long to wait for the other participants, in milliseconds. Default: Infinity. */
   readonly timeout?: number;
+  /** Cancels the wait with CANCELED. */
   readonly signal?: AbortSignal;
 }
 

@@ -10,7 +10,7 @@ interface User {
   readonly name: string;
 }
 
-/** Takes objects with a name, and gives them back with the name in capitals. */
+/** A schema that accepts objects with a `name` and converts the name to upper case. */
 const schema: StandardSchema<User, User> = {
   '~standard': {
     version: 1,

@@ -1,4 +1,4 @@
-/** Writes that depend on what is there, against a member in this process. */
+/** Tests conditional writes against an in-process member. */
 import { RangeRequest, RangeResponse } from '@quorate/proto/etcd/kv.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Kv } from '../../../client/api/kv.js';
@@ -117,7 +117,7 @@ it.each([{ by: 'key', order: 'desc' }, { by: 'created' }])('%j is no sort', (sor
 it('a deletion whose end is undefined is refused, and one without an end goes on to the last key', () => {
   const requests = new Requests(undefined);
   const refusal = expect.objectContaining({ code: 'INVALID_ARGUMENT' });
-  // The compiler lets it pass where `exactOptionalPropertyTypes` is off, as it is by default.
+  // The compiler accepts this without a cast when `exactOptionalPropertyTypes` is off, which is the default.
   const forgotten = { start: 'a', end: undefined } as unknown as { start: string };
   expect(() => requests.delete(forgotten, false)).toThrow(refusal);
   expect(() => requests.txn([], [del(forgotten).wire], [])).toThrow(refusal);

@@ -1,4 +1,4 @@
-/** What the process of a client is told of its leases when nobody has asked for it. */
+/** Tests the process warnings that a client without a logger emits about its leases. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { connect } from '../../../client/index.js';
 import { createWarningLogger } from '../../../client/lib/logger.js';
@@ -6,14 +6,14 @@ import { SdkCluster } from '../sdk-cluster.js';
 
 describe('without a logger', () => {
   const warnings: string[] = [];
-  const hear = ({ name, message }: Error): void => void warnings.push(`${name}: ${message}`);
+  const onWarning = ({ name, message }: Error): void => void warnings.push(`${name}: ${message}`);
 
   beforeEach(() => {
     warnings.length = 0;
-    process.on('warning', hear);
+    process.on('warning', onWarning);
   });
   afterEach(() => {
-    process.off('warning', hear);
+    process.off('warning', onWarning);
   });
 
   it('a client warns of a lease that is lost, and of a ttl that is likely meant in seconds', async () => {

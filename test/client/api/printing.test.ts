@@ -1,4 +1,4 @@
-/** What users see of the objects that they print, or write to a log as JSON. */
+/** Tests how SDK objects look when they are printed or serialized as JSON. */
 import { inspect } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, type Observation, QuorateError, type WatchBatch } from '../../../client/index.js';

@@ -1,4 +1,4 @@
-/** What the compiler says of transactions and keyspaces; nothing of it needs a cluster. */
+/** Compile-time tests of the transaction and keyspace types. They need no cluster. */
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import type { Client } from '../../../client/client.js';
 import type { Entry } from '../../../client/api/keyspace.js';
@@ -8,12 +8,12 @@ import { Requests } from '../../../client/api/requests.js';
 import type { KeyValue } from '../../../client/wire/key-value.js';
 import type { DeleteResult, PutResult, RangeResult } from '../../../client/wire/kv-responses.js';
 
-const nobody = {
+const failingCaller = {
   call: () => Promise.reject(new Error('nobody')),
   writes: { unknownOutcomes: 0, settled: () => undefined },
   close: () => Promise.resolve(),
 };
-const txn = (): Txn => new Txn(nobody, new Requests(undefined));
+const txn = (): Txn => new Txn(failingCaller, new Requests(undefined));
 
 describe('a transaction', () => {
   it('has results typed by place', () => {
@@ -66,7 +66,7 @@ describe('a keyspace', () => {
       });
       expectTypeOf<Parameters<(typeof numbered)['get']>[0]>().toEqualTypeOf<number>();
     };
-    // It is there to be compiled.
+    // `use` only has to compile, and is never called.
     expect(use).toBeTypeOf('function');
   });
 });

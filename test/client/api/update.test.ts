@@ -1,4 +1,4 @@
-/** Updates of one key that are made at the same time, by real clients on a virtual clock. */
+/** Tests concurrent updates of one key by real clients on a virtual clock. */
 import { describe, expect, it } from 'vitest';
 import type { Client, KeyValue } from '../../../client/index.js';
 import { seededRandom } from '../../../server/lib/random.js';
@@ -12,7 +12,7 @@ async function started(): Promise<{ readonly cluster: SdkCluster; readonly clien
   return { cluster, client: await cluster.connect() };
 }
 
-/** Nothing here waits for real time, but a busy machine may take its own. */
+/** The tests use virtual time. The long timeout only allows for a busy machine. */
 describe('updates of one key', { timeout: 120_000 }, () => {
   it('of one client take turns: none is in the way of another', async () => {
     const { cluster, client } = await started();

@@ -23,7 +23,7 @@ const events = (at: number, ...keys: readonly string[]): WatchNotification => ({
 const began = (at: number): WatchNotification => ({ kind: 'began', revision: revision(at) });
 const compacted = (at: number): WatchNotification => ({ kind: 'compacted', revision: revision(at) });
 
-function told(batch: WatchBatch): string {
+function summarize(batch: WatchBatch): string {
   if (batch.kind === 'initial') return `initial ${batch.entries.map(({ key }) => key).join(' ')} @${batch.revision}`;
   if (batch.kind !== 'events') return `${batch.kind} @${batch.revision}`;
   return batch.events.map((event) => (event.kind === 'put' ? event.kv.key : event.key)).join(' ');
@@ -37,7 +37,7 @@ class Setup {
   ended = 0;
   isOver = false;
 
-  /** The news of one source after the other, and the pages of the range in turn. */
+  /** Takes the notifications of each successive event stream, and the pages that successive reads return. */
   constructor(
     readonly sources: readonly (readonly WatchNotification[])[],
     readonly pages: readonly (RangeResult | QuorateError)[] = [],
@@ -46,10 +46,10 @@ class Setup {
   watch(options: WatchOptions, range: KeyRange = { prefix: '' }): Watch {
     return new Watch(range, options, {
       open: (_range, from) => {
-        const news = [...(this.sources[this.opened.length] ?? [])];
+        const notifications = [...(this.sources[this.opened.length] ?? [])];
         this.opened.push(String(from));
         return {
-          next: () => Promise.resolve(news.shift()),
+          next: () => Promise.resolve(notifications.shift()),
           end: () => {
             this.ended += 1;
           },
@@ -74,7 +74,7 @@ class Setup {
 
   async all(options: WatchOptions): Promise<readonly string[]> {
     const batches: string[] = [];
-    for await (const batch of this.watch(options)) batches.push(told(batch));
+    for await (const batch of this.watch(options)) batches.push(summarize(batch));
     return batches;
   }
 }
@@ -108,13 +108,13 @@ describe('a watch', () => {
       ['', 'undefined'],
     ] as const) {
       const setup = new Setup([[]]);
-      for await (const batch of setup.watch(from(value))) told(batch);
+      for await (const batch of setup.watch(from(value))) summarize(batch);
       expect(setup.opened).toEqual([asked]);
     }
     for (const value of [Number.NaN, 1.5, -1, 'latest', {}]) {
       const setup = new Setup([[]]);
       const refused = (async () => {
-        for await (const batch of setup.watch(from(value))) told(batch);
+        for await (const batch of setup.watch(from(value))) summarize(batch);
       })();
       await expect(refused).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
       expect(setup.opened).toEqual([]);
@@ -171,7 +171,7 @@ describe('a watch', () => {
     const setup = new Setup([[]], pages);
     expect(await setup.all({ initial: true })).toEqual(['initial a @7', 'initial b @7', 'synced @7']);
     expect(setup.pauses).toEqual([1, 2, 1]);
-    // The same page.
+    // The retry reads the same page.
     expect(setup.read[4]).toBe(setup.read[3]);
   });
 
@@ -195,25 +195,25 @@ describe('a watch', () => {
     const controller = new AbortController();
     const batches: string[] = [];
     for await (const batch of setup.watch({ initial: true, signal: controller.signal })) {
-      batches.push(told(batch));
+      batches.push(summarize(batch));
       controller.abort();
     }
     expect(batches).toEqual(['initial a @7']);
   });
 
   it('ends when its loop is left, its signal aborted, or it is closed', async () => {
-    const news = [began(7), events(8, 'a'), events(9, 'b')];
-    const left = new Setup([news]);
+    const notifications = [began(7), events(8, 'a'), events(9, 'b')];
+    const left = new Setup([notifications]);
     for await (const batch of left.watch({})) if (batch.kind === 'events') break;
     expect([left.ended > 0, left.isOver]).toEqual([true, true]);
 
-    const aborted = new Setup([news]);
+    const aborted = new Setup([notifications]);
     const controller = new AbortController();
     for await (const _batch of aborted.watch({ signal: controller.signal })) controller.abort();
     expect(aborted.isOver).toBe(true);
-    expect(await new Setup([news]).all({ signal: AbortSignal.abort() })).toEqual([]);
+    expect(await new Setup([notifications]).all({ signal: AbortSignal.abort() })).toEqual([]);
 
-    const closed = new Setup([news]);
+    const closed = new Setup([notifications]);
     const watch = closed.watch({});
     watch.close();
     for await (const _batch of watch) throw new Error('nothing comes of a closed watch');

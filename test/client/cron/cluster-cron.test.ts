@@ -1,4 +1,4 @@
-/** `clusterCron` with the real `node-cron`, on a member in this process. Several clients stand for several instances. */
+/** Tests `clusterCron` with the real `node-cron` and an in-process member. Each client represents one instance. */
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import * as imported from 'node-cron';
@@ -12,7 +12,7 @@ import { type RunningServer, startServer } from '../../../server/index.js';
 import { SdkCluster } from '../sdk-cluster.js';
 import { NodeCronJob, type Start, until } from './node-cron-job.js';
 
-/** Programs in ES modules and those in CommonJS load two packages that know nothing of each other. */
+/** The CommonJS build of node-cron, which shares no state with the ES module build. */
 const required = createRequire(import.meta.url)('node-cron') as typeof imported;
 
 let server: RunningServer;
@@ -24,7 +24,7 @@ beforeAll(async () => {
   server = await startServer({ dataDir: ':memory:' });
 });
 afterAll(async () => {
-  // One in a file may not answer in time: its process is killed then.
+  // A file job may not respond in time, in which case node-cron kills its process.
   await Promise.allSettled(jobs.flatMap(({ tasks }) => tasks).map(async (task) => task.destroy()));
   await Promise.all(clients.map((client) => client.close({ timeout: 100 })));
   await server.stop();
@@ -49,7 +49,7 @@ function expectRising(numbers: readonly number[]): void {
 
 const logs = (name: string): readonly string[] => logged.filter((message) => message.includes(JSON.stringify(name)));
 
-// Each waits for seconds of the real clock.
+// The tests run concurrently because each waits for seconds of real time.
 describe.concurrent('clusterCron', () => {
   describe('instances with tasks of one name', () => {
     it.each([
@@ -198,7 +198,7 @@ describe.concurrent('clusterCron', () => {
   });
 
   describe('a machine whose clock is ahead of the cluster', () => {
-    // The members have the time of node-cron here, so that the client has to stand for the one that is late.
+    // The member shares node-cron's clock in this test, so the skew is simulated on the client's clock.
     const late = (ms: number): ConnectOptions => ({ clock: { ...systemClock, wallTime: () => Date.now() - ms } });
 
     it('waits until its ticks are due', async () => {
@@ -292,7 +292,7 @@ describe('a cluster that cannot be reached', () => {
     const ask = (): Promise<boolean> =>
       runCoordinator.shouldRun(`away:${new Date(clock.wallTime()).toISOString()}`, Infinity);
     const first = ask();
-    // The claim comes next.
+    // Once the client has a lease, its next request is the claim.
     while (client.stats().leases === 0) await clock.advance(1);
     for (const id of [1n, 2n]) cluster.crash(id);
     await clock.advance(60_000);

@@ -1,4 +1,4 @@
-/** What a run costs the cluster, however many instances there are. In virtual time, so that every count is exact. */
+/** Counts the writes that one cron run costs for any number of instances. Virtual time makes the counts exact. */
 import { tracingChannel } from 'node:diagnostics_channel';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Client } from '../../../client/index.js';
@@ -10,7 +10,7 @@ import { SdkCluster } from '../sdk-cluster.js';
 const MINUTE_MS = 60_000;
 const TIMEZONE = 'UTC';
 
-/** Requests of all clients that become entries of the log, also those that are refused there. */
+/** The requests of all clients that become Raft log entries, including those rejected when applied. */
 const writes: string[] = [];
 const note = (message: unknown): void => {
   const { kind, isWrite } = message as { readonly kind: string; readonly isWrite: boolean };
@@ -19,15 +19,15 @@ const note = (message: unknown): void => {
 
 beforeAll(async () => {
   tracingChannel('quorate:request').start.subscribe(note);
-  // Loading it takes real time, which virtual time does not wait for.
+  // Preload node-cron, because the import takes real time and the virtual clock would not wait for it.
   await loadParser();
 });
 afterAll(() => {
   tracingChannel('quorate:request').start.unsubscribe(note);
 });
 
-/** Instances of one schedule that is due every minute. */
-class Crowd {
+/** A group of instances that run one schedule, which is due every minute. */
+class InstanceGroup {
   readonly cluster = new SdkCluster(3);
   readonly clients: Client[] = [];
   readonly runners: Client[] = [];
@@ -44,7 +44,7 @@ class Crowd {
     }
   }
 
-  /** The writes of one slot, by kind. */
+  /** Advances to the next scheduled time and returns the kinds of the writes that it caused. */
   async nextSlot(): Promise<readonly string[]> {
     const { clock } = this.cluster;
     await clock.advance(MINUTE_MS - (clock.now() % MINUTE_MS));
@@ -55,7 +55,7 @@ class Crowd {
     return writes.toSorted();
   }
 
-  /** The clock of `node-cron` is the real one, so that the test has to ask in its place. */
+  /** Calls the run coordinator in place of `node-cron`, whose timers use the real clock. */
   async #coordinate(client: Client, job: () => void): Promise<void> {
     const { runCoordinator } = await clusterCron(client, { name: 'job', timezone: TIMEZONE });
     this.#ticks.push(async (key) => {
@@ -68,7 +68,7 @@ class Crowd {
 
 describe.each(['clusterCron', 'client.cron'] as const)('a run of %s', (product) => {
   it.each([1, 10, 200])('takes six writes with %d instances', async (count) => {
-    const crowd = new Crowd();
+    const crowd = new InstanceGroup();
     await crowd.start(product, count);
     await crowd.nextSlot();
     for (let slot = 2; slot <= 3; slot += 1) {
@@ -79,7 +79,7 @@ describe.each(['clusterCron', 'client.cron'] as const)('a run of %s', (product) 
   });
 
   it('is asked for by few of 200 when the instance that ran last has gone', async () => {
-    const crowd = new Crowd();
+    const crowd = new InstanceGroup();
     await crowd.start(product, 200);
     await crowd.nextSlot();
     const { cluster, runners } = crowd;

@@ -1,4 +1,4 @@
-/** Runs `instance-program.ts`, and tells what it has said. */
+/** Runs `instance-program.ts` as a child process and collects the runs that it reports. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { until } from '../../harness/cluster.js';
@@ -6,7 +6,7 @@ import { type RunningProcess, startProcess } from '../../harness/process.js';
 
 export type Product = 'clusterCron' | 'client.cron';
 
-export interface ToldRun {
+export interface ReportedRun {
   readonly by: string;
   readonly slot: number;
   readonly token: number;
@@ -18,7 +18,7 @@ export interface InstanceOptions {
   readonly name: string;
   readonly rule: string;
   readonly endpoints: readonly string[];
-  /** For its log. */
+  /** The directory for the process's log file. */
   readonly folder: string;
 }
 
@@ -34,7 +34,7 @@ export class InstanceProcess {
     this.process = process;
   }
 
-  /** Resolves once it has its schedule. */
+  /** Starts the process and resolves once it has created its schedule. */
   static async start(by: string, options: InstanceOptions): Promise<InstanceProcess> {
     const { product, name, rule, endpoints, folder } = options;
     const program = ['--conditions=quorate-source', '--import', 'tsx', PROGRAM];
@@ -45,10 +45,10 @@ export class InstanceProcess {
     return instance;
   }
 
-  get runs(): readonly ToldRun[] {
+  get runs(): readonly ReportedRun[] {
     return this.#lines
       .filter((line) => line.startsWith('{') && line.endsWith('}'))
-      .map((line) => ({ by: this.by, ...(JSON.parse(line) as Omit<ToldRun, 'by'>) }));
+      .map((line) => ({ by: this.by, ...(JSON.parse(line) as Omit<ReportedRun, 'by'>) }));
   }
 
   get #lines(): readonly string[] {
@@ -56,7 +56,7 @@ export class InstanceProcess {
   }
 }
 
-/** In the order in which the cluster has given them. */
-export function runsOf(instances: readonly InstanceProcess[]): readonly ToldRun[] {
+/** Returns the runs of all instances, in the order in which the cluster granted them. */
+export function runsOf(instances: readonly InstanceProcess[]): readonly ReportedRun[] {
   return instances.flatMap(({ runs }) => runs).sort((a, b) => a.token - b.token);
 }

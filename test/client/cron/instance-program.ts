@@ -1,4 +1,4 @@
-/** An instance in a process of its own: `PRODUCT NAME RULE ENDPOINTS`. Says `ready`, and a line of JSON for each run. */
+/** A cron instance process. Arguments: `PRODUCT NAME RULE ENDPOINTS`. Prints `ready`, then one JSON line per run. */
 import nodeCron from 'node-cron';
 import { connect, type CronRun } from '../../../client/index.js';
 import { clusterCron } from '../../../client/cron-index.js';
@@ -10,14 +10,14 @@ process.once('SIGTERM', () => {
   void client.close().then(() => process.exit());
 });
 
-function tell({ scheduledAt, token }: CronRun): void {
+function report({ scheduledAt, token }: CronRun): void {
   console.log(JSON.stringify({ slot: scheduledAt.getTime(), token, startedAt: Date.now() }));
 }
 
 if (product === 'clusterCron') {
   const cluster = await clusterCron(client, { name, timezone });
-  nodeCron.schedule(rule, (context) => tell(cluster.runOf(context)), cluster);
+  nodeCron.schedule(rule, (context) => report(cluster.runOf(context)), cluster);
 } else {
-  await client.cron(name, { rule, timezone, missed: 'once' }, tell);
+  await client.cron(name, { rule, timezone, missed: 'once' }, report);
 }
 console.log('ready');

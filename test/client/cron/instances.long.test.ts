@@ -1,4 +1,4 @@
-/** Schedules as programs run them: real processes, the real `node-cron`, and a cluster of three members. */
+/** Tests schedules end to end: real processes, the real `node-cron` and a three-member cluster. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,9 +14,9 @@ import { InstanceProcess, type Product, runsOf } from './instance-process.js';
 const SECONDS = isExploring ? 120 : 20;
 const STOPPED_MS = isExploring ? 15_000 : 5_000;
 const DOWN_MS = isExploring ? 600_000 : 0;
-/** Until the next run of the others, whatever the machine is busy with. */
-const PATIENCE_MS = 60_000;
-/** An instance that dies while it runs keeps the next runs waiting until its lease is over. */
+/** How long to wait for the next run, generous enough for a busy machine. */
+const TIMEOUT_MS = 60_000;
+/** The allowed gap between runs: an instance that dies during a run blocks later runs until its lease expires. */
 const GAP_SECONDS = 10;
 const SHARE = 0.85;
 
@@ -40,10 +40,10 @@ describe.runIf(requirePeer('quorate'))('instances in processes of their own', ()
     instances = await Promise.all(names.map((by) => InstanceProcess.start(by, options)));
   };
 
-  /** Whoever has just run, in the pause after that. */
+  /** Returns the instance that has just run, before its next run starts. */
   const runner = async (): Promise<InstanceProcess> => {
     const { length } = runsOf(instances);
-    const last = await until('the next run', PATIENCE_MS, async () => runsOf(instances).slice(length).at(-1));
+    const last = await until('the next run', TIMEOUT_MS, async () => runsOf(instances).slice(length).at(-1));
     await delay(500);
     const instance = instances.find(({ by }) => by === last.by);
     if (instance === undefined) throw new Error(`${last.by} is no instance`);
@@ -74,13 +74,13 @@ describe.runIf(requirePeer('quorate'))('instances in processes of their own', ()
       for (const { slot, startedAt } of runs) expect(startedAt).toBeGreaterThanOrEqual(slot);
       const { length } = runs.filter(({ startedAt }) => startedAt >= beganAt);
       console.log(`${product}: ${length} runs in ${seconds.toFixed(1)} s, by ${runs.map(({ by }) => by).join('')}`);
-      // How many there are says nothing where other work has the machine. That runs go on, `runner` has seen three times.
+      // The number of runs is meaningless on a busy machine. `runner` has already seen three times that runs continue.
       if (isExploring) expect(length).toBeGreaterThanOrEqual(seconds * SHARE - GAP_SECONDS);
     },
   );
 
   it('run one of the slots at which none of them was there', async () => {
-    // Of its own: the instances of the test before were killed, perhaps at work, and that keeps the next runs waiting.
+    // Use a new name: the previous test may have killed an instance during a run, which would block later runs.
     const name = 'missed';
     const next = Math.ceil(Date.now() / 1_000) + 2;
     const [first = 0, ...missed] = [next, next + 5, next + 6, next + 7].map((second) => second * 1_000);
@@ -92,8 +92,8 @@ describe.runIf(requirePeer('quorate'))('instances in processes of their own', ()
     await client.close();
     await delay((missed.at(-1) ?? 0) + DOWN_MS - Date.now());
     await start('client.cron', name, rule, ['a', 'b', 'c']);
-    await until('the late run', PATIENCE_MS, async () => runsOf(instances)[0]);
-    // Whoever else wanted to run it would have done so by then.
+    await until('the late run', TIMEOUT_MS, async () => runsOf(instances)[0]);
+    // Any duplicate run would have started within this time.
     await delay(2_000);
     expect(runsOf(instances).map(({ slot }) => slot)).toEqual([(missed.at(-1) ?? 0) + DOWN_MS]);
   });

@@ -1,4 +1,4 @@
-/** Instances that run a schedule on a cluster in virtual time, each with a wall clock of its own, and what their jobs did. */
+/** Runs cron instances, each with its own wall clock, on a virtual-time cluster, and records their job starts. */
 import type { Client, ConnectOptions, CronJob, CronOptions, CronRun, Schedule } from '../../../client/index.js';
 import { loadParser } from '../../../client/cron/rule-parser.js';
 import { seededRandom } from '../../../server/lib/random.js';
@@ -12,14 +12,14 @@ export interface Start {
   readonly slot: string;
   readonly attempt: number;
   readonly token: number;
-  /** By the clock of the cluster. */
+  /** The start time on the cluster's clock. */
   readonly at: number;
 }
 
 export interface Instance {
   readonly client: Client;
   readonly schedule: Schedule;
-  /** Can be paused, as by SIGSTOP, and end without a word. */
+  /** The simulated process, which can be paused as by SIGSTOP or killed without cleanup. */
   readonly process: ClockProcess;
 }
 
@@ -29,7 +29,7 @@ export class Instances {
   readonly warnings: string[] = [];
 
   async startCluster(): Promise<void> {
-    // Loading it takes real time, which virtual time does not wait for.
+    // Preload node-cron, because the import takes real time and the virtual clock would not wait for it.
     await loadParser();
     await this.cluster.startAll();
   }
@@ -46,7 +46,7 @@ export class Instances {
     const client = await cluster.connect({
       name: by,
       clock: shifted(process, aheadMs),
-      transport: heardBy(process, cluster.network),
+      transport: pausableTransport(process, cluster.network),
       random: seededRandom(by.charCodeAt(0)),
       logger: { debug() {}, info() {}, warn: (message) => warnings.push(`${by}: ${message}`), error() {} },
       ...others,
@@ -60,7 +60,7 @@ export class Instances {
     return { client, schedule, process };
   }
 
-  /** So many seconds after the beginning of time. */
+  /** Advances the virtual clock to `seconds` after its start. */
   async until(seconds: number): Promise<void> {
     const { clock } = this.cluster;
     const left = seconds * 1_000 - clock.now();
@@ -73,7 +73,7 @@ export class Instances {
   }
 }
 
-/** Without the day: virtual time begins in 1970. */
+/** Returns the time of day as HH:MM:SS. The date is omitted because virtual time starts in 1970. */
 export const timeOf = (date: Date): string => date.toISOString().slice(11, 19);
 
 function shifted(clock: Clock, aheadMs: number): Clock {
@@ -85,8 +85,8 @@ function shifted(clock: Clock, aheadMs: number): Clock {
   };
 }
 
-/** What a process that stands still is told waits until it goes on. */
-function heardBy(process: ClockProcess, transport: Transport): Transport {
+/** Wraps a transport so that responses to a paused process are delivered only when it resumes. */
+function pausableTransport(process: ClockProcess, transport: Transport): Transport {
   return {
     connect(address): Connection {
       const connection = transport.connect(address);

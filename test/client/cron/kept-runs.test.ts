@@ -1,4 +1,4 @@
-/** Runs that something else must not take the place of. */
+/** Tests that a pending run is not displaced by another run, such as a triggered one. */
 import { beforeEach, expect, it } from 'vitest';
 import type { CronJob } from '../../../client/index.js';
 import { Instances } from './instances.js';
@@ -23,7 +23,7 @@ it('a run that was missed during a deploy is made up for, though the deploy chan
 });
 
 it('a run that is asked for comes beside the one of the rule, which waits for its spread', async () => {
-  // The delay is a fixed part of the spread, and long for this slot.
+  // The delay is a deterministic fraction of `spread`, and happens to be long for this slot.
   const { client } = await all.start('a', { rule: '0 3 * * * *', spread: 60_000 });
   await all.until(181);
   expect(all.starts).toEqual([]);
@@ -51,7 +51,7 @@ it('a run that fails after the next one was left out for it is tried again', asy
   };
   await all.start('a', { rule: '0 * * * * *', retries: 1 }, job);
   await all.until(170);
-  // That of 00:02:00 was left out.
+  // The run for 00:02:00 was skipped.
   expect(all.slots).toEqual(['00:01:00', '00:01:00']);
   await all.until(185);
   expect(all.slots.at(-1)).toBe('00:03:00');

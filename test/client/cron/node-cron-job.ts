@@ -1,4 +1,4 @@
-/** One schedule whose ticks are those of the real `node-cron`, on any number of instances, and what became of it. */
+/** A test schedule driven by the real `node-cron` on any number of instances, with a record of its runs. */
 import * as nodeCron from 'node-cron';
 import type { ScheduledTask, TaskContext, TaskOptions } from 'node-cron';
 import { vi } from 'vitest';
@@ -17,20 +17,20 @@ export interface Instance {
 }
 
 interface InstanceOptions extends Partial<ClusterCronOptions> {
-  /** The package as the program has loaded it. */
+  /** The node-cron module to use: the ES module or the CommonJS build. */
   readonly cron?: Pick<typeof nodeCron, 'schedule'>;
-  /** For `node-cron` alone. */
+  /** Extra task options that are passed only to `node-cron`. */
   readonly task?: TaskOptions;
 }
 
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 let names = 0;
 
 export class NodeCronJob {
   readonly starts: Start[] = [];
   readonly skips: TaskContext[] = [];
   readonly tasks: ScheduledTask[] = [];
-  /** With what names may have, and of no other test. */
+  /** A name that is unique per test and contains special characters. */
   readonly name = `reports/${(names += 1)}: nightly`;
   readonly #body: (run: CronRun) => unknown;
 
@@ -58,7 +58,7 @@ export class NodeCronJob {
     return this.starts.map(({ run }) => run.scheduledAt.getTime());
   }
 
-  /** At least one. */
+  /** Waits for `count` job starts and returns the starts. `count` must be at least 1. */
   async untilStarts(count: number): Promise<readonly [Start, ...Start[]]> {
     await until(() => this.starts.length >= count);
     const [first, ...others] = this.starts;
@@ -66,7 +66,7 @@ export class NodeCronJob {
     return [first, ...others];
   }
 
-  /** What became of it, as soon as that stands in the history. */
+  /** Waits until the history records the end of a run, and returns that entry. */
   async endOf({ client, run }: Start): Promise<PastRun | undefined> {
     let record: PastRun | undefined;
     await until(async () => {
@@ -78,10 +78,10 @@ export class NodeCronJob {
   }
 }
 
-/** Fails with the condition when it never holds. */
+/** Polls until `holds` returns true. On timeout, fails with the source text of the condition. */
 export async function until(holds: () => boolean | Promise<boolean>): Promise<void> {
-  const look = async (): Promise<void> => {
-    if (!(await holds())) throw new Error(`does not hold after ${PATIENCE_MS} ms: ${holds.toString()}`);
+  const check = async (): Promise<void> => {
+    if (!(await holds())) throw new Error(`does not hold after ${TIMEOUT_MS} ms: ${holds.toString()}`);
   };
-  await vi.waitFor(look, { timeout: PATIENCE_MS, interval: 20 });
+  await vi.waitFor(check, { timeout: TIMEOUT_MS, interval: 20 });
 }

@@ -1,4 +1,4 @@
-/** Rule changes, crontab spellings and application keys under a schedule's prefix. */
+/** Tests rule changes, crontab syntax, and application keys under a schedule's prefix. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { portableRule, ruleSlots } from '../../../client/cron/crontab.js';
 import { loadParser } from '../../../client/cron/rule-parser.js';

@@ -1,4 +1,4 @@
-/** What instances of a schedule do together, on a whole cluster in virtual time. */
+/** Tests how the instances of a schedule cooperate, on a whole cluster in virtual time. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { CronJob, CronOptions, CronRun } from '../../../client/index.js';
 import type { Transport } from '../../../client/transport/transport.js';
@@ -15,8 +15,8 @@ const never = new Promise<void>(() => undefined);
 const every10s = { rule: '*/10 * * * * *' };
 const every20s = { rule: '*/20 * * * * *' };
 
-/** What watches are told stays on its way for as long as `isHeld` says so, and for good. */
-function withHeldNews(transport: Transport, isHeld: () => boolean): Transport {
+/** Wraps a transport so that it drops watch responses while `isHeld` returns true. */
+function withDroppedWatchEvents(transport: Transport, isHeld: () => boolean): Transport {
   return {
     connect(address) {
       const connection = transport.connect(address);
@@ -35,7 +35,7 @@ function withHeldNews(transport: Transport, isHeld: () => boolean): Transport {
   };
 }
 
-/** Whoever ran last goes first, so it is known who runs next. */
+/** Returns the instance that ran last. It claims first, so it also runs the next slot. */
 function runner(instances: Readonly<Record<string, Instance>>): Instance {
   const instance = instances[all.starts.at(-1)?.by ?? ''];
   if (instance === undefined) throw new Error('nobody has run');
@@ -115,9 +115,9 @@ describe('a run that somebody asks for', () => {
   it('starts where the rule names no time for long, however it spreads its runs', async () => {
     await startThree(yearly);
     await all.until(10);
-    const asker = await all.cluster.connect();
+    const operator = await all.cluster.connect();
     for (const seconds of [11, 12]) {
-      await all.cluster.run(asker.schedules.trigger('job'));
+      await all.cluster.run(operator.schedules.trigger('job'));
       await all.until(seconds);
     }
     expect(all.slots).toEqual(['00:00:10', '00:00:11']);
@@ -127,10 +127,10 @@ describe('a run that somebody asks for', () => {
     const { schedule } = await all.start('a', yearly);
     await all.until(5);
     await all.cluster.run(schedule.close());
-    const asker = await all.cluster.connect();
-    const at = await all.cluster.run(asker.schedules.trigger('job'));
-    expect(await all.cluster.run(asker.schedules.trigger('job'))).toBeInstanceOf(Date);
-    expect((await all.cluster.run(asker.schedules.list()))[0]?.next).toEqual(new Date(Date.UTC(1971, 0, 1)));
+    const operator = await all.cluster.connect();
+    const at = await all.cluster.run(operator.schedules.trigger('job'));
+    expect(await all.cluster.run(operator.schedules.trigger('job'))).toBeInstanceOf(Date);
+    expect((await all.cluster.run(operator.schedules.list()))[0]?.next).toEqual(new Date(Date.UTC(1971, 0, 1)));
     await all.until(100);
     await all.start('b', yearly);
     await all.until(110);
@@ -141,8 +141,8 @@ describe('a run that somebody asks for', () => {
     const { schedule } = await all.start('a', yearly);
     await all.until(5);
     await all.cluster.run(schedule.close());
-    const asker = await all.cluster.connect();
-    await all.cluster.run(asker.schedules.trigger('job'));
+    const operator = await all.cluster.connect();
+    await all.cluster.run(operator.schedules.trigger('job'));
     await all.until(100);
     await all.start('b', { rule: '0 0 2 1 *' });
     await all.until(110);
@@ -164,8 +164,8 @@ describe('a run that somebody asks for', () => {
   });
 
   it('is refused for a schedule that nobody has registered', async () => {
-    const asker = await all.cluster.connect();
-    await expect(all.cluster.run(asker.schedules.trigger('other'))).rejects.toMatchObject({
+    const operator = await all.cluster.connect();
+    await expect(all.cluster.run(operator.schedules.trigger('other'))).rejects.toMatchObject({
       code: 'KEY_NOT_FOUND',
       detail: 'no instance of client.cron has registered a schedule "other"',
     });
@@ -186,7 +186,7 @@ describe('a cluster that takes long to answer', () => {
 describe('an instance that is behind', () => {
   it('runs no slot again that another one has had since it last looked', async () => {
     let isBehind = false;
-    const transport = withHeldNews(all.cluster.network, () => isBehind);
+    const transport = withDroppedWatchEvents(all.cluster.network, () => isBehind);
     const { process } = await all.start('a', { missed: { all: 3 } });
     await all.start('b', { missed: { all: 3 } }, undefined, { transport });
     await all.until(10.5);
@@ -201,7 +201,7 @@ describe('an instance that is behind', () => {
   it('does not try again what has ended since it last looked', async () => {
     const minutely = { rule: '0 * * * * *', retries: 1 };
     let isBehind = false;
-    const transport = withHeldNews(all.cluster.network, () => isBehind);
+    const transport = withDroppedWatchEvents(all.cluster.network, () => isBehind);
     const dying = await all.start('a', minutely, () => never);
     await all.until(61);
     await all.start('b', minutely, undefined, { transport });
@@ -257,7 +257,7 @@ describe('a run that outlasts the next slots', () => {
     await all.until(39);
     end();
     await all.until(41);
-    // Whoever cannot know yet whether the one before has died has waited, and runs late.
+    // The instance waited to learn whether the previous runner had died, so its run is late.
     expect(all.slots).toEqual(['00:00:10', '00:00:30']);
     const history = await all.cluster.run(runner(instances).client.schedules.history('job'));
     expect(history.map(({ scheduledAt, state }) => [timeOf(scheduledAt), state])).toEqual([

@@ -1,4 +1,4 @@
-/** The slots against other schedulers: node-cron, whose rules these are, and croner, which knows the days of a changing clock. */
+/** Compares our scheduled times with node-cron for rule syntax, and with croner for daylight saving changes. */
 import { Cron } from 'croner';
 import fc from 'fast-check';
 import { createTask, parse, validate } from 'node-cron';
@@ -21,7 +21,7 @@ describe('node-cron names the same days', () => {
   ])('%s', async (rule) => {
     const task = createTask(rule, () => undefined, { timezone: 'UTC' });
     const slots = slotsOf(parse(rule), 'UTC');
-    // With a leap year.
+    // The range includes a leap year.
     for (let day = Date.UTC(2027, 6); day < Date.UTC(2029, 0); day += DAY) {
       expect(slots.next(day - 1) === day, new Date(day).toISOString()).toBe(task.match(new Date(day)));
     }
@@ -30,18 +30,18 @@ describe('node-cron names the same days', () => {
 });
 
 /**
- * What croner does otherwise is left out:
- * - It takes a rule with a `*` or a step in its minutes for one that follows real time, even if its hours are fixed; and
- *   a rule with the hours `0-23` for one that does not.
- * - It skips a day's run if the day ends with the missing time, as in America/Nuuk.
- * - It does not know `L-3`, nor ranges such as `22-2`.
+ * The comparison omits the cases where croner behaves differently:
+ * - It follows real time for a rule with `*` or a step in the minutes even if the hours are fixed, but not for a rule
+ *   with the hours `0-23`.
+ * - It skips a day's run if the skipped local time is at the end of the day, as in America/Nuuk.
+ * - It supports neither `L-3` nor ranges such as `22-2`.
  */
 describe('croner finds the same slots', () => {
   const options = {
     paused: true,
-    // By default either field may match if both are set.
+    // By default, croner accepts a day that matches either day field.
     domAndDow: true,
-    // By default a rule with several fixed times follows real time.
+    // By default, croner follows real time for a rule with several fixed times.
     fixedTimeRule: 'no-wildcard',
   } as const;
   const fixedMinutes = fc.constantFrom('0', '30', '59', '0,15,45', '10-12');

@@ -1,4 +1,4 @@
-/** Against the definition itself: every reading of the clock around a change, one after the other. */
+/** Compares the computed slots with a brute-force scan of every local time around a change of UTC offset. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type RuleFields, slotsOf } from '../../../client/cron/slots.js';
@@ -7,7 +7,7 @@ const SECOND = 1_000;
 const MINUTE = 60 * SECOND;
 const HOUR = 60 * MINUTE;
 
-/** A local time, and the instant at which a rule that names it is due. */
+/** A local time, and the instant at which a rule that matches it is due. */
 interface Due {
   readonly instant: number;
   readonly time: Readonly<Record<Exclude<keyof RuleFields, 'isEitherDay'>, number>>;
@@ -18,13 +18,13 @@ interface Span {
   readonly start: number;
   readonly middle: number;
   readonly end: number;
-  /** For rules for every hour: all that the clock shows. */
+  /** The expectation for rules that match all hours: every local time that occurs, including repeats. */
   readonly shown: readonly Due[];
-  /** For rules with fixed hours: each local time once. */
+  /** The expectation for rules with fixed hours: each local time exactly once. */
   readonly once: readonly Due[];
 }
 
-/** `local`: the instant at which a clock in UTC shows the time. */
+/** Builds a `Due`. `local` is the local time, as the epoch milliseconds of the same date and time in UTC. */
 function dueAt(instant: number, local: number): Due {
   const date = new Date(local);
   const time = {
@@ -117,10 +117,10 @@ describe('minute by minute', () => {
     ['Pacific/Chatham', '2026-04-04T14:00Z'],
     ['America/Havana', '2026-03-08T05:00Z'],
     ['America/Havana', '2026-11-01T05:00Z'],
-    // By two hours, a minute after midnight: the minute comes, then the day before once more, then the minute again.
+    // The clock changes by two hours, one minute after midnight, so the change crosses a date boundary.
     ['America/St_Johns', '1988-04-03T03:31Z'],
     ['America/St_Johns', '1988-10-30T01:31Z'],
-    // By seven hours, the most since 1970.
+    // A change of seven hours, the largest since 1970.
     ['Antarctica/Vostok', '1994-01-31T17:00Z'],
     // 30 December 2011 is missing.
     ['Pacific/Apia', '2011-12-30T10:00Z'],

@@ -17,7 +17,7 @@ function due(rule: string, timezone: string, from: string, to: string): readonly
   return found;
 }
 
-/** The slots of a calendar day, as its clock shows them. */
+/** Returns the slots of one calendar day as local times. */
 function dueOn(day: string, timezone: string, rule: string): readonly string[] {
   const shown = new Intl.DateTimeFormat('sv-SE', {
     timeZone: timezone,
@@ -35,7 +35,7 @@ function gaps(slots: readonly number[]): readonly number[] {
   return [...new Set(slots.slice(1).map((slot, index) => (slot - (slots[index] ?? 0)) / MINUTE))];
 }
 
-/** Rules for every hour have no hole and no double, on a day of so many hours and around it. */
+/** Asserts that all-hours rules have no gap and no duplicate on and around a day that is `hours` long. */
 function expectRealTime(day: string, timezone: string, hours: number): void {
   expect(dueOn(day, timezone, '0 * * * *')).toHaveLength(hours);
   expect(dueOn(day, timezone, '*/15 * * * *')).toHaveLength(hours * 4);
@@ -54,18 +54,18 @@ describe('the day on which the clock is set forward', () => {
     ['Europe/Berlin', '2026-03-29', '*/30 2,3 * * *', ['03:00+02:00', '03:30+02:00']],
     ['America/New_York', '2026-03-08', '30 2 * * *', ['03:00-04:00']],
     ['America/New_York', '2026-03-08', '*/15 2 * * *', ['03:00-04:00']],
-    // From 02:00 to 02:30.
+    // The clock jumps from 02:00 to 02:30.
     ['Australia/Lord_Howe', '2026-10-04', '15 2 * * *', ['02:30+11:00']],
     ['Australia/Lord_Howe', '2026-10-04', '30 2 * * *', ['02:30+11:00']],
     ['Australia/Lord_Howe', '2026-10-04', '*/15 2 * * *', ['02:30+11:00', '02:45+11:00']],
-    // From 02:45 to 03:45.
+    // The clock jumps from 02:45 to 03:45.
     ['Pacific/Chatham', '2026-09-27', '0 3 * * *', ['03:45+13:45']],
     ['Pacific/Chatham', '2026-09-27', '30 2 * * *', ['02:30+12:45']],
     // The day begins at 01:00.
     ['America/Havana', '2026-03-08', '0 0 * * *', ['01:00-04:00']],
     ['Africa/Cairo', '2026-04-24', '0 0 * * *', ['01:00+03:00']],
     ['America/Santiago', '2026-09-06', '0 0 6 9 *', ['01:00-03:00']],
-    // From 23:00 to 24:00: the run of the day before.
+    // The clock jumps from 23:00 to 24:00, so the first slot is the previous day's run.
     ['America/Nuuk', '2024-03-31', '30 23 * * *', ['00:00-01:00', '23:30-01:00']],
   ])('%s, %s: a rule with fixed hours is due when a missing time is over: %s', (timezone, day, rule, expected) => {
     expect(dueOn(day, timezone, rule)).toEqual(expected);
@@ -92,13 +92,13 @@ describe('the day on which the clock is set back', () => {
     ['Europe/Berlin', '2026-10-25', '*/30 2,3 * * *', ['02:00+02:00', '02:30+02:00', '03:00+01:00', '03:30+01:00']],
     ['America/New_York', '2026-11-01', '30 1 * * *', ['01:30-04:00']],
     ['America/New_York', '2026-11-01', '30 2 * * *', ['02:30-05:00']],
-    // From 02:00 to 01:30.
+    // The clock is set back from 02:00 to 01:30.
     ['Australia/Lord_Howe', '2026-04-05', '45 1 * * *', ['01:45+11:00']],
     ['Australia/Lord_Howe', '2026-04-05', '0 2 * * *', ['02:00+10:30']],
     ['Australia/Lord_Howe', '2026-04-05', '*/30 1 * * *', ['01:00+11:00', '01:30+11:00']],
-    // From 03:45 to 02:45.
+    // The clock is set back from 03:45 to 02:45.
     ['Pacific/Chatham', '2026-04-05', '0 3 * * *', ['03:00+13:45']],
-    // From 01:00 to 00:00, and from 24:00 to 23:00.
+    // The clocks are set back from 01:00 to 00:00, and from 24:00 to 23:00.
     ['America/Havana', '2026-11-01', '0 0 * * *', ['00:00-04:00']],
     ['America/Santiago', '2026-04-04', '30 23 * * *', ['23:30-03:00']],
     ['America/Santiago', '2026-04-05', '0 0 * * *', ['00:00-04:00']],
@@ -136,7 +136,7 @@ describe('days', () => {
     ['0 0 L 2,4 *', ['2026-02-28', '2026-04-30']],
     ['0 0 L-3 2 *', ['2026-02-25']],
     ['0 0 L-30 1,2 *', ['2026-01-01']],
-    // A Saturday, a Sunday, a Sunday the first and a Saturday the first, which stay in their month.
+    // The target is a Saturday, a Sunday, then each as the 1st. The nearest workday stays within the month.
     ['0 0 14W 2 *', ['2026-02-13']],
     ['0 0 15W 2 *', ['2026-02-16']],
     ['0 0 1W 3,8 *', ['2026-03-02', '2026-08-03']],

@@ -1,6 +1,6 @@
 /**
- * Real databases as processes on loopback, on a free port, with their data in a folder of their own that goes with them.
- * Owns how each is found, started and stopped; never touches one that the machine runs as a service.
+ * Starts real databases as child processes on a free loopback port, each with a temporary data directory. It never
+ * touches a database that the machine runs as a service.
  */
 import { execFile } from 'node:child_process';
 import { chownSync, existsSync, readdirSync } from 'node:fs';
@@ -26,15 +26,15 @@ interface Command {
 }
 
 interface Recipe {
-  /** Of Debian. */
+  /** The Debian package that provides the database. */
   readonly package: string;
   readonly program: string;
-  /** What a database needs to be told of before it may ask for a folder. */
+  /** Initializes the data directory before the first start. */
   prepare?(folder: string): Promise<void>;
   start(folder: string, port: number): Command | Promise<Command>;
-  /** Clients may still be connected. */
+  /** A signal that stops the database even while clients are connected. */
   readonly stopSignal: NodeJS.Signals;
-  /** What it says when it takes commands: a port alone may be open too early. */
+  /** Returns whether the database accepts commands. Its port may open earlier than that. */
   isReady(port: number, log: string): Promise<boolean>;
 }
 
@@ -97,7 +97,7 @@ const recipes: Readonly<Record<Database, Recipe>> = {
     stopSignal: 'SIGTERM',
     isReady: (port) => isOpen(port),
   },
-  // One node that has every slot: enough for a client to be one of a cluster.
+  // A single node that owns all hash slots, which is enough to test cluster clients.
   'redis cluster': {
     package: 'redis-server',
     program: 'redis-server',
@@ -119,11 +119,11 @@ const recipes: Readonly<Record<Database, Recipe>> = {
 };
 
 /**
- * Whether it is installed. Under QUORATE_CI=1 a missing one throws, so that no suite is skipped unseen; elsewhere use it as
- * `describe.skipIf(!requireDatabase('redis'))('the suite', ...)`.
+ * Returns whether the databases are installed, for `describe.skipIf(!requireDatabase('redis'))`. With QUORATE_CI=1 it
+ * throws instead, so that CI never skips a suite silently.
  */
 export function requireDatabase(...names: readonly Database[]): boolean {
-  const missing = names.filter((name) => findFolder(recipes[name].program) === undefined);
+  const missing = names.filter((name) => findDirectory(recipes[name].program) === undefined);
   if (missing.length > 0 && process.env['QUORATE_CI'] === '1') {
     const packages = missing.map((name) => recipes[name].package);
     throw new Error(`missing in CI: ${missing.join(', ')} (Debian: ${packages.join(', ')})`);
@@ -131,7 +131,7 @@ export function requireDatabase(...names: readonly Database[]): boolean {
   return missing.length === 0;
 }
 
-/** Starts it before the tests of the suite and stops it after them; what is returned tells its port on 127.0.0.1. */
+/** Starts the database before the suite and stops it afterwards. Returns a getter for its port on 127.0.0.1. */
 export function useDatabase(name: Database): () => number {
   let database: { readonly port: number; stop(): Promise<void> } | undefined;
   beforeAll(async () => {
@@ -188,12 +188,12 @@ function isOpen(port: number): Promise<boolean> {
 }
 
 const isRoot = process.getuid?.() === 0;
-/** MariaDB runs as root when it is told so in as many words. PostgreSQL never does. */
+/** MariaDB runs as root only with this flag. PostgreSQL never runs as root. */
 const asRoot = isRoot ? ['--user=root'] : [];
 
 function asPostgres(command: string, args: readonly string[]): Command & { readonly args: string[] } {
   if (!isRoot) return { command, args: [...args] };
-  // Takes its place, so that a signal reaches the program itself.
+  // The wrapper execs the program, so that signals reach the database itself.
   const become = ['--reuid=postgres', '--regid=postgres', '--clear-groups', '--inh-caps=-all'];
   return { command: 'setpriv', args: [...become, command, ...args] };
 }
@@ -203,8 +203,8 @@ async function idsOf(user: string): Promise<[uid: number, gid: number]> {
   return [Number(uid), Number(gid)];
 }
 
-/** Debian keeps PostgreSQL's programs out of the PATH, by version. */
-function findFolder(program: string): string | undefined {
+/** Finds the directory of a program. Debian installs PostgreSQL outside PATH, in one directory per version. */
+function findDirectory(program: string): string | undefined {
   const versions = existsSync(postgresFolder) ? readdirSync(postgresFolder) : [];
   const folders = [
     ...(process.env['PATH'] ?? '').split(delimiter),
@@ -215,7 +215,7 @@ function findFolder(program: string): string | undefined {
 }
 
 function programFolder(program: string): string {
-  const folder = findFolder(program);
+  const folder = findDirectory(program);
   if (folder === undefined) throw new Error(`${program} is not installed`);
   return folder;
 }

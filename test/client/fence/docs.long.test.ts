@@ -1,4 +1,4 @@
-/** The examples of the document on fencing: compiled, and run as they stand against a member and the databases. */
+/** Compiles the examples of the fencing guide and runs them unchanged against a member and real databases. */
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -31,7 +31,7 @@ describe.skipIf(!requirePeer('quorate') || !requireDatabase('postgres', 'mariadb
     await writeFile(join(folder, 'package.json'), '{ "type": "module" }');
     for (const { name, code } of blocks) {
       const text = code
-        // The client that is built here.
+        // Import the client that this repository builds.
         .replaceAll(/'quorate(\/fence)?'/g, "'@quorate/client$1'")
         .replaceAll('127.0.0.1:2379', cluster().endpoints[0] ?? '')
         .replaceAll('127.0.0.1:5432', `127.0.0.1:${postgres()}`)

@@ -1,11 +1,11 @@
-/** The order of things in `fenced` and `fencedRedis`, on connections that say what they were told. */
+/** Tests the order of operations in `fenced` and `fencedRedis`, with fake connections that record their calls. */
 import { createPool } from 'mysql2';
 import { Client } from 'pg';
 import { describe, expect, it } from 'vitest';
 import { type Claim, createFences, fenced, fencedRedis, type RedisCommand } from '../../../client/fence/index.js';
 import { QuorateError } from '../../../client/index.js';
 
-/** Notes everything, and fails where it is told to. */
+/** Records every call and injects the configured failures. */
 class Trace {
   readonly events: string[] = [];
   readonly #fails: string | undefined;

@@ -1,6 +1,6 @@
 /**
- * A service whose register stands in PostgreSQL, and holders who reach it over HTTP. QUORATE_FENCE_SEEDS=500 is the full
- * size; CI runs 30.
+ * Tests HTTP fencing with a service that stores a register in PostgreSQL. CI runs 30 seeds; QUORATE_FENCE_SEEDS=500 is
+ * the full run.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -22,7 +22,7 @@ import { losesNothing, type Register, unheld } from './two-holders.js';
 
 const nameOf = (request: IncomingMessage): string => (request.url ?? '').slice(1);
 
-/** What a service does that follows the document; `beforeWrite` is where a request can be overtaken. */
+/** A service written as the fencing guide describes. `beforeWrite` lets a test overtake a request before its write. */
 class RegisterService {
   readonly #pool: Pool;
   readonly #door;
@@ -34,7 +34,7 @@ class RegisterService {
   }
 
   readonly handle = (request: IncomingMessage, response: ServerResponse): void => {
-    // Whoever thinks that only writes need a token.
+    // Serve reads without a token, to model a client that fences only its writes.
     if (request.method === 'GET' && request.headers['fencing-token'] === undefined) {
       return void this.#read(nameOf(request), response);
     }

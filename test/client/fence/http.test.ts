@@ -67,7 +67,7 @@ describe('the status of an error', () => {
   });
 });
 
-/** As much of a response as a refusal needs. */
+/** A minimal `ServerResponse` that records a rejection. */
 class RecordedResponse {
   status = 0;
   body = '';
@@ -90,7 +90,7 @@ class RecordedResponse {
   }
 }
 
-/** What became of one request: the status of a refusal, or what `next` was told. */
+/** Runs one request through the middleware. Returns the rejection's status, or the argument passed to `next`. */
 async function pass(header: string | undefined, claim: () => Promise<unknown>): Promise<unknown> {
   const request = { headers: received(header) } as unknown as IncomingMessage;
   const response = new RecordedResponse();

@@ -1,4 +1,4 @@
-/** The fence of MySQL, on MariaDB. QUORATE_FENCE_SEEDS=500 is the full size; CI runs 30. */
+/** Tests MySQL fencing against MariaDB. CI runs 30 seeds; QUORATE_FENCE_SEEDS=500 is the full run. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { createPool, type Pool, type PoolConnection, type PoolOptions, type RowDataPacket } from 'mysql2/promise';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -74,7 +74,7 @@ describe.skipIf(!requireDatabase('mariadb'))('the fence of MySQL', () => {
 
   it('changes the row of the mark with every claim, so that a cluster of several writing nodes finds conflicts', async () => {
     const { name } = await openRegister(pool);
-    // Replication is told of changed rows alone, whether to replicas or to the other nodes.
+    // Replication sends only changed rows, both to replicas and to other cluster nodes.
     const replicated = async (): Promise<unknown> => {
       const [[status]] = await pool.query<RowDataPacket[]>('SHOW MASTER STATUS');
       return status?.['Position'];
@@ -162,7 +162,7 @@ describe.skipIf(!requireDatabase('mariadb'))('the fence of MySQL', () => {
     const other = await pool.getConnection();
     const careless = fenced(pool, { name: a.name, grant: unheld(1) }, async (tx) => {
       await tx.query(touch, [a.name]);
-      // The other one weighs more: this one is chosen to be rolled back.
+      // The other transaction changes more rows, so the deadlock detector rolls back the fenced one.
       await other.query('START TRANSACTION');
       for (let write = 0; write < 20; write += 1) await other.query('INSERT INTO registers VALUES (UUID(), 0)');
       await other.query(touch, [b.name]);

@@ -1,4 +1,4 @@
-/** A number in a row of PostgreSQL, guarded by a mark of its own. */
+/** A numeric register in a PostgreSQL row, protected by its own fence. */
 import { Pool, type PoolClient, type PoolConfig } from 'pg';
 import { type Claim, fenced } from '../../../client/fence/index.js';
 import { type TransactionalRegister, unheld } from './two-holders.js';
@@ -7,7 +7,7 @@ let opened = 0;
 
 export function openPool(port: number, config: PoolConfig = {}): Pool {
   const pool = new Pool({ host: '127.0.0.1', port, user: 'postgres', database: 'postgres', ...config });
-  // An idle connection that was ended from outside: `end` does not wait until they are closed, and the database stops after it.
+  // Ignore errors of idle connections: `end` does not wait for them to close, and the database stops right after.
   pool.on('error', () => undefined);
   return pool;
 }

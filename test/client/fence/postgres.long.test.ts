@@ -1,4 +1,4 @@
-/** The fence of PostgreSQL, on PostgreSQL. QUORATE_FENCE_SEEDS=500 is the full size; CI runs 30. */
+/** Tests fencing against PostgreSQL. CI runs 30 seeds; QUORATE_FENCE_SEEDS=500 is the full run. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Connection, Pool, PoolConfig, Submittable } from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -9,7 +9,7 @@ import { requireDatabase, useDatabase } from './databases.js';
 import { createRegisters, openPool, openRegister } from './postgres-register.js';
 import { losesNothing, losesNothingAtOnce, unheld } from './two-holders.js';
 
-/** As `pg-cursor` does it: after the first row the connection serves nothing else until the cursor is closed. */
+/** Opens a cursor as `pg-cursor` does. After the first row, the connection is blocked until the cursor closes. */
 function openCursor(text: string, onRow: () => void): Submittable {
   const ignore = (): void => undefined;
   const cursor = {
@@ -56,7 +56,7 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
 
     it('keeps claims waiting for each other, and fails none', async () => {
       const register = await openRegister(isolated);
-      // A service: every request claims with the token that it was sent.
+      // As in a service, concurrent requests all claim with the same token.
       await Promise.all(Array.from({ length: 8 }, () => register.increment(1, () => delay(5))));
       expect(await register.readUnclaimed()).toBe(8);
     });
@@ -217,7 +217,7 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
       await pool.query('SELECT pg_terminate_backend($1)', [rows[0]?.pid]);
       await delay(100);
     });
-    // No COMMIT was sent, so this is no matter of an unknown outcome.
+    // No COMMIT was sent, so the error is the driver's and not OUTCOME_UNKNOWN.
     await expect(broken).rejects.toMatchObject({ code: '57P01' });
     expect(await register.readUnclaimed()).toBe(0);
     await register.write(2, 2);

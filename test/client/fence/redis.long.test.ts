@@ -1,4 +1,4 @@
-/** The fence of Redis, on Redis, by both drivers. QUORATE_FENCE_SEEDS=500 is the full size; CI runs 30. */
+/** Tests fencing against Redis with both drivers. CI runs 30 seeds; QUORATE_FENCE_SEEDS=500 is the full run. */
 import { createClient, createCluster } from '@redis/client';
 import { Cluster, Redis } from 'ioredis';
 import { Redis as OldRedis } from 'ioredis-5.8';

@@ -1,7 +1,7 @@
 /**
- * Two holders of one lock, each of whom may believe that it still holds when it does not: increments of a register outside,
- * as read, think, write. What is acknowledged must be in the register at the end. Tokens are handed out here as the
- * service does, rising; `assertHeld` lets everything pass, because a pause may come right after it.
+ * Checks that fencing prevents lost updates. Two holders, which may be stale, increment an external register by read,
+ * pause and write. Every acknowledged increment must be in the final value. The test issues the rising tokens itself,
+ * and its `assertHeld` never throws, because a process can pause right after that check.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
@@ -9,37 +9,37 @@ import { isQuorateError } from '../../../client/index.js';
 import type { FencingGrant } from '../../../client/fence/index.js';
 import { seededRandom } from '../../../server/lib/random.js';
 
-/** The full size is 500. */
+/** The number of random interleavings. The full run uses 500. */
 const seeds = Number(process.env['QUORATE_FENCE_SEEDS'] ?? 30);
 const holders = 2;
 
 export interface Register {
-  /** Raises the mark, then reads. */
+  /** Stores the token in the fence, then reads the register. */
   claimAndRead(token: number): Promise<number>;
-  /** As one reads who thinks that a token checked with every write is enough. */
+  /** Reads without storing a token, as a client would that fences only its writes. */
   readUnclaimed(): Promise<number>;
-  /** Checks the token and writes, in one step. */
+  /** Checks the token and writes atomically. */
   write(token: number, value: number): Promise<void>;
 }
 
-/** A register whose resource lets several steps be one. */
+/** A register in a database that supports transactions. */
 export interface TransactionalRegister extends Register {
-  /** Claims, reads, thinks and writes in one transaction. */
+  /** Claims, reads, awaits `think` and writes, all in one transaction. */
   increment(token: number, think: () => Promise<void>): Promise<void>;
 }
 
 export interface Tally {
   readonly acknowledged: number;
   readonly fenced: number;
-  /** Acknowledged, and not in the register. */
+  /** The number of acknowledged increments that are missing from the register. */
   readonly lost: number;
 }
 
 export const unheld = (token: number): FencingGrant => ({ token, assertHeld: () => undefined });
 
 /**
- * Asserts what must hold under every schedule, and that it does not hold without the claim. `open` gives a register of zero;
- * one that is `slow` gets a third of the schedules.
+ * Asserts that no interleaving loses an update, and that updates are lost when reads are not fenced. `open` returns a
+ * new register with the value 0. A `slow` register runs a third of the interleavings.
  */
 export function losesNothing(open: () => Promise<Register>, speed: 'fast' | 'slow' = 'fast'): void {
   const schedules = speed === 'fast' ? seeds : Math.ceil(seeds / 3);
@@ -51,7 +51,7 @@ export function losesNothing(open: () => Promise<Register>, speed: 'fast' | 'slo
       expect(tally.lost, `lost updates, seed ${seed}`).toBe(0);
       fenced += tally.fenced;
     }
-    // Or nobody was ever late.
+    // Otherwise the interleavings had too few stale holders to prove anything.
     expect(fenced).toBeGreaterThan(schedules);
   });
 
@@ -63,7 +63,7 @@ export function losesNothing(open: () => Promise<Register>, speed: 'fast' | 'slo
   });
 }
 
-/** The same where holders really run at once, and whoever claims keeps the other waiting until it has committed. */
+/** Asserts that no update is lost when holders really run concurrently and block each other until they commit. */
 export function losesNothingAtOnce(open: () => Promise<TransactionalRegister>): void {
   const rounds = Math.ceil(seeds / 10);
 
@@ -82,7 +82,7 @@ export function losesNothingAtOnce(open: () => Promise<TransactionalRegister>): 
   });
 }
 
-/** What a holder still has to do under one token; `value` is there between its read and its write. */
+/** The remaining work of a holder under one token. `value` is set between its read and its write. */
 interface Work {
   readonly token: number;
   left: number;
@@ -90,8 +90,8 @@ interface Work {
 }
 
 /**
- * One step at a time, in an order that the seed decides: a grant to whoever, or a step of one of the works under way,
- * however old. So a write can arrive after any number of later grants, and before or after writes that were sent later.
+ * Runs one random interleaving. Each step either issues a token or advances any unfinished increment, however old. A
+ * write can thus arrive after any number of later grants, and in any order relative to other writes.
  */
 async function anySchedule(register: Register, seed: number, claimsFirst: boolean): Promise<Tally> {
   const random = seededRandom(seed);
@@ -161,7 +161,7 @@ async function atOnce(register: TransactionalRegister, seed: number, claimsFirst
   return { acknowledged, fenced, lost: acknowledged - (await register.readUnclaimed()) };
 }
 
-/** A database may choose one of two that wait for each other and roll it back: it says so, and nothing happened. */
+/** Returns whether the database rolled the transaction back because of a conflict, so that it had no effect. */
 function isConflict(error: unknown): boolean {
   if (isQuorateError(error, 'ROLLED_BACK')) return true;
   if (!(error instanceof Error)) return false;

@@ -1,4 +1,4 @@
-/** A client that is closed while it holds locks. */
+/** Tests closing a client while it holds locks. */
 import { expect, it } from 'vitest';
 import { pause } from '../../../client/api/pause.js';
 import type { Client, Term } from '../../../client/index.js';
@@ -11,7 +11,7 @@ async function twoClients() {
   return { cluster, first: await cluster.connect(), second: await cluster.connect({ random: seededRandom(9) }) };
 }
 
-const toldToEnd = (term: Term): Promise<unknown> =>
+const untilStopped = (term: Term): Promise<unknown> =>
   new Promise((resolve) => term.signal.addEventListener('abort', resolve));
 
 it('keeps the lock of a body that is at work, and lets it use the client', async () => {
@@ -91,7 +91,7 @@ it('ends the work of a leader before somebody else leads', async () => {
   const { cluster, first, second } = await twoClients();
   const seen: string[] = [];
   const leading = first.election('e').lead(async (term) => {
-    await toldToEnd(term);
+    await untilStopped(term);
     await pause(cluster.clock, 1_000, undefined);
     await first.kv.put('k', 'the last write');
     seen.push(`ends its work, ${term.state}`);
@@ -123,7 +123,7 @@ it('holds the term of a leader that takes long to end for as long as it may', as
   const { cluster, first, second } = await twoClients();
   const seen: string[] = [];
   const leading = first.election('e').lead(async (term) => {
-    await toldToEnd(term);
+    await untilStopped(term);
     await pause(cluster.clock, 7_000, undefined);
     seen.push(`ends its work, ${term.state}`);
   });
@@ -152,7 +152,7 @@ it('begins no term while it closes', async () => {
       .election(name)
       .lead(async (term) => {
         seen.push(`${who} begins`);
-        await toldToEnd(term);
+        await untilStopped(term);
         await pause(cluster.clock, ms, undefined);
       })
       .catch((error: unknown) => error);

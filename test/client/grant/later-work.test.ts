@@ -1,4 +1,4 @@
-/** What the body of `run` has started goes on after it, and then holds nothing. */
+/** Tests that async work which outlives the callback of `run` no longer counts as holding the lock. */
 import { AsyncResource } from 'node:async_hooks';
 import { expect, it } from 'vitest';
 import { SdkCluster } from '../sdk-cluster.js';

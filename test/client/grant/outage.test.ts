@@ -1,4 +1,4 @@
-/** Every call of every recipe that has no timeout, while the cluster cannot be reached for an hour. */
+/** Tests that every recipe call without a timeout survives a one-hour outage of the cluster. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import { type Client, type Grant, type Presence, put, type Term } from '../../../client/index.js';
 import { loadParser } from '../../../client/cron/rule-parser.js';
@@ -8,7 +8,7 @@ import { plain } from '../plain-members.js';
 import { SdkCluster } from '../sdk-cluster.js';
 
 const HOUR_MS = 3_600_000;
-/** After the outage: leases of before end, and new ones are granted. */
+/** The time allowed after the outage for old leases to expire and new ones to be granted. */
 const RECOVERY_MS = 60_000;
 
 type NoRecipe =
@@ -38,21 +38,21 @@ type CallOf<Recipe> = {
 }[keyof Recipe];
 
 interface Trial {
-  /** Loses the cluster. */
+  /** The client that is cut off from the cluster. */
   readonly client: Client;
-  /** Has the lock, and gives it back after the outage. */
+  /** A second client, which holds the lock and releases it after the outage. */
   readonly rival: Client;
-  /** A name of its own. */
+  /** A lock name that is unique to this scenario. */
   readonly name: string;
-  /** When the call is to be made. */
+  /** Resolves when the scenario should make its call. */
   readonly begin: Promise<void>;
   readonly outageOver: Promise<void>;
 }
 
-/** Resolves with what the call came to. */
+/** Runs the call under test and resolves with its result. */
 type Scenario = (trial: Trial) => Promise<unknown>;
 
-/** A new recipe, or a new call of one, does not compile before it stands here. */
+/** One scenario per recipe method. The mapped type makes a missing recipe or method a compile error. */
 const scenarios: { readonly [Name in keyof Recipes]: { readonly [Call in CallOf<Recipes[Name]>]: Scenario } } = {
   mutex: {
     acquire: contended((client, name) => client.mutex(name).acquire()),
@@ -176,7 +176,7 @@ function contended(call: (client: Client, name: string) => Promise<Grant | null>
   };
 }
 
-/** What calls come to together. */
+/** Scenarios that combine several calls. */
 const more: Readonly<Record<string, Scenario>> = {
   async 'a lock that a mutex keeps'({ client, name, begin }) {
     const mutex = client.mutex(name, { keepFor: 2 * HOUR_MS });
@@ -232,7 +232,7 @@ const rows = [
   ),
   ...Object.entries(more).map(([title, scenario]) => ({ title, scenario })),
 ];
-/** Those that are made of keys alone. */
+/** The recipes that use only keys, and therefore also work on etcd. */
 const onPlainEtcd = rows.filter(({ title }) => /^(barrier|presence|latch)\./.test(title));
 
 class Moment {
@@ -277,9 +277,9 @@ describe.each(Object.entries(outages))(
     const results = new Map<string, unknown>();
 
     beforeAll(async () => {
-      // Loading it takes real time.
+      // Preload node-cron, because the import takes real time.
       await loadParser();
-      // Slow ticks: an hour has many.
+      // Long Raft timeouts keep the number of ticks in a simulated hour low.
       const cluster = new SdkCluster(1, { heartbeatMs: 1_000, electionMs: 10_000 });
       await cluster.startAll();
       const client = await cluster.connect({ transport: through(cluster.network) });

@@ -1,4 +1,4 @@
-/** What becomes of grants that were given up while the cluster did not answer. */
+/** Tests the release of grants while the cluster does not respond. */
 import { getEventListeners } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import type { Lease } from '../../../client/api/lease.js';
@@ -12,12 +12,12 @@ import { VirtualClock } from '../../server/node/virtual-clock.js';
 
 type Answer = ErrorCode | boolean;
 
-/** A cluster that answers releases as it is told, and nothing else; and a lease that others keep alive. */
+/** A fake cluster with scripted responses to release requests, and a lease that stays alive. */
 class Rig {
   readonly ends: boolean[] = [];
   readonly clock = new VirtualClock();
   releases = 0;
-  /** How often it was asked whether the grant is lost. */
+  /** The number of polls for the loss of the grant. */
   awaits = 0;
   leaseState = 'held';
   readonly lease: Lease;
@@ -70,7 +70,7 @@ describe('a grant that is given up', () => {
   it('while nobody answers is given back as soon as somebody does, though others keep its lease alive', async () => {
     const rig = new Rig('DEADLINE_EXCEEDED', 'DEADLINE_EXCEEDED', 'SESSION_EXPIRED', true);
     expect(await rig.grant().release({ timeout: 1 }).catch(codeOf)).toBe('DEADLINE_EXCEEDED');
-    // Not at once, and not for long either.
+    // The retry comes after a short backoff, not immediately.
     await rig.clock.advance(0);
     expect(rig.releases).toBeLessThan(4);
     await rig.clock.advance(50 + 100 + 200);

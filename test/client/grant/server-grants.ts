@@ -1,4 +1,4 @@
-/** What a member in this process says of its grants, and an operator who takes one away. */
+/** Inspects the grants of an in-process member, and force-releases them as an operator would. */
 import {
   CoordinationDefinition,
   GrantDescribeRequest,
@@ -18,7 +18,7 @@ export class ServerGrants {
 
   async force(name: string, token: number): Promise<void> {
     const request = { name: Buffer.from(name), token: BigInt(token), reason: 'a test' };
-    await this.#ask('Force', GrantForceRequest.encode(request).finish());
+    await this.#call('Force', GrantForceRequest.encode(request).finish());
   }
 
   async queueOf(name: string): Promise<{ granted: number; waiting: number }> {
@@ -26,7 +26,7 @@ export class ServerGrants {
     return { granted: queue?.granted.length ?? 0, waiting: queue?.waitingCount ?? 0 };
   }
 
-  /** How often the grants of any name have changed. */
+  /** Returns the total number of changes to all grants. */
   async changes(): Promise<number> {
     return Number((await this.describe('any'))?.change);
   }
@@ -35,14 +35,14 @@ export class ServerGrants {
     while ((await this.queueOf(name)).waiting !== waiting) await new Promise((resolve) => setTimeout(resolve, 5));
   }
 
-  /** Undefined: nothing is said of the name. */
+  /** Returns the holders and waiters of a name, or undefined if the member reports none. */
   async describe(name: string): Promise<GrantQueue | undefined> {
     const request = GrantDescribeRequest.fromPartial({ name: Buffer.from(name) });
-    const answer = await this.#ask('Describe', GrantDescribeRequest.encode(request).finish());
+    const answer = await this.#call('Describe', GrantDescribeRequest.encode(request).finish());
     return GrantDescribeResponse.decode(answer).queues[0];
   }
 
-  #ask(method: string, request: Uint8Array): Promise<Uint8Array> {
+  #call(method: string, request: Uint8Array): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       this.#server.door.unary(
         `/${CoordinationDefinition.fullName}/${method}`,

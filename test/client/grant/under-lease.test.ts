@@ -10,7 +10,7 @@ it('gives up at its deadline while the shared lease stays at risk', async () => 
   let attempts = 0;
   const take: LeasePool['take'] = async () => {
     attempts += 1;
-    // A loop without a pause would never let the clock go on.
+    // Guard against a retry loop without backoff, which would keep the virtual clock from advancing.
     if (attempts > 1_000) throw new Error('it asks without end');
     throw new QuorateError('LEASE_AT_RISK');
   };

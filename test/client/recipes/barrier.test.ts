@@ -1,4 +1,4 @@
-/** Meetings and countdowns, on a member in this process. */
+/** Tests barriers and latches against an in-process member. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, isQuorateError } from '../../../client/index.js';
 import { type RunningServer, startServer } from '../../../server/index.js';

@@ -1,4 +1,4 @@
-/** A candidate that loses its place again and again, on a clock that stands still until it is told to go on. */
+/** Tests the backoff of a candidate that repeatedly loses its place in the queue, on a manual clock. */
 import { describe, expect, it } from 'vitest';
 import type { Lease } from '../../../client/api/lease.js';
 import type { ObserveStream } from '../../../client/calls/stream/observe-stream.js';
@@ -19,11 +19,11 @@ const LATENCY_MS = 1;
 class Rig {
   readonly clock = new VirtualClock();
   readonly random = seededRandom(7);
-  /** When it campaigned. */
+  /** The time of each campaign. */
   readonly campaigns: number[] = [];
-  /** So often the client has too many calls waiting before that. */
+  /** How many initial calls fail with TOO_MANY_WAITING. */
   refusals = 0;
-  /** So often it loses its place before it is granted. */
+  /** How many campaigns lose their place in the queue before one is granted. */
   losses = Infinity;
   readonly election: Election;
 
@@ -66,7 +66,7 @@ class Rig {
     });
   }
 
-  /** Of each campaign after the first one: how long it came after the one before had failed. */
+  /** The delay between each failed campaign and the next one. */
   get pauses(): readonly number[] {
     return this.campaigns.slice(1).map((at, index) => at - (this.campaigns[index] ?? 0) - 2 * LATENCY_MS);
   }
@@ -96,7 +96,7 @@ describe('a candidate that loses its place again and again', () => {
     const leading = codeOf(rig.election.lead(() => undefined, { signal: aborter.signal }));
     await rig.clock.advance(60_000);
     const { pauses } = rig;
-    // Half a second each, about, once the limit is reached.
+    // At the maximum backoff, each pause is about half a second.
     expect(pauses.length).toBeGreaterThan(60);
     expect(pauses.length).toBeLessThan(200);
     expect(Math.max(...pauses)).toBeLessThanOrEqual(BACKOFF_CAP_MS);

@@ -1,11 +1,10 @@
 /**
- * Seven processes that want to lead, killed and stopped as they do, while leaders of the cluster are killed and stopped as
- * well, and an observer on every member. On the clock that all processes of this machine share, nobody believes that it
- * leads beside another, and tokens rise with time; observers go forward only and agree; and nobody leads for no longer than
- * the ttl and a second. When the cluster itself had no leader meanwhile, that is counted from when it has one again, which
- * gives each lease its time anew; and who waits at a member that stands still may take as long as a client takes to leave it.
+ * Runs seven candidate processes and one observer per member, while killing and pausing candidates and Raft leaders. It
+ * checks that terms never overlap, that tokens rise over time, and that observers move forward and agree. The election
+ * may lack a leader for at most the TTL plus a second. A Raft election restarts that time, because it renews all
+ * leases, and a candidate connected to a paused member also gets the client's failover time.
  *
- * QUORATE_EXPLORE=1: five minutes. Else each kind of trouble once: half a minute.
+ * By default each fault occurs once, in half a minute. With QUORATE_EXPLORE=1 the test runs for five minutes.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
@@ -19,15 +18,18 @@ import { Candidates } from './candidates/candidates.js';
 import { gapLimitMs, gapsOf, judgeSightings, judgeTerms, type Outage, type Seen } from './candidates/judge.js';
 import { isExploring } from '../../harness/seed.js';
 
-/** One round at least. */
+/** The minimum duration. At least one round of faults always runs. */
 const durationMs = isExploring ? 300_000 : 0;
 const candidateCount = 7;
 const ELECTION = 'captain';
 const ttlMs = 2_000;
 const termMs = 4_000;
-/** Three looks a second apart find the member silent, the first of them up to a second after the last answer. */
-const patience = { ttlMs, graceMs: 1_000, silentMs: 4_000 } as const;
-const patienceMs = 120_000;
+/**
+ * The timing bounds. Three probes a second apart detect a silent member, starting up to a second after its last
+ * response.
+ */
+const gapLimits = { ttlMs, graceMs: 1_000, silentMs: 4_000 } as const;
+const waitMs = 120_000;
 
 const faults = ['leaderKilled', 'leaderStopped', 'otherKilled', 'memberKilled', 'memberStopped'] as const;
 type Fault = (typeof faults)[number];
@@ -45,7 +47,7 @@ class Trouble {
     this.#random = random;
   }
 
-  /** Whole rounds. */
+  /** Runs whole rounds of faults until `endMs`. */
   async until(endMs: number): Promise<void> {
     do {
       for (const fault of faults) {
@@ -76,28 +78,28 @@ class Trouble {
   }
 
   async #killMember(): Promise<void> {
-    const { leader } = await this.#cluster.untilLeadership(patienceMs);
+    const { leader } = await this.#cluster.untilLeadership(waitMs);
     const from = monotonicMs();
     leader.kill();
     await leader.exited();
-    await this.#cluster.untilLeadership(patienceMs);
+    await this.#cluster.untilLeadership(waitMs);
     const leadsAt = monotonicMs();
     this.outages.push({ from, leadsAt, to: leadsAt, isSilent: false });
     await leader.start();
-    await this.#cluster.untilSettled(patienceMs);
+    await this.#cluster.untilSettled(waitMs);
   }
 
   async #stopMember(): Promise<void> {
-    const { leader } = await this.#cluster.untilLeadership(patienceMs);
+    const { leader } = await this.#cluster.untilLeadership(waitMs);
     const stopMs = 2_000 + this.#random.below(2_000);
     const from = monotonicMs();
     leader.pause();
-    await this.#cluster.untilLeadership(patienceMs);
+    await this.#cluster.untilLeadership(waitMs);
     const leadsAt = monotonicMs();
     await delay(Math.max(0, from + stopMs - leadsAt));
     leader.resume();
     this.outages.push({ from, leadsAt, to: monotonicMs(), isSilent: true });
-    await this.#cluster.untilSettled(patienceMs);
+    await this.#cluster.untilSettled(waitMs);
   }
 }
 
@@ -108,7 +110,7 @@ async function observe(client: Client, seen: Seen[], signal: AbortSignal): Promi
 }
 
 describe.runIf(requirePeer('quorate'))('seven candidates', () => {
-  it('lead one after the other, whoever dies or stands still', { timeout: durationMs + 2 * patienceMs }, async () => {
+  it('lead one after the other, whoever dies or stands still', { timeout: durationMs + 2 * waitMs }, async () => {
     await withCluster({ program: 'quorate' }, async (cluster) => {
       const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
       const orders = Array.from({ length: candidateCount }, (_, place) => ({
@@ -125,7 +127,7 @@ describe.runIf(requirePeer('quorate'))('seven candidates', () => {
       const sightings = observers.map((): Seen[] => []);
       const observing = observers.map((client, place) => observe(client, sightings[place] ?? [], watching.signal));
       try {
-        await until('all candidates', patienceMs, async () => (candidates.areReady ? true : undefined));
+        await until('all candidates', waitMs, async () => (candidates.areReady ? true : undefined));
         await trouble.until(performance.now() + durationMs);
       } finally {
         candidates.end();
@@ -135,8 +137,8 @@ describe.runIf(requirePeer('quorate'))('seven candidates', () => {
       await Promise.all(observers.map((client) => client.close()));
 
       const { terms } = candidates;
-      const gaps = gapsOf(terms).map((gap) => ({ ...gap, limitMs: gapLimitMs(gap.from, trouble.outages, patience) }));
-      const plainMs = ttlMs + patience.graceMs;
+      const gaps = gapsOf(terms).map((gap) => ({ ...gap, limitMs: gapLimitMs(gap.from, trouble.outages, gapLimits) }));
+      const plainMs = ttlMs + gapLimits.graceMs;
       const worst = (isPlain: boolean): string => {
         const of = gaps.filter(({ limitMs }) => limitMs > plainMs !== isPlain);
         const [gap] = of.toSorted((a, b) => b.ms / b.limitMs - a.ms / a.limitMs);
@@ -151,11 +153,11 @@ describe.runIf(requirePeer('quorate'))('seven candidates', () => {
       expect(candidates.errors).toEqual([]);
       expect(judgeTerms(terms)).toEqual([]);
       expect(judgeSightings(sightings, terms)).toEqual([]);
-      // Two leaders at least are struck down, and others take over.
+      // At least two leaders are killed or paused, and others take over.
       expect(terms.length).toBeGreaterThan(isExploring ? 20 : 2);
       for (const seen of sightings) expect(seen.length).toBeGreaterThan(isExploring ? 20 : 2);
       for (const fault of faults) expect(trouble.counts[fault]).toBeGreaterThan(0);
-      // How long it takes says nothing where other work has the machine.
+      // Timing is checked only when exploring, because it is meaningless on a busy machine.
       if (isExploring) expect(gaps.filter(({ ms, limitMs }) => ms > limitMs)).toEqual([]);
     });
   });

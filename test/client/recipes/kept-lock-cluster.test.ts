@@ -1,4 +1,4 @@
-/** Locks that are kept or held over three members, in virtual time: late writes, quiet connections, other leaders. */
+/** Tests cached and held locks on three members in virtual time, with late writes, silent connections and elections. */
 import { expect, it } from 'vitest';
 import { type Grant, put } from '../../../client/index.js';
 import { SdkCluster } from '../sdk-cluster.js';

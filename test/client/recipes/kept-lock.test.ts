@@ -1,11 +1,11 @@
-/** Mutexes that keep their locks between two uses: what that saves, and what it must not change for anybody else. */
+/** Tests mutexes with `keepFor`: the log entries that caching saves, and the guarantees that other clients keep. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Client, connect, fence, isQuorateError, type Mutex, put } from '../../../client/index.js';
 import { type RunningServer, startServer } from '../../../server/index.js';
 import { codeOf, ServerGrants } from '../grant/server-grants.js';
 
 const KEEP_MS = 60_000;
-/** Tokens that come with a grant: so many uses cost two entries in the log. */
+/** The tokens reserved per grant. This many uses cost only two log entries. */
 const USES = 256;
 
 let server: RunningServer;
@@ -45,7 +45,7 @@ describe('a mutex that keeps its lock', () => {
       expect(lock.state).toBe('released');
     }
     expect(tokens).toEqual(tokens.map((_, use) => (tokens[0] ?? 0) + use));
-    // The last token is used: it went back.
+    // The last token was used, so the lock was released in the cluster.
     expect(await queue()).toEqual({ granted: 0, waiting: 0 });
     expect((await grants.changes()) - before).toBe(2);
     const next = await mutex.acquire();
@@ -77,7 +77,7 @@ describe('a mutex that keeps its lock', () => {
     await next.release();
     expect((await again).token).toBeGreaterThan(next.token);
     await (await again).release();
-    // It had to be waited for: others may wait still.
+    // The grant had to wait, so it is not cached: other waiters are likely.
     expect(await queue()).toEqual({ granted: 0, waiting: 0 });
   });
 

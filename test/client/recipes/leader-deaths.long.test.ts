@@ -1,14 +1,14 @@
 /**
- * Mutexes of the real SDK on real members in virtual time. Leaders die at every step of a lock's life, connections break,
- * and leases die in the queue: nobody ever holds beside another, no lock is stuck, and tokens rise.
+ * Tests SDK mutexes on real members in virtual time, while Raft leaders die, connections break and waiters' leases
+ * expire. It checks that holders never overlap, no lock gets stuck, and tokens rise.
  */
 import { describe, expect, it } from 'vitest';
 import { type Client, type Grant, isQuorateError } from '../../../client/index.js';
 import { type Random, seededRandom } from '../../../server/lib/random.js';
 import { SdkCluster } from '../sdk-cluster.js';
 
-/** Nothing here waits for real time, but a busy machine may take its own. */
-const patient = { timeout: 300_000 };
+/** The tests use virtual time. The long timeout only allows for a busy machine. */
+const longTimeout = { timeout: 300_000 };
 const CLIENTS = 3;
 const TTL_MS = 5_000;
 
@@ -23,13 +23,13 @@ async function rigged(seed: number): Promise<Rig> {
   await cluster.startAll();
   const clients: Client[] = [];
   for (let place = 0; place < CLIENTS; place += 1) {
-    // Attempts are named by chance: each client has its own.
+    // Attempt IDs are random, so each client needs its own seed.
     clients.push(await cluster.connect({ random: seededRandom(seed * 1_000 + place) }));
   }
   return { cluster, clients, random: seededRandom(seed) };
 }
 
-/** What all holders of one name say of themselves, and what must hold of it. */
+/** Records when the holders of one lock acquire and release it, and checks mutual exclusion and token order. */
 class Watchdog {
   readonly tokens: number[] = [];
   readonly complaints: string[] = [];
@@ -54,7 +54,7 @@ function delay(cluster: SdkCluster, ms: number): Promise<void> {
   return new Promise((resolve) => cluster.clock.setTimer(resolve, ms));
 }
 
-/** A lease that is lost in the queue is no reason to give up. */
+/** Acquires the lock, retrying if the lease is lost while waiting. */
 async function untilGranted(client: Client, name: string, onLoss: () => void): Promise<Grant> {
   for (;;) {
     try {
@@ -75,8 +75,8 @@ async function killTheLeader({ cluster, random }: Rig): Promise<void> {
   await cluster.start(id);
 }
 
-describe('a leader that dies', patient, () => {
-  /** Each trial is one round of all clients, with a death at a moment of it that the seed draws. */
+describe('a leader that dies', longTimeout, () => {
+  /** Runs trials. In each, all clients take the lock once and the leader dies at a random moment. */
   const trialsOf = async (seed: number, trials: number): Promise<{ kills: number; grants: number; lost: number }> => {
     const rig = await rigged(seed);
     const { cluster, clients, random } = rig;
@@ -104,7 +104,7 @@ describe('a leader that dies', patient, () => {
       expect(watchdog.complaints).toEqual([]);
       expect(watchdog.tokens).toHaveLength(CLIENTS);
     }
-    // Nothing of it is left, once what was given back in doubt has ended with its lease.
+    // Wait for the leases of releases with an unknown outcome to expire. No grant may remain after that.
     await cluster.clock.advance(TTL_MS + 3_000);
     const leader = await cluster.nodes.untilLeader();
     const described = await cluster.run(leader.grants.describe(undefined, 100));
@@ -124,12 +124,12 @@ describe('a leader that dies', patient, () => {
     expect(sum.grants).toBe(300 * CLIENTS);
     console.info(JSON.stringify(sum));
     expect(sum.kills).toBe(300);
-    // A lease outlives an election.
+    // Few grants are lost, because a lease normally survives a leader election.
     expect(sum.lost).toBeLessThan(sum.grants / 10);
   });
 });
 
-describe('a lease that dies in the queue', patient, () => {
+describe('a lease that dies in the queue', longTimeout, () => {
   it('takes its place along at once, and the next one that lives gets the lock: 200 times', async () => {
     const rig = await rigged(99);
     const { cluster, clients, random } = rig;
@@ -148,7 +148,7 @@ describe('a lease that dies in the queue', patient, () => {
       await cluster.clock.advance(5);
       const alive = three.mutex(name).acquire();
       await cluster.clock.advance(5 + random.below(30));
-      // By another hand, so that its own client hears of it from the cluster alone.
+      // Revoke on the member, so that the client learns of it only from the cluster.
       await cluster.run(cluster.nodes.member(1n).leases.revoke(BigInt.asIntN(64, BigInt(`0x${lease.id}`))));
       diedAt = cluster.clock.now();
       const { code, at } = await cluster.run(dead);

@@ -1,10 +1,10 @@
 /**
- * Five processes and one lock with a ttl of two seconds, and three counters under it. Holders are stopped between reading
- * and writing for longer than their leases live, workers and leaders are killed and stopped: the counter that checks no
- * token loses updates, which shows that there is something to lose; the one that does loses none, and neither does the key
- * that is written under the condition that the lock is held.
+ * Five processes update three counters under one lock with a two-second TTL. Holders are paused past their TTL between
+ * read and write, and workers and Raft leaders are killed and paused. The unfenced counter must lose updates, which
+ * proves that the faults work. The fenced counter and the key written with `require` must lose none.
  *
- * QUORATE_EXPLORE=1: ten minutes of it. Else each kind of trouble once, and the holder stopped four times: half a minute.
+ * By default each fault occurs once and the holder is paused four times, in half a minute. With QUORATE_EXPLORE=1 the
+ * test runs for ten minutes.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
@@ -18,19 +18,19 @@ import { Registers } from './exclusion/registers.js';
 import { Workers } from './exclusion/workers.js';
 import { isExploring } from '../../harness/seed.js';
 
-/** One round at least. */
+/** The minimum duration. At least one round of faults always runs. */
 const durationMs = isExploring ? 600_000 : 0;
 const workerCount = 5;
 const holdMs = 40;
-const patienceMs = 120_000;
-/** Longer than the lock's ttl of two seconds. */
+const waitMs = 120_000;
+/** The range of pause lengths, all longer than the lock's two-second TTL. */
 const stopMs = { from: 3_000, below: isExploring ? 6_000 : 3_500 } as const;
 const pauseMs = { from: 300, below: isExploring ? 1_000 : 301 } as const;
 const KEY = 'counter';
 
 const faults = ['holderStopped', 'workerStopped', 'workerKilled', 'leaderStopped', 'leaderKilled'] as const;
 type Fault = (typeof faults)[number];
-/** The holder every other time: without it nothing would be lost anywhere. */
+/** One round of faults. Every second fault pauses the holder, because only that causes lost updates. */
 const round = faults.slice(1).flatMap((fault): Fault[] => ['holderStopped', fault]);
 
 class Trouble {
@@ -51,7 +51,7 @@ class Trouble {
     this.#random = random;
   }
 
-  /** Whole rounds. */
+  /** Runs whole rounds of faults until `endMs`. */
   async until(endMs: number): Promise<void> {
     do {
       for (const fault of round) {
@@ -74,7 +74,7 @@ class Trouble {
         return workers.kill(anyWorker);
       case 'leaderStopped':
       case 'leaderKilled': {
-        const { leader } = await this.#cluster.untilLeadership(patienceMs);
+        const { leader } = await this.#cluster.untilLeadership(waitMs);
         if (fault === 'leaderStopped') {
           leader.pause();
           await delay(this.#within(stopMs));
@@ -84,7 +84,7 @@ class Trouble {
           await leader.exited();
           await leader.start();
         }
-        await this.#cluster.untilSettled(patienceMs);
+        await this.#cluster.untilSettled(waitMs);
       }
     }
   }
@@ -102,7 +102,7 @@ class Trouble {
 
 describe.runIf(requirePeer('quorate'))('five processes and one lock', () => {
   it('lose nothing where the token is checked, and something where it is not', {
-    timeout: durationMs + 2 * patienceMs,
+    timeout: durationMs + 2 * waitMs,
   }, async () => {
     await withCluster({ program: 'quorate' }, async (cluster) => {
       const registers = await Registers.start();
@@ -125,7 +125,7 @@ describe.runIf(requirePeer('quorate'))('five processes and one lock', () => {
       await client.close();
       registers.close();
       const { plain, fenced } = registers;
-      // One entry of the log for each write, and each adds one to what its writer has read.
+      // The key's version counts the writes, and its value counts the increments that survived.
       const guarded = { writes: entry?.version ?? 0, lost: (entry?.version ?? 0) - Number(entry?.text() ?? 0) };
       const { counts } = trouble;
       console.log(`seed ${seed}, ${JSON.stringify(counts)}, ${JSON.stringify(workers.tally)}`);
@@ -139,7 +139,7 @@ describe.runIf(requirePeer('quorate'))('five processes and one lock', () => {
       );
       expect(workers.errors).toEqual([]);
       for (const fault of faults) expect(counts[fault]).toBeGreaterThan(0);
-      // What was acknowledged was written, and nothing was written twice.
+      // Every acknowledged write was applied, and no write was applied twice.
       for (const [{ writes }, told] of [
         [plain, workers.writes.plain],
         [fenced, workers.writes.fenced],

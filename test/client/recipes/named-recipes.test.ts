@@ -1,4 +1,4 @@
-/** Locks, semaphores and elections of the SDK on a member in this process: who gets what, when, and what is told of the end. */
+/** Tests the SDK's locks, semaphores and elections against an in-process member. */
 import { getEventListeners } from 'node:events';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, fence, get, put } from '../../../client/index.js';
@@ -12,7 +12,7 @@ let grants: ServerGrants;
 let one: Client;
 let two: Client;
 let names = 0;
-/** A name that nobody has used. */
+/** Returns an unused lock name. */
 const fresh = (): string => `n${(names += 1)}`;
 const nothing = (): void => undefined;
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
@@ -66,7 +66,7 @@ describe('a mutex', () => {
 
   it('is given back at the end of a block', async () => {
     const name = fresh();
-    // What `await using` does: the import rules' parser does not know it yet.
+    // This imitates `await using`, which the parser of the import linter does not support yet.
     const lock = await one.mutex(name).acquire();
     await lock[Symbol.asyncDispose]();
     expect(lock.state).toBe('released');
@@ -119,7 +119,7 @@ describe('a mutex', () => {
     expect(await mutex.tryAcquire()).toBeNull();
     await Promise.all(runs);
     expect(order).toEqual(Array.from({ length: 40 }, (_, place) => Math.floor(place / 2)));
-    // One acquire serves them all.
+    // One acquire in the cluster serves all these uses.
     expect((await grants.changes()) - before).toBe(1);
     const lock = await mutex.acquire();
     expect(await codeOf(mutex.acquire({ timeout: 20 }))).toBe('DEADLINE_EXCEEDED');
@@ -143,7 +143,7 @@ describe('a mutex', () => {
     const lock = await one.mutex(name).acquire();
     const waiting = codeOf(mutex.acquire({ lease: await client.lease.grant({ ttl: 2_000 }) }));
     await grants.untilWaiting(`mutex/${name}`, 1);
-    // The client holds its lease for lost, and the cluster does not know yet.
+    // The client now considers its lease lost, while the cluster still considers it alive.
     ahead = 10_000;
     expect(await waiting).toBe('LEASE_LOST');
     const again = mutex.acquire();
@@ -158,7 +158,7 @@ describe('a mutex', () => {
     const client = await connect(server, { clock, timeout: 15_000 });
     const mutex = client.mutex(fresh());
     const lock = await mutex.acquire();
-    // As after a pause of the process: nobody has noticed yet that the lease is over.
+    // Simulate a process pause: the lease has expired, but no timer has noticed yet.
     ahead = 20_000;
     await lock.release();
     const held = await mutex.acquire();
@@ -221,7 +221,7 @@ describe('a mutex', () => {
       await (await next).release();
       await (await one.barrier(name).enter({ count: 1, signal })).leave({ signal });
     }
-    // What AbortSignal.any leaves in Node.js 20 stands under a symbol of its own.
+    // In Node.js 20, AbortSignal.any keeps its dependent signals under this symbol.
     const symbol = Object.getOwnPropertySymbols(signal).find(({ description }) => description === 'kDependantSignals');
     const followers = symbol === undefined ? undefined : (Reflect.get(signal, symbol) as Set<unknown> | undefined);
     expect([getEventListeners(signal, 'abort').length, followers?.size ?? 0]).toEqual([0, 0]);
@@ -367,7 +367,7 @@ describe('a transaction', () => {
     const lock = await one.mutex(name).acquire();
     const done = await one.txn().require(lock).then(put(name, 'v'), get(name)).commit();
     expect(done.ok && done.results[1]?.text()).toBe('v');
-    // Another client cannot know that the grant is over: the cluster does.
+    // Bypass the client's own check, so that the cluster has to reject the stale grant.
     const held = { token: lock.token, guards: lock.guards, assertHeld: nothing };
     await lock.release();
     expect(await codeOf(one.txn().require(lock).then(put(name, 'w')).commit())).toBe('GRANT_LOST');

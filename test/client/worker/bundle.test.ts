@@ -1,4 +1,4 @@
-/** A program whose leases a thread renews, made into one file by a bundler. */
+/** Tests `leaseRenewer: 'worker'` in a program that is bundled into one file. */
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -11,13 +11,13 @@ import { freePort } from '../../harness/ports.js';
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../../..');
 
-/** No member is there: an error that says so means that the thread has started. */
+/** The test program. No member is running, so a connection error proves that the thread started. */
 const program = `
   import { connect } from '@quorate/client';
   const options = { leaseRenewer: 'worker', connectTimeout: 100 };
   connect('127.0.0.1:' + process.argv[2], options).catch((error) => console.log(error.message));
 `;
-/** gRPC is written for CommonJS, and asks for modules of Node.js by \`require\`. */
+/** Defines `require` in an ES module bundle, because grpc-js is CommonJS and loads Node.js modules with it. */
 const requireInModules = `import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);`;
 
 describe.each([

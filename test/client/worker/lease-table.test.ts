@@ -9,7 +9,7 @@ describe('the table of leases', () => {
     table.write(4_095, { sent: { now: 1, wall: 2 }, ttlMs: 3 });
     table.tick(99.5);
     const other = new LeaseTable(table.memory);
-    // Never later than what was written.
+    // Times are rounded down, never up.
     expect(other.read(0)).toEqual({ sent: { now: 12_345.678, wall: 1_700_000_000_000 }, ttlMs: 2_000 });
     expect(other.read(4_095)).toEqual({ sent: { now: 1, wall: 2 }, ttlMs: 3 });
     expect(other.tickedAt).toBe(99.5);
@@ -17,7 +17,7 @@ describe('the table of leases', () => {
 
   it('is never read half written, by another thread', async () => {
     const table = new LeaseTable();
-    // Writes the same number everywhere, over and over, as `write` does, until it is told that it is enough.
+    // The thread repeatedly writes one number to all fields of a slot, as `write` does, until it is stopped.
     const source = `
       const { workerData } = require('node:worker_threads');
       const cells = new BigInt64Array(workerData);
@@ -29,7 +29,7 @@ describe('the table of leases', () => {
     const worker = new Worker(source, { eval: true, workerData: table.memory });
     let reads = 0;
     let retries = 0;
-    // However seldom the two run at the same time.
+    // Loop until a read has collided with a write, however rarely the two threads overlap.
     while (reads < 10_000 || retries === 0) {
       const found = table.read(0);
       if (found === undefined) retries += 1;

@@ -1,4 +1,4 @@
-/** The main thread's side of the renewer: what it knows by itself, whatever the thread does. */
+/** Tests what the main thread knows about its leases, independently of the renewer thread. */
 import { afterAll, describe, expect, it } from 'vitest';
 import { Leases } from '../../../client/api/lease.js';
 import type { Caller } from '../../../client/calls/caller.js';

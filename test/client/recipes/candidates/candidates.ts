@@ -1,4 +1,4 @@
-/** The candidates as their parent sees them. */
+/** Starts and controls the candidate processes, and collects their reports. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { join } from 'node:path';
 import type { Term } from './judge.js';
@@ -21,7 +21,7 @@ export class Candidates {
     return [...this.#terms.values()];
   }
 
-  /** What went wrong in a candidate itself, and tokens that two of them told of. */
+  /** Errors inside candidate processes, and tokens that two candidates both reported. */
   get errors(): readonly string[] {
     return this.#errors;
   }
@@ -30,7 +30,7 @@ export class Candidates {
     return this.#ready.size === this.#orders.length;
   }
 
-  /** Who led last. */
+  /** The index of the candidate that led most recently. */
   get leader(): number | undefined {
     return [...this.#terms.values()].toSorted((a, b) => a.token - b.token).at(-1)?.place;
   }
@@ -39,7 +39,7 @@ export class Candidates {
     this.#children[place]?.kill(signal);
   }
 
-  /** Another process takes its place. */
+  /** Kills the candidate at this index and starts a replacement. */
   kill(place: number): void {
     this.#children[place]?.kill('SIGKILL');
     this.#children[place] = this.#begin(place);
@@ -53,14 +53,14 @@ export class Candidates {
     const child = fork(join(import.meta.dirname, 'candidate.ts'), [JSON.stringify(this.#orders[place])], {
       execArgv: ['--import', 'tsx'],
     });
-    child.on('message', (message) => this.#told(place, message as FromCandidate));
+    child.on('message', (message) => this.#onMessage(place, message as FromCandidate));
     child.on('exit', (code, signal) => {
       if (signal !== 'SIGKILL') this.#errors.push(`candidate ${place} ended with ${code ?? signal}`);
     });
     return child;
   }
 
-  #told(place: number, message: FromCandidate): void {
+  #onMessage(place: number, message: FromCandidate): void {
     if (message.kind === 'ready') this.#ready.add(place);
     if (message.kind === 'ended' && message.how === 'resigned') this.resigned += 1;
     if (message.kind !== 'led') return;

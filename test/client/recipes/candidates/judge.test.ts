@@ -33,19 +33,19 @@ describe('the judge of elections', () => {
   });
 
   it('gives more time only for an outage of the cluster that falls into it', () => {
-    const patience = { ttlMs: 20, graceMs: 10, silentMs: 40 };
+    const gapLimits = { ttlMs: 20, graceMs: 10, silentMs: 40 };
     const outage = (from: number, leadsAt: number, to = leadsAt): Outage => ({
       from,
       leadsAt,
       to,
       isSilent: to > leadsAt,
     });
-    expect(gapLimitMs(100, [], patience)).toBe(30);
-    expect(gapLimitMs(100, [outage(50, 90), outage(140, 150)], patience)).toBe(30);
-    expect(gapLimitMs(100, [outage(95, 105)], patience)).toBe(35);
-    expect(gapLimitMs(100, [outage(125, 135)], patience)).toBe(65);
-    expect(gapLimitMs(100, [outage(125, 135), outage(150, 160)], patience)).toBe(90);
-    // It led the cluster, stands still, and others wait at it.
-    expect(gapLimitMs(100, [outage(50, 60, 101)], patience)).toBe(70);
+    expect(gapLimitMs(100, [], gapLimits)).toBe(30);
+    expect(gapLimitMs(100, [outage(50, 90), outage(140, 150)], gapLimits)).toBe(30);
+    expect(gapLimitMs(100, [outage(95, 105)], gapLimits)).toBe(35);
+    expect(gapLimitMs(100, [outage(125, 135)], gapLimits)).toBe(65);
+    expect(gapLimitMs(100, [outage(125, 135), outage(150, 160)], gapLimits)).toBe(90);
+    // The Raft leader is paused while candidates are still connected to it.
+    expect(gapLimitMs(100, [outage(50, 60, 101)], gapLimits)).toBe(70);
   });
 });

@@ -1,17 +1,17 @@
-/** What must hold of the terms of all candidates, and of what observers were told of them. Pure. */
+/** Checks the invariants of election terms and of what observers saw. */
 
 export interface Term {
   readonly token: number;
   readonly candidate: string;
-  /** Between these it believed that it leads, and was right to. */
+  /** The start of the interval in which the SDK confirmed the candidate's leadership. */
   readonly from: number;
   readonly to: number;
 }
 
-/** Undefined: nobody leads. */
+/** One observation of the election; undefined if there was no leader. */
 export type Seen = { readonly token: number; readonly leader: string } | undefined;
 
-/** One sentence for whatever is wrong. */
+/** Checks the terms against each other, and returns one message per violation. */
 export function judgeTerms(terms: readonly Term[]): readonly string[] {
   const byToken = terms.toSorted((a, b) => a.token - b.token);
   return byToken.flatMap((term, place) => {
@@ -23,7 +23,7 @@ export function judgeTerms(terms: readonly Term[]): readonly string[] {
   });
 }
 
-/** The same for what observers saw: each goes forward only, and all of them name the same leader for a token. */
+/** Checks that each observer only moves forward, and that all agree on each token's leader. Returns the violations. */
 export function judgeSightings(observers: readonly (readonly Seen[])[], terms: readonly Term[]): readonly string[] {
   const leaders = new Map(terms.map(({ token, candidate }) => [token, candidate]));
   return observers.flatMap((seen, observer) => {
@@ -42,7 +42,7 @@ export function judgeSightings(observers: readonly (readonly Seen[])[], terms: r
   });
 }
 
-/** From the end of a term to the beginning of the next, in the order of time. */
+/** Returns the intervals without a leader between consecutive terms, in time order. */
 export function gapsOf(terms: readonly Term[]): readonly { readonly from: number; readonly ms: number }[] {
   const inTime = terms.toSorted((a, b) => a.from - b.from);
   return inTime.slice(1).map((term, place) => {
@@ -51,29 +51,29 @@ export function gapsOf(terms: readonly Term[]): readonly { readonly from: number
   });
 }
 
-/** A time without the leader of the cluster itself. */
+/** An interval in which the cluster had no Raft leader. */
 export interface Outage {
   readonly from: number;
-  /** Another member leads: each lease has its time anew. */
+  /** When another member became Raft leader, which restarts the TTL of every lease. */
   readonly leadsAt: number;
-  /** The old leader is gone, or goes on. Until then one that stands still keeps those waiting who talk to it. */
+  /** When the old leader exited or resumed. Until then, a paused leader blocks the clients connected to it. */
   readonly to: number;
   readonly isSilent: boolean;
 }
 
-export interface Patience {
+export interface GapLimits {
   readonly ttlMs: number;
   readonly graceMs: number;
-  /** After so long a client leaves a member that says nothing. */
+  /** The time after which a client abandons an unresponsive member. */
   readonly silentMs: number;
 }
 
 /**
- * How long nobody may lead from `from` on: the ttl and the grace, counted from when another member led the cluster if that
- * was later; and the time in which the next candidate finds out that the member it waits at stands still.
+ * Returns the longest allowed time without an election leader from `from` on: the TTL plus a grace period, counted from
+ * a later Raft election if there was one, plus the time to detect a paused member.
  */
-export function gapLimitMs(from: number, outages: readonly Outage[], patience: Patience): number {
-  const { ttlMs, graceMs, silentMs } = patience;
+export function gapLimitMs(from: number, outages: readonly Outage[], gapLimits: GapLimits): number {
+  const { ttlMs, graceMs, silentMs } = gapLimits;
   let endsAt = from + ttlMs + graceMs;
   let silence = 0;
   for (const outage of outages.toSorted((a, b) => a.from - b.from)) {

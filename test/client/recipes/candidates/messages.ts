@@ -1,7 +1,7 @@
-/** What a candidate tells its parent. Times are in ms on the clock that all processes of this machine share. */
+/** The messages from a candidate to its parent. Times are milliseconds on the machine's monotonic clock. */
 export type FromCandidate =
   | { readonly kind: 'ready' }
-  /** Since `from` it has asked again and again whether it still leads, and the last time that it did was `to`. */
+  /** The candidate's repeated leadership checks first succeeded at `from` and last succeeded at `to`. */
   | { readonly kind: 'led'; readonly token: number; readonly from: number; readonly to: number }
   | { readonly kind: 'ended'; readonly token: number; readonly how: 'lost' | 'resigned' };
 
@@ -10,6 +10,6 @@ export interface CandidateOrder {
   readonly endpoints: readonly string[];
   readonly election: string;
   readonly ttlMs: number;
-  /** A term is given up after about so long. */
+  /** The approximate time after which a leader resigns. */
   readonly termMs: number;
 }

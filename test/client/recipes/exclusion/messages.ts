@@ -1,10 +1,10 @@
-/** Between a worker and whoever disturbs it. */
+/** The messages between a worker process and the test that injects its faults. */
 export interface WorkerOrder {
   readonly name: string;
   readonly endpoints: readonly string[];
-  /** Of the counters. */
+  /** The URL of the counters' HTTP server. */
   readonly url: string;
-  /** Between reading and writing. */
+  /** The pause between the worker's read and its write. */
   readonly holdMs: number;
 }
 
@@ -12,11 +12,11 @@ export const registers = ['plain', 'fenced', 'guarded'] as const;
 export type Register = (typeof registers)[number];
 
 export type FromWorker =
-  /** It has read, and will write. */
+  /** The worker has read the counters and is about to write. */
   | { readonly kind: 'holding'; readonly token: number }
   /** A write is about to be sent. */
   | { readonly kind: 'writing'; readonly register: Register }
-  /** It was told that it has written, or that it came too late. */
+  /** The write was acknowledged, or was rejected as stale. */
   | { readonly kind: 'wrote' | 'refused'; readonly register: Register }
   | { readonly kind: 'cycle' }
   | { readonly kind: 'failed'; readonly code: string };

@@ -1,7 +1,6 @@
 /**
- * Two counters outside the cluster, behind one HTTP server: `/plain` takes whatever is written, `/fenced` only what comes
- * with a token that is not below the highest it has seen. A write says what its writer has read, and adds one to that. Both
- * remember how often they were written.
+ * An HTTP server with two counters outside the cluster. `/plain` accepts every write, and `/fenced` rejects tokens
+ * below the highest it has seen. A write stores the value that its sender read, plus one. Both count their writes.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -14,17 +13,17 @@ export const FENCED_NAME = 'register';
 export class Counter {
   value = 0;
   writes = 0;
-  /** Writes by somebody who had read something else than what they wrote over. */
+  /** The number of writes whose sender had read a value other than the one that it overwrote. */
   stale = 0;
 
-  /** One more than what the writer has read. */
+  /** Stores `read` plus one. */
   write(read: number): void {
     if (read !== this.value) this.stale += 1;
     this.value = read + 1;
     this.writes += 1;
   }
 
-  /** Each write adds one: what is missing was overwritten. */
+  /** The number of lost updates: writes that did not increase the final value. */
   get lost(): number {
     return this.writes - this.value;
   }
@@ -33,7 +32,7 @@ export class Counter {
 export class Registers {
   readonly plain = new Counter();
   readonly fenced = new Counter();
-  /** Requests with a token below the mark. */
+  /** The number of requests rejected for a stale token. */
   refused = 0;
   readonly #server: Server;
   #mark = 0;
@@ -53,7 +52,7 @@ export class Registers {
       if (request.url === '/plain') void serve(this.plain, request, response);
       else door(request, response, () => void this.#serveFenced(request, response));
     });
-    // Longer than any worker is stopped: what it sends when it goes on must arrive.
+    // Longer than any worker's pause, so that a resumed worker's request still arrives.
     this.#server.keepAliveTimeout = 60_000;
   }
 
@@ -73,7 +72,7 @@ export class Registers {
     this.#server.close();
   }
 
-  /** A request may be overtaken between the door and its last byte: it is looked at again when it is whole. */
+  /** Checks the token again after reading the body, because a newer holder may overtake a request meanwhile. */
   async #serveFenced(request: IncomingMessage, response: ServerResponse): Promise<void> {
     await serve(this.fenced, request, response, () => tokenOf(request) >= this.#mark);
   }
@@ -100,7 +99,7 @@ async function serve(
     }
     response.end(String(counter.value));
   } catch {
-    // The client died in the middle of it.
+    // The client died during the request.
     response.destroy();
   }
 }

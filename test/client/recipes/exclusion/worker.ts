@@ -1,7 +1,7 @@
 /**
- * A process that takes the lock, reads three counters, waits a little, and writes to each what it has read and one more: to
- * the first whatever happens, to the second with its token, to the third, a key, under the condition that the lock is its.
- * It never looks at the clock: what keeps order is nothing but the checks at the counters.
+ * A worker process that takes the lock, reads three counters, pauses, and increments each: the first unconditionally,
+ * the second with its fencing token, and the third, a key, in a transaction that requires the lock. It never checks its
+ * own lease, so only the checks at the counters prevent lost updates.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Client, connect, type Grant, isQuorateError, put } from '@quorate/client';
@@ -15,7 +15,7 @@ const TTL_MS = 2_000;
 const PATIENCE_MS = 30_000;
 const RETRY_MS = 100;
 
-const tell = (message: FromWorker): void => void process.send?.(message);
+const report = (message: FromWorker): void => void process.send?.(message);
 const order = JSON.parse(process.argv[2] ?? '{}') as WorkerOrder;
 const client = await connect(order.endpoints.join(), { name: order.name, connectTimeout: PATIENCE_MS });
 for (;;) {
@@ -27,9 +27,9 @@ for (;;) {
       await lock.release().catch(() => undefined);
     }
   } catch (error) {
-    // Leaders die, leases are lost, and connections break: that is what this is about.
+    // Quorate errors are expected, because the test kills leaders, expires leases and breaks connections.
     if (!isQuorateError(error)) throw error;
-    tell({ kind: 'failed', code: error.code });
+    report({ kind: 'failed', code: error.code });
     await delay(RETRY_MS);
   }
 }
@@ -40,23 +40,23 @@ async function cycle(at: Client, lock: Grant): Promise<void> {
   const plain = await read('plain', {});
   const fenced = await read('fenced', headers);
   const guarded = Number((await at.kv.get(GUARDED_KEY))?.text() ?? 0);
-  tell({ kind: 'holding', token: lock.token });
+  report({ kind: 'holding', token: lock.token });
   await delay(order.holdMs);
   await attempt('plain', () => write('plain', plain ?? 0, {}));
-  // Who was refused already when it read has nothing to write.
-  if (fenced === undefined) tell({ kind: 'refused', register: 'fenced' });
+  // If the read was already rejected, there is nothing to write.
+  if (fenced === undefined) report({ kind: 'refused', register: 'fenced' });
   else await attempt('fenced', () => write('fenced', fenced, headers));
   await attempt('guarded', () => writeGuarded(at, lock, guarded));
-  tell({ kind: 'cycle' });
+  report({ kind: 'cycle' });
 }
 
-/** What is told before and after lets the parent count: whatever was told to be written has to be there. */
+/** Reports a write before and after sending it, so that the parent can check that acknowledged writes were applied. */
 async function attempt(register: Register, send: () => Promise<boolean>): Promise<void> {
-  tell({ kind: 'writing', register });
-  tell({ kind: (await send()) ? 'wrote' : 'refused', register });
+  report({ kind: 'writing', register });
+  report({ kind: (await send()) ? 'wrote' : 'refused', register });
 }
 
-/** False: the lock is not its any more. The client says so when it has found out; the cluster does in any case. */
+/** Increments the key. Returns false if the client or the cluster finds that the lock is no longer held. */
 async function writeGuarded(at: Client, lock: Grant, read: number): Promise<boolean> {
   try {
     await at
@@ -71,14 +71,14 @@ async function writeGuarded(at: Client, lock: Grant, read: number): Promise<bool
   }
 }
 
-/** Undefined: the token is too old. */
+/** Reads a counter. Returns undefined if the token is stale. */
 async function read(counter: string, headers: Record<string, string>): Promise<number | undefined> {
   const response = await fetch(`${order.url}/${counter}`, { headers });
   const text = await response.text();
   return response.status === 409 ? undefined : Number(text);
 }
 
-/** False: the token is too old. */
+/** Writes a counter. Returns false if the token is stale. */
 async function write(counter: string, read: number, headers: Record<string, string>): Promise<boolean> {
   const response = await fetch(`${order.url}/${counter}`, { method: 'PUT', headers, body: String(read) });
   await response.text();

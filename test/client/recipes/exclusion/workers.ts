@@ -1,11 +1,11 @@
-/** The workers as their parent sees them: it stops them in the middle of what they do, kills them and begins them anew. */
+/** Starts, pauses, kills and replaces the worker processes, and collects their reports. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import type { FromWorker, Register, WorkerOrder } from './messages.js';
 
 export type Tally = Record<'cycles' | 'failed', number>;
-/** Writes to one register, as those who sent them saw it. */
+/** The counts of writes to one register, as the workers reported them. */
 export type Writes = Record<'sent' | 'acknowledged' | 'refused', number>;
 
 export class Workers {
@@ -14,8 +14,8 @@ export class Workers {
   readonly #orders: readonly WorkerOrder[];
   readonly #children: ChildProcess[];
   readonly #errors: string[] = [];
-  /** Until all that a child has said was heard. */
-  readonly #hearing: Promise<unknown>[] = [];
+  /** One promise per child, which resolves once all its messages have been received. */
+  readonly #drained: Promise<unknown>[] = [];
   #onHolding: ((place: number) => void) | undefined;
   #hasEnded = false;
 
@@ -24,12 +24,12 @@ export class Workers {
     this.#children = orders.map((_, place) => this.#begin(place));
   }
 
-  /** What went wrong in a worker itself. */
+  /** Errors inside worker processes. */
   get errors(): readonly string[] {
     return this.#errors;
   }
 
-  /** The next one that has read and will write. */
+  /** Resolves with the index of the next worker that has read the counters and is about to write. */
   untilHolding(): Promise<number> {
     return new Promise((resolve) => {
       this.#onHolding = resolve;
@@ -44,32 +44,32 @@ export class Workers {
     this.#children[place]?.kill('SIGCONT');
   }
 
-  /** Another process takes its place. */
+  /** Kills the worker at this index and starts a replacement. */
   kill(place: number): void {
     this.#children[place]?.kill('SIGKILL');
     this.#children[place] = this.#begin(place);
   }
 
-  /** Resolves when everything was heard. */
+  /** Stops the workers and resolves once all their messages have been received. */
   async end(): Promise<void> {
     this.#hasEnded = true;
     for (const child of this.#children) child.kill('SIGKILL');
-    await Promise.all(this.#hearing);
+    await Promise.all(this.#drained);
   }
 
   #begin(place: number): ChildProcess {
     const child = fork(join(import.meta.dirname, 'worker.ts'), [JSON.stringify(this.#orders[place])], {
       execArgv: ['--import', 'tsx'],
     });
-    this.#hearing.push(once(child, 'close'));
-    child.on('message', (message) => this.#told(place, message as FromWorker));
+    this.#drained.push(once(child, 'close'));
+    child.on('message', (message) => this.#onMessage(place, message as FromWorker));
     child.on('exit', (code, signal) => {
       if (signal !== 'SIGKILL' && !this.#hasEnded) this.#errors.push(`worker ${place} ended with ${code ?? signal}`);
     });
     return child;
   }
 
-  #told(place: number, message: FromWorker): void {
+  #onMessage(place: number, message: FromWorker): void {
     if (message.kind === 'holding') {
       const onHolding = this.#onHolding;
       this.#onHolding = undefined;
