@@ -12,9 +12,9 @@ import { LINEARIZABLE, SERIALIZABLE } from './consistency.js';
 import type {
   Admin,
   AlarmChange,
-  AlarmsAnswer,
+  AlarmsReply,
   Backup,
-  HashAnswer,
+  HashReply,
   ListedMember,
   MemberChange,
   MemberStatus,
@@ -63,11 +63,11 @@ export class AdminMember implements Admin {
     return Promise.race([changed, left]);
   }
 
-  alarms(options?: RequestOptions): Promise<AlarmsAnswer> {
+  alarms(options?: RequestOptions): Promise<AlarmsReply> {
     return this.#requests.read({ kind: 'anyUser' }, LINEARIZABLE, options, () => this.#alarms());
   }
 
-  async changeAlarm(change: AlarmChange, options?: RequestOptions): Promise<AlarmsAnswer> {
+  async changeAlarm(change: AlarmChange, options?: RequestOptions): Promise<AlarmsReply> {
     const command = { kind: 'changeAlarm', ...change } as const;
     const { member, type } = change.alarm;
     if (change.change === 'clear') {
@@ -81,7 +81,7 @@ export class AdminMember implements Admin {
     }));
   }
 
-  #alarms(): AlarmsAnswer {
+  #alarms(): AlarmsReply {
     const { revision, alarms } = this.#node.machine;
     return { header: this.#requests.header(revision), alarms: alarms.all() };
   }
@@ -117,13 +117,13 @@ export class AdminMember implements Admin {
     return { ...this.#alarms(), ...role, commitIndex, appliedIndex, allocatedBytes, liveBytes, featureLevel };
   }
 
-  async hashKv(revision: number, options?: RequestOptions): Promise<HashAnswer> {
+  async hashKv(revision: number, options?: RequestOptions): Promise<HashReply> {
     const cursor = cursorOf(this.#node.machine.openHash(revision));
     const deadline = options?.deadline ?? this.#clock.now() + HASH_MS_MAX;
     return this.#requests.within(deadline, 'TIMEOUT', this.#hash(cursor, options?.signal));
   }
 
-  async #hash(cursor: HashCursor, signal: AbortSignal | undefined): Promise<HashAnswer> {
+  async #hash(cursor: HashCursor, signal: AbortSignal | undefined): Promise<HashReply> {
     const { machine } = this.#node;
     const header = this.#requests.header(machine.revision);
     this.#hashing += 1;
@@ -151,7 +151,7 @@ export class AdminMember implements Admin {
     }
   }
 
-  hash(options?: RequestOptions): Promise<HashAnswer> {
+  hash(options?: RequestOptions): Promise<HashReply> {
     return this.hashKv(0, options);
   }
 

@@ -24,7 +24,7 @@ import type { Header, RequestOptions } from './member.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { Requests, resultOf } from './requests.js';
 
-export interface GrantAnswer {
+export interface GrantReply {
   readonly header: Header;
   /** The fencing token, or 0 if the attempt has not been granted. */
   readonly token: number;
@@ -35,17 +35,17 @@ export interface GrantAnswer {
   readonly holder?: string;
 }
 
-export interface AwaitAnswer extends GrantAnswer {
+export interface AwaitReply extends GrantReply {
   /** True if the attempt holds the name and another attempt waits for it. */
   readonly isWanted: boolean;
 }
 
-export interface AcquireAnswer extends GrantAnswer {
+export interface AcquireReply extends GrantReply {
   /** The attempt's place in the queue order, or 0 if the name was not free and the request chose not to wait. */
   readonly place: number;
 }
 
-export interface QueueAnswer {
+export interface QueueReply {
   readonly name: ByteString;
   readonly change: number;
   /** The holders, up to LISTED_HOLDERS_MAX. */
@@ -56,15 +56,15 @@ export interface QueueAnswer {
   readonly waitingCount: number;
 }
 
-export interface DescribeAnswer {
+export interface QueuesReply {
   readonly header: Header;
-  readonly queues: readonly QueueAnswer[];
+  readonly queues: readonly QueueReply[];
   readonly more: boolean;
   /** The current cluster time. */
   readonly timeMs: number;
 }
 
-export interface RankedAnswer extends DescribeAnswer {
+export interface RankedReply extends QueuesReply {
   /** The cursor for the next page, or undefined on the last page. */
   readonly last: RankedName | undefined;
 }
@@ -89,7 +89,7 @@ export const FORCE_REASON_MAX = 4_096;
 
 export interface GrantMember {
   /** Rejects with LEASE_NOT_FOUND, INVALID_GRANT, GRANT_OWNED or TOO_MANY_GRANTS. */
-  acquire(command: GrantAcquireCommand, options?: RequestOptions): Promise<AcquireAnswer>;
+  acquire(command: GrantAcquireCommand, options?: RequestOptions): Promise<AcquireReply>;
   /** Rejects with GRANT_NOT_FOUND if the command names a successor that is not waiting. */
   release(command: GrantReleaseCommand, options?: RequestOptions): Promise<{ header: Header; released: boolean }>;
   /** Updates the value of a held grant. Rejects with GRANT_NOT_FOUND if it is not held. */
@@ -100,7 +100,7 @@ export interface GrantMember {
    * Long poll: resolves when the `until` condition holds, or at the deadline with the attempt's current state. Rejects
    * with GRANT_NOT_FOUND if the attempt was lost or released.
    */
-  granted(place: AwaitRequest, options?: RequestOptions): Promise<AwaitAnswer>;
+  granted(place: AwaitRequest, options?: RequestOptions): Promise<AwaitReply>;
   /** Returns the id of an attempt that blocks `attempt`, from local state. Returns '' if the caller may see none. */
   blockingHolder(attempt: string, options?: RequestOptions): string;
   /** Lists the queues in `range` (default: all names), up to DESCRIBE_NAMES_MAX. Linearizable by default. */
@@ -109,13 +109,13 @@ export interface GrantMember {
     limit: number,
     options?: RequestOptions,
     consistency?: Consistency,
-  ): Promise<DescribeAnswer>;
+  ): Promise<QueuesReply>;
   /** Like `describe`, but sorted by `ranking` and paginated. Queues can change, and so move, between pages. */
-  ranked(ranking: Ranking, limit: number, options?: RequestOptions, consistency?: Consistency): Promise<RankedAnswer>;
+  ranked(ranking: Ranking, limit: number, options?: RequestOptions, consistency?: Consistency): Promise<RankedReply>;
   /**
    * Resolves with the queue of `name` once the change counter exceeds `change`. Rejects with the signal's abort reason.
    */
-  next(name: ByteString, change: number, options: RequestOptions): Promise<QueueAnswer>;
+  next(name: ByteString, change: number, options: RequestOptions): Promise<QueueReply>;
   readonly timeMs: number;
   header(): Header;
 }
@@ -145,7 +145,7 @@ export class NodeGrantMember implements GrantMember {
     return this.#requests.header(this.#node.machine.revision);
   }
 
-  acquire(command: GrantAcquireCommand, options?: RequestOptions): Promise<AcquireAnswer> {
+  acquire(command: GrantAcquireCommand, options?: RequestOptions): Promise<AcquireReply> {
     return this.#requests.propose(command, options, (applied) => {
       const { place, token, slots, change } = resultOf(applied, 'grantAcquire');
       return { header: this.#requests.header(applied.revision), place, token, slots, change };
@@ -167,18 +167,18 @@ export class NodeGrantMember implements GrantMember {
     return this.#requests.propose(command, options, ({ revision }) => ({ header: this.#requests.header(revision) }));
   }
 
-  async granted({ attempt, name, change, until }: AwaitRequest, options?: RequestOptions): Promise<AwaitAnswer> {
+  async granted({ attempt, name, change, until }: AwaitRequest, options?: RequestOptions): Promise<AwaitReply> {
     const deadline = this.#requests.deadline(options);
     const action = { kind: 'awaitGrant', attempt, name } as const;
     await this.#requests.allow(action, options);
     let holder = '';
-    const answer = (entry: Pick<GrantEntry, 'token' | 'slots'>): AwaitAnswer => {
+    const answer = (entry: Pick<GrantEntry, 'token' | 'slots'>): AwaitReply => {
       const { grants } = this.#node.machine;
       const isWanted = entry.token > 0 && grants.queue(name)?.waiting[0] !== undefined;
       const { changes } = grants.clock;
       return { header: this.header(), token: entry.token, slots: entry.slots, change: changes, isWanted, holder };
     };
-    const check = (): AwaitAnswer | undefined => {
+    const check = (): AwaitReply | undefined => {
       const { grants } = this.#node.machine;
       if (!this.#isFresh(change)) return undefined;
       const entry = grants.find(attempt);
@@ -188,7 +188,7 @@ export class NodeGrantMember implements GrantMember {
       const now = answer(entry);
       return until === 'granted' || now.isWanted ? now : undefined;
     };
-    const late = (): AwaitAnswer => answer(this.#node.machine.grants.find(attempt) ?? { token: 0, slots: [] });
+    const late = (): AwaitReply => answer(this.#node.machine.grants.find(attempt) ?? { token: 0, slots: [] });
     return this.#until({ name, action, options, check, end: { at: deadline, late } });
   }
 
@@ -208,7 +208,7 @@ export class NodeGrantMember implements GrantMember {
     limit: number,
     options?: RequestOptions,
     consistency = LINEARIZABLE,
-  ): Promise<DescribeAnswer> {
+  ): Promise<QueuesReply> {
     return this.#requests.read({ kind: 'readGrants', ...(range ?? EVERY_NAME) }, consistency, options, () => {
       const max = Math.min(limit, DESCRIBE_NAMES_MAX);
       // Fetch one extra name to find out whether there are more.
@@ -219,7 +219,7 @@ export class NodeGrantMember implements GrantMember {
     });
   }
 
-  ranked(ranking: Ranking, limit: number, options?: RequestOptions, consistency = LINEARIZABLE): Promise<RankedAnswer> {
+  ranked(ranking: Ranking, limit: number, options?: RequestOptions, consistency = LINEARIZABLE): Promise<RankedReply> {
     const action = { kind: 'readGrants', ...ranking.range } as const;
     return this.#requests.read(action, consistency, options, async () => {
       const max = Math.min(limit, DESCRIBE_NAMES_MAX);
@@ -233,10 +233,10 @@ export class NodeGrantMember implements GrantMember {
     });
   }
 
-  async next(name: ByteString, change: number, options: RequestOptions): Promise<QueueAnswer> {
+  async next(name: ByteString, change: number, options: RequestOptions): Promise<QueueReply> {
     const action = { kind: 'readGrants', key: name, rangeEnd: '' } as const;
     await this.#requests.allow(action, options);
-    const check = (): QueueAnswer | undefined =>
+    const check = (): QueueReply | undefined =>
       this.#isFresh(change + 1) ? this.#queueAnswer(name, options) : undefined;
     return this.#until({ name, action, options, check });
   }
@@ -288,7 +288,7 @@ export class NodeGrantMember implements GrantMember {
     });
   }
 
-  #queueAnswer(name: ByteString, options: RequestOptions | undefined): QueueAnswer {
+  #queueAnswer(name: ByteString, options: RequestOptions | undefined): QueueReply {
     const { grants } = this.#node.machine;
     const seen = (entry: GrantEntry): GrantEntry => this.#redact(entry, options);
     const queue = grants.queue(name);

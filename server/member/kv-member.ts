@@ -21,14 +21,14 @@ import { AdminMember } from './admin-member.js';
 import { Replies, map } from './replies.js';
 import { type Consistency, LINEARIZABLE, SERIALIZABLE } from './consistency.js';
 import type {
-  DeleteRangeAnswer,
+  DeleteRangeReply,
   Header,
   Member,
-  PutAnswer,
-  RangeAnswer,
+  PutReply,
+  RangeReply,
   RequestOptions,
   StreamReader,
-  TxnAnswer,
+  TxnReply,
   WatchSource,
   WatchStream,
 } from './member.js';
@@ -75,17 +75,17 @@ export class KvMember implements Member, WatchSource {
     this.#replies = new Replies(node, this.ranges, (revision) => this.header(revision));
   }
 
-  put(command: PutCommand, options?: RequestOptions): Promise<PutAnswer> {
+  put(command: PutCommand, options?: RequestOptions): Promise<PutReply> {
     this.countRequest(command);
     return this.#requests.propose(command, options, (applied) => this.#replies.put(applied));
   }
 
-  deleteRange(command: DeleteRangeCommand, options?: RequestOptions): Promise<DeleteRangeAnswer> {
+  deleteRange(command: DeleteRangeCommand, options?: RequestOptions): Promise<DeleteRangeReply> {
     this.countRequest(command);
     return this.#requests.propose(command, options, (applied) => this.#replies.deleteRange(applied));
   }
 
-  txn(command: TxnCommand, options?: RequestOptions): Promise<TxnAnswer> {
+  txn(command: TxnCommand, options?: RequestOptions): Promise<TxnReply> {
     const isRead = isReadOnlyTxn(command);
     this.countRequest(command, isRead);
     if (!isRead) return this.#requests.propose(command, options, (applied) => this.#replies.txn(applied));
@@ -97,12 +97,12 @@ export class KvMember implements Member, WatchSource {
     });
   }
 
-  range(query: RangeQuery, options?: RequestOptions): Promise<RangeAnswer> {
+  range(query: RangeQuery, options?: RequestOptions): Promise<RangeReply> {
     return this.read(query, query.serializable ? SERIALIZABLE : LINEARIZABLE, options);
   }
 
   /** Reads a range at the given consistency level. `query.serializable` is ignored. */
-  read(query: RangeQuery, consistency: Consistency, options?: RequestOptions): Promise<RangeAnswer> {
+  read(query: RangeQuery, consistency: Consistency, options?: RequestOptions): Promise<RangeReply> {
     this.countRequest(query, true);
     return this.#requests.read(query, consistency, options, () => {
       const cursor = cursorOf(this.#node.machine.openRange(query));

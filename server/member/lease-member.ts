@@ -16,13 +16,13 @@ import type { Header, RequestOptions } from './member.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { Requests, resultOf } from './requests.js';
 
-export interface LeaseGrantAnswer {
+export interface LeaseGrantReply {
   readonly header: Header;
   readonly id: bigint;
   readonly ttl: bigint;
 }
 
-export interface LeaseKeepAliveAnswer {
+export interface LeaseKeepAliveReply {
   /** The header as of just before the renewal. */
   readonly header: Header;
   readonly id: bigint;
@@ -30,7 +30,7 @@ export interface LeaseKeepAliveAnswer {
   readonly ttl: bigint;
 }
 
-export interface LeaseTimeToLiveAnswer {
+export interface LeaseTimeToLiveReply {
   readonly header: Header;
   readonly id: bigint;
   /** The remaining TTL, rounded down, or -1n if the lease does not exist. */
@@ -41,7 +41,7 @@ export interface LeaseTimeToLiveAnswer {
   readonly keys: readonly ByteString[];
 }
 
-export interface LeaseListAnswer {
+export interface LeaseListReply {
   readonly header: Header;
   /** Sorted by expiry. On a follower the order is approximate, because only the leader tracks deadlines. */
   readonly ids: readonly bigint[];
@@ -52,17 +52,17 @@ export interface LeaseMember {
    * Grants a lease, with a random id if `id` is 0n. A TTL below the minimum is raised to it. Rejects with
    * LEASE_TTL_TOO_LARGE, LEASE_EXISTS or TOO_MANY_LEASES.
    */
-  grant(request: { readonly id: bigint; readonly ttl: bigint }, options?: RequestOptions): Promise<LeaseGrantAnswer>;
+  grant(request: { readonly id: bigint; readonly ttl: bigint }, options?: RequestOptions): Promise<LeaseGrantReply>;
   /** Rejects with LEASE_NOT_FOUND if the lease does not exist. */
   revoke(id: bigint, options?: RequestOptions): Promise<{ readonly header: Header }>;
   /** Renews a lease. Rejects with NO_LEADER, or with TIMEOUT if the leader cannot confirm its leadership. */
-  keepAlive(id: bigint, options?: RequestOptions): Promise<LeaseKeepAliveAnswer>;
+  keepAlive(id: bigint, options?: RequestOptions): Promise<LeaseKeepAliveReply>;
   timeToLive(
     request: { readonly id: bigint; readonly keys: boolean },
     options?: RequestOptions,
-  ): Promise<LeaseTimeToLiveAnswer>;
+  ): Promise<LeaseTimeToLiveReply>;
   /** Lists leases from this member's local state. */
-  leases(options?: RequestOptions): Promise<LeaseListAnswer>;
+  leases(options?: RequestOptions): Promise<LeaseListReply>;
 }
 
 /**
@@ -100,7 +100,7 @@ export class NodeLeaseMember implements LeaseMember {
     this.#ttlMin = BigInt(Math.ceil((TTL_MIN_ELECTIONS * parts.electionMs) / SECOND_MS));
   }
 
-  async grant({ id, ttl }: { id: bigint; ttl: bigint }, options?: RequestOptions): Promise<LeaseGrantAnswer> {
+  async grant({ id, ttl }: { id: bigint; ttl: bigint }, options?: RequestOptions): Promise<LeaseGrantReply> {
     for (let attempt = 1; ; attempt += 1) {
       try {
         return await this.#grant(this.grantCommand({ id, ttl }), options);
@@ -138,7 +138,7 @@ export class NodeLeaseMember implements LeaseMember {
     });
   }
 
-  async keepAlive(id: bigint, options?: RequestOptions): Promise<LeaseKeepAliveAnswer> {
+  async keepAlive(id: bigint, options?: RequestOptions): Promise<LeaseKeepAliveReply> {
     await this.#requests.allow({ kind: 'renewLease', id }, options);
     const header = this.#headerNow();
     const { ttlMs } = await this.#requestFromLeader(id, true, options);
@@ -148,7 +148,7 @@ export class NodeLeaseMember implements LeaseMember {
   async timeToLive(
     { id, keys }: { id: bigint; keys: boolean },
     options?: RequestOptions,
-  ): Promise<LeaseTimeToLiveAnswer> {
+  ): Promise<LeaseTimeToLiveReply> {
     const within = { ...options, deadline: this.#requests.deadline(options) };
     await this.#requests.allow(ANY_USER, within);
     for (;;) {
@@ -169,12 +169,12 @@ export class NodeLeaseMember implements LeaseMember {
     }
   }
 
-  leases(options?: RequestOptions): Promise<LeaseListAnswer> {
+  leases(options?: RequestOptions): Promise<LeaseListReply> {
     return this.#requests.read(ANY_USER, SERIALIZABLE, options, () => this.#list(options?.caller ?? NOBODY));
   }
 
   /** Lists the leases, omitting those with keys that the caller may not read. */
-  async #list(caller: Caller): Promise<LeaseListAnswer> {
+  async #list(caller: Caller): Promise<LeaseListReply> {
     const { node, clock } = this.#parts;
     const header = this.#headerNow();
     const { machine } = node;
@@ -196,7 +196,7 @@ export class NodeLeaseMember implements LeaseMember {
     }
   }
 
-  #grant(command: LeaseGrantCommand, options: RequestOptions | undefined): Promise<LeaseGrantAnswer> {
+  #grant(command: LeaseGrantCommand, options: RequestOptions | undefined): Promise<LeaseGrantReply> {
     return this.#requests.propose(command, options, (applied) => {
       const { id, ttlMs } = resultOf(applied, 'leaseGrant');
       return { header: this.#requests.header(applied.revision), id, ttl: seconds(ttlMs) };
@@ -216,7 +216,7 @@ export class NodeLeaseMember implements LeaseMember {
     return this.#parts.node.machine.leases.get(id)?.grantedIndex;
   }
 
-  #noLease(id: bigint): LeaseTimeToLiveAnswer {
+  #noLease(id: bigint): LeaseTimeToLiveReply {
     return { header: this.#headerNow(), id, ttl: -1n, grantedTtl: 0n, keys: [] };
   }
 

@@ -43,28 +43,28 @@ export interface RequestOptions {
 /** Options for requests that the member makes itself, rather than on behalf of a client. */
 export const AS_MEMBER: RequestOptions = { caller: MEMBER };
 
-export interface PutAnswer {
+export interface PutReply {
   readonly header: Header;
   readonly prevKv: KeyValue | undefined;
 }
 
-export interface DeleteRangeAnswer {
+export interface DeleteRangeReply {
   readonly header: Header;
   readonly deleted: number;
   readonly prevKvs: readonly KeyValue[];
 }
 
-export interface RangeAnswer extends RangeResult {
+export interface RangeReply extends RangeResult {
   readonly header: Header;
 }
 
-export interface TxnAnswer {
+export interface TxnReply {
   readonly header: Header;
   readonly succeeded: boolean;
-  readonly results: readonly TxnOpAnswer[];
+  readonly results: readonly TxnOpReply[];
 }
 
-export type TxnOpAnswer =
+export type TxnOpReply =
   | { readonly kind: 'put'; readonly revision: number; readonly prevKv: KeyValue | undefined }
   | {
       readonly kind: 'deleteRange';
@@ -73,7 +73,7 @@ export type TxnOpAnswer =
       readonly prevKvs: readonly KeyValue[];
     }
   | ({ readonly kind: 'range'; readonly revision: number } & RangeResult)
-  | { readonly kind: 'txn'; readonly succeeded: boolean; readonly results: readonly TxnOpAnswer[] };
+  | { readonly kind: 'txn'; readonly succeeded: boolean; readonly results: readonly TxnOpReply[] };
 
 export interface MemberStatus {
   readonly header: Header;
@@ -89,7 +89,7 @@ export interface MemberStatus {
   readonly featureLevel: number;
 }
 
-export interface HashAnswer {
+export interface HashReply {
   readonly header: Header;
   readonly hash: number;
   /** -1 if the history was never compacted. */
@@ -108,17 +108,17 @@ export interface ListedMember extends MemberInfo {
 export type MemberChange = Omit<ChangeMemberCommand, 'kind'>;
 export type AlarmChange = Omit<ChangeAlarmCommand, 'kind'>;
 
-export interface AlarmsAnswer {
+export interface AlarmsReply {
   readonly header: Header;
   readonly alarms: readonly Alarm[];
 }
 
 export interface Member {
-  put(command: PutCommand, options?: RequestOptions): Promise<PutAnswer>;
-  deleteRange(command: DeleteRangeCommand, options?: RequestOptions): Promise<DeleteRangeAnswer>;
+  put(command: PutCommand, options?: RequestOptions): Promise<PutReply>;
+  deleteRange(command: DeleteRangeCommand, options?: RequestOptions): Promise<DeleteRangeReply>;
   /** Runs a transaction: as a read if it is read-only, and otherwise through the log. */
-  txn(command: TxnCommand, options?: RequestOptions): Promise<TxnAnswer>;
-  range(query: RangeQuery, options?: RequestOptions): Promise<RangeAnswer>;
+  txn(command: TxnCommand, options?: RequestOptions): Promise<TxnReply>;
+  range(query: RangeQuery, options?: RequestOptions): Promise<RangeReply>;
   /** Compacts history. With `physical`, resolves only after the old revisions are deleted from this member's disk. */
   compact(command: CompactCommand, physical: boolean, options?: RequestOptions): Promise<{ readonly header: Header }>;
   readonly admin: Admin;
@@ -135,18 +135,18 @@ export interface Admin {
   /** Changes the membership, and resolves with the new member list once the change is applied. */
   changeMember(change: MemberChange, options?: RequestOptions): Promise<readonly ListedMember[]>;
   /** Lists the alarms of the whole cluster, with a linearizable read. */
-  alarms(options?: RequestOptions): Promise<AlarmsAnswer>;
+  alarms(options?: RequestOptions): Promise<AlarmsReply>;
   /** Raises or clears an alarm. The response lists that alarm, or nothing if there was none to clear. */
-  changeAlarm(change: AlarmChange, options?: RequestOptions): Promise<AlarmsAnswer>;
+  changeAlarm(change: AlarmChange, options?: RequestOptions): Promise<AlarmsReply>;
   /** Transfers leadership to `to`, and resolves once another member leads. Must be called on the leader. */
   moveLeader(to: bigint, options?: RequestOptions): Promise<void>;
   status(): Promise<MemberStatus>;
   /**
    * Returns the CRC-32 of the retained history up to `revision` (0: current). All members agree for the same revision.
    */
-  hashKv(revision: number, options?: RequestOptions): Promise<HashAnswer>;
+  hashKv(revision: number, options?: RequestOptions): Promise<HashReply>;
   /** Returns the CRC-32 of all retained history. */
-  hash(options?: RequestOptions): Promise<HashAnswer>;
+  hash(options?: RequestOptions): Promise<HashReply>;
   /** Reclaims the disk space of deleted data while the member keeps serving. Concurrent calls share one run. */
   defragment(): Promise<void>;
   /** Opens this member's state as an etcd snapshot file. The caller must close it. */

@@ -3,7 +3,7 @@
  * transaction's ranges must be opened at exactly that state.
  */
 import type { Applied, RangeResult, TxnOpResult } from '../state/model/result.js';
-import type { DeleteRangeAnswer, Header, PutAnswer, TxnAnswer, TxnOpAnswer } from './member.js';
+import type { DeleteRangeReply, Header, PutReply, TxnReply, TxnOpReply } from './member.js';
 import type { RangeReader } from './range-reader.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { cursorOf, type Maybe, resultOf } from './requests.js';
@@ -19,27 +19,27 @@ export class Replies {
     this.#header = header;
   }
 
-  put(applied: Applied): PutAnswer {
+  put(applied: Applied): PutReply {
     const { prevKv } = resultOf(applied, 'put');
     return { header: this.#header(applied.revision), prevKv };
   }
 
-  deleteRange(applied: Applied): DeleteRangeAnswer {
+  deleteRange(applied: Applied): DeleteRangeReply {
     const { deleted, prevKvs } = resultOf(applied, 'deleteRange');
     return { header: this.#header(applied.revision), deleted, prevKvs };
   }
 
-  txn(applied: Applied): Maybe<TxnAnswer> {
+  txn(applied: Applied): Maybe<TxnReply> {
     const { succeeded, results } = resultOf(applied, 'txn');
     const header = this.#header(applied.revision);
     return map(this.#ops(results), (answers) => ({ header, succeeded, results: answers }));
   }
 
-  #ops(results: readonly TxnOpResult[]): Maybe<readonly TxnOpAnswer[]> {
+  #ops(results: readonly TxnOpResult[]): Maybe<readonly TxnOpReply[]> {
     return all(results.map((result) => this.#op(result)));
   }
 
-  #op(result: TxnOpResult): Maybe<TxnOpAnswer> {
+  #op(result: TxnOpResult): Maybe<TxnOpReply> {
     if (result.kind === 'range') {
       const { query, at, revision } = result;
       const cursor = cursorOf(this.#node.machine.openRange(query, at));

@@ -18,10 +18,10 @@ import {
 } from '../state/session/session-limits.js';
 import { Replies, map } from './replies.js';
 import { type Consistency, LINEARIZABLE } from './consistency.js';
-import type { AcquireAnswer } from './grant-member.js';
+import type { AcquireReply } from './grant-member.js';
 import type { KvMember } from './kv-member.js';
-import { type LeaseGrantAnswer, type NodeLeaseMember, seconds } from './lease-member.js';
-import type { DeleteRangeAnswer, Header, PutAnswer, RangeAnswer, RequestOptions, TxnAnswer } from './member.js';
+import { type LeaseGrantReply, type NodeLeaseMember, seconds } from './lease-member.js';
+import type { DeleteRangeReply, Header, PutReply, RangeReply, RequestOptions, TxnReply } from './member.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { type PendingWrite, errorOf, type Maybe, Requests, resultOf } from './requests.js';
 import type { Leadership } from '../node/status-notifier.js';
@@ -32,14 +32,14 @@ export type { Leadership } from '../node/status-notifier.js';
 export type { SessionWrite } from '../state/model/command-kinds.js';
 
 /** The result stored for a write's sequence number. If a client reuses a number, it gets the earlier write's result. */
-export type WriteAnswer =
-  | { readonly kind: 'put'; readonly answer: PutAnswer }
-  | { readonly kind: 'deleteRange'; readonly answer: DeleteRangeAnswer }
-  | { readonly kind: 'txn'; readonly answer: TxnAnswer }
+export type WriteReply =
+  | { readonly kind: 'put'; readonly answer: PutReply }
+  | { readonly kind: 'deleteRange'; readonly answer: DeleteRangeReply }
+  | { readonly kind: 'txn'; readonly answer: TxnReply }
   | { readonly kind: 'compact'; readonly header: Header }
-  | { readonly kind: 'leaseGrant'; readonly answer: LeaseGrantAnswer }
+  | { readonly kind: 'leaseGrant'; readonly answer: LeaseGrantReply }
   | { readonly kind: 'leaseRevoke'; readonly header: Header }
-  | { readonly kind: 'grantAcquire'; readonly answer: AcquireAnswer }
+  | { readonly kind: 'grantAcquire'; readonly answer: AcquireReply }
   | { readonly kind: 'grantRelease'; readonly header: Header; readonly released: boolean }
   | { readonly kind: 'grantProclaim'; readonly header: Header }
   | { readonly kind: 'void' };
@@ -57,10 +57,10 @@ export interface SessionMember {
   /** Finds a session with a linearizable read. Resolves with undefined if the caller has no such open session. */
   find(id: number, options?: RequestOptions): Promise<SessionInfo | undefined>;
   /** Proposes a session write. `options.signal` is ignored; cancel with `abandon` on the result. */
-  write(writing: SessionWriteRequest, options?: RequestOptions): PendingWrite<WriteAnswer>;
+  write(writing: SessionWriteRequest, options?: RequestOptions): PendingWrite<WriteReply>;
   /** Builds a lease grant command, with a random id for 0n and at least the minimum TTL. Throws LEASE_TTL_TOO_LARGE. */
   grantCommand(request: { readonly id: bigint; readonly ttl: bigint }): LeaseGrantCommand;
-  read(query: RangeQuery, consistency: Consistency, options?: RequestOptions): Promise<RangeAnswer>;
+  read(query: RangeQuery, consistency: Consistency, options?: RequestOptions): Promise<RangeReply>;
   readonly clusterId: bigint;
   readonly memberId: bigint;
   /** The revision of this member's local state. */
@@ -128,10 +128,7 @@ export class NodeSessionMember implements SessionMember {
     });
   }
 
-  write(
-    { command, stamp, physical = false }: SessionWriteRequest,
-    options?: RequestOptions,
-  ): PendingWrite<WriteAnswer> {
+  write({ command, stamp, physical = false }: SessionWriteRequest, options?: RequestOptions): PendingWrite<WriteReply> {
     this.#parts.kv.countRequest(command);
     const removed = physical && command.kind === 'compact' ? command.revision : undefined;
     return this.#requests.submit({ command, stamp, options }, (applied) => {
@@ -144,7 +141,7 @@ export class NodeSessionMember implements SessionMember {
     return this.#parts.leases.grantCommand(request);
   }
 
-  read(query: RangeQuery, consistency: Consistency, options?: RequestOptions): Promise<RangeAnswer> {
+  read(query: RangeQuery, consistency: Consistency, options?: RequestOptions): Promise<RangeReply> {
     return this.#parts.kv.read(query, consistency, options);
   }
 
@@ -169,7 +166,7 @@ export class NodeSessionMember implements SessionMember {
     return this.#parts.node.onLeadershipChange(listener);
   }
 
-  #answer(applied: Applied): Maybe<WriteAnswer> {
+  #answer(applied: Applied): Maybe<WriteReply> {
     const { outcome, revision } = applied;
     if (!outcome.ok) throw errorOf(outcome);
     assert(isSessionOutcome(outcome), 'a write of a session has the result of another command');

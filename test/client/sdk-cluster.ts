@@ -45,7 +45,7 @@ export class SdkCluster {
   }
 
   async start(id: bigint): Promise<void> {
-    const { kv, leases, sessions, grants, auth, diagnosis, measures, process } = await this.nodes.start(id);
+    const { kv, leases, sessions, grants, auth, diagnosis, stats: measures, process } = await this.nodes.start(id);
     const door = new LocalDoor(process);
     registerClientServices(door.methods, new RequestGate(), {
       member: kv,

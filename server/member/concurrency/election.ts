@@ -3,7 +3,7 @@ import type { ByteString } from '../../lib/bytes.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { TxnOp } from '../../state/model/command.js';
 import type { KeyValue } from '../../state/model/result.js';
-import type { Header, RequestOptions, TxnAnswer } from '../member.js';
+import type { Header, RequestOptions, TxnReply } from '../member.js';
 import { retryRead } from './retry-read.js';
 import { callerIn, createdAt, deleteOf, type KeyQueueParts, putOf, type Ownership, KeyQueue } from './key-queue.js';
 import { watchOf, watchOutputs } from '../watch/watch-outputs.js';
@@ -84,7 +84,7 @@ export class Election {
     }
   }
 
-  #asLeader({ key, createRevision }: Leadership, op: TxnOp, options: RequestOptions): Promise<TxnAnswer> {
+  #asLeader({ key, createRevision }: Leadership, op: TxnOp, options: RequestOptions): Promise<TxnReply> {
     const compares = [createdAt(key, createRevision)];
     return this.#parts.kv.txn({ kind: 'txn', compares, success: [op], failure: [] }, options);
   }

@@ -11,7 +11,7 @@ import { QuorateError } from '../../lib/quorate-error.js';
 import type { Compare, DeleteRangeCommand, PutCommand, RangeQuery, TxnCommand } from '../../state/model/command.js';
 import { keyQuery } from '../../state/key-query.js';
 import type { KeyValue } from '../../state/model/result.js';
-import type { Header, Member, RequestOptions, TxnAnswer, WatchSource } from '../member.js';
+import type { Header, Member, RequestOptions, TxnReply, WatchSource } from '../member.js';
 import { retryRead } from './retry-read.js';
 import { watchOf, watchOutputs } from '../watch/watch-outputs.js';
 
@@ -133,7 +133,7 @@ export class KeyQueue {
   }
 
   /** Reads all `ranges` in one linearizable transaction. */
-  #read(ranges: readonly RangeQuery[], options?: RequestOptions): Promise<TxnAnswer> {
+  #read(ranges: readonly RangeQuery[], options?: RequestOptions): Promise<TxnReply> {
     return this.#parts.kv.txn({ kind: 'txn', compares: [], success: ranges, failure: [] }, options);
   }
 

@@ -11,7 +11,7 @@ import { QuorateError } from '../../lib/quorate-error.js';
 import type { AuthMember } from '../../member/auth/auth-member.js';
 import { etcdApiVersion } from '../../member/etcd-version.js';
 import { alarmNames } from '../../member/health.js';
-import type { AlarmsAnswer, Admin, MemberStatus, RequestOptions } from '../../member/member.js';
+import type { AlarmsReply, Admin, MemberStatus, RequestOptions } from '../../member/member.js';
 import type { Alarm } from '../../state/model/command.js';
 import { checkDowngrade } from './downgrade.js';
 import { wireErrors } from '../call/errors.js';
@@ -96,7 +96,7 @@ async function answerAlarm(
   member: Admin,
   { action, memberID, alarm }: AlarmRequest,
   options: RequestOptions,
-): Promise<AlarmsAnswer> {
+): Promise<AlarmsReply> {
   if (action === AlarmAction.GET) {
     const { header, alarms } = await member.alarms(options);
     return { header, alarms: alarms.filter(({ type }) => alarm === AlarmType.NONE || alarm === alarmTypes[type]) };

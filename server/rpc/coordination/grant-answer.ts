@@ -9,30 +9,24 @@ import {
   type GrantWait,
 } from '@quorate/proto/quorate/v1/coordination.js';
 import { bytesFrom } from '../../lib/bytes.js';
-import type {
-  AcquireAnswer,
-  AwaitAnswer,
-  DescribeAnswer,
-  GrantAnswer,
-  QueueAnswer,
-} from '../../member/grant-member.js';
+import type { AcquireReply, AwaitReply, QueuesReply, GrantReply, QueueReply } from '../../member/grant-member.js';
 import type { RankedName } from '../../member/grant-ranking.js';
 import type { GrantEntry } from '../../state/model/grant-entry.js';
 import { headerToWire } from '../kv/kv-answer.js';
 
-export function acquireToWire({ place, ...answer }: AcquireAnswer): GrantAcquireResponse {
+export function acquireToWire({ place, ...answer }: AcquireReply): GrantAcquireResponse {
   return { ...grantToWire(answer), place: BigInt(place) };
 }
 
-export function awaitToWire({ isWanted, ...answer }: AwaitAnswer): GrantAwaitResponse {
+export function awaitToWire({ isWanted, ...answer }: AwaitReply): GrantAwaitResponse {
   return { ...grantToWire(answer), wanted: isWanted };
 }
 
-function grantToWire({ header, token, slots, change, holder = '' }: GrantAnswer) {
+function grantToWire({ header, token, slots, change, holder = '' }: GrantReply) {
   return { header: headerToWire(header), token: BigInt(token), slots: [...slots], change: BigInt(change), holder };
 }
 
-export function describeToWire({ header, queues, more, timeMs }: DescribeAnswer): GrantDescribeResponse {
+export function describeToWire({ header, queues, more, timeMs }: QueuesReply): GrantDescribeResponse {
   return {
     header: headerToWire(header),
     queues: queues.map((queue) => queueToWire(queue, timeMs)),
@@ -52,7 +46,7 @@ export function pageToWire(last: RankedName | undefined): Buffer {
 const WAITS_MAX = 10_000;
 
 /** Each that is told to wait, for each that is told to hold. */
-function waitsIn(queues: readonly QueueAnswer[]): Pick<GrantDescribeResponse, 'waits' | 'moreWaits'> {
+function waitsIn(queues: readonly QueueReply[]): Pick<GrantDescribeResponse, 'waits' | 'moreWaits'> {
   const waits: GrantWait[] = [];
   for (const { name, granted, waiting } of queues) {
     for (const { attempt, owner } of waiting) {
@@ -71,7 +65,7 @@ function waitsIn(queues: readonly QueueAnswer[]): Pick<GrantDescribeResponse, 'w
   return { waits, moreWaits: false };
 }
 
-export function queueToWire({ name, change, granted, waiting, ...counts }: QueueAnswer, timeMs: number): WireQueue {
+export function queueToWire({ name, change, granted, waiting, ...counts }: QueueReply, timeMs: number): WireQueue {
   return {
     name: bytesFrom(name),
     change: BigInt(change),

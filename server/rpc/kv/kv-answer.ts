@@ -9,7 +9,7 @@ import type {
 import type { ResponseHeader } from '@quorate/proto/etcd/header.js';
 import type { KeyValue as WireKeyValue } from '@quorate/proto/etcd/mvcc.js';
 import { bytesFrom } from '../../lib/bytes.js';
-import type { DeleteRangeAnswer, Header, PutAnswer, RangeAnswer, TxnAnswer, TxnOpAnswer } from '../../member/member.js';
+import type { DeleteRangeReply, Header, PutReply, RangeReply, TxnReply, TxnOpReply } from '../../member/member.js';
 import type { KeyValue } from '../../state/model/result.js';
 
 /** The header of a nested transaction's answer: present, and empty. */
@@ -40,23 +40,23 @@ export function keyValueToWire(kv: KeyValue): WireKeyValue {
   };
 }
 
-export function putToWire({ header, prevKv }: PutAnswer): PutResponse {
+export function putToWire({ header, prevKv }: PutReply): PutResponse {
   return { header: headerToWire(header), prevKv: prevKv && keyValueToWire(prevKv) };
 }
 
-export function deleteRangeToWire({ header, deleted, prevKvs }: DeleteRangeAnswer): DeleteRangeResponse {
+export function deleteRangeToWire({ header, deleted, prevKvs }: DeleteRangeReply): DeleteRangeResponse {
   return { header: headerToWire(header), deleted: BigInt(deleted), prevKvs: prevKvs.map(keyValueToWire) };
 }
 
-export function rangeToWire({ header, kvs, more, count }: RangeAnswer): RangeResponse {
+export function rangeToWire({ header, kvs, more, count }: RangeReply): RangeResponse {
   return { header: headerToWire(header), kvs: kvs.map(keyValueToWire), more, count: BigInt(count) };
 }
 
-export function txnToWire({ header, succeeded, results }: TxnAnswer): TxnResponse {
+export function txnToWire({ header, succeeded, results }: TxnReply): TxnResponse {
   return { header: headerToWire(header), succeeded, responses: results.map(opToWire) };
 }
 
-export function opToWire(op: TxnOpAnswer): ResponseOp {
+export function opToWire(op: TxnOpReply): ResponseOp {
   switch (op.kind) {
     case 'put': {
       const value = { header: opHeader(op.revision), prevKv: op.prevKv && keyValueToWire(op.prevKv) };

@@ -6,7 +6,7 @@
 import { DeleteRangeResponse, RangeResponse, ResponseOp, TxnResponse } from '@quorate/proto/etcd/kv.js';
 import { KeyValue as WireKeyValue } from '@quorate/proto/etcd/mvcc.js';
 import { QuorateError } from '../../lib/quorate-error.js';
-import type { DeleteRangeAnswer, RangeAnswer, TxnAnswer, TxnOpAnswer } from '../../member/member.js';
+import type { DeleteRangeReply, RangeReply, TxnReply, TxnOpReply } from '../../member/member.js';
 import type { KeyValue } from '../../state/model/result.js';
 import { encodeMessage, encodeWith } from '../framing/codec.js';
 import { answerBytesMax } from '../call/request-limiter.js';
@@ -36,28 +36,28 @@ export interface Reader {
 }
 
 /** As all of them, rejects with CANCELED once the reader has gone. */
-export async function encodeLargeRange(answer: RangeAnswer, reader: Reader): Promise<Buffer> {
+export async function encodeLargeRange(answer: RangeReply, reader: Reader): Promise<Buffer> {
   const pieces = new Pieces(reader);
   pieces.add(encodeMessage(RangeResponse, rangeToWire({ ...answer, kvs: [] })));
   await addKeyValues(pieces, tags.rangeKvs, answer.kvs);
   return pieces.joined();
 }
 
-export async function encodeLargeDeleteRange(answer: DeleteRangeAnswer, reader: Reader): Promise<Buffer> {
+export async function encodeLargeDeleteRange(answer: DeleteRangeReply, reader: Reader): Promise<Buffer> {
   const pieces = new Pieces(reader);
   pieces.add(encodeMessage(DeleteRangeResponse, deleteRangeToWire({ ...answer, prevKvs: [] })));
   await addKeyValues(pieces, tags.deletedKvs, answer.prevKvs);
   return pieces.joined();
 }
 
-export async function encodeLargeTxn({ header, succeeded, results }: TxnAnswer, reader: Reader): Promise<Buffer> {
+export async function encodeLargeTxn({ header, succeeded, results }: TxnReply, reader: Reader): Promise<Buffer> {
   const pieces = new Pieces(reader);
   pieces.add(encodeMessage(TxnResponse, { header: headerToWire(header), succeeded, responses: [] }));
   for (const op of results) pieces.addField(tags.txnResponses, await opPieces(op, reader));
   return pieces.joined();
 }
 
-async function opPieces(op: TxnOpAnswer, reader: Reader): Promise<Pieces> {
+async function opPieces(op: TxnOpReply, reader: Reader): Promise<Pieces> {
   const inner = new Pieces(reader);
   const outer = new Pieces(reader);
   switch (op.kind) {
@@ -106,7 +106,7 @@ export function bytesOf(kvs: readonly KeyValue[]): number {
   return bytes;
 }
 
-export function bytesOfOps(results: readonly TxnOpAnswer[]): number {
+export function bytesOfOps(results: readonly TxnOpReply[]): number {
   let bytes = 0;
   for (const op of results) {
     if (op.kind === 'range') bytes += bytesOf(op.kvs);

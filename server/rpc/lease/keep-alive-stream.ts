@@ -4,7 +4,7 @@
  * come together, as those to requests of one moment do, are written together.
  */
 import { soon } from '../../lib/soon.js';
-import type { LeaseKeepAliveAnswer, LeaseMember } from '../../member/lease-member.js';
+import type { LeaseKeepAliveReply, LeaseMember } from '../../member/lease-member.js';
 import type { Caller } from '../../state/model/caller.js';
 import { wireStatusOf, type WireStatus } from '../call/errors.js';
 import type { MessageStream, StreamReader } from '../call/message-stream.js';
@@ -16,7 +16,7 @@ export const renewalsPerStreamMax = 1_024;
 
 interface Renewal {
   readonly bytes: number;
-  answer: LeaseKeepAliveAnswer | undefined;
+  answer: LeaseKeepAliveReply | undefined;
   /** Then there is no answer. */
   error: unknown;
 }

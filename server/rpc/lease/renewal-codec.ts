@@ -5,7 +5,7 @@
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { WireReader } from '../../lib/wire-reader.js';
 import { WireWriter } from '../../lib/wire-writer.js';
-import type { LeaseKeepAliveAnswer } from '../../member/lease-member.js';
+import type { LeaseKeepAliveReply } from '../../member/lease-member.js';
 import type { Header } from '../../member/member.js';
 import { decodeMessage, encodeMessage } from '../framing/codec.js';
 import { headerToWire } from '../kv/kv-answer.js';
@@ -35,7 +35,7 @@ export class RenewalAnswers {
   #header: Header | undefined;
   #headerField: Buffer = Buffer.alloc(0);
 
-  encode({ header, id, ttl }: LeaseKeepAliveAnswer): Message {
+  encode({ header, id, ttl }: LeaseKeepAliveReply): Message {
     const writer = this.#writer;
     writer.begin(NUMBERS_BYTES_MAX);
     if (id !== 0n) {

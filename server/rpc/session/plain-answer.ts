@@ -4,13 +4,13 @@
  */
 import { ResponseHeader } from '@quorate/proto/etcd/header.js';
 import { bytesFieldSize, varintFieldSize, varintSize, type WireWriter } from '../../lib/wire-writer.js';
-import type { Header, RangeAnswer } from '../../member/member.js';
+import type { Header, RangeReply } from '../../member/member.js';
 import type { KeyValue } from '../../state/model/result.js';
 
 export type PlainAnswer =
   | { readonly kind: 'put'; readonly header: Header }
   /** No key of it hangs on a lease. */
-  | { readonly kind: 'range'; readonly answer: RangeAnswer };
+  | { readonly kind: 'range'; readonly answer: RangeReply };
 
 const tag = { number: 0x08, range: 0x1a, put: 0x22 } as const;
 const headerTag = { revision: 0x18, raftTerm: 0x20 } as const;
@@ -22,7 +22,7 @@ const FLAG_FIELD_BYTES = 2;
 /** The ids of a header, which are those of this member every time. */
 let ids: { readonly clusterId: bigint; readonly memberId: bigint; readonly bytes: Uint8Array } | undefined;
 
-export function isPlainRange({ kvs }: RangeAnswer): boolean {
+export function isPlainRange({ kvs }: RangeReply): boolean {
   return kvs.every(({ lease }) => lease === 0n);
 }
 
@@ -49,7 +49,7 @@ function putSize(header: Header): number {
   return 1 + varintSize(size) + size;
 }
 
-function rangeSize({ header, kvs, more, count }: RangeAnswer): number {
+function rangeSize({ header, kvs, more, count }: RangeReply): number {
   let size = putSize(header) + (more ? FLAG_FIELD_BYTES : 0) + varintFieldSize(count);
   for (const kv of kvs) {
     const bytes = kvSize(kv);
@@ -58,7 +58,7 @@ function rangeSize({ header, kvs, more, count }: RangeAnswer): number {
   return size;
 }
 
-function writeRange(writer: WireWriter, { header, kvs, more, count }: RangeAnswer): void {
+function writeRange(writer: WireWriter, { header, kvs, more, count }: RangeReply): void {
   writeHeader(writer, header);
   for (const kv of kvs) {
     writer.varintField(answerTag.kv, kvSize(kv));

@@ -1,8 +1,8 @@
 /** What a member said to a request of a session, from its words to the wire. What is large is encoded when there is room. */
 import type { Reply } from '@quorate/proto/quorate/v1/session.js';
-import type { LeaseGrantAnswer } from '../../member/lease-member.js';
-import type { DeleteRangeAnswer, RangeAnswer, TxnAnswer } from '../../member/member.js';
-import type { WriteAnswer } from '../../member/session-member.js';
+import type { LeaseGrantReply } from '../../member/lease-member.js';
+import type { DeleteRangeReply, RangeReply, TxnReply } from '../../member/member.js';
+import type { WriteReply } from '../../member/session-member.js';
 import { acquireToWire } from '../coordination/grant-answer.js';
 import { deleteRangeToWire, headerToWire, putToWire, rangeToWire, txnToWire } from '../kv/kv-answer.js';
 import {
@@ -35,7 +35,7 @@ export function small(reply: NonNullable<Reply['reply']>, bytes = PLAIN_BYTES): 
   return { kind: 'small', reply, bytes };
 }
 
-export function rangeContent(answer: RangeAnswer): Content {
+export function rangeContent(answer: RangeReply): Content {
   const bytes = PLAIN_BYTES + bytesOf(answer.kvs);
   if (!needsSlices(bytes)) {
     if (isPlainRange(answer)) return { kind: 'plain', plain: { kind: 'range', answer }, bytes };
@@ -44,13 +44,13 @@ export function rangeContent(answer: RangeAnswer): Content {
   return { kind: 'large', field: answerField.range, bytes, encode: (reader) => encodeLargeRange(answer, reader) };
 }
 
-export function txnContent(answer: TxnAnswer): Content {
+export function txnContent(answer: TxnReply): Content {
   const bytes = PLAIN_BYTES + bytesOfOps(answer.results);
   if (!needsSlices(bytes)) return small({ $case: 'txn', value: txnToWire(answer) }, bytes);
   return { kind: 'large', field: answerField.txn, bytes, encode: (reader) => encodeLargeTxn(answer, reader) };
 }
 
-function deleteRangeContent(answer: DeleteRangeAnswer): Content {
+function deleteRangeContent(answer: DeleteRangeReply): Content {
   const bytes = PLAIN_BYTES + bytesOf(answer.prevKvs);
   if (!needsSlices(bytes)) return small({ $case: 'deleteRange', value: deleteRangeToWire(answer) }, bytes);
   return {
@@ -61,12 +61,12 @@ function deleteRangeContent(answer: DeleteRangeAnswer): Content {
   };
 }
 
-function leaseGrantContent({ header, id, ttl }: LeaseGrantAnswer): Content {
+function leaseGrantContent({ header, id, ttl }: LeaseGrantReply): Content {
   return small({ $case: 'leaseGrant', value: { header: headerToWire(header), ID: id, TTL: ttl, error: '' } });
 }
 
 /** Throws RESPONSE_TOO_LARGE. */
-export function writeContent(written: WriteAnswer): Content {
+export function writeContent(written: WriteReply): Content {
   switch (written.kind) {
     case 'put': {
       const { header, prevKv } = written.answer;

@@ -17,7 +17,7 @@ import {
   type SessionMember,
   type SessionWrite,
   SETTLED_WHEN_CLOSED,
-  type WriteAnswer,
+  type WriteReply,
 } from '../../member/session-member.js';
 import type { Stamp } from '../../state/model/command.js';
 import { isReadOnlyTxn } from '../../state/read-only-txn.js';
@@ -154,7 +154,7 @@ export class SessionRequests {
       if (!(error instanceof QuorateError) || !NOT_PROPOSED.has(error.code)) throw error;
       return this.#takeNumber(error, stamp, options).answer;
     };
-    const told = (written: WriteAnswer): Content => {
+    const told = (written: WriteReply): Content => {
       // Refused when it came first, and the answer was lost: whatever was wrong then, the write has not happened and never will.
       if (written.kind === 'void' && writing.command.kind !== 'void') {
         throw new QuorateError('SEQUENCE_SETTLED', 'the write was refused when it was sent before');
@@ -165,7 +165,7 @@ export class SessionRequests {
   }
 
   /** Whoever has to wait for a grant is told who has it. */
-  #withHolder(written: WriteAnswer, command: SessionWrite, options: RequestOptions): WriteAnswer {
+  #withHolder(written: WriteReply, command: SessionWrite, options: RequestOptions): WriteReply {
     if (written.kind !== 'grantAcquire' || command.kind !== 'grantAcquire' || written.answer.token > 0) return written;
     const holder = this.#parts.grants.blockingHolder(command.attempt, options);
     return { ...written, answer: { ...written.answer, holder } };
@@ -178,7 +178,7 @@ export class SessionRequests {
   #takeNumber(refusal: QuorateError, stamp: Stamp, options: RequestOptions): Asked<Content> {
     const { answer, abandon } = this.#parts.sessions.write({ command: VOID, stamp }, options);
     const told = answer.then(
-      (written: WriteAnswer) => {
+      (written: WriteReply) => {
         if (written.kind === 'void') throw refusal;
         return writeContent(written);
       },

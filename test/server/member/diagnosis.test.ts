@@ -192,7 +192,7 @@ describe('the events of a cluster', () => {
     await cluster.run(leader.kv.admin.changeMember({ change: 'remove', id: leader.node.id, peerUrls: [] }));
     await cluster.until(() => others.every(({ node }) => node.machine.removedMembers.has(leader.node.id)));
     // As the links to a removed member do.
-    for (const { measures } of others) measures.peers.forget(leader.node.id);
+    for (const { stats: measures } of others) measures.peers.forget(leader.node.id);
     for (const member of others) expect((await look(member)).leaderSilenceMs).toBeLessThan(5_000);
     await cluster.until(() => others.some(({ node }) => node.core.role === 'leader'));
     await cluster.clock.advance(1_000);
@@ -281,14 +281,14 @@ describe('who renews leases', () => {
 describe('slow requests', () => {
   const PUT = '/etcdserverpb.KV/Put';
   const from = (port: number): { address(): string } => ({ address: () => `10.0.0.1:${port}` });
-  const ended = ({ measures }: RunningMember, method: string, ms: number, bytes = 0, port = 1): void =>
+  const ended = ({ stats: measures }: RunningMember, method: string, ms: number, bytes = 0, port = 1): void =>
     measures.calls.method(method, 'unary').end(0, ms, false, bytes, from(port));
   const reasons = async (member: RunningMember): Promise<readonly string[]> =>
     (await look(member)).slowRequests.map(({ reason }) => reason);
 
   it('waited for the process, not for the disk, whose answer came while it stood still', async () => {
     const leader = await start(1);
-    const { loopDelays, syncs } = leader.measures;
+    const { loopDelays, syncs } = leader.stats;
     loopDelays.start();
     await cluster.clock.advance(20_000);
     cluster.clock.skip(12_000);
@@ -307,10 +307,10 @@ describe('slow requests', () => {
     ended(leader, PUT, 1_000);
     ended(leader, '/etcdserverpb.KV/Range', 900, 4 * 1024 * 1024);
     ended(leader, '/etcdserverpb.Maintenance/HashKV', 800);
-    leader.measures.syncs.add(600);
+    leader.stats.syncs.add(600);
     ended(leader, PUT, 700);
     await cluster.clock.advance(10_000);
-    leader.measures.loopDelays.timings.add(500);
+    leader.stats.loopDelays.timings.add(500);
     ended(leader, PUT, 600);
     expect(await reasons(leader)).toEqual([
       'waited for a majority of the members',

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import type { QuorateError } from '../../../server/lib/quorate-error.js';
 import { type Consistency, LINEARIZABLE, SERIALIZABLE } from '../../../server/member/consistency.js';
-import type { DescribeAnswer } from '../../../server/member/grant-member.js';
+import type { QueuesReply } from '../../../server/member/grant-member.js';
 import { EVERY_NAME } from '../../../server/member/grant-member.js';
 import { rankedNames } from '../../../server/member/grant-ranking.js';
 import { GrantTable } from '../../../server/state/grant/grant-table.js';
@@ -228,7 +228,7 @@ describe('names that are told', () => {
     const [follower] = cluster.followers() as [RunningMember];
     await cluster.until(() => follower.node.machine.grants.find('a') !== undefined);
     for (const id of [1n, 2n, 3n]) if (cluster.member(id) !== follower) await cluster.stop(id);
-    const ask = (consistency: Consistency): Promise<DescribeAnswer> =>
+    const ask = (consistency: Consistency): Promise<QueuesReply> =>
       follower.grants.describe(undefined, 10, {}, consistency);
     expect(await cluster.run(codeOf(ask(LINEARIZABLE)))).not.toBe('ok');
     const { queues } = await cluster.run(ask(SERIALIZABLE));

@@ -47,7 +47,7 @@ export interface RunningMember {
   readonly auth: NodeAuthMember;
   /** Starts to look around when a test says so. */
   readonly diagnosis: NodeDiagnosis;
-  readonly measures: Stats;
+  readonly stats: Stats;
   readonly store: MemberStore;
   /** What its disk held when it started. */
   readonly loaded: LoadedMember;
@@ -87,7 +87,7 @@ interface Receiver {
   readonly process: ClockProcess;
   /** The feature level that it knows. */
   readonly level: number;
-  readonly measures: Stats;
+  readonly stats: Stats;
 }
 
 const CLUSTER_ID = 77n;
@@ -325,7 +325,7 @@ export class NodeCluster {
   #transport(from: bigint, process: ClockProcess, level: number, measures: Stats): PeerTransport {
     return {
       start: async (receiver) => {
-        this.#receivers.set(from, { receiver, process, level, measures });
+        this.#receivers.set(from, { receiver, process, level, stats: measures });
       },
       send: (to, message) => {
         if (process.isEnded || this.#cut.has(`${from}>${to}`)) return;
@@ -347,7 +347,7 @@ export class NodeCluster {
     const target = this.#receivers.get(to);
     if (target === undefined || this.#cut.has(`${from}>${to}`)) return;
     target.process.run(() => {
-      target.measures.peers.of(from).heardAt = target.process.now();
+      target.stats.peers.of(from).heardAt = target.process.now();
       take(target.receiver);
     });
   }

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { createDeferred } from '../../../server/lib/deferred.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
-import type { SessionWrite, WriteAnswer } from '../../../server/member/session-member.js';
+import type { SessionWrite, WriteReply } from '../../../server/member/session-member.js';
 import type { Stamp } from '../../../server/state/model/command.js';
 import { CLUSTER_TIME_PERIOD_MS } from '../../../server/state/session/session-limits.js';
 import { type ClusterOptions, NodeCluster, type RunningMember } from './node-cluster.js';
@@ -26,11 +26,11 @@ async function register(member: RunningMember): Promise<number> {
   return (await cluster.run(member.sessions.register('it'))).id;
 }
 
-function send(member: RunningMember, command: SessionWrite, stamp: Partial<Stamp>): Promise<WriteAnswer> {
+function send(member: RunningMember, command: SessionWrite, stamp: Partial<Stamp>): Promise<WriteReply> {
   return member.sessions.write({ command, stamp: { session: 1, sequence: 1, settled: 0, ...stamp } }).answer;
 }
 
-function write(member: RunningMember, command: SessionWrite, sequence: number): Promise<WriteAnswer> {
+function write(member: RunningMember, command: SessionWrite, sequence: number): Promise<WriteReply> {
   return cluster.run(send(member, command, { sequence }));
 }
 
@@ -42,7 +42,7 @@ function codeOf(work: Promise<unknown>): Promise<string | undefined> {
 }
 
 /** Without what tells of the member that answers. */
-function content(answer: WriteAnswer): string {
+function content(answer: WriteReply): string {
   return JSON.stringify(answer, (key, value: unknown) => {
     if (key === 'memberId' || key === 'raftTerm') return undefined;
     return typeof value === 'bigint' ? String(value) : value;

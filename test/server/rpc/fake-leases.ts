@@ -1,10 +1,10 @@
 /** A LeaseMember that answers from what a test puts in, and remembers what it was asked. */
 import type {
-  LeaseGrantAnswer,
-  LeaseKeepAliveAnswer,
-  LeaseListAnswer,
+  LeaseGrantReply,
+  LeaseKeepAliveReply,
+  LeaseListReply,
   LeaseMember,
-  LeaseTimeToLiveAnswer,
+  LeaseTimeToLiveReply,
 } from '../../../server/member/lease-member.js';
 import { header } from './fake-member.js';
 
@@ -13,10 +13,10 @@ export class FakeLeases implements LeaseMember {
   failure: Error | undefined;
   /** Answers to renewals, each awaited before it is given. */
   onKeepAlive: (id: bigint) => Promise<bigint> = async () => 60n;
-  onTimeToLive: Omit<LeaseTimeToLiveAnswer, 'header' | 'id'> = { ttl: 5n, grantedTtl: 60n, keys: ['\xff', 'a'] };
+  onTimeToLive: Omit<LeaseTimeToLiveReply, 'header' | 'id'> = { ttl: 5n, grantedTtl: 60n, keys: ['\xff', 'a'] };
   onLeases: readonly bigint[] = [];
 
-  async grant(request: { id: bigint; ttl: bigint }): Promise<LeaseGrantAnswer> {
+  async grant(request: { id: bigint; ttl: bigint }): Promise<LeaseGrantReply> {
     this.#take('grant', request);
     return { header, id: request.id === 0n ? 77n : request.id, ttl: request.ttl };
   }
@@ -26,17 +26,17 @@ export class FakeLeases implements LeaseMember {
     return { header };
   }
 
-  async keepAlive(id: bigint): Promise<LeaseKeepAliveAnswer> {
+  async keepAlive(id: bigint): Promise<LeaseKeepAliveReply> {
     this.#take('keepAlive', id);
     return { header, id, ttl: await this.onKeepAlive(id) };
   }
 
-  async timeToLive(request: { id: bigint; keys: boolean }): Promise<LeaseTimeToLiveAnswer> {
+  async timeToLive(request: { id: bigint; keys: boolean }): Promise<LeaseTimeToLiveReply> {
     this.#take('timeToLive', request);
     return { header, id: request.id, ...this.onTimeToLive };
   }
 
-  async leases(): Promise<LeaseListAnswer> {
+  async leases(): Promise<LeaseListReply> {
     this.#take('leases', undefined);
     return { header, ids: this.onLeases };
   }

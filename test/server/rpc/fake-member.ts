@@ -3,16 +3,16 @@ import { QuorateError } from '../../../server/lib/quorate-error.js';
 import { createDeferred } from '../../../server/lib/deferred.js';
 import type {
   Admin,
-  DeleteRangeAnswer,
+  DeleteRangeReply,
   Backup,
-  HashAnswer,
+  HashReply,
   Header,
   Member,
   MemberStatus,
-  PutAnswer,
-  RangeAnswer,
+  PutReply,
+  RangeReply,
   RequestOptions,
-  TxnAnswer,
+  TxnReply,
 } from '../../../server/member/member.js';
 import type { Alarm } from '../../../server/state/model/command.js';
 import type { MemberInfo } from '../../../server/state/model/result.js';
@@ -39,11 +39,11 @@ export class FakeMember implements Member, Admin {
   /** Awaited before every answer. */
   hold: Promise<void> = Promise.resolve();
   failure: Error | undefined;
-  onRange: RangeAnswer = { header, kvs: [], more: false, count: 0 };
-  onPut: PutAnswer = { header, prevKv: undefined };
-  onDeleteRange: DeleteRangeAnswer = { header, deleted: 0, prevKvs: [] };
-  onTxn: TxnAnswer = { header, succeeded: true, results: [] };
-  onHash: HashAnswer = { header, hash: 0xffff_ffff, compactRevision: -1, hashRevision: 7 };
+  onRange: RangeReply = { header, kvs: [], more: false, count: 0 };
+  onPut: PutReply = { header, prevKv: undefined };
+  onDeleteRange: DeleteRangeReply = { header, deleted: 0, prevKvs: [] };
+  onTxn: TxnReply = { header, succeeded: true, results: [] };
+  onHash: HashReply = { header, hash: 0xffff_ffff, compactRevision: -1, hashRevision: 7 };
   onMembers: readonly (MemberInfo & { isLearner: boolean })[] = [];
   onAlarms: readonly Alarm[] = [];
   onStatus: MemberStatus = {

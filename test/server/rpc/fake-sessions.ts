@@ -2,11 +2,11 @@
 import { createDeferred, type Deferred } from '../../../server/lib/deferred.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import type { Consistency } from '../../../server/member/consistency.js';
-import type { RangeAnswer, RequestOptions } from '../../../server/member/member.js';
+import type { RangeReply, RequestOptions } from '../../../server/member/member.js';
 import type {
   Leadership,
   SessionMember,
-  WriteAnswer,
+  WriteReply,
   SessionWriteRequest,
 } from '../../../server/member/session-member.js';
 import type { LeaseGrantCommand, RangeQuery } from '../../../server/state/model/command.js';
@@ -21,7 +21,7 @@ export const LEADERSHIP: Leadership = {
 
 interface AskedWrite extends SessionWriteRequest {
   readonly options: RequestOptions | undefined;
-  readonly answer: Deferred<WriteAnswer>;
+  readonly answer: Deferred<WriteReply>;
   isAbandoned: boolean;
 }
 
@@ -29,7 +29,7 @@ interface AskedRead {
   readonly query: RangeQuery;
   readonly consistency: Consistency;
   readonly options: RequestOptions | undefined;
-  readonly answer: Deferred<RangeAnswer>;
+  readonly answer: Deferred<RangeReply>;
 }
 
 export class FakeSessions implements SessionMember {
@@ -55,7 +55,7 @@ export class FakeSessions implements SessionMember {
   }
 
   write(writing: SessionWriteRequest, options?: RequestOptions) {
-    const asked: AskedWrite = { ...writing, options, answer: createDeferred<WriteAnswer>(), isAbandoned: false };
+    const asked: AskedWrite = { ...writing, options, answer: createDeferred<WriteReply>(), isAbandoned: false };
     this.writes.push(asked);
     return {
       answer: asked.answer.promise,
@@ -71,8 +71,8 @@ export class FakeSessions implements SessionMember {
     return { kind: 'leaseGrant', id: id === 0n ? 77n : id, ttlMs: Number(ttl) * 1000 };
   }
 
-  read(query: RangeQuery, consistency: Consistency, options?: RequestOptions): Promise<RangeAnswer> {
-    const asked = { query, consistency, options, answer: createDeferred<RangeAnswer>() };
+  read(query: RangeQuery, consistency: Consistency, options?: RequestOptions): Promise<RangeReply> {
+    const asked = { query, consistency, options, answer: createDeferred<RangeReply>() };
     this.reads.push(asked);
     return asked.answer.promise;
   }

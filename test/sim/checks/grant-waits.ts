@@ -4,13 +4,13 @@
  */
 import type { Header, RequestOptions } from '../../../server/member/member.js';
 import type {
-  AcquireAnswer,
+  AcquireReply,
   AwaitRequest,
-  AwaitAnswer,
-  DescribeAnswer,
+  AwaitReply,
+  QueuesReply,
   GrantMember,
-  QueueAnswer,
-  RankedAnswer,
+  QueueReply,
+  RankedReply,
 } from '../../../server/member/grant-member.js';
 import type { Ranking } from '../../../server/member/grant-ranking.js';
 import type { RaftNode } from '../../../server/node/raft-node.js';
@@ -49,7 +49,7 @@ export class GrantWaits implements GrantMember {
     }
   }
 
-  acquire(command: GrantAcquireCommand, options?: RequestOptions): Promise<AcquireAnswer> {
+  acquire(command: GrantAcquireCommand, options?: RequestOptions): Promise<AcquireReply> {
     return this.#parts.grants.acquire(command, options);
   }
   release(command: GrantReleaseCommand, options?: RequestOptions): Promise<{ header: Header; released: boolean }> {
@@ -61,13 +61,13 @@ export class GrantWaits implements GrantMember {
   force(command: GrantForceCommand, options?: RequestOptions): Promise<{ header: Header }> {
     return this.#parts.grants.force(command, options);
   }
-  describe(...asked: Parameters<GrantMember['describe']>): Promise<DescribeAnswer> {
+  describe(...asked: Parameters<GrantMember['describe']>): Promise<QueuesReply> {
     return this.#parts.grants.describe(...asked);
   }
   blockingHolder(attempt: string, options?: RequestOptions): string {
     return this.#parts.grants.blockingHolder(attempt, options);
   }
-  ranked(ranking: Ranking, limit: number, options?: RequestOptions): Promise<RankedAnswer> {
+  ranked(ranking: Ranking, limit: number, options?: RequestOptions): Promise<RankedReply> {
     return this.#parts.grants.ranked(ranking, limit, options);
   }
   header(): Header {
@@ -77,7 +77,7 @@ export class GrantWaits implements GrantMember {
     return this.#parts.grants.timeMs;
   }
 
-  granted(place: AwaitRequest, options?: RequestOptions): Promise<AwaitAnswer> {
+  granted(place: AwaitRequest, options?: RequestOptions): Promise<AwaitReply> {
     const { attempt, name, change, until } = place;
     return this.#during(this.#parts.grants.granted(place, options), () => {
       const { grants } = this.#parts.node.machine;
@@ -90,7 +90,7 @@ export class GrantWaits implements GrantMember {
     });
   }
 
-  next(name: string, change: number, options: RequestOptions): Promise<QueueAnswer> {
+  next(name: string, change: number, options: RequestOptions): Promise<QueueReply> {
     return this.#during(this.#parts.grants.next(name, change, options), () => {
       const { changes } = this.#parts.node.machine.grants.clock;
       const { change: last } = this.#parts.records.stateAt(name, changes);

@@ -23,7 +23,7 @@ import {
 import { byteStringFrom, bytesFrom } from '../../../server/lib/bytes.js';
 import { silentLogger } from '../../../server/lib/logger.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
-import type { AcquireAnswer, DescribeAnswer, GrantMember, QueueAnswer } from '../../../server/member/grant-member.js';
+import type { AcquireReply, QueuesReply, GrantMember, QueueReply } from '../../../server/member/grant-member.js';
 import type { KvMember } from '../../../server/member/kv-member.js';
 import type { Header, RequestOptions } from '../../../server/member/member.js';
 import { MethodRegistry, StreamCalls } from '../../../server/rpc/call/registry.js';
@@ -85,7 +85,7 @@ export class ServedGrants {
   }
 
   /** Answers when it is granted, where it may wait. */
-  async acquire(command: GrantAcquireCommand, options: RequestOptions): Promise<AcquireAnswer> {
+  async acquire(command: GrantAcquireCommand, options: RequestOptions): Promise<AcquireReply> {
     const { kind: _kind, mayWait, mode, names, metadata, value, ...rest } = command;
     const request = GrantAcquireRequest.encode({
       ...rest,
@@ -117,14 +117,14 @@ export class ServedGrants {
   }
 
   /** Of all names. */
-  async describe(limit: number, options: RequestOptions): Promise<DescribeAnswer> {
+  async describe(limit: number, options: RequestOptions): Promise<QueuesReply> {
     const request = GrantDescribeRequest.encode(GrantDescribeRequest.fromPartial({ limit })).finish();
     const { header, queues, more } = GrantDescribeResponse.decode(await this.#call('Describe', request, options));
     return { header: headerFrom(header), queues: queues.map(queueFrom), more, timeMs: 0 };
   }
 
   /** The first word of a new stream. */
-  next(name: string, change: number, signal: AbortSignal | undefined): Promise<QueueAnswer> {
+  next(name: string, change: number, signal: AbortSignal | undefined): Promise<QueueReply> {
     const request = GrantObserveRequest.encode({ name: bytesFrom(name), change: BigInt(change) }).finish();
     return new Promise((resolve, reject) => {
       const call = new ObserverCall(
@@ -223,7 +223,7 @@ class ObserverCall implements MessageStream {
   }
 }
 
-function queueFrom({ name, change, granted, waiting, grantedCount, waitingCount }: GrantQueue): QueueAnswer {
+function queueFrom({ name, change, granted, waiting, grantedCount, waitingCount }: GrantQueue): QueueReply {
   return {
     name: byteStringFrom(name),
     change: Number(change),

@@ -1,6 +1,6 @@
 /** Members that break their word now and then, one way each: what a judge must find out. */
 import { QuorateError } from '../../../server/lib/quorate-error.js';
-import type { Member, TxnAnswer, TxnOpAnswer } from '../../../server/member/member.js';
+import type { Member, TxnReply, TxnOpReply } from '../../../server/member/member.js';
 import type { TxnCommand, TxnOp } from '../../../server/state/model/command.js';
 import { get, put } from '../../server/node/requests.js';
 import type { Door } from './judged-run.js';
@@ -72,7 +72,7 @@ export const appliesHalfTxns: Door = (kv) => {
       const half = await kv.txn({ ...command, success: success.slice(0, 1) }, options);
       if (!half.succeeded) return half;
       const { revision } = half.header;
-      return { ...half, results: success.map((): TxnOpAnswer => ({ kind: 'put', revision, prevKv: undefined })) };
+      return { ...half, results: success.map((): TxnOpReply => ({ kind: 'put', revision, prevKv: undefined })) };
     },
   });
 };
@@ -255,10 +255,10 @@ export const answersOtherOps: Door = (kv) =>
     },
   });
 
-function hasPut({ success }: TxnCommand, { succeeded }: TxnAnswer): boolean {
+function hasPut({ success }: TxnCommand, { succeeded }: TxnReply): boolean {
   return succeeded && success.some(({ kind }) => kind === 'put');
 }
 
-function asDelete(result: TxnOpAnswer): TxnOpAnswer {
+function asDelete(result: TxnOpReply): TxnOpReply {
   return result.kind === 'put' ? { kind: 'deleteRange', revision: result.revision, deleted: 0, prevKvs: [] } : result;
 }

@@ -2,9 +2,9 @@
 import type {
   Header,
   Member,
-  RangeAnswer as MemberRangeAnswer,
+  RangeReply as MemberRangeAnswer,
   RequestOptions,
-  TxnOpAnswer,
+  TxnOpReply,
 } from '../../../server/member/member.js';
 import type * as commands from '../../../server/state/model/command.js';
 import type { KeyValue as MemberKeyValue, RangeResult } from '../../../server/state/model/result.js';
@@ -142,7 +142,7 @@ function receivedTxn(
   return { header, answer: { kind: 'txn', succeeded, results: answers } };
 }
 
-function opAnswerOf(result: TxnOpAnswer, expected: TxnOp['kind'] | undefined, header: Header): OpAnswer {
+function opAnswerOf(result: TxnOpReply, expected: TxnOp['kind'] | undefined, header: Header): OpAnswer {
   expectShape(result.kind === expected, `a ${result.kind} answers a ${expected ?? 'missing op'}`);
   if (result.kind === 'txn') throw new WrongShape('a txn in a txn that has none');
   expectShape(count(result.revision, 'revision of an op') <= header.revision, 'an op after its own transaction');

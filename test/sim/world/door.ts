@@ -8,19 +8,19 @@ import type { KvMember } from '../../../server/member/kv-member.js';
 import type {
   Admin,
   AlarmChange,
-  AlarmsAnswer,
-  DeleteRangeAnswer,
+  AlarmsReply,
+  DeleteRangeReply,
   Backup,
-  HashAnswer,
+  HashReply,
   Header,
   ListedMember,
   Member,
   MemberChange,
   MemberStatus,
-  PutAnswer,
-  RangeAnswer,
+  PutReply,
+  RangeReply,
   RequestOptions,
-  TxnAnswer,
+  TxnReply,
 } from '../../../server/member/member.js';
 import { MEMBER } from '../../../server/state/model/caller.js';
 import type {
@@ -71,7 +71,7 @@ export class Door implements Member, Admin {
     this.#parts = parts;
   }
 
-  put(command: PutCommand, options?: RequestOptions): Promise<PutAnswer> {
+  put(command: PutCommand, options?: RequestOptions): Promise<PutReply> {
     return this.#call(options, {
       name: 'put',
       isLinearizable: true,
@@ -80,7 +80,7 @@ export class Door implements Member, Admin {
     });
   }
 
-  deleteRange(command: DeleteRangeCommand, options?: RequestOptions): Promise<DeleteRangeAnswer> {
+  deleteRange(command: DeleteRangeCommand, options?: RequestOptions): Promise<DeleteRangeReply> {
     return this.#call(options, {
       name: 'deleteRange',
       isLinearizable: true,
@@ -89,7 +89,7 @@ export class Door implements Member, Admin {
     });
   }
 
-  txn(command: TxnCommand, options?: RequestOptions): Promise<TxnAnswer> {
+  txn(command: TxnCommand, options?: RequestOptions): Promise<TxnReply> {
     return this.#call(options, {
       name: 'txn',
       isLinearizable: !isReadOnlyTxn(command) || !isSerializableTxn(command),
@@ -98,7 +98,7 @@ export class Door implements Member, Admin {
     });
   }
 
-  range(query: RangeQuery, options?: RequestOptions): Promise<RangeAnswer> {
+  range(query: RangeQuery, options?: RequestOptions): Promise<RangeReply> {
     return this.#call(options, {
       name: 'range',
       isLinearizable: !query.serializable,
@@ -134,7 +134,7 @@ export class Door implements Member, Admin {
     });
   }
 
-  alarms(options?: RequestOptions): Promise<AlarmsAnswer> {
+  alarms(options?: RequestOptions): Promise<AlarmsReply> {
     return this.#call(options, {
       name: 'alarms',
       isLinearizable: true,
@@ -143,7 +143,7 @@ export class Door implements Member, Admin {
     });
   }
 
-  changeAlarm(change: AlarmChange, options?: RequestOptions): Promise<AlarmsAnswer> {
+  changeAlarm(change: AlarmChange, options?: RequestOptions): Promise<AlarmsReply> {
     return this.#call(options, {
       name: 'changeAlarm',
       isLinearizable: true,
@@ -170,7 +170,7 @@ export class Door implements Member, Admin {
     });
   }
 
-  hashKv(revision: number, options?: RequestOptions): Promise<HashAnswer> {
+  hashKv(revision: number, options?: RequestOptions): Promise<HashReply> {
     return this.#call(options, {
       name: 'hashKv',
       isLinearizable: false,
@@ -179,7 +179,7 @@ export class Door implements Member, Admin {
     });
   }
 
-  hash(options?: RequestOptions): Promise<HashAnswer> {
+  hash(options?: RequestOptions): Promise<HashReply> {
     return this.hashKv(0, options);
   }
 

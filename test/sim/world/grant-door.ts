@@ -3,12 +3,12 @@
  * member's coordination service; as through a session only where somebody takes a place first and then waits for the grant.
  */
 import type {
-  AcquireAnswer,
+  AcquireReply,
   AwaitRequest,
-  AwaitAnswer,
-  DescribeAnswer,
+  AwaitReply,
+  QueuesReply,
   GrantMember,
-  QueueAnswer,
+  QueueReply,
 } from '../../../server/member/grant-member.js';
 import type { Header, RequestOptions } from '../../../server/member/member.js';
 import type {
@@ -41,11 +41,11 @@ export class GrantDoor implements GrantTarget {
     this.#served = served;
   }
 
-  attain(command: GrantAcquireCommand, options?: RequestOptions): Promise<AcquireAnswer> {
+  attain(command: GrantAcquireCommand, options?: RequestOptions): Promise<AcquireReply> {
     return this.#call('grantAttain', options, (local) => this.#served.acquire(command, local));
   }
 
-  acquire(command: GrantAcquireCommand, options?: RequestOptions): Promise<AcquireAnswer> {
+  acquire(command: GrantAcquireCommand, options?: RequestOptions): Promise<AcquireReply> {
     return this.#call('grantAcquire', options, (local) => this.#grants.acquire(command, local));
   }
 
@@ -61,18 +61,18 @@ export class GrantDoor implements GrantTarget {
     return this.#call('grantForce', options, (local) => this.#served.force(command, local));
   }
 
-  describe(_: undefined, limit: number, options?: RequestOptions): Promise<DescribeAnswer> {
+  describe(_: undefined, limit: number, options?: RequestOptions): Promise<QueuesReply> {
     return this.#call('grantDescribe', options, (local) => this.#served.describe(limit, local));
   }
 
   /** The header is of this member's own state, which may be behind. */
-  granted(place: AwaitRequest, options?: RequestOptions): Promise<AwaitAnswer> {
-    const make: Call<AwaitAnswer>['make'] = (_, local) => this.#grants.granted(place, local);
+  granted(place: AwaitRequest, options?: RequestOptions): Promise<AwaitReply> {
+    const make: Call<AwaitReply>['make'] = (_, local) => this.#grants.granted(place, local);
     return this.#door.call(options, { name: 'granted', isLinearizable: false, make, headerOf: ({ header }) => header });
   }
 
-  next(name: string, change: number, options: RequestOptions): Promise<QueueAnswer> {
-    const make: Call<QueueAnswer>['make'] = (_, local) => this.#served.next(name, change, local.signal);
+  next(name: string, change: number, options: RequestOptions): Promise<QueueReply> {
+    const make: Call<QueueReply>['make'] = (_, local) => this.#served.next(name, change, local.signal);
     return this.#door.call(options, { name: 'grantNext', isLinearizable: false, make, headerOf: () => undefined });
   }
 

@@ -1,10 +1,10 @@
 /** The leases of a running member as clients reach them: the same way, and the same checks, as through its other door. */
 import type {
-  LeaseGrantAnswer,
-  LeaseKeepAliveAnswer,
-  LeaseListAnswer,
+  LeaseGrantReply,
+  LeaseKeepAliveReply,
+  LeaseListReply,
   LeaseMember,
-  LeaseTimeToLiveAnswer,
+  LeaseTimeToLiveReply,
 } from '../../../server/member/lease-member.js';
 import type { Header, RequestOptions } from '../../../server/member/member.js';
 import type { Door } from './door.js';
@@ -25,9 +25,9 @@ export class LeaseDoor implements LeaseMember {
     this.#parts = parts;
   }
 
-  grant(request: { id: bigint; ttl: bigint }, options?: RequestOptions): Promise<LeaseGrantAnswer> {
+  grant(request: { id: bigint; ttl: bigint }, options?: RequestOptions): Promise<LeaseGrantReply> {
     const { door, leases } = this.#parts;
-    const make = (_: unknown, local: RequestOptions): Promise<LeaseGrantAnswer> => leases.grant(request, local);
+    const make = (_: unknown, local: RequestOptions): Promise<LeaseGrantReply> => leases.grant(request, local);
     return door.call(options, { name: 'leaseGrant', isLinearizable: true, make, headerOf });
   }
 
@@ -38,9 +38,9 @@ export class LeaseDoor implements LeaseMember {
   }
 
   /** The header is of before the answer, and of this member. */
-  keepAlive(id: bigint, options?: RequestOptions): Promise<LeaseKeepAliveAnswer> {
+  keepAlive(id: bigint, options?: RequestOptions): Promise<LeaseKeepAliveReply> {
     const { door, leases, renewing } = this.#parts;
-    const make = async (_: unknown, local: RequestOptions): Promise<LeaseKeepAliveAnswer> => {
+    const make = async (_: unknown, local: RequestOptions): Promise<LeaseKeepAliveReply> => {
       const renewed = renewing(id);
       try {
         return await leases.keepAlive(id, local);
@@ -54,17 +54,17 @@ export class LeaseDoor implements LeaseMember {
   timeToLive(
     request: { readonly id: bigint; readonly keys: boolean },
     options?: RequestOptions,
-  ): Promise<LeaseTimeToLiveAnswer> {
+  ): Promise<LeaseTimeToLiveReply> {
     const { door, leases } = this.#parts;
-    const make = (_: unknown, local: RequestOptions): Promise<LeaseTimeToLiveAnswer> =>
+    const make = (_: unknown, local: RequestOptions): Promise<LeaseTimeToLiveReply> =>
       leases.timeToLive(request, local);
     // What the leader says of the time shows in no revision; the keys are read here, and are never of the past.
     return door.call(options, { name: 'leaseTimeToLive', isLinearizable: false, make, headerOf });
   }
 
-  leases(options?: RequestOptions): Promise<LeaseListAnswer> {
+  leases(options?: RequestOptions): Promise<LeaseListReply> {
     const { door, leases } = this.#parts;
-    const make = (_: unknown, local: RequestOptions): Promise<LeaseListAnswer> => leases.leases(local);
+    const make = (_: unknown, local: RequestOptions): Promise<LeaseListReply> => leases.leases(local);
     return door.call(options, { name: 'leases', isLinearizable: false, make, headerOf });
   }
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { QueueAnswer } from '../../../../server/member/grant-member.js';
+import type { QueueReply } from '../../../../server/member/grant-member.js';
 import { describeToWire } from '../../../../server/rpc/coordination/grant-answer.js';
 import type { GrantEntry } from '../../../../server/state/model/grant-entry.js';
 import { acquire } from '../../state/grant-commands.js';
@@ -19,13 +19,13 @@ function entries(kind: string, count: number): readonly GrantEntry[] {
   }));
 }
 
-function queue(holders: number, waiters: number): QueueAnswer {
+function queue(holders: number, waiters: number): QueueReply {
   const granted = entries('holder', holders);
   const waiting = entries('waiter', waiters);
   return { name: 'n', change: 1, granted, grantedCount: holders, waiting, waitingCount: waiters };
 }
 
-const waitsOf = (...queues: readonly QueueAnswer[]) => {
+const waitsOf = (...queues: readonly QueueReply[]) => {
   const { waits, moreWaits } = describeToWire({ header, queues, more: false, timeMs: 0 });
   return { count: waits.length, moreWaits, first: waits[0] };
 };
