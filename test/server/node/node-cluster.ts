@@ -183,7 +183,7 @@ export class NodeCluster {
       problemOf: (peer) => this.problemOf(id, peer),
       diskCallMs: () => this.diskCallMsOf(id),
     });
-    const member = { node, kv, leases, sessions, grants, auth, diagnosis, measures, store, loaded, process };
+    const member = { node, kv, leases, sessions, grants, auth, diagnosis, stats: measures, store, loaded, process };
     this.#lives.set(id, member);
     void node.fatal.then((fatal) => this.fatals.push({ id, ...fatal }));
     await node.start();
