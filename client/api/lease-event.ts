@@ -3,7 +3,14 @@ import type { LeaseId } from '../core/ids.js';
 
 export type LeaseEvent =
   /** `ttlMs` is the TTL that the cluster granted, and `requestedMs` is the TTL that the caller passed. */
-  | { readonly kind: 'leaseGranted'; readonly lease: LeaseId; readonly ttlMs: number; readonly askedMs: number }
+  | {
+      readonly kind: 'leaseGranted';
+      readonly lease: LeaseId;
+      readonly ttlMs: number;
+      readonly requestedMs: number;
+      /** @deprecated Use `requestedMs`. */
+      readonly askedMs: number;
+    }
   | { readonly kind: 'leaseRenewed'; readonly lease: LeaseId; readonly remainingMs: number }
   | { readonly kind: 'leaseAtRisk'; readonly lease: LeaseId; readonly remainingMs: number }
   | { readonly kind: 'leaseLost'; readonly lease: LeaseId };
@@ -15,9 +22,9 @@ const REQUESTED_MS_MIN = 1_000;
 export function leaseWarning(event: LeaseEvent): string | undefined {
   switch (event.kind) {
     case 'leaseGranted': {
-      const { askedMs, ttlMs } = event;
-      if (askedMs >= REQUESTED_MS_MIN) return undefined;
-      return `a lease was requested with a ttl of ${askedMs} ms and granted with ${ttlMs} ms: for ${askedMs} s, pass ${askedMs * 1_000}`;
+      const { requestedMs, ttlMs } = event;
+      if (requestedMs >= REQUESTED_MS_MIN) return undefined;
+      return `a lease was requested with a ttl of ${requestedMs} ms and granted with ${ttlMs} ms: for ${requestedMs} s, pass ${requestedMs * 1_000}`;
     }
     case 'leaseRenewed':
       return undefined;

@@ -172,7 +172,7 @@ export class Leases {
       },
     });
     this.#held.add(lease);
-    this.#onEvent({ kind: 'leaseGranted', lease: id, ttlMs, askedMs: ttl });
+    this.#onEvent({ kind: 'leaseGranted', lease: id, ttlMs, requestedMs: ttl, askedMs: ttl });
     // The lease may have expired while the response was on its way.
     try {
       lease.assertAlive();

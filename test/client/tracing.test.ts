@@ -188,7 +188,14 @@ const request: Fields<RequestTrace> = {
   ...{ attempts: true, member: true, revision: true, outcome: true },
 };
 const retry: Fields<Extract<CallerEvent, { kind: 'retry' }>> = { kind: true, member: true, code: true };
-const lease: Fields<LeaseEvent> = { kind: true, lease: true, ttlMs: true, askedMs: true, remainingMs: true };
+const lease: Fields<LeaseEvent> = {
+  kind: true,
+  lease: true,
+  ttlMs: true,
+  requestedMs: true,
+  askedMs: true,
+  remainingMs: true,
+};
 const grant: Fields<GrantTrace> = {
   ...{ target: true, mode: true, names: true, traceparent: true, waitedFor: true, token: true, error: true },
 };

@@ -1,4 +1,5 @@
 /** Tests the process warnings that a client without a logger emits about its leases. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { connect } from '../../../client/index.js';
 import { createWarningLogger } from '../../../client/lib/logger.js';
@@ -43,4 +44,16 @@ describe('without a logger', () => {
       'QuorateWarning: warning 20. Further warnings are suppressed for the rest of this minute',
     ]);
   });
+});
+
+it('the leaseGranted event has the requested TTL as requestedMs and as its deprecated alias askedMs', async () => {
+  const events: unknown[] = [];
+  const record = (event: unknown): void => void events.push(event);
+  const cluster = new SdkCluster(1);
+  await cluster.startAll();
+  const client = await cluster.connect();
+  subscribe('quorate:lease', record);
+  await cluster.run(client.lease.grant({ ttl: 4_500 })).finally(() => unsubscribe('quorate:lease', record));
+  await cluster.run(client.close());
+  expect(events).toMatchObject([{ kind: 'leaseGranted', requestedMs: 4_500, askedMs: 4_500 }]);
 });
