@@ -1,4 +1,3 @@
-/** What users hold: everything that can be asked of a cluster, and the end of it. */
 import type { Admin } from './admin/admin.js';
 import type { Caller, CallerStats } from './calls/caller.js';
 import type { Keeper } from './calls/stream/lease-keeper.js';
@@ -31,7 +30,7 @@ import type { Status, StatusEmitter } from './api/status.js';
 import { Txn } from './api/txn.js';
 import { Watch, WATCH_OPTIONS, type WatchOptions, type WatchPorts } from './api/watch.js';
 
-/** What a client is made of; connect.ts puts it together. */
+/** The dependencies of a `Client`, which connect.ts assembles. */
 export interface ClientParts {
   readonly admin: Admin;
   readonly caller: Caller;
@@ -42,46 +41,53 @@ export interface ClientParts {
   readonly board: StatusEmitter;
   readonly clock: Clock;
   /**
-   * What the wall clock of the member that answered last shows now, in milliseconds since 1970. It may be too low, not too
-   * high: see MemberTime. Undefined: no member has said it, as before the first reply, and always with etcd.
+   * Returns a lower bound of the current wall-clock time of the member that responded last, in milliseconds since the
+   * Unix epoch (see MemberTime). Undefined before the first response, and always with etcd.
    */
   readonly memberTime: () => number | undefined;
   readonly random: Random;
   readonly timeoutMs: number;
-  /** How `observe` of an election reaches the members. */
+  /** Connection settings for the streams of `election.observe`. */
   readonly observe: ObserveOptions;
   readonly isExactlyOnce: boolean;
   readonly logger: Logger;
-  /** This process, for people who look at schedules. */
+  /** Identifies this process in the run history of schedules. */
   readonly instance: string;
   readonly stats: () => CallerStats;
-  /** Settles when the only member, one in this process, has ended. */
+  /** Settles when the in-process member has stopped. Undefined for network connections. */
   readonly memberEnded?: Promise<unknown> | undefined;
-  /** Ends what lies below the caller. */
+  /** Closes the streams and connections. */
   readonly end: () => void;
 }
 
 export interface ClientStats extends CallerStats {
-  /** Leases that are kept alive. */
+  /** Number of leases that the client keeps alive. */
   readonly leases: number;
-  /** The least time that was left of a lease when a renewal of it was answered; Infinity: none was. */
+  /**
+   * The smallest remaining TTL of any lease when its keepalive response arrived. Infinity before the first response.
+   */
   readonly leaseMarginMsMin: number;
-  /** Watches that are open. */
+  /** Number of open watches. */
   readonly watches: number;
 }
 
 const CLOSE_MS = 5_000;
-/** What is left for the end of the leases, where the work before it has taken all the time. */
+/** Minimum time that `close` allows for revoking leases, even if running jobs used up its timeout. */
 const LEAVE_MS = 1_000;
 
+/** A connection to a Quorate or etcd cluster, created by `connect`. Share one client in a process, and `close` it. */
 export class Client implements AsyncDisposable {
+  /** Reads and writes keys. */
   readonly kv: Kv;
+  /** Grants leases, which the client keeps alive until they are revoked. */
   readonly lease: Leases;
   /** Members, users, roles, alarms, backups and diagnosis. */
   readonly admin: Admin;
-  /** Whether the members keep sessions: then no write is ever applied twice, and `session` reads are what they say. */
+  /**
+   * True for Quorate, whose sessions make retried writes apply only once and provide `session` reads. False for etcd.
+   */
   readonly isExactlyOnce: boolean;
-  /** What runs when, and what became of it: see `cron`. */
+  /** Lists, triggers and removes the schedules that `cron` creates, and returns their run history. */
   readonly schedules: Schedules;
   readonly #parts: ClientParts;
   readonly #pool: LeasePool;
@@ -121,60 +127,82 @@ export class Client implements AsyncDisposable {
     };
   }
 
-  /** Begins a transaction. */
+  /**
+   * Starts building a transaction, which `commit` sends.
+   *
+   * @example
+   * const { ok } = await client.txn().if(cmp('owner').absent()).then(put('owner', 'me')).commit();
+   */
   txn(): Txn {
     return new Txn(this.#parts.caller, this.#parts.requests);
   }
 
-  /** A lock that one holds at a time. One object takes it once at a time: see `queue`. */
+  /**
+   * Returns a distributed mutex. Nothing is sent until you acquire it. A second acquire through the same object fails
+   * with GRANT_OWNED unless `options.queue` is set.
+   *
+   * @example
+   * await client.mutex('report').run(async () => writeReport());
+   */
   mutex(name: string, options?: MutexOptions): Mutex {
     return this.#grants.mutex([name], options);
   }
 
-  /** Several mutexes at once, all or none: whoever asks in whatever order, nobody waits in a circle. */
+  /** Returns a mutex that acquires all `names` atomically. It cannot deadlock, whatever the order of the names. */
   multiLock(names: readonly string[], options?: Pick<MutexOptions, 'queue'>): Mutex {
     return this.#grants.mutex(names, options);
   }
 
-  /** A lock that many hold to read, or one to write. */
+  /** Returns a read-write lock, which admits many readers or one writer. */
   rwLock(name: string): RwLock {
     return this.#grants.rwLock(name);
   }
 
-  /** So many permits. All that use the name must say the same number. */
+  /** Returns a counting semaphore. Every client must use the same `permits` for a name. */
   semaphore(name: string, options: { readonly permits: number }): Semaphore {
     checkOptions('client.semaphore', options, { permits: true });
     return this.#grants.semaphore(name, options.permits);
   }
 
-  /** So many meet before any goes on. */
+  /** Returns a barrier: `enter` blocks until `count` participants have entered. */
   barrier(name: string): Barrier {
     const { clock, random } = this.#parts;
     const watch = this.watch.bind(this);
     return new Barrier({ kv: this.kv, txn: () => this.txn(), watch, pool: this.#pool, clock, random }, name);
   }
 
-  /** Opens once each participant has counted down. All must name the same ones. */
+  /**
+   * Returns a latch that opens when every participant has counted down. All clients must list the same participants.
+   */
   latch(name: string, participants: readonly string[]): Latch {
     const { clock, random } = this.#parts;
     const watch = this.watch.bind(this);
     return new Latch({ txn: () => this.txn(), watch, clock, random }, name, participants);
   }
 
-  /** One leader at a time. */
+  /** Returns a leader election, in which one candidate leads at a time. */
   election(name: string): Election {
     return this.#grants.election(name);
   }
 
   /**
-   * Runs a job at the times of a rule, each time on one of the instances that ask for it. Needs `node-cron`, which reads the rule. Rejects
-   * with INVALID_ARGUMENT where the rule or an option makes no sense, and does not wait for the cluster.
+   * Runs `job` on a cron schedule. Each run happens on one of the processes that registered this name. Resolves without
+   * waiting for the cluster.
+   *
+   * @throws INVALID_ARGUMENT for an invalid rule or option, or UNSUPPORTED if the `node-cron` package is not installed.
+   * @example
+   * await client.cron('cleanup', { rule: '0 3 * * *', timezone: 'UTC' }, async () => cleanUp());
    */
   cron(name: string, options: CronOptions, job: CronJob): Promise<Schedule> {
     return this.schedules.start(name, options, job);
   }
 
-  /** Everything that happens to a key, or to a range of them. Begins when it is iterated; leaving the loop ends it. */
+  /**
+   * Watches a key or range, and resumes after reconnects. Iterating starts the watch, and leaving the loop ends it.
+   *
+   * @example
+   * for await (const batch of client.watch({ prefix: 'config/' })) console.log(batch);
+   */
   watch(range: KeyRange, options: WatchOptions = {}): Watch {
     this.#parts.requests.checkWatched(range);
     checkOptions('client.watch', options, WATCH_OPTIONS, ['revision']);
@@ -183,7 +211,7 @@ export class Client implements AsyncDisposable {
     return new Watch(range, options, this.#watchPorts);
   }
 
-  /** The keys below a prefix, with values that fit a schema. */
+  /** Returns a typed view of the keys under `prefix`, whose values are validated against the schema `options.value`. */
   keyspace<Input, Output, Key = string>(
     prefix: string,
     options: KeyspaceOptions<Input, Output, Key>,
@@ -192,23 +220,27 @@ export class Client implements AsyncDisposable {
     return new Keyspace(this.kv, (range, watchOptions) => this.watch(range, watchOptions), prefix, options);
   }
 
-  /** What happens to this client from now on, until it is closed or the loop is left. */
+  /**
+   * Yields future connection, leader and lease events, until the client closes, the signal aborts or the loop is left.
+   */
   status(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<Status> {
     checkOptions('client.status', options, { signal: true });
     return this.#parts.board.listen(options.signal);
   }
 
-  /** Counts since the beginning, and what is under way now. */
+  /** Returns the client's counters since `connect`, and the current numbers of requests, leases and watches. */
   stats(): Readonly<ClientStats> {
     const { count: leases, marginMsMin: leaseMarginMsMin } = this.lease;
     return { ...this.#parts.stats(), leases, leaseMarginMsMin, watches: this.#watches.size };
   }
 
   /**
-   * Ends everything that this client began. Loops over watches, leaders and status end, leases are revoked, the session is closed, and calls that wait
-   * for other clients reject with CLOSED. Other calls, the jobs of schedules, the bodies of `run` and those of `lead`, whose signal is aborted,
-   * may finish for at most `timeout` ms (default 5,000); where they take all of it, the leases get at most a second more. The job or body that
-   * calls this first is not waited for. Safe to call again; never rejects.
+   * Closes the client. It revokes the client's leases, which releases its locks, and closes the session. Watch,
+   * `observe` and `status` loops end. Admin calls and calls that wait for other clients reject with CLOSED.
+   *
+   * Other pending calls, cron jobs and `run` and `lead` callbacks get `timeout` ms (default 5,000) to finish, and the
+   * signal of `lead` is aborted. If they use all of that time, revoking the leases takes at most one more second. A job
+   * or callback that makes the first `close` call is not waited for. `close` is idempotent and never rejects.
    */
   close({ timeout = CLOSE_MS }: { readonly timeout?: number } = {}): Promise<void> {
     this.#closing ??= this.#close(Math.max(0, Number(timeout) || 0));
@@ -222,14 +254,14 @@ export class Client implements AsyncDisposable {
   async #close(timeoutMs: number): Promise<void> {
     const { caller, clock, board, memberEnded, end } = this.#parts;
     const deadlineAt = clock.now() + timeoutMs;
-    // It does not come back, so nobody waits for its answers.
+    // An in-process member never restarts, so pending calls fail as soon as it has stopped.
     void memberEnded?.then(() => caller.close(0));
     for (const watch of this.#watches) watch.close();
-    // What a lock guards goes on, so the lock must: also that of a body which begins while a job ends.
+    // Locks stay held until their callbacks finish, including callbacks that start while a cron job is finishing.
     await Promise.all([this.schedules.close(timeoutMs), this.#grants.resign(timeoutMs)]);
     await this.#grants.drainRuns(Math.max(0, deadlineAt - clock.now()));
     this.#pool.close();
-    // In this order: the leases are revoked by the last calls that the caller takes.
+    // The order matters: the revocations must be submitted before the caller stops accepting calls.
     const leftMs = Math.max(deadlineAt - clock.now(), Math.min(timeoutMs, LEAVE_MS));
     await Promise.all([this.lease.revokeAll(leftMs), caller.close(leftMs)]);
     end();

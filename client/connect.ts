@@ -1,4 +1,4 @@
-/** The composition root: builds a client of its parts. Decides nothing that a part could decide. */
+/** The composition root: creates the parts of a client and wires them together. */
 import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { Admin, type AdminClient } from './admin/admin.js';
@@ -55,26 +55,34 @@ import { WorkerKeeper } from './worker/worker-keeper.js';
 export type { ConnectOptions };
 
 const TIMEOUT_MS = 5_000;
-/** Members take 128, with a space and the words. */
+/** Members accept client names of 128 bytes. The rest is needed for a space and the random suffix. */
 const NAME_BYTES_MAX = 111;
 const NAME_WORDS = 2;
-/** Where a member in this process is said to be. */
+/** Placeholder address of an in-process member. */
 const IN_PROCESS = 'in-process:1';
 
-/** A member in this process: what `startServer` of @quorate/server resolves with. */
+/** A member that runs in this process, as returned by `startServer`. */
 export interface InProcessServer {
   /** The member's in-process transport. */
   readonly inProcess?: MemberDoor;
   /** @deprecated Use `inProcess`. */
   readonly door?: MemberDoor;
-  /** Settles when it has ended. */
+  /** Settles when the member has stopped. */
   readonly done?: Promise<unknown>;
 }
 
 /**
- * Connects to a cluster: `a:2379,b:2379`, URLs, or a list of either; or to a member in this process. Resolves once a
- * member has answered; rejects with UNAVAILABLE when none does in time, and says what happened at each endpoint. Without a
- * target, the environment says where the cluster is, in QUORATE_ENDPOINTS and others, or in the variables of etcdctl.
+ * Connects to a Quorate or etcd cluster, and resolves when a member has responded.
+ *
+ * @param target Endpoints such as `a:2379,b:2379` or `https://a:2379`, an array of them, or an in-process member. If
+ * omitted, the endpoints, TLS files and login come from `QUORATE_ENDPOINTS` and related variables, or else from
+ * etcdctl's.
+ * @throws UNAVAILABLE, with the error of each endpoint, if no member responds within `connectTimeout`; INVALID_ARGUMENT
+ * for an invalid target or option; AUTHENTICATION_FAILED for a wrong login; CANCELED if `signal` is aborted.
+ * @example
+ * const client = await connect('10.0.0.1:2379,10.0.0.2:2379', { namespace: 'orders/' });
+ * await client.kv.put('greeting', 'hello');
+ * await client.close();
  */
 export async function connect(
   target?: string | readonly string[] | InProcessServer,
@@ -124,7 +132,10 @@ export function createAdmin(
   return Object.assign(new Admin(basis), { close: basis.end });
 }
 
-/** Refuses certificates and keys that cannot be used. A file that is missing may still appear, so connecting retries it. */
+/**
+ * Rejects unusable certificates and keys. A missing file is not an error here, because it may appear before the
+ * timeout.
+ */
 async function checkTlsMaterial(tls: TlsOptions): Promise<void> {
   await new TlsMaterial(tls, silentLogger).read().catch((error: unknown) => {
     if (error instanceof TlsMaterialError)
@@ -140,7 +151,7 @@ function textOf(path: string): string {
   }
 }
 
-/** What all parts of a client share. */
+/** The state and services that all parts of a client share. */
 interface Basis {
   readonly rotation: MemberRotation;
   readonly watchRotation: StreamRotation;
@@ -162,14 +173,14 @@ interface Basis {
   readonly memberTime: MemberTime;
   readonly openStreams: OpenStreams;
   readonly board: StatusEmitter;
-  /** Undefined: the loop renews leases. */
+  /** Renews leases in a worker thread. Undefined if the main event loop renews them. */
   readonly renewer: WorkerKeeper | undefined;
   readonly onEvent: (event: CallerEvent) => void;
   readonly memberEnded?: Promise<unknown> | undefined;
   readonly end: () => void;
 }
 
-/** Nothing is asked of the network yet: whatever fails here is due to an argument. */
+/** Builds the shared parts without any network I/O, so every failure here is reported as INVALID_ARGUMENT. */
 function checkedBasis(target: unknown, options: ConnectOptions): Basis {
   try {
     const server: InProcessServer = typeof target === 'object' && target !== null ? target : {};
@@ -200,7 +211,7 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
   for (const warning of warnings) if (warning !== undefined) logger.warn(warning);
   const transport = options.transport ?? new GrpcTransport(tls, proxyOf(options.proxy), logger);
   const connections = new Connections(transport);
-  // Renewals wait for nothing else: they have connections of their own.
+  // Keepalives use separate connections, so that other traffic cannot delay them.
   const leaseConnections = new Connections(transport);
   const discovered: DiscoveredMembers = { addresses: [] };
   const rotation = new MemberRotation(addresses, random, discovered);
@@ -278,7 +289,7 @@ function renewerOf(
   return new WorkerKeeper({ addresses, tls, auth, proxy }, discovered, clock, logger);
 }
 
-/** Asks for as long as `timeoutMs` allows: members may be about to start. Answers what is left of that time. */
+/** Logs in, retrying for up to `timeoutMs` because the members may still be starting. Returns the remaining time. */
 async function firstToken(
   { tokens, clock, random, rotation }: Basis,
   timeoutMs: number,
@@ -307,10 +318,11 @@ interface Opened {
   readonly isExactlyOnce: boolean;
 }
 
-/** Over a session, where the members keep such; else one by one. */
+/** Opens a session. Falls back to unary calls if the members do not support sessions, as with etcd. */
 async function openCaller(basis: Basis, options: ConnectOptions, leftMs: number): Promise<Opened> {
   const { name = 'quorate-client', signal, connectTimeout = TIMEOUT_MS } = options;
-  // Members that were started anew may give the id of this session to another client: they tell the two apart by the name.
+  // A newly bootstrapped cluster may reuse this session's ID. The random suffix lets members tell the two clients
+  // apart.
   const clientName = `${shortened(name)} ${randomId(basis.random, NAME_WORDS)}`;
   const session = new SessionCaller({ ...basis, clientName });
   const opening = await orAborted(session.start(leftMs, connectTimeout), signal, () => session.close(0));
@@ -326,7 +338,7 @@ async function openCaller(basis: Basis, options: ConnectOptions, leftMs: number)
   return { caller, isExactlyOnce: false };
 }
 
-/** Any gRPC service knows no sessions. Those of etcd know what a range is, whatever else they say. */
+/** Throws if the server is not etcd. Every gRPC server lacks sessions, but only etcd implements the Range RPC. */
 async function requireEtcd(caller: Caller, requests: Requests, options: CallOptions): Promise<void> {
   try {
     await caller.call(requests.get('quorate', 'serializable'), options);
@@ -338,14 +350,14 @@ async function requireEtcd(caller: Caller, requests: Requests, options: CallOpti
   }
 }
 
-/** Asks the whole cluster, whoever the user is. */
+/** Returns the cluster's current revision with a linearizable request that works for any user. */
 async function newestRevision(caller: Caller, requests: Requests): Promise<Revision> {
   const options = { timeout: Infinity };
   try {
     return (await caller.call(requests.range('quorate', 'linearizable', { countOnly: true }), options)).revision;
   } catch (error) {
     if (!isQuorateError(error, 'PERMISSION_DENIED')) throw error;
-    // A transaction that does nothing is about no key, so nobody is refused. But it takes the way of a write.
+    // An empty transaction needs no permission. It is only the fallback, because it goes through the log like a write.
     const answer = await caller.call(requests.guardedTxn([], [], [], []), options);
     if (answer === undefined) throw error;
     return answer.revision;
@@ -385,7 +397,7 @@ function clientOf(basis: Basis, { caller, isExactlyOnce }: Opened): Client {
   });
 }
 
-/** As many whole characters as fit. */
+/** Truncates the name to NAME_BYTES_MAX bytes. */
 function shortened(name: string): string {
   let short = name;
   while (Buffer.byteLength(short) > NAME_BYTES_MAX) short = short.slice(0, -1);

@@ -1,4 +1,4 @@
-/** `quoratectl __complete WORDS`: what a shell asks at each press of the tab key. It never fails, and never takes long. */
+/** `quoratectl __complete WORDS`, which shells run when Tab is pressed. It ignores errors and has a short timeout. */
 import { nextWords } from './arguments/complete.js';
 import { optionsFor, readCommandLine } from './arguments/command-line.js';
 import { Given } from './core/options.js';
@@ -23,7 +23,7 @@ export async function complete(host: Host, commands: readonly CommandSpec[]): Pr
   const { candidates, names } = nextWords(words, typed, commands);
   const found = names === undefined ? [] : await liveNames(host, commands, names, words, typed).catch(() => []);
   const offers = [...candidates, ...found].filter(({ word }) => {
-    // What has characters that do not show cannot be chosen by looking at it.
+    // Names with control characters are not offered, because they cannot be displayed faithfully.
     return word.startsWith(typed) && word !== '' && oneLine(word) === word;
   });
   const lines = offers.slice(0, NAMES_MAX).map(({ word, meaning }) => `${word}\t${oneLine(meaning)}\n`);
@@ -55,7 +55,7 @@ async function liveNames(
   const ending = new AbortController();
   const [{ Cluster }, { namesOf }] = await Promise.all([import('./cluster/cluster.js'), import('./cluster/names.js')]);
   const namespace = command?.isNamespaced === true ? given.text('namespace') : undefined;
-  // Nobody is asked for a password in the middle of a line.
+  // Completion must never prompt for a password.
   const cluster = await Cluster.open(settings, { ...host, isInputTerminal: false }, ending.signal, namespace);
   const timer = setTimeout(() => ending.abort(new Error('late')), NAMES_MS);
   try {

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** The command `quoratectl`: the process around a command, and its end. */
+/** The entry point of `quoratectl`: implements Host on the real process, runs the command and exits. */
 import { fstatSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
@@ -7,16 +7,16 @@ import { Failure, misuse } from './core/failure.js';
 import type { Host } from './core/host.js';
 import { run } from './run.js';
 
-/** Far above what members take in one request. */
+/** The limit for stdin, far above the largest request that a member accepts. */
 const INPUT_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Whoever reads no more wants no more: `quoratectl ls | head -1`. */
+/** Exit quietly when the reader closes the pipe, as in `quoratectl ls | head -1`. */
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  // Anything else is told by `print`.
+  // `print` reports all other errors.
   if (error.code === 'EPIPE') process.exit(0);
 });
 
-// A terminal that is gone must not end what holds a lock.
+// A closed terminal must not crash a process that holds a lock.
 process.stderr.on('error', () => undefined);
 
 const host: Host = {
@@ -42,7 +42,8 @@ const host: Host = {
       if (bytes > INPUT_BYTES_MAX) throw misuse(`stdin has more than ${INPUT_BYTES_MAX} bytes`);
       pieces.push(piece);
     }
-    // Node.js opens /dev/null where stdin is closed, as in `kubectl exec` without -i: nobody meant to say nothing.
+    // Node.js opens /dev/null for a closed stdin, as in `kubectl exec` without -i. That must not count as an empty
+    // value.
     if (bytes === 0 && fstatSync(0).isCharacterDevice() && !process.stdin.isTTY) {
       throw misuse(
         'stdin is closed, so there is nothing to read',
@@ -54,14 +55,14 @@ const host: Host = {
   readSecret: (question) =>
     new Promise((resolve, reject) => {
       process.stderr.write(question);
-      // What is typed is echoed to here.
+      // Discards the echo of the typed password.
       const nowhere = new Writable({ write: (_data, _encoding, done) => done() });
       const lines = createInterface({ input: process.stdin, output: nowhere, terminal: true });
       lines.once('line', (line) => {
         resolve(line);
         lines.close();
       });
-      // Without a line before it: Ctrl-D.
+      // Closing before a line was entered means Ctrl-D. After a line, the rejection has no effect.
       lines.once('close', () => {
         process.stderr.write('\n');
         reject(misuse('nobody has typed the password'));

@@ -1,4 +1,4 @@
-/** One command from its words to its exit code. Touches the process through Host alone. */
+/** Parses and runs one command, and returns its exit code. All access to the process goes through Host. */
 import { setTimeout as delay } from 'node:timers/promises';
 import {
   checkCommandLine,
@@ -103,7 +103,7 @@ async function execute(host: Host, { args, rest, values }: CommandLine, spec: Co
   }
 }
 
-/** With `--watch` until somebody ends it, whatever becomes of the cluster meanwhile. */
+/** Runs the command once, or with `--watch` repeatedly until interrupted. Only usage errors end the repetition. */
 async function repeated(
   { given, output, host, signal }: Call,
   once: () => Promise<Exit | number>,
@@ -111,7 +111,7 @@ async function repeated(
   const pauseMs = given.duration('watch', 100);
   if (pauseMs === undefined) return once();
   for (;;) {
-    // A terminal shows the newest answer, in the place of the last one.
+    // On a terminal, each result replaces the previous one.
     if (host.isTerminal && output.format === 'table') await host.print('\x1b[H\x1b[2J');
     await once().catch((error: unknown) => {
       const failure = failureOf(error);
@@ -123,13 +123,13 @@ async function repeated(
 }
 
 function formatFrom(text = 'table'): Format {
-  // etcdctl's word for what people read.
+  // `simple` is etcdctl's name for the human-readable format.
   const format = text === 'simple' ? 'table' : formats.find((known) => known === text);
   if (format !== undefined) return format;
   throw new Failure('usage', `there is no output ${JSON.stringify(text)}`, { hint: formats.join(', ') });
 }
 
-/** Known before the settings are: what is wrong may be these. */
+/** Whether errors are printed as JSON. It does not use the settings, because loading them may be what failed. */
 function isForPrograms({ environment }: Host, { values }: CommandLine): boolean {
   const format = values.get('output') ?? environment['QUORATE_OUTPUT'];
   return format === 'json' || format === 'jsonl';

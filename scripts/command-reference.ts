@@ -1,4 +1,4 @@
-/** The reference of `quoratectl`, from the table that the command itself goes by. */
+/** Generates the command reference of `quoratectl` from its command table. */
 import { optionText } from '../ctl/arguments/help.js';
 import { groups } from '../ctl/spec/commands.js';
 import { globalOptions } from '../ctl/spec/global-options.js';
@@ -20,12 +20,12 @@ export function commandReference(): string {
   return `${sections.join('\n')}\n### Options of all commands\n\n${markdownTable(['option', 'means'], options)}`;
 }
 
-/** In a table a bar ends the cell, in code as well. */
+/** Formats inline code for a Markdown table, where `|` must be escaped even inside backticks. */
 function code(text: string): string {
   return `\`${text.replaceAll('|', '\\|')}\``;
 }
 
-/** The page with the reference in its place. */
+/** Returns the page with the generated section replaced. */
 export function withReference(page: string): string {
   const [begin, end] = [page.indexOf(BEGIN), page.indexOf(END)];
   if (begin === -1 || end < begin) throw new Error(`the page must have ${BEGIN.trim()} and ${END.trim()}`);

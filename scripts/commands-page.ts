@@ -1,4 +1,4 @@
-/** npm run docs:commands: writes the reference of `quoratectl` into its page. */
+/** `npm run docs:commands`: updates the generated section of docs/reference/quoratectl.md. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { withReference } from './command-reference.js';

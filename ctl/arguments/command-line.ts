@@ -1,4 +1,4 @@
-/** From the words of a command line to a command, its arguments and its options. Options may stand anywhere. */
+/** Parses a command line into a command, its arguments and its options. Options may appear anywhere. */
 import { parseArgs } from 'node:util';
 import { closestMatch } from 'leven';
 import { misuse } from '../core/failure.js';
@@ -7,14 +7,14 @@ import { globalOptions, namespaceOption, watchOption } from '../spec/global-opti
 import type { CommandSpec, OptionSpec } from '../spec/spec.js';
 
 export interface CommandLine {
-  /** Undefined: the words name none. */
+  /** Undefined if the words match no command. */
   readonly command: CommandSpec | undefined;
-  /** All words that are no options, those that name the command included. */
+  /** All positional words, including the command's name. */
   readonly words: readonly string[];
   readonly args: readonly string[];
   readonly rest: readonly string[];
   readonly values: Values;
-  /** Whether `--` stands between two arguments. */
+  /** Whether `--` appears between two arguments. */
   readonly hasSplitArgs: boolean;
 }
 
@@ -22,7 +22,7 @@ const DISTANCE_MAX = 3;
 
 type Token = NonNullable<ReturnType<typeof tokensOf>>[number];
 
-/** Says nothing yet about what is wrong: the form of the answer has to be known first. */
+/** Parses without validating, because errors must be printed in the output format that the same line selects. */
 export function readCommandLine(args: readonly string[], commands: readonly CommandSpec[]): CommandLine {
   const tokens = tokensOf(args, commands);
   const places = tokens.filter((token) => token.kind === 'positional');
@@ -47,7 +47,7 @@ export function readCommandLine(args: readonly string[], commands: readonly Comm
   };
 }
 
-/** Throws Failure for options that the command does not take, and for too few or too many words. */
+/** Throws a usage Failure for an option that the command does not take, and for too few or too many arguments. */
 export function checkCommandLine(line: CommandLine, commands: readonly CommandSpec[]): void {
   const { command, args, rest, values } = line;
   if (command === undefined) return;
@@ -123,7 +123,9 @@ export function optionsFor(command: CommandSpec): readonly OptionSpec[] {
   ];
 }
 
-/** The longest name that the words begin with. */
+/**
+ * Returns the command with the longest name or alias that `words` starts with, and the number of words in that name.
+ */
 export function commandFrom(
   words: readonly string[],
   commands: readonly CommandSpec[],
@@ -140,7 +142,9 @@ function optionsOf(commands: readonly CommandSpec[]): readonly OptionSpec[] {
   return [...globalOptions, namespaceOption, watchOption, ...commands.flatMap(({ options }) => options)];
 }
 
-/** An option takes a value everywhere or nowhere: which command is meant is not known yet. */
+/**
+ * Tokenizes before the command is known. This works because an option takes a value either in all commands or in none.
+ */
 function tokensOf(args: readonly string[], commands: readonly CommandSpec[]) {
   const known = optionsOf(commands).flatMap(({ name, value, aliases = [] }) =>
     [name, ...aliases].map((alias) => {
@@ -167,7 +171,7 @@ function valuesOf(tokens: readonly Token[], options: readonly OptionSpec[]): Val
       values.set(token.name, `${earlier},${value}`);
       continue;
     }
-    // etcdctl's switches may say so in words.
+    // As in etcdctl, a boolean flag may have a value, such as `--prefix=false`.
     values.set(
       option?.name ?? token.name,
       isSwitch && typeof value === 'string' ? (booleanFrom(value) ?? value) : value,
@@ -189,7 +193,7 @@ function unknownOption(
   commands: readonly CommandSpec[],
 ): Error {
   if (/^\d$/.test(name)) return misuse(`-${name} is no option`, 'write -- before words that begin with a dash');
-  // A single letter is near to any short word.
+  // Single-letter aliases are not suggested, because their edit distance to any short word is small.
   const names = taken.flatMap(({ name: own, aliases = [] }) => [own, ...aliases]).filter((own) => own.length > 1);
   const begun = name.length === 1 ? undefined : names.find((own) => own.startsWith(name));
   const near = begun ?? closest(name, names);

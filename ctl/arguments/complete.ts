@@ -1,4 +1,4 @@
-/** Which words may come next on a command line, each with what it means. */
+/** Computes shell completion candidates from the command table. */
 import type { CommandSpec, OptionSpec } from '../spec/spec.js';
 import { optionsFor, readCommandLine } from './command-line.js';
 import { globalOptions } from '../spec/global-options.js';
@@ -10,11 +10,11 @@ export interface Candidate {
 
 export interface Wanted {
   readonly candidates: readonly Candidate[];
-  /** What names are wanted from the cluster or the contexts file: LOCK, MEMBER ... */
+  /** The placeholder, such as LOCK or MEMBER, whose values must be fetched from the cluster or the contexts file. */
   readonly names: string | undefined;
 }
 
-/** `words`: those before the one that is being typed. */
+/** Returns the completions for the partial word `typed`, given the `words` before it. */
 export function nextWords(words: readonly string[], typed: string, commands: readonly CommandSpec[]): Wanted {
   const line = readCommandLine(words, commands);
   const { command } = line;
@@ -31,7 +31,9 @@ export function nextWords(words: readonly string[], typed: string, commands: rea
   };
 }
 
-/** Undefined: the word before is no option that waits for its value. */
+/**
+ * Returns the value placeholder of the option `before`, or undefined if that word is not an option that takes a value.
+ */
 function valueWanted(before: string, options: readonly OptionSpec[]): string | undefined {
   const name = /^--?([a-z-]+)$/.exec(before)?.[1];
   return options.find(({ name: own, aliases = [] }) => name === own || (name !== undefined && aliases.includes(name)))
@@ -46,7 +48,7 @@ function optionCandidate({ name, summary }: OptionSpec): Candidate {
   return { word: `--${name}`, meaning: summary };
 }
 
-/** The first words of commands, or the second ones after the first is there. */
+/** Returns the top-level commands, or the subcommands if the first word has been typed. */
 function commandWords(words: readonly string[], commands: readonly CommandSpec[]): readonly Candidate[] {
   const found = new Map<string, string>();
   const [first] = words[0] === 'help' ? words.slice(1) : words;

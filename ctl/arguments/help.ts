@@ -1,4 +1,4 @@
-/** What people read when they ask how something is done. */
+/** Renders help texts from the command table. */
 import { type Column, grid } from '../output/grid.js';
 import { globalOptions } from '../spec/global-options.js';
 import type { Group } from '../spec/commands.js';
@@ -20,7 +20,7 @@ export function overview(groups: readonly Group[]): string {
   );
 }
 
-/** Of those that begin with a word, such as `locks`. Undefined: there are none. */
+/** Returns the help for a command group such as `locks`, or undefined if there is no such group. */
 export function groupHelp(word: string, commands: readonly CommandSpec[]): string | undefined {
   const own = commands.filter(({ name }) => name.startsWith(`${word} `));
   return own.length === 0 ? undefined : `Usage: quoratectl ${word} COMMAND\n\n${commandList(own)}`;

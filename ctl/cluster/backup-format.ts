@@ -8,7 +8,7 @@ const HEAD_BYTES = 512;
 /** Offsets in bbolt's first page. */
 const META = { magic: 16, pageBytes: 24, pages: 56, end: 64 } as const;
 const MAGIC = 0xed_0c_da_ed;
-/** Offset, signature and name. `quorate restore` has the same list. */
+/** Offset, magic bytes and description of archive formats, for error messages. `quorate restore` has the same list. */
 const FORMATS = [
   [0, '504b0304', 'a zip archive'],
   [257, '7573746172', 'a tar archive'],
@@ -21,7 +21,7 @@ const FORMATS = [
 ] as const;
 
 export interface BackupFacts {
-  /** Uncompressed. */
+  /** The uncompressed size. */
   readonly bytes: number;
   readonly sha256: string;
 }

@@ -1,10 +1,12 @@
-/** The cluster of a command: single calls for what is looked at, and a client for what is written or goes on. */
+/**
+ * A command's access to the cluster: the admin client for sessionless calls, and full clients for writes and watches.
+ */
 import { type Admin, type AdminClient, type Client, connect, createAdmin } from '@quorate/client';
 import type { Host } from '../core/host.js';
 import type { Settings } from '../settings/settings.js';
 import { type Target, targetOf } from './target.js';
 
-/** At its end a command waits no longer for the cluster to hear of it. */
+/** How long an exiting command waits for the cluster to acknowledge that its clients have closed. */
 const CLOSE_MS = 2_000;
 const ignore = (): void => undefined;
 const SILENT = { debug: ignore, info: ignore, warn: ignore, error: ignore };
@@ -12,7 +14,7 @@ const SILENT = { debug: ignore, info: ignore, warn: ignore, error: ignore };
 export interface ClientOptions {
   /** The prefix of the client's keys and locks. Default: the namespace of the command. */
   readonly namespace?: string | undefined;
-  /** Ends the connecting. Default: with the command. */
+  /** Aborts connecting. Default: the signal of the command. */
   readonly signal?: AbortSignal;
 }
 
@@ -48,7 +50,7 @@ export class Cluster {
     return admin;
   }
 
-  /** A new one. It is closed with the command. */
+  /** Connects a new client, which is closed when the command ends. */
   client({ namespace = this.namespace, signal = this.#signal }: ClientOptions = {}): Promise<Client> {
     const { addresses, tls, auth, timeoutMs } = this.target;
     const say = (text: string): void => this.#host.printError(`quoratectl: ${text}\n`);

@@ -1,29 +1,29 @@
-/** Who waits for whom, and whether that leads back to where it began. */
+/** Detects deadlocks as cycles in the wait-for graph of lock holders and waiters. */
 import { type Attempt, type Queue, whoIs } from './grants.js';
 
-/** `who` waits for a name that the next one in the circle holds. */
+/** An edge of the wait-for graph: `who` waits for a lock that the next client in the cycle holds. */
 export interface Link {
   readonly who: string;
   readonly waitsFor: string;
-  /** Of what it waits for, without its kind. */
+  /** The name of the awaited lock, without its kind. */
   readonly name: string;
-  /** Of the one that holds it. */
+  /** The fencing token of the awaited lock's holder. */
   readonly token: number;
 }
 
 export type Circle = readonly Link[];
 
-/** Clients that say no owner are told apart by their lease. */
+/** Identifies a client by its owner string, or by its lease if it has none. */
 const identityOf = ({ owner, lease }: Attempt): string => (owner === '' ? `lease ${lease}` : owner);
 
 /**
- * Only the first ones of each queue are known, so a circle may be missed. And one client may wait in one place while it works in another:
- * then its circle ends by itself.
+ * Returns suspected deadlocks. Members report only the first waiters of each queue, so a cycle can be missed. A client
+ * may also wait for one lock while it works under another, in which case the cycle resolves by itself.
  */
 export function circlesIn(queues: readonly Queue[]): readonly Circle[] {
   const links = new Map<string, { readonly link: Link; readonly to: string }[]>();
   for (const { kind, name, granted, waiting } of queues) {
-    // Candidates have other work meanwhile.
+    // Election candidates are not blocked while they wait.
     if (kind === 'election') continue;
     for (const waiter of waiting) {
       const from = identityOf(waiter);
@@ -45,7 +45,7 @@ export function circlesIn(queues: readonly Queue[]): readonly Circle[] {
   return circles;
 }
 
-/** Goes along the links until one leads to where the path has been. `done`: from there no new circle is found. */
+/** Finds a cycle by depth-first search from `start`. `done` holds the clients from which no new cycle can be found. */
 function circleFrom(
   start: string,
   links: ReadonlyMap<string, readonly { readonly link: Link; readonly to: string }[]>,

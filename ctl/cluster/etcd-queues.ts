@@ -1,9 +1,11 @@
-/** Locks and elections of etcd's own API: keys below a name, each on a lease, of which the oldest has the turn. */
+/**
+ * Reads locks and elections of etcd's concurrency API: leased keys under `NAME/`, of which the oldest is the holder.
+ */
 import type { Admin } from '@quorate/client';
 import { type Entry, readRange } from './keys.js';
 import { prefixRange } from './ranges.js';
 
-/** In the order of their turns. */
+/** Returns the holder's key, followed by the waiters' keys in queue order. */
 export async function readEtcdQueue(
   admin: Admin,
   name: string,

@@ -1,12 +1,12 @@
-/** The folders that `/` makes of keys. Their contents are counted and not read, however much there is. */
+/** Lists keys as directories separated by `/`. The keys of a large subdirectory are counted without being read. */
 import type { Cluster } from './cluster.js';
 import { readRange } from './keys.js';
 import { endOfPrefix, prefixRange } from './ranges.js';
 
 export interface Child {
-  /** The whole key, or all up to the slash that ends a folder. */
+  /** A full key, or a directory's prefix including its trailing slash. */
   readonly path: Buffer;
-  /** Undefined: it is a key, not a folder. */
+  /** The number of keys in the directory. Undefined if this child is a key. */
   readonly keys: number | undefined;
 }
 
@@ -19,7 +19,7 @@ export interface Listing {
 
 const PAGE = 1_000;
 
-/** `folder` ends with a slash, or is empty. */
+/** Lists the direct children of `dir` at one revision. `dir` is empty or ends with a slash. */
 export async function listFolder(
   { admin, namespace }: Cluster,
   folder: Buffer,
@@ -46,18 +46,18 @@ export async function listFolder(
       key = Buffer.concat([last.path, Buffer.from([0])]);
       continue;
     }
-    // The rest of that folder is of no interest but for its number.
+    // Count the keys of the last subdirectory, and skip past it.
     const { count } = await readRange(admin, prefixRange(last.path), { ...options, countOnly: true, revision });
     children.push(...found.slice(0, -1), { path: last.path, keys: count });
     key = endOfPrefix(last.path);
   }
 }
 
-/** `keys`: in their order. */
+/** Groups sorted keys into the children of a directory whose prefix is `dirBytes` long. */
 export function childrenOf(keys: readonly Buffer[], folderBytes: number): readonly Child[] {
   const children: { path: Buffer; keys: number | undefined }[] = [];
   for (const key of keys) {
-    // A slash at the beginning separates nothing.
+    // A leading slash does not start a subdirectory.
     const slash = key.indexOf('/', folderBytes + 1);
     const last = children.at(-1);
     if (slash === -1) children.push({ path: key, keys: undefined });

@@ -1,4 +1,4 @@
-/** Locks, semaphores and elections as the members keep them: named queues of attempts. */
+/** Reads locks, semaphores and elections. Members store each as a named queue of holders and waiters. */
 import type { Admin } from '@quorate/client';
 import {
   CoordinationDefinition,
@@ -12,26 +12,26 @@ import type { Cluster } from './cluster.js';
 import { hexId } from './ids.js';
 import { prefixRange, type WireRange } from './ranges.js';
 
-/** What the client puts before a name, so that names of different kinds have nothing to do with each other. */
+/** The SDK stores a lock as `KIND/NAME`, so that equal names of different kinds do not collide. */
 export const lockKinds = ['mutex', 'rwLock', 'semaphore', 'cron'] as const;
 export type QueueKind = (typeof lockKinds)[number] | 'election' | 'other';
 
-/** One that holds or waits. */
+/** A holder or waiter in a queue. */
 export interface Attempt {
   readonly attempt: string;
-  /** 0: it waits. */
+  /** The fencing token, or 0 for a waiter. */
   readonly token: number;
   readonly lease: string;
-  /** How long it has held, or waited, in steps of ten seconds. */
+  /** How long the entry has held the lock or waited, with a resolution of ten seconds. */
   readonly ageMs: number;
   readonly owner: string;
-  /** What it says of itself. */
+  /** The description that the client attached to its acquire request. */
   readonly metadata: Buffer;
   readonly value: Buffer;
   readonly isShared: boolean;
   readonly weight: number;
   readonly priority: number;
-  /** It is lost, and keeps others out for its lock-delay. */
+  /** True if the holder has lost the lock, and this entry only blocks others until its lock-delay ends. */
   readonly isBar: boolean;
 }
 
@@ -39,7 +39,7 @@ export interface Queue {
   readonly kind: QueueKind;
   /** The name that clients use. In a namespace other than the selected one, the full name `NAMESPACE` + `KIND/NAME`. */
   readonly name: string;
-  /** As the members have it. */
+  /** The name as the members store it, including namespace and kind. */
   readonly fullName: Buffer;
   readonly granted: readonly Attempt[];
   readonly waiting: readonly Attempt[];
@@ -80,7 +80,9 @@ export async function readGrants(
   }
 }
 
-/** The queues that a name can mean: one of each kind, and that which members call so. */
+/**
+ * Returns the non-empty queues that `name` can refer to: `KIND/name` for each kind, or `name` itself as a full name.
+ */
 export async function findQueues(
   { admin, namespace }: Cluster,
   name: string,
@@ -98,13 +100,13 @@ export async function findQueues(
   return { queues, waits: found.flatMap(({ waits }) => waits), member: found[0]?.member ?? '' };
 }
 
-/** What is known of who it is, in a few words. */
+/** Describes a holder or waiter by its metadata, or else by its owner string or lease. */
 export function whoIs({ metadata, owner, lease }: Attempt): string {
   const said = metadata.length > 0 ? shownBytes(metadata) : owner;
   return said === '' ? `lease ${lease}` : said;
 }
 
-/** The cluster's time moves in steps. */
+/** The resolution of cluster time, the replicated clock from which ages are computed. */
 const STEP_MS = 10_000;
 
 export function ageText({ ageMs }: Attempt): string {

@@ -1,11 +1,11 @@
-/** Ids of members, clusters and leases: 64 bits, written in 16 hexadecimal digits. */
+/** Formats and parses 64-bit IDs as 16 hexadecimal digits. */
 import { misuse } from '../core/failure.js';
 
 export function hexId(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16).padStart(16, '0');
 }
 
-/** Leading zeros may be left out, as etcdctl does. */
+/** Parses a non-zero hexadecimal ID. As in etcdctl, leading zeros are optional. */
 export function idFrom(what: string, text: string): bigint {
   const digits = text.replace(/^0x/i, '');
   const id = /^[0-9a-f]{1,16}$/i.test(digits) ? BigInt(`0x${digits}`) : 0n;
@@ -13,7 +13,7 @@ export function idFrom(what: string, text: string): bigint {
   throw misuse(`${what} must be the hexadecimal id of one, not ${JSON.stringify(text)}`);
 }
 
-/** As the wire has ids of leases. */
+/** Converts a lease ID to the signed integer that the protocol uses. */
 export function signedId(id: bigint): bigint {
   return BigInt.asIntN(64, id);
 }

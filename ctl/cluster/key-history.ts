@@ -1,7 +1,4 @@
-/**
- * Everything that a key was, deletions included, as far as the members remember. They are asked by a watch from the oldest revision on:
- * that works with any etcd.
- */
+/** Reads a key's history, including deletions, by watching it from the oldest revision. This also works with etcd. */
 import type { Admin, Stream } from '@quorate/client';
 import { type Event, Event_DeleteCause, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
 import { WatchDefinition, WatchRequest, type WatchResponse } from '@quorate/proto/etcd/watch.js';
@@ -11,15 +8,15 @@ import { Entry, readRange } from './keys.js';
 export interface Change {
   readonly kind: 'put' | 'delete';
   readonly revision: number;
-  /** After a put; undefined: deleted. */
+  /** The key after a put. Undefined for a deletion. */
   readonly entry: Entry | undefined;
-  /** Why it was deleted, where the member says so. */
+  /** Why the key was deleted. Only Quorate reports this. */
   readonly cause: string | undefined;
 }
 
 export interface KeyHistory {
   readonly changes: readonly Change[];
-  /** What was before it is forgotten; 0: nothing is. */
+  /** The revision before which the history is compacted, or 0 if it is complete. */
   readonly compactedRevision: number;
   readonly revision: number;
 }
@@ -31,9 +28,11 @@ const causes: Readonly<Record<number, string>> = {
   [Event_DeleteCause.LEASE_REVOKED]: 'leaseRevoked',
 };
 
-/** Between two questions how far the watch has come. */
+/** Interval between progress requests on the watch stream. */
 const ASK_MS = 100;
-/** Members of etcd 3.4 may answer before they have told everything: so many answers in a row without an event are believed. */
+/**
+ * etcd 3.4 may report progress before it has sent all events, so the watch ends only after this many reports in a row.
+ */
 const QUIET_ANSWERS = 3;
 
 export async function readHistory(admin: Admin, key: Buffer, timeoutMs: number): Promise<KeyHistory> {
@@ -54,11 +53,11 @@ export async function readHistory(admin: Admin, key: Buffer, timeoutMs: number):
 
 interface Goal {
   readonly revision: number;
-  /** Undefined: the key does not exist now, so only the member can say that there is nothing more. */
+  /** The key's mod revision. Undefined if the key does not exist, in which case only progress reports mark the end. */
   readonly lastChange: number | undefined;
 }
 
-/** A number: history begins there. */
+/** Returns the key's changes since revision `from`, or the compaction revision if `from` has been compacted. */
 async function watched(
   admin: Admin,
   member: string,
@@ -107,7 +106,7 @@ function putOf(entry: Entry): Change {
   return { kind: 'put', revision: entry.modRevision, entry, cause: undefined };
 }
 
-/** Asks again and again how far the watch has come, until the time is over. */
+/** Creates the watch, sends periodic progress requests, and cancels the stream at the timeout. */
 class Asking {
   readonly #timeoutMs: number;
   #timer: NodeJS.Timeout | undefined;

@@ -1,4 +1,4 @@
-/** Reads keys by single calls, in pages of one moment. */
+/** Reads keys with sessionless Range calls. */
 import type { Admin } from '@quorate/client';
 import { KVDefinition, type RangeRequest, type RangeResponse } from '@quorate/proto/etcd/kv.js';
 import type { KeyValue as WireKeyValue } from '@quorate/proto/etcd/mvcc.js';
@@ -6,14 +6,13 @@ import { jsonBytes } from '../output/text.js';
 import { hexId } from './ids.js';
 import { inNamespace, type WireRange } from './ranges.js';
 
-/** A key as the client shows it. */
+/** A key-value pair with the same JSON form as the SDK's `KeyValue`. */
 export class Entry {
   readonly key: Buffer;
   readonly value: Buffer;
   readonly createRevision: number;
   readonly modRevision: number;
   readonly version: number;
-  /** Undefined: none. */
   readonly lease: string | undefined;
 
   constructor({ key, value, createRevision, modRevision, version, lease }: WireKeyValue) {
@@ -34,7 +33,7 @@ export class Entry {
 export type ReadOptions = Partial<
   Pick<RangeRequest, 'revision' | 'sortOrder' | 'sortTarget' | 'serializable' | 'keysOnly' | 'countOnly'>
 > & {
-  /** 0: all. */
+  /** Maximum number of keys. 0 means no limit. */
   readonly limit?: number;
   /** Prefix that is added to the range and removed from the returned keys. */
   readonly namespace?: string;
@@ -49,14 +48,14 @@ export interface Found {
   readonly member: string;
 }
 
-/** Far below what one answer may hold. */
+/** Keys per Range call, chosen to stay far below the response size limit. */
 const PAGE = 1_000;
 
-/** All of a range at one moment, however large it is. */
+/** Reads a range of any size, in pages that all use the same revision. */
 export async function readRange(admin: Admin, keys: WireRange, options: ReadOptions = {}): Promise<Found> {
   const { limit = 0, sortOrder, sortTarget, countOnly = false, namespace = '', revision: wanted = 0n } = options;
   const range = inNamespace(namespace, keys);
-  // Only in the order of the keys can a page follow another one.
+  // Paging works only when the results are in key order.
   const isPaged = sortOrder === undefined && sortTarget === undefined && !countOnly && range.rangeEnd.length > 0;
   const entries: Entry[] = [];
   let first: { readonly response: RangeResponse; readonly endpoint: string } | undefined;

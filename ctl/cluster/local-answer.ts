@@ -1,4 +1,4 @@
-/** What is said of an answer that one member gave from its own state: whose it is, and how old it may be. */
+/** Builds the note for `--local` reads, which names the member that responded and warns if its data may be stale. */
 import type { Admin } from '@quorate/client';
 import { shownDuration } from '../core/duration.js';
 
@@ -10,7 +10,7 @@ export async function fromMember(admin: Admin, member: string): Promise<string> 
     const age = seen.leader === undefined ? `, which has had no leader for ${shownDuration(seen.leaderSilenceMs)}` : '';
     return `from ${seen.name === '' ? member : seen.name}${age}`;
   } catch {
-    // Members of etcd and older releases do not say.
+    // etcd and older releases lack the Diagnosis service.
     return `from ${member}, which may be behind`;
   }
 }

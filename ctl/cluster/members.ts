@@ -1,33 +1,36 @@
-/** Who belongs to the cluster, and where clients reach them. */
+/** Helpers that resolve member names, IDs and client addresses. */
 import { type Admin, type Member, type MemberReport, parseEndpoints } from '@quorate/client';
 import { Failure, misuse } from '../core/failure.js';
 
-/** Whoever was added to vote learns first, which etcd's list does not tell. Empty where no member says it: etcd has no such members. */
+/**
+ * Returns the IDs of the members that cannot vote. Quorate adds a new voter as a learner until it has caught up, which
+ * the member list does not show. Returns an empty set without a report, as with etcd.
+ */
 export function withoutVote(look: MemberReport | undefined): ReadonlySet<string> {
   if (look === undefined) return new Set();
   const peers = look.peers.filter(({ isLearner }) => isLearner).map(({ id }) => id);
   return new Set(look.role === 'learner' ? [...peers, look.header.memberId] : peers);
 }
 
-/** host:port of each URL that leads somewhere. */
+/** Returns the `host:port` of each valid URL. */
 export function addressesOf(urls: readonly string[]): readonly string[] {
   return urls.flatMap((url) => {
     try {
       return parseEndpoints(url).addresses;
     } catch {
-      // Members may be told to advertise anything.
+      // A member can be configured to advertise an invalid URL.
       return [];
     }
   });
 }
 
-/** Every address under which some member may be reached. */
+/** Returns the configured endpoints and the client addresses that the members advertise. */
 export async function allAddresses(admin: Admin): Promise<readonly string[]> {
   const members = await admin.members.list().catch(() => []);
   return [...new Set([...admin.endpoints, ...members.flatMap(({ clientUrls }) => addressesOf(clientUrls))])];
 }
 
-/** By its id or its name. Throws Failure where none or several are meant. */
+/** Finds a member by ID or name. Throws Failure if none or several match. */
 export function memberCalled(text: string, members: readonly Member[]): Member {
   const id = text.toLowerCase().replace(/^0x/, '').padStart(16, '0');
   const found = members.filter((member) => member.id === id || member.name === text);

@@ -1,4 +1,4 @@
-/** Names that a shell offers: quickly, or not at all. */
+/** Fetches names from the cluster for shell completion. */
 import type { Cluster } from './cluster.js';
 import { listFolder } from './folders.js';
 import { ageText, listQueues, lockKinds, type Queue, whoIs } from './grants.js';
@@ -10,7 +10,7 @@ export interface Named {
 
 const ASK_MS = 300;
 
-/** `what`: as the command table calls the place. `typed`: what is there already. */
+/** Returns the values for the placeholder `what` of the command table, such as LOCK. `typed` is the partial word. */
 export async function namesOf(cluster: Cluster, what: string, typed: string): Promise<readonly Named[]> {
   const { admin } = cluster;
   switch (what) {

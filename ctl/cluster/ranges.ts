@@ -1,16 +1,16 @@
-/** Which keys, as people name them on a command line and as the wire has them. */
+/** Converts key ranges between the command line, etcd's wire format and the SDK. */
 import type { KeyRange } from '@quorate/client';
 import { misuse } from '../core/failure.js';
 import type { Given } from '../core/options.js';
 
 export interface WireRange {
   readonly key: Buffer;
-  /** Empty: the single key. */
+  /** The exclusive end of the range. Empty for a single key. */
   readonly rangeEnd: Buffer;
 }
 
 const NOTHING = Buffer.alloc(0);
-/** As a key: from the very first one; as an end: to the very last one. */
+/** In etcd's API, a zero byte means "from the first key" as a key, and "up to the last key" as a range end. */
 const BOUNDLESS = Buffer.from([0]);
 
 export function prefixRange(prefix: Uint8Array): WireRange {
@@ -21,7 +21,7 @@ export function fromKeyOn(key: Uint8Array): WireRange {
   return { key: key.length === 0 ? BOUNDLESS : Buffer.from(key), rangeEnd: BOUNDLESS };
 }
 
-/** The first key above all that begin with the prefix. */
+/** Returns the smallest key that is greater than every key with the prefix. */
 export function endOfPrefix(prefix: Uint8Array): Buffer {
   for (let last = prefix.length - 1; last >= 0; last -= 1) {
     const byte = prefix[last] ?? 0;
@@ -30,7 +30,7 @@ export function endOfPrefix(prefix: Uint8Array): Buffer {
   return BOUNDLESS;
 }
 
-/** `KEY [RANGE_END]` with `--prefix` or `--from-key`, as etcdctl has them. */
+/** Parses `KEY [RANGE_END]` with `--prefix` or `--from-key`, as etcdctl does. */
 export function rangeFrom([key = '', end]: readonly string[], given: Given): WireRange {
   const [isPrefix, isFrom] = [given.has('prefix'), given.has('from-key')];
   if (isPrefix && isFrom) throw misuse('--prefix and --from-key exclude each other');

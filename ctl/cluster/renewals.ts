@@ -1,16 +1,16 @@
-/** Who keeps leases alive. Only a leader of Quorate knows, so whichever member leads is asked. */
+/** Finds the clients that keep leases alive. Only Quorate's leader tracks this, so every given member is queried. */
 import type { Admin } from '@quorate/client';
 
 export interface Renewal {
   readonly ageMs: number;
-  /** The address of the client, as the member saw it that it asked. */
+  /** The address of the client that sent the keepalive, as seen by the member that received it. */
   readonly caller: string;
 }
 
 const ASK_MS = 1_000;
 const LEASES_MAX = 1_000;
 
-/** By the id of the lease. Empty where nobody knows. */
+/** Returns the last keepalive by lease ID. The map is empty if no Quorate leader responds. */
 export async function readRenewals(
   admin: Admin,
   leases: readonly string[],

@@ -1,4 +1,4 @@
-/** Where the settings lead, as the client takes it. */
+/** Converts the settings into connection options for the SDK. */
 import { readFile } from 'node:fs/promises';
 import { type Credentials, type Endpoints, parseEndpoints, type TlsOptions } from '@quorate/client';
 import { decodeSavedSecret } from '@quorate/client/internal/saved-text';
@@ -10,7 +10,10 @@ export interface Target extends Pick<Endpoints, 'addresses'> {
   readonly tls: TlsOptions | undefined;
   readonly auth: Credentials | undefined;
   readonly timeoutMs: number;
-  /** How long each member may take when all of them are asked: nobody wants to wait for one that is dead. */
+  /**
+   * Timeout per member when all members are queried. It is short by default, so that a dead member delays output
+   * little.
+   */
   readonly lookMs: number;
 }
 
@@ -30,7 +33,8 @@ export async function targetOf(settings: Settings, host: Host): Promise<Target> 
     keyFile: settings.get('keyFile')?.value,
   };
   const given = Object.fromEntries(Object.entries(files).filter(([, path]) => path !== undefined));
-  // As for etcdctl, an address with http wins over certificates that are there for other clusters.
+  // As in etcdctl, an `http` endpoint turns TLS off even if certificates are configured, for example for another
+  // cluster.
   const hasTls = isSecure ?? Object.keys(given).length > 0;
   if (hasTls && (files.certFile === undefined) !== (files.keyFile === undefined))
     throw new Failure('usage', 'a certificate and its key belong together: give both --cert and --key');

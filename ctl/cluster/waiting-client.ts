@@ -1,4 +1,4 @@
-/** A client for whoever has time: it waits for its cluster, which may be away for as long as it likes. */
+/** Connects for long-running commands, retrying while the cluster is unavailable. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Client } from '@quorate/client';
 import { failureOf } from '../core/failure.js';
@@ -7,9 +7,9 @@ import type { ClientOptions, Cluster } from './cluster.js';
 const PAUSE_MS = 500;
 
 export interface Patience extends ClientOptions {
-  /** By `performance.now()`. Default: never. */
+  /** When to stop retrying, as a `performance.now()` value. Default: never. */
   readonly giveUpAt?: number;
-  /** Called once, with what is in the way. */
+  /** Called once, with the error message of the first failed attempt. */
   readonly onWait: (reason: string) => void;
 }
 

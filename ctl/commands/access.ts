@@ -1,4 +1,4 @@
-/** Users, roles, and whether they count. */
+/** The `auth`, `user` and `role` commands. */
 import type { Access } from '@quorate/client';
 import { decodeSavedSecret } from '@quorate/client/internal/saved-text';
 import { clientRange, endOfPrefix, inNamespace, rangeFrom, type WireRange } from '../cluster/ranges.js';
@@ -69,7 +69,7 @@ export const userPasswd: Command = async (call) => {
   return 'done';
 };
 
-/** etcdctl takes `NAME:PASSWORD`. */
+/** Splits etcdctl's `NAME:PASSWORD` form. */
 function splitName(text: string): readonly [string, string | undefined] {
   const colon = text.indexOf(':');
   return colon === -1 ? [text, undefined] : [text.slice(0, colon), text.slice(colon + 1)];

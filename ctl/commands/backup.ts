@@ -1,4 +1,4 @@
-/** Backups of a whole cluster. */
+/** The `backup` commands. */
 import { spawn } from 'node:child_process';
 import { checkBackup, isStandardStream, saveBackup } from '../cluster/backup-file.js';
 import { Failure } from '../core/failure.js';
@@ -29,7 +29,7 @@ export const check: Command = async ({ args, output, signal }) => {
   return 'done';
 };
 
-/** The members' own command does it: it knows how their data looks. */
+/** Runs `quorate restore`, because only the server knows the format of a data directory. */
 export const restore: Command = async ({ rest }) => {
   const [program, ...first] = serverCommand();
   const child = spawn(program, [...first, 'restore', ...rest], { stdio: 'inherit' });

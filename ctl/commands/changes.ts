@@ -1,4 +1,4 @@
-/** What happens to keys, and what has happened to them. */
+/** The `watch` and `history` commands. */
 import type { Revision, WatchBatch, WatchEvent } from '@quorate/client';
 import { type Change, type KeyHistory, readHistory } from '../cluster/key-history.js';
 import { clientRange, rangeFrom } from '../cluster/ranges.js';
@@ -7,7 +7,7 @@ import { jsonBytes, oneLine, shownBytes } from '../output/text.js';
 import { listView, type View } from '../output/view.js';
 import type { Command } from './command.js';
 
-/** Goes on through every outage until somebody ends it. */
+/** Prints events until interrupted or until `--events` is reached. The watch resumes after outages. */
 export const watch: Command = async ({ args, given, output, cluster, signal }) => {
   const range = clientRange(rangeFrom(args, given));
   const from = given.number('rev', 1);
@@ -59,7 +59,7 @@ function changeText(kind: string, cause: string | undefined): string {
 function eventView(json: unknown, what: string, key: Uint8Array, value?: Uint8Array, prev?: Uint8Array): View {
   const before = prev === undefined ? [] : [`before: ${shownBytes(prev)}`];
   const words = [what, shownBytes(key), ...(value === undefined ? [] : [shownBytes(value)]), ...before];
-  // Whoever reads bare values wants those that there are.
+  // Raw output contains only values, so a deletion prints nothing.
   const raw = value === undefined ? '' : Buffer.concat([value, Buffer.from('\n')]);
   return { json, text: () => words.map(oneLine).join('  '), raw: () => raw };
 }

@@ -1,4 +1,4 @@
-/** Tries out whether a cluster takes a load, and whether a disk is fast enough for a member. */
+/** `check load` and `check disk`: benchmarks with a pass or fail verdict. */
 import { randomUUID } from 'node:crypto';
 import { shownDuration } from '../core/duration.js';
 import { Failure } from '../core/failure.js';
@@ -20,12 +20,12 @@ const loads: Readonly<Record<'s' | 'm' | 'l' | 'xl', Omit<Load, 'ms'>>> = {
 };
 const LOAD_MS = 60_000;
 const VALUE = Buffer.alloc(1_024, 'v');
-/** The writes are spread over so many keys. */
+/** Number of distinct keys that the load test writes. */
 const KEYS = 10_000;
 const LEASE_MS = 30_000;
-/** Of the writes that were asked for. */
+/** The fraction of the target write rate that the cluster must reach to pass. */
 const SHARE_MIN = 0.9;
-/** An election begins after a second. */
+/** The highest write latency that passes: half of the default election timeout. */
 const LONGEST_MS = 500;
 const DISK_MS = 10_000;
 
@@ -33,7 +33,7 @@ interface Verdict {
   readonly passed: boolean;
   readonly conclusion: string;
   readonly details: string;
-  /** For programs. */
+  /** The measurements, for JSON output. */
   readonly measured: object;
   readonly findings?: readonly Finding[];
 }
@@ -44,13 +44,13 @@ export const load: Command = async ({ given, output, cluster, signal }) => {
   const folder = `${given.text('folder') ?? '/quoratectl-check'}/${randomUUID()}/`;
   const target = await cluster();
   const client = await target.client();
-  // The keys end with the lease, and the lease ends with this command, whatever happens to it.
+  // The keys are attached to a lease, so they are deleted even if this command is killed.
   const lease = await client.lease.grant({ ttl: LEASE_MS });
   const write = (number: number): Promise<unknown> => client.kv.put(`${folder}${number % KEYS}`, VALUE, { lease });
-  // What fails already is said at once, and not after a minute.
+  // A first write reports errors such as missing permissions at once, instead of after the whole test.
   await write(0);
   const result = await applyLoad(asked, write, signal);
-  // Asked before the keys are deleted, which is work of its own.
+  // Collected before the keys are deleted, because the deletion would distort the members' latencies.
   const findings = loadFindings(await takePicture(target));
   const isFastEnough = result.perSecond >= SHARE_MIN * asked.perSecond && result.maxMs <= LONGEST_MS;
   const passed = isFastEnough && result.failed === 0;

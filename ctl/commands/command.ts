@@ -1,4 +1,4 @@
-/** What a command is given, and what it answers. */
+/** The interface between run.ts and the individual commands. */
 import type { Cluster } from '../cluster/cluster.js';
 import type { Exit } from '../core/exit.js';
 import type { Given } from '../core/options.js';
@@ -7,19 +7,19 @@ import type { Output } from '../output/output.js';
 import type { Settings } from '../settings/settings.js';
 
 export interface Call {
-  /** The words after the command. */
+  /** The positional arguments after the command's name. */
   readonly args: readonly string[];
-  /** What stands after `--`, or everything of a command that passes its words on. */
+  /** The words after `--`, or all words after the name of a `passesOn` command. */
   readonly rest: readonly string[];
   readonly given: Given;
   readonly settings: Settings;
   readonly output: Output;
   readonly host: Host;
-  /** Aborted when somebody wants the command to end. */
+  /** Aborted on SIGINT or SIGTERM, unless the command handles signals itself. */
   readonly signal: AbortSignal;
-  /** Made when it is first asked for: to load the client takes as long as all the rest. */
+  /** Opens the cluster on first use, because loading the SDK doubles the startup time. */
   readonly cluster: () => Promise<Cluster>;
 }
 
-/** Resolves with how it ended; a number is the exit code of another program. Rejects with what went wrong. */
+/** Resolves with an exit status, or with the numeric exit code of a child process. Rejects on failure. */
 export type Command = (call: Call) => Promise<Exit | number>;

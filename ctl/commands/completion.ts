@@ -1,8 +1,8 @@
-/** What makes a shell ask quoratectl for the words that may come next. */
+/** The `completion` command, which prints a shell script that calls `quoratectl __complete`. */
 import { misuse } from '../core/failure.js';
 import type { Command } from './command.js';
 
-/** Names may hold anything: each shell quotes what it puts into the line. */
+/** Completion scripts by shell. Names may contain any character, so each script quotes the words that it inserts. */
 const scripts: Readonly<Record<string, string>> = {
   bash: `_quoratectl() {
   local value text

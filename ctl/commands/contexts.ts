@@ -1,4 +1,4 @@
-/** Clusters that have a name. */
+/** The `context` commands, which manage named sets of connection settings. */
 import { resolve } from 'node:path';
 import { Failure, misuse } from '../core/failure.js';
 import {
@@ -41,7 +41,7 @@ export const ls: Command = async ({ output, host }) => {
   return 'done';
 };
 
-/** What counts now, and why. */
+/** Shows the effective settings and the source of each. */
 export const show: Command = async ({ output, settings }) => {
   const rows = shownSettings(settings);
   await output.show(
@@ -87,7 +87,7 @@ export const use: Command = async ({ args, output, host }) => {
   return 'done';
 };
 
-/** Takes what stands on the command line. What is not given stays as it is; an empty value takes it out. */
+/** Stores the given flags in a context. Omitted settings are kept, and an empty value removes a setting. */
 export const set: Command = async ({ args, given, output, host }) => {
   const [name = ''] = args;
   checkContextName(name);

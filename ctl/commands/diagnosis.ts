@@ -1,4 +1,4 @@
-/** How the cluster is: at a glance, and in full. */
+/** The `status` and `doctor` commands. */
 import { answers, appliedOf, leaderOf, type MemberView, type Picture, roleOf, termOf } from '../doctor/cluster-view.js';
 import { conclusionOf, findingsOf } from '../doctor/conclusion.js';
 import type { Finding, Level } from '../doctor/finding.js';
@@ -71,7 +71,7 @@ function statusColumns({ members }: Picture): readonly Column<MemberView>[] {
   ];
 }
 
-/** To be pasted into a ticket. */
+/** Prints the conclusion, all findings and the evidence, in a form that can be pasted into a ticket. */
 export const doctor: Command = async ({ output, cluster }) => {
   const picture = await takePicture(await cluster());
   const findings = findingsOf(picture);

@@ -1,4 +1,4 @@
-/** Who leads what. */
+/** The `elections` commands. */
 import type { Observation } from '@quorate/client';
 import type { Cluster } from '../cluster/cluster.js';
 import { ageText, findQueues, listQueues, queueJson, splitFullName, whoIs } from '../cluster/grants.js';

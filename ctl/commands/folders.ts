@@ -1,4 +1,4 @@
-/** Keys as folders, which `/` makes of them. */
+/** The `ls` and `tree` commands, which show keys as directories separated by `/`. */
 import { type Child, childrenOf, listFolder } from '../cluster/folders.js';
 import { readRange } from '../cluster/keys.js';
 import { fromMember } from '../cluster/local-answer.js';
@@ -28,7 +28,7 @@ export const ls: Command = async ({ args, given, output, cluster }) => {
   return 'done';
 };
 
-/** Nobody nests folders so deep, but a key may have a million slashes. */
+/** Limits the recursion of `tree`, because a key may contain a million slashes. */
 const DEPTH_MAX = 100;
 
 export const tree: Command = async ({ args, given, output, cluster }) => {

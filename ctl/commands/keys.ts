@@ -1,4 +1,4 @@
-/** Keys and their values. */
+/** The `get`, `put` and `del` commands. */
 import {
   cmp,
   del as deletion,
@@ -49,7 +49,7 @@ export const get: Command = async (call) => {
   return 'done';
 };
 
-/** `--local` is what etcdctl calls `--consistency=s`. */
+/** Returns whether a serializable read was requested, with `--local` or with etcdctl's `--consistency=s`. */
 export function isLocal(given: Given): boolean {
   return given.has('local') || given.oneOf('consistency', ['l', 's']) === 's';
 }
@@ -92,7 +92,7 @@ function entriesView({ entries, more, count, revision }: Found, given: Given, no
   });
 }
 
-/** Value and all, or nothing where the key is not there. */
+/** Writes a key. With `--if-rev` or `--if-absent`, the write is a conditional transaction. */
 export const put: Command = async (call) => {
   const { args, given, output, host } = call;
   const [key = '', text] = args;

@@ -1,4 +1,4 @@
-/** Leases, and what hangs on them. */
+/** The `leases` commands. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Admin, Stream } from '@quorate/client';
 import {
@@ -27,7 +27,7 @@ interface LeaseFacts {
   readonly keys: readonly Buffer[];
 }
 
-/** Questions that are under way at a time. */
+/** Maximum number of concurrent LeaseTimeToLive calls. */
 const AT_ONCE = 32;
 
 export const ls: Command = async ({ output, cluster }) => {
@@ -37,7 +37,7 @@ export const ls: Command = async ({ output, cluster }) => {
   const rows: LeaseFacts[] = [];
   for (let from = 0; from < ids.length; from += AT_ONCE) {
     const facts = await Promise.all(ids.slice(from, from + AT_ONCE).map((id) => lookAt(admin, id)));
-    // Some may have ended meanwhile.
+    // A lease that has expired since it was listed has a negative TTL.
     rows.push(...facts.filter(({ remainingSeconds }) => remainingSeconds >= 0));
   }
   await output.show(
@@ -112,7 +112,7 @@ export const grant: Command = async ({ args, output, cluster }) => {
   return 'done';
 };
 
-/** Until the lease is lost or somebody ends it. A renewal that fails is tried again for as long as the lease may live. */
+/** Renews a lease until it is lost or the command is interrupted. Retries while the cluster is unavailable. */
 export const keepAlive: Command = async (call) => {
   const { args, given, output, cluster, signal } = call;
   const { admin, target } = await cluster();

@@ -1,4 +1,4 @@
-/** Runs a command while a lock is held, and never longer. */
+/** `locks run`: runs a command while holding a lock, and stops the command if the lock is lost. */
 import { hostname } from 'node:os';
 import { basename } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -15,9 +15,9 @@ const TTL_MS = 15_000;
 const TTL_MS_MIN = 2_000;
 const RETRY_MS = 500;
 const RELEASE_MS = 2_000;
-/** For the cluster to say whether the lock is free. */
+/** Timeout of the final, non-blocking attempt to acquire the lock. */
 const ANSWER_MS = 5_000;
-/** Whoever looks on is told after so long what is waited for. */
+/** Delay before the "waiting for the lock" notice is printed. */
 const SILENT_MS = 1_000;
 
 interface Held {
@@ -41,7 +41,7 @@ export const run: Command = async (call) => {
     },
     given.oneOf('on-hup', ['forward', 'ignore']),
   );
-  // Stopped, this process could not renew the lock, and the command would be killed.
+  // Ctrl-Z is refused, because a suspended process cannot renew its lease and the command would be killed.
   const stay = host.onSignal(['SIGTSTP'], () => output.note('quoratectl: a holder of a lock cannot be suspended'));
   try {
     checkPlatform('locks run');
@@ -51,12 +51,12 @@ export const run: Command = async (call) => {
       output.note(`quoratectl: somebody else holds ${JSON.stringify(name)}`);
       return isSkipped ? 'done' : guardCodes.notGot;
     }
-    // The signal may have come in the same moment as the lock.
+    // A signal may have arrived just as the lock was acquired.
     giveUp.signal.throwIfAborted();
     const environment = { QUORATE_LOCK: name, QUORATE_TOKEN: `${held.grant.token}`, QUORATE_LEASE: held.lease.id };
     running = new GuardedRun(held.grant, { command, args: commandArgs, environment, ttlMs: held.lease.ttlMs });
     const end = await running.end();
-    // Where the cluster cannot be reached, the lock is free when its lease is over.
+    // If the release fails, the lock becomes free when its lease expires.
     await held.grant.release({ timeout: RELEASE_MS }).catch(() => undefined);
     return exitCodeOf(end, command, output);
   } catch (error) {
@@ -71,7 +71,7 @@ export const run: Command = async (call) => {
   }
 };
 
-/** Undefined: somebody else has it, for longer than this one waits. */
+/** Acquires the lock. Returns undefined if another client still holds it when the wait time ends. */
 async function acquired(call: Call, name: string, ttl: number, signal: AbortSignal): Promise<Held | undefined> {
   const { given, output, rest } = call;
   const waitMs = given.has('no-wait') ? 0 : (given.duration('wait') ?? Infinity);
@@ -85,7 +85,7 @@ async function acquired(call: Call, name: string, ttl: number, signal: AbortSign
   const metadata = `${hostname()} ${process.pid}: ${basename(rest[0] ?? '')}`;
   for (;;) {
     const left = giveUpAt - performance.now();
-    // The last attempt does not wait, but asks: while the cluster is away, nobody knows whether somebody else has the lock.
+    // The last attempt uses `tryAcquire`, to distinguish a held lock from an unreachable cluster.
     const isLast = left <= 0;
     let lease: Lease | undefined;
     try {
@@ -97,16 +97,16 @@ async function acquired(call: Call, name: string, ttl: number, signal: AbortSign
         : await mutex.acquire({ ...options, timeout: left });
       return grant === null ? undefined : { grant, lease };
     } catch (error) {
-      // Something may wait or be held under it, and the next attempt would wait for that.
+      // The failed attempt may still be queued or granted under this lease, and would block the next attempt.
       lease?.revoke().catch(() => undefined);
-      // The lease ends when the cluster is away for longer than it lives: then everything begins anew.
+      // An outage longer than the TTL expires the lease, so each retry starts with a new lease.
       if (isLast || !passing.includes(codeOf(error))) throw error;
     }
     if (performance.now() < giveUpAt) await delay(RETRY_MS, undefined, { signal });
   }
 }
 
-/** What another attempt may mend. */
+/** Error codes after which acquiring the lock is retried. */
 const passing: readonly unknown[] = [
   'LEASE_LOST',
   'LEASE_AT_RISK',

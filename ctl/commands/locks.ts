@@ -1,4 +1,4 @@
-/** Who holds locks, who waits for them, and how to take one away. */
+/** `locks ls`, `locks show` and `locks force`. */
 import { hostname, userInfo } from 'node:os';
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
 import { circlesIn, circleText } from '../cluster/deadlocks.js';
@@ -75,7 +75,7 @@ export const show: Command = async (call) => {
   const { queues } = found;
   const leases = queues.flatMap(({ granted }) => granted.map(({ lease }) => lease));
   const renewals = await readRenewals(admin, leases, await allAddresses(admin));
-  // Who waits in a circle holds and waits for other locks than this one.
+  // A deadlock involves other locks too, so detecting one needs all queues.
   const isWaitedFor = queues.some(({ waitingCount }) => waitingCount > 0);
   const all = isWaitedFor ? (await listQueues(await call.cluster(), isLocal)).queues : queues;
   const circles = circlesIn(all).filter((circle) =>
@@ -122,7 +122,7 @@ export function queueText(queue: Queue, renewals: ReadonlyMap<string, Renewal>):
   return [...parts, ...(waiting.length === 0 ? [] : [grid(waiterColumns, waiting)])].join('\n');
 }
 
-/** Members of etcd keep no grants, but may keep locks of their own. */
+/** A `catch` handler that turns UNIMPLEMENTED into undefined, for etcd members, which lack Quorate's lock service. */
 export function ofEtcd(error: unknown): undefined {
   if (error instanceof Error && 'code' in error && error.code === 'UNIMPLEMENTED') return undefined;
   throw error;
@@ -169,7 +169,7 @@ export const force: Command = async (call) => {
   return takeAway(call, name, queues, token);
 };
 
-/** Whoever follows in the meantime has another token, and keeps what he has. */
+/** Forcibly releases the grant with this fencing token. A newer holder has a different token and is not affected. */
 export async function takeAway(call: Call, name: string, queues: readonly Queue[], token: number): Promise<'done'> {
   const { given, output, cluster } = call;
   const queue = queues.find(({ granted }) => granted.some((holder) => holder.token === token));
@@ -198,7 +198,7 @@ export async function takeAway(call: Call, name: string, queues: readonly Queue[
   return 'done';
 }
 
-/** Undefined: it was taken away, and what came after that is not known. */
+/** Reads the queue again after a forced release. Returns undefined if that read fails. */
 function queueNow({ admin, namespace }: Cluster, queue: Queue): Promise<Queue | undefined> {
   const range = { key: queue.fullName, rangeEnd: Buffer.alloc(0) };
   const empty = { ...queue, granted: [], waiting: [], waitingCount: 0 };
@@ -208,7 +208,7 @@ function queueNow({ admin, namespace }: Cluster, queue: Queue): Promise<Queue | 
   );
 }
 
-/** A lock-delay keeps everybody out, and so may others that share the lock. */
+/** Explains why no waiter got the lock: a lock-delay is running, or other holders still share the lock. */
 function waitText({ granted, waitingCount }: Queue): string {
   if (waitingCount === 0) return 'Nobody waits.';
   const isHeld = granted.some(({ isBar }) => !isBar);

@@ -1,4 +1,4 @@
-/** What operators of etcd are used to: health, alarms, compaction. */
+/** The `health`, `alarms`, `compact` and `hashes` commands. */
 import type { Alarm } from '@quorate/client';
 import { KVDefinition } from '@quorate/proto/etcd/kv.js';
 import { allAddresses } from '../cluster/members.js';
@@ -10,7 +10,7 @@ import type { Command } from './command.js';
 
 const HEALTH_KEY = Buffer.from('health');
 
-/** Whether each member answers a linearizable read, which takes a majority. */
+/** Checks that each endpoint can serve a linearizable read, which requires a quorum. */
 export const health: Command = async ({ given, output, cluster }) => {
   const { admin } = await cluster();
   const addresses = given.has('cluster') ? await allAddresses(admin) : admin.endpoints;
@@ -19,7 +19,7 @@ export const health: Command = async ({ given, output, cluster }) => {
       const startedAt = performance.now();
       const error = await admin.rpc.read(KVDefinition, 'range', { key: HEALTH_KEY }, { endpoint: member }).then(
         () => undefined,
-        // Who may not read this key was answered all the same.
+        // As in etcdctl, a permission error counts as healthy, because the member did respond.
         (reason: unknown) => (failureOf(reason).exit === 'denied' ? undefined : failureOf(reason).message),
       );
       return { member, healthy: error === undefined, tookMs: Math.round(performance.now() - startedAt), error };
@@ -69,7 +69,7 @@ export const compact: Command = async ({ args, given, output, cluster }) => {
   return 'done';
 };
 
-/** Whether all members have the same history, up to the revision that all of them have. */
+/** Compares the members' history hashes at the highest revision that all of them have applied. */
 export const hashes: Command = async ({ output, cluster }) => {
   const { admin } = await cluster();
   const addresses = await allAddresses(admin);

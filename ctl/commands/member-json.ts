@@ -1,4 +1,4 @@
-/** What a member says, for programs: ids are hexadecimal, numbers are numbers, instants are in ISO form. */
+/** Converts a member's state to the JSON of `status`, `doctor` and `top`, with timestamps in ISO 8601 format. */
 import { type MemberView, roleOf } from '../doctor/cluster-view.js';
 import { jsonBytes } from '../output/text.js';
 

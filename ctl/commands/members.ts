@@ -1,4 +1,4 @@
-/** Who belongs to the cluster, and how that changes. */
+/** The `members` commands. */
 import { isQuorateError, type Member } from '@quorate/client';
 import { addressesOf, memberCalled, withoutVote } from '../cluster/members.js';
 import { Failure, failureOf, misuse } from '../core/failure.js';
@@ -6,7 +6,7 @@ import { oneLine } from '../output/text.js';
 import { doneView, listView, type View } from '../output/view.js';
 import type { Command } from './command.js';
 
-/** As one member knows them, so that it is answered without a leader too. */
+/** Lists the members from one member's local state, so it works without a leader. */
 export const ls: Command = async ({ output, cluster }) => {
   const { admin } = await cluster();
   const members = await admin.members.list();
@@ -36,7 +36,7 @@ function membersView(rows: readonly Member[], voteless: ReadonlySet<string>): Vi
 
 export const add: Command = async ({ args, given, output, cluster }) => {
   const { admin } = await cluster();
-  // etcdctl takes a name before the addresses, which the cluster never sees.
+  // In etcdctl's form, `member add NAME --peer-urls URLS`, the name is ignored: the cluster never receives it.
   const peerUrls = urlsFrom(given.text('peer-urls') ?? args[0]);
   const { member, members } = await admin.members.add(peerUrls, { learner: given.has('learner') });
   await output.show(doneView(startText(member, members), { member, members }, member.id));
@@ -77,7 +77,7 @@ export const remove: Command = async ({ args, output, cluster }) => {
   return 'done';
 };
 
-/** The former one goes first: while it is dead it would count against the majority that the change needs. */
+/** Removes the old member first, because a dead member would count against the quorum that the addition needs. */
 export const replace: Command = async ({ args, output, cluster }) => {
   const { admin } = await cluster();
   const members = await admin.members.list();
@@ -104,7 +104,9 @@ export const replace: Command = async ({ args, output, cluster }) => {
   return 'done';
 };
 
-/** Where the cluster is asked once a member has left it, which stops then: it may be the only one that the settings name. */
+/**
+ * Returns the addresses to use after `former` is removed. That member stops, and may be the only configured endpoint.
+ */
 function addressesWithout(former: Member, members: readonly Member[], named: readonly string[]): readonly string[] {
   const left = addressesOf(former.clientUrls);
   const advertised = members.filter(({ id }) => id !== former.id).flatMap(({ clientUrls }) => addressesOf(clientUrls));
@@ -131,7 +133,7 @@ export const promote: Command = async ({ args, output, cluster }) => {
   return 'done';
 };
 
-/** Only the leader does it, which may be a member that the settings do not name. */
+/** Transfers the leadership to a member. */
 export const lead: Command = async ({ args, output, cluster }) => {
   const { admin } = await cluster();
   const member = memberCalled(args[0] ?? '', await admin.members.list());

@@ -1,4 +1,4 @@
-/** Runs a command at the times of a rule, each time on one of the machines that wait for it. */
+/** `cron run`: runs a command on a cron schedule, each time on one of the machines that run this command. */
 import { once } from 'node:events';
 import { exitCodeOf, signalCode } from '../supervisor/exit-code.js';
 import { type GuardedEnd, GuardedRun } from '../supervisor/supervised-run.js';
@@ -8,10 +8,10 @@ import { onForwardedSignal } from '../supervisor/hangup.js';
 import { checkPlatform } from '../supervisor/platform.js';
 import type { Command } from './command.js';
 
-/** Of the grant that keeps the runs of a schedule apart. */
+/** The TTL of the lock that keeps runs of a schedule from overlapping. */
 const TTL_MS = 10_000;
 
-/** Until somebody ends it, also through outages. A run that is under way is then ended as well. */
+/** Runs the schedule until a signal arrives, surviving outages. The signal is forwarded to a running command. */
 export const run: Command = async (call) => {
   checkPlatform('cron run');
   const { args, rest, given, output, cluster } = call;
@@ -60,7 +60,7 @@ export const run: Command = async (call) => {
       }
       const code = exitCodeOf(end, command, output);
       output.note(`quoratectl: the run for ${slot.scheduledAt.toISOString()} ended with exit code ${code}`);
-      // So that the history says it.
+      // Throwing records the run as failed in the schedule's history.
       if (code !== 0) throw new Error(`exit code ${code}`);
     },
   );

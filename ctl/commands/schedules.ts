@@ -1,4 +1,4 @@
-/** Schedules: what runs when, and what became of it. */
+/** `cron ls`, `cron history` and `cron trigger`. */
 import type { PastRun, ScheduleInfo } from '@quorate/client';
 import { listSchedules, openSchedule } from '../cluster/schedules.js';
 import { shownDuration } from '../core/duration.js';
@@ -18,7 +18,7 @@ const columns: readonly Column<ScheduleInfo>[] = [
   { title: 'FAILURES', of: ({ failures }) => `${failures}` },
 ];
 
-/** One that has passed waits for an instance that runs the schedule. */
+/** Formats the time until the next run. A run is overdue while no instance is available to start it. */
 function nextText(next: Date | undefined): string {
   if (next === undefined) return '';
   const ms = next.getTime() - Date.now();
@@ -68,7 +68,7 @@ export const history: Command = async ({ args, output, cluster }) => {
   return 'done';
 };
 
-/** Beside its rule, on one of the instances. */
+/** Requests one extra run, which one of the schedule's instances performs. */
 export const trigger: Command = async ({ args, output, cluster }) => {
   const { client, name } = await openSchedule(await cluster(), args[0] ?? '');
   const scheduledAt = await client.schedules.trigger(name);

@@ -1,4 +1,4 @@
-/** What is busy right now, as the members see it. */
+/** The `top` command, which shows request rates and latencies per member. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Cluster } from '../cluster/cluster.js';
 import { shownDuration } from '../core/duration.js';
@@ -22,15 +22,15 @@ interface Moment {
 
 interface Rates {
   readonly member: MemberView;
-  /** Changes of keys. */
+  /** Store revisions per second. */
   readonly changes: number;
-  /** Entries that were added to the log: writes, and what the cluster notes for itself. */
+  /** Raft log entries per second, including the cluster's internal entries. */
   readonly entries: number;
-  /** What it was asked for, the busiest kind first. */
+  /** The member's requests by type, most frequent first. */
   readonly requests: readonly Requests[];
 }
 
-/** Until somebody ends it, or so many times. */
+/** Refreshes until interrupted, or `--times` times. */
 export const top: Command = async ({ given, output, host, cluster, signal }) => {
   const asked = await cluster();
   const intervalMs = given.duration('interval', 100) ?? INTERVAL_MS;

@@ -1,12 +1,6 @@
 /**
- * The text of a transaction, as etcdctl reads it: conditions, an empty line, what happens when all of them hold, an empty line, what
- * happens otherwise.
- *
- *   value("stock") = "3"
- *
- *   put stock 2
- *
- *   get stock
+ * Parses transaction scripts in etcdctl's format. Empty lines separate three parts: the conditions, the requests to run
+ * if all conditions hold, and the requests to run otherwise.
  */
 import { cmp, type Condition, type Op, type Property, type Revision } from '@quorate/client';
 import { decodeSavedText } from '@quorate/client/internal/saved-text';

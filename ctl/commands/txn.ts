@@ -1,4 +1,4 @@
-/** A transaction that is written as text. */
+/** The `txn` command, which runs a transaction script from stdin. */
 import { jsonText, oneLine } from '../output/text.js';
 import type { Command } from './command.js';
 import { parseTxn } from './txn-script.js';

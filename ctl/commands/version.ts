@@ -1,9 +1,9 @@
-/** What this release is called. */
+/** The `version` command. */
 import { readFile } from 'node:fs/promises';
 import { doneView } from '../output/view.js';
 import type { Command } from './command.js';
 
-/** Beside the sources, above `dist`, and at the root of the package `quorate`. */
+/** Where package.json is relative to this file: in the sources, in a built checkout, and in the `quorate` package. */
 const places = ['../package.json', '../../package.json', '../../../package.json'];
 const names: readonly unknown[] = ['@quorate/ctl', 'quorate'];
 

@@ -1,7 +1,7 @@
-/** Times as people write and read them: `90s`, `1h30m`. */
+/** Parses and formats durations such as `90s` and `1h30m`. */
 const units: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
-/** In milliseconds; undefined for what is no duration. */
+/** Returns milliseconds, or undefined if the text is not a duration. */
 export function parseDuration(text: string): number | undefined {
   if (!/^(\d+(\.\d+)?(ms|s|m|h|d))+$/.test(text)) return undefined;
   let sum = 0;
@@ -9,7 +9,7 @@ export function parseDuration(text: string): number | undefined {
   return sum;
 }
 
-/** In the two largest units, the second one only where the first is small: `850ms`, `12s`, `3m20s`, `5h`, `2d4h`. */
+/** Formats with at most two units, dropping the second for large values: `850ms`, `12s`, `3m20s`, `15m`, `2d4h`. */
 export function shownDuration(ms: number): string {
   if (ms < 10 && !Number.isInteger(ms)) return `${ms.toFixed(1)}ms`;
   if (ms < 1_000) return `${Math.round(ms)}ms`;

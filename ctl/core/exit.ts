@@ -1,16 +1,16 @@
-/** How a command ends, and the number that scripts see. A number never changes its meaning. */
+/** The exit codes of quoratectl. Scripts depend on them, so a code never changes its meaning. */
 export const exitCodes = {
   done: 0,
-  /** It failed, or what was looked at is unhealthy. */
+  /** The command failed, or a health check found a problem. */
   failed: 1,
   usage: 2,
   notFound: 3,
   /** No member can be reached, or there is no leader. */
   unavailable: 4,
-  /** A write may have happened. */
+  /** A write may or may not have been applied. */
   unknownOutcome: 5,
   denied: 6,
-  /** Of a transaction, of `--if-rev` and the like, or a fencing token is not current. */
+  /** A condition of `txn`, `--if-rev` or `--if-absent` is false, or a fencing token is stale. */
   conditionFalse: 7,
   interrupted: 130,
 } as const;

@@ -1,13 +1,13 @@
-/** The one error that commands end with: what went wrong, for people, and how the command exits. */
+/** The error type of commands, and the mapping from SDK errors to messages and exit codes. */
 import type { ErrorCode } from '@quorate/client';
 import type { Exit } from './exit.js';
 
 export interface FailureFacts {
-  /** A stable name for programs. Default: that of the exit. */
+  /** A stable identifier for JSON output. Default: the name of the exit status. */
   readonly code?: string;
-  /** Of a write: whether it happened. */
+  /** For a failed write, whether it was applied. */
   readonly outcome?: string;
-  /** What to try. */
+  /** A suggestion that is printed below the message. */
   readonly hint?: string;
   readonly cause?: unknown;
 }
@@ -28,12 +28,14 @@ export class Failure extends Error {
   }
 }
 
-/** What makes no sense, before anything is asked of the cluster. */
+/** Creates the Failure for an invalid command line or input (exit code 2). */
 export function misuse(message: string, hint?: string): Failure {
   return new Failure('usage', message, hint === undefined ? {} : { hint });
 }
 
-/** An error of the client, known by its shape: to load the client for that alone would take longer than most commands. */
+/**
+ * The shape of a QuorateError. It is duck-typed, because importing the SDK would slow down commands that do not use it.
+ */
 interface ClientError extends Error {
   readonly code: ErrorCode;
   readonly detail: string;
@@ -44,7 +46,7 @@ function isClientError(error: unknown): error is ClientError {
   return error instanceof Error && error.name === 'QuorateError' && 'outcome' in error;
 }
 
-/** Codes whose exit is not `failed`. */
+/** Exit statuses by error code. All other codes map to `failed`. */
 const exits: Readonly<Partial<Record<ErrorCode, Exit>>> = {
   INVALID_ARGUMENT: 'usage',
   EMPTY_KEY: 'usage',
@@ -80,16 +82,18 @@ const hints: Readonly<Partial<Record<ErrorCode, string>>> = {
   AUTHENTICATION_FAILED: 'log in with --user NAME and --password-file FILE',
 };
 
-/** What comes before the detail, which alone would not say what went wrong. */
+/** Message prefixes for codes whose name would be a poor description of the error. */
 const beginnings: Readonly<Partial<Record<ErrorCode, string>>> = {
   UNAVAILABLE: 'no member serves this',
   DEADLINE_EXCEEDED: 'no answer in time',
 };
 
-/** Their details say it all. */
+/** Codes whose detail is a complete message and needs no prefix. */
 const outspoken: readonly ErrorCode[] = ['INVALID_ARGUMENT', 'UNSUPPORTED', 'UNRECOGNIZED', 'CANCELED'];
 
-/** Members tell the numbers and names alone: the words for what is wrong are those of the code. */
+/**
+ * Builds the message. A member's detail often holds only names and numbers, so it is prefixed with the error's meaning.
+ */
 function textOf({ code, detail, message }: ClientError): string {
   if (detail === '') return message.slice(code.length + 2);
   const beginning = beginnings[code] ?? code.toLowerCase().replaceAll('_', ' ');

@@ -1,19 +1,19 @@
-/** The process around a command, as far as commands may touch it. Tests bring one of their own. */
+/** The parts of the process that commands may use. Tests substitute a fake. */
 export interface Host {
   readonly args: readonly string[];
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** stdout: data, and nothing else. Resolves when more may be written, and fails when its disk is full. */
+  /** Writes data to stdout. Resolves when more may be written, and rejects on errors such as a full disk. */
   print(data: string | Uint8Array): Promise<void>;
-  /** stderr: everything that is said about the data. */
+  /** Writes notes and errors to stderr. */
   printError(text: string): void;
-  /** Whether somebody looks at stdout. Decides about colours, never about content. */
+  /** Whether stdout is a terminal. This affects colors and screen refreshes, but not the data. */
   readonly isTerminal: boolean;
-  /** Whether somebody types. */
+  /** Whether stdin is a terminal. */
   readonly isInputTerminal: boolean;
-  /** stdin to its end. */
+  /** Reads all of stdin. */
   readInput(): Promise<Buffer>;
-  /** A line that does not show while it is typed. */
+  /** Prompts for a line without echoing it. */
   readSecret(question: string): Promise<string>;
-  /** Calls back for each signal of these until the returned function is called. */
+  /** Calls `listener` for each of these signals, until the returned function is called. */
   onSignal(names: readonly NodeJS.Signals[], listener: (name: NodeJS.Signals) => void): () => void;
 }

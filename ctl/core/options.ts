@@ -1,4 +1,4 @@
-/** The options that a command was given, read as what they stand for. What makes no sense is refused with its value. */
+/** Typed access to a command's options. An invalid value throws a usage error that quotes it. */
 import { parseDuration } from './duration.js';
 import { misuse } from './failure.js';
 
@@ -8,7 +8,10 @@ export class Given {
   readonly #values: Values;
   readonly #declared: ReadonlySet<string>;
 
-  /** `declared`: what the command table says of the command. */
+  /**
+   * `declared` lists the options that the command table gives this command. Reading any other option is a bug, and
+   * throws.
+   */
   constructor(values: Values, declared: Iterable<string>) {
     this.#values = values;
     this.#declared = new Set(declared);
@@ -29,7 +32,7 @@ export class Given {
     return text === undefined ? undefined : wholeNumber(`--${name}`, text, min, max);
   }
 
-  /** In milliseconds. */
+  /** Returns the option's value in milliseconds. */
   duration(name: string, minMs = 1): number | undefined {
     const text = this.text(name);
     return text === undefined ? undefined : durationOf(`--${name}`, text, minMs);
@@ -56,7 +59,7 @@ export function booleanFrom(text: string): boolean | undefined {
   return /^(0|f|F|false|False|FALSE)$/.test(text) ? false : undefined;
 }
 
-/** `what`: how the number is called, for people. */
+/** Parses an integer from `min` to `max`. `what` names the value in the error message. */
 export function wholeNumber(what: string, text: string, min = 0, max = Number.MAX_SAFE_INTEGER): number {
   const value = Number(text);
   if (/^-?\d{1,16}$/.test(text) && value >= min && value <= max) return value;

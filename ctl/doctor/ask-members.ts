@@ -1,4 +1,4 @@
-/** Asks every member how it is, all at the same time: one endpoint is enough, because the members say where the others are. */
+/** Queries all members concurrently. One endpoint is enough, because the member list provides the other addresses. */
 import {
   type Admin,
   type ClusterEvent,
@@ -20,7 +20,7 @@ interface Reply {
   readonly look: MemberReport | undefined;
   readonly status: MemberStatus;
   readonly events: readonly ClusterEvent[];
-  /** None: it is a learner, which does not tell them. */
+  /** Empty if the reply is from a learner, which does not serve the member list. */
   readonly members: readonly Member[];
   readonly clock: MemberView['clock'];
 }
@@ -32,7 +32,7 @@ export interface Members {
   readonly strangers: readonly string[];
 }
 
-/** Throws Failure when nobody answers. */
+/** Returns the state of each member. Throws Failure if no endpoint returns the member list. */
 export async function askMembers({ admin, target }: Cluster): Promise<Members> {
   const askOne = (address: string): Promise<Asked> => ask(admin, address, target.lookMs);
   const first = await Promise.all(admin.endpoints.map(askOne));
@@ -80,7 +80,10 @@ async function ask(admin: Admin, address: string, timeoutMs: number): Promise<As
   }
 }
 
-/** By the clock of this machine, as far as that of the member is surely another one: what several members saw stays in order. */
+/**
+ * Converts a member's timestamp to this machine's clock, so that events of different members sort correctly. Only the
+ * part of the clock offset that exceeds the measurement error is removed.
+ */
 function inOwnTime<T extends { wallTimeMs: number }>(told: T, clock: MemberView['clock']): T {
   if (clock === undefined) return told;
   const { aheadMs, errorMs } = clock;
@@ -88,7 +91,7 @@ function inOwnTime<T extends { wallTimeMs: number }>(told: T, clock: MemberView[
   return { ...told, wallTimeMs: told.wallTimeMs - Math.round(surelyMs) };
 }
 
-/** Members of etcd and older releases do not know the question. */
+/** A `catch` handler for etcd and older releases, which lack the Diagnosis service. */
 function unlessUnknown(error: unknown): undefined {
   if (isQuorateError(error, 'UNIMPLEMENTED')) return undefined;
   throw error;
@@ -109,7 +112,7 @@ function isReply(asked: Asked): asked is Reply {
 }
 
 const idOf = ({ status }: Reply): string => status.header.memberId;
-/** Elsewhere a proxy may answer, which asks another member each time. */
+/** Whether the reply came from the member's advertised address. Any other address may be a load balancer. */
 const isAtHome = (reply: Reply, { id, clientUrls }: Member): boolean =>
   idOf(reply) === id && addressesOf(clientUrls).includes(reply.address);
 const clusterOf = ({ status }: Reply): string => status.header.clusterId;

@@ -1,41 +1,41 @@
-/** How the members of a cluster are at one moment, each as it says itself. */
+/** The data that the doctor's checks analyze: the state of a cluster at one moment, as each member reports it. */
 import type { ClusterEvent, MemberReport, MemberStatus } from '@quorate/client';
 import type { Circle } from '../cluster/deadlocks.js';
 import type { Queue } from '../cluster/grants.js';
 
 export interface MemberView {
   readonly id: string;
-  /** What people call it: its name, or where it was asked. */
+  /** The member's name, or its address or ID if it has no name yet. */
   readonly name: string;
   readonly address: string;
   readonly isLearner: boolean;
-  /** Undefined: it did not answer, or is a member of etcd or an older release. */
+  /** Undefined if the member is unreachable, or runs etcd or an older release. */
   readonly look: MemberReport | undefined;
   readonly status: MemberStatus | undefined;
   readonly events: readonly ClusterEvent[];
-  /** Why it did not answer. Undefined: it did. */
+  /** Why the member is unreachable. Undefined if it responded. */
   readonly problem: string | undefined;
-  /** By how much its clock is ahead of this machine's, and how sure that is. Undefined: it did not say. */
+  /** The offset of the member's clock from this machine's, and the measurement error. Undefined without a `report`. */
   readonly clock: { readonly aheadMs: number; readonly errorMs: number } | undefined;
 }
 
-/** A holder that others wait for, and the lease that it lives by. */
+/** The lease of a lock holder that has waiters. */
 export interface HeldLease {
   readonly queue: Queue;
   readonly who: string;
   readonly remainingMs: number;
   readonly grantedMs: number;
-  /** The address of the client that renewed it last; '': nobody knows. */
+  /** The address of the client that last renewed the lease. Empty if unknown. */
   readonly caller: string;
 }
 
 export interface Picture {
-  /** Milliseconds since 1970. */
+  /** When the data was collected, in milliseconds since the Unix epoch. */
   readonly takenAt: number;
   readonly members: readonly MemberView[];
   /** Endpoints that belong to another cluster. */
   readonly strangers: readonly string[];
-  /** Undefined: the members keep no locks. */
+  /** All locks and elections. Undefined if they could not be read, as with etcd. */
   readonly queues: readonly Queue[] | undefined;
   readonly circles: readonly Circle[];
   readonly leases: readonly HeldLease[];
@@ -45,7 +45,7 @@ export function answers({ problem }: MemberView): boolean {
   return problem === undefined;
 }
 
-/** How many votes an election or a write takes. */
+/** Returns the quorum size. */
 export function majorityOf(members: readonly MemberView[]): number {
   return Math.floor(votersOf(members).length / 2) + 1;
 }
@@ -55,8 +55,8 @@ export function votersOf(members: readonly MemberView[]): readonly MemberView[] 
 }
 
 /**
- * As those say who answer: it may not answer here, and lead all the same. One that was deposed may not know it yet, so the newest term
- * counts.
+ * Returns the leader according to the reachable members, even if the leader itself is unreachable from here. The report
+ * with the highest term wins, because a deposed leader may not know yet that it was replaced.
  */
 export function leaderOf(members: readonly MemberView[]): MemberView | undefined {
   const known = members.filter((member) => leaderIn(member) !== undefined);

@@ -1,4 +1,4 @@
-/** All that there is to know about a cluster for a diagnosis. Nothing of it needs a leader. */
+/** Collects the data for a diagnosis. It works without a leader. */
 import type { Admin } from '@quorate/client';
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { circlesIn } from '../cluster/deadlocks.js';
@@ -9,7 +9,7 @@ import { readRenewals } from '../cluster/renewals.js';
 import { askMembers } from './ask-members.js';
 import { answers, type HeldLease, leaderOf, type MemberView, type Picture } from './cluster-view.js';
 
-/** Of the locks that others wait for, the longest queues first. */
+/** Maximum number of contended locks whose lease is checked, starting with the longest queues. */
 const LEASES_MAX = 50;
 
 export async function takePicture(cluster: Cluster): Promise<Picture> {
@@ -21,7 +21,7 @@ export async function takePicture(cluster: Cluster): Promise<Picture> {
   return { takenAt, members, strangers, queues, circles: circlesIn(queues ?? []), leases };
 }
 
-/** Undefined: no member that answers tells them to this user. */
+/** Reads all queues from one member's local state. Returns undefined on failure, such as missing permissions. */
 async function knownQueues(admin: Admin): Promise<readonly Queue[] | undefined> {
   return readGrants(admin, undefined, true).then(
     ({ queues }) => queues,
@@ -29,7 +29,7 @@ async function knownQueues(admin: Admin): Promise<readonly Queue[] | undefined> 
   );
 }
 
-/** Only a leader knows how much time a lease has left. */
+/** Returns the leases of contended locks. It queries the leader, because only the leader knows the remaining TTLs. */
 async function heldLeases(
   { admin, target }: Cluster,
   members: readonly MemberView[],

@@ -1,4 +1,4 @@
-/** The conclusion first: one sentence, and what it rests on. */
+/** Runs all checks, and summarizes their findings in one sentence. */
 import { shownDuration } from '../core/duration.js';
 import { counted } from '../output/text.js';
 import { type Finding, worstFirst } from './finding.js';

@@ -1,19 +1,22 @@
-/** One thing that is wrong, or could be better. */
+/** A finding is a problem or suggestion that the doctor reports. */
 export type Level = 'critical' | 'warning' | 'hint';
 
 export interface Finding {
   readonly level: Level;
-  /** A stable name for programs. */
+  /** A stable identifier for scripts. */
   readonly code: string;
-  /** Who and what, and since when if that is known. */
+  /** Describes the problem: the affected member or lock, and the duration if known. */
   readonly what: string;
-  /** The same in a few words, where `what` has many. */
+  /** A short form of `what` for the conclusion line. */
   readonly headline?: string;
   readonly effect: string;
   readonly advice: string;
 }
 
-/** A member tells when others begin to refuse it. That may be the end of its authority, which no new certificate puts off. */
+/**
+ * Advice for expiring certificates. The expiry that a member reports may be its CA's, which a new certificate does not
+ * fix.
+ */
 export const RENEWAL =
   'renew the certificate or its authority, whichever the log of the member names: members read the files again by themselves';
 

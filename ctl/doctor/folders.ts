@@ -1,20 +1,20 @@
-/** Which folders of keys the members were asked for in the last minute. */
+/** Sums the members' request rates of the last minute by key prefix. */
 import { shownBytes } from '../output/text.js';
 import { type MemberView, answers } from './cluster-view.js';
 
 export interface BusyFolder {
-  /** Of the keys in it, up to the slash that ends it. '': above all others. */
+  /** The key prefix, including its trailing slash. The empty prefix collects all remaining keys. */
   readonly folder: string;
-  /** A second. */
+  /** Reads per second. */
   readonly reads: number;
   readonly writes: number;
-  /** The busiest first. */
+  /** Requests per second at each member, highest first. */
   readonly by: readonly { readonly member: string; readonly rate: number }[];
 }
 
 const MINUTE_MS = 60_000;
 
-/** The busiest first. */
+/** Returns the prefixes, busiest first. */
 export function busyFolders(members: readonly MemberView[]): readonly BusyFolder[] {
   const folders = new Map<string, BusyFolder>();
   for (const { name: member, look } of members.filter(answers)) {

@@ -1,19 +1,19 @@
-/** Members that work, and are slow. */
+/** Performance checks: slow disks, blocked event loops, slow links, lagging followers and frequent elections. */
 import type { Timings } from '@quorate/client';
 import { counted } from '../output/text.js';
 import { timesText } from '../probe/times.js';
 import type { Finding } from './finding.js';
 import { leaderOf, type MemberView, type Picture } from './cluster-view.js';
 
-/** What a disk for a log may take. */
+/** The highest acceptable latency of a disk sync. */
 export const SYNC_MS = 10;
-/** At half a heartbeat interval of 100 ms, heartbeats begin to be late. */
+/** The highest acceptable event loop delay or peer round trip: half of the default heartbeat interval. */
 const DELAY_MS = 50;
-/** An election begins when nobody has heard of the leader for as long. */
+/** The default election timeout. */
 const ELECTION_MS = 1_000;
 const ELECTIONS_MAX = 3;
 const HOUR_MS = 3_600_000;
-/** Entries that a follower may be behind; some thousand are written in a second. */
+/** How many log entries a follower may lag. A busy cluster writes a few thousand per second. */
 const LAG_MAX = 10_000;
 
 export function loadFindings({ members, takenAt }: Picture): readonly Finding[] {
@@ -27,7 +27,7 @@ export function loadFindings({ members, takenAt }: Picture): readonly Finding[] 
   ];
 }
 
-/** Of fewer, a single one decides what one in a hundred takes. */
+/** With fewer samples, a single outlier decides the p99, so the median is used instead. */
 const ENOUGH = 200;
 
 function isSlow(timings: Timings | undefined, limitMs: number): timings is Timings {
@@ -35,13 +35,13 @@ function isSlow(timings: Timings | undefined, limitMs: number): timings is Timin
   return (timings.count < ENOUGH ? timings.p50Ms : timings.p99Ms) > limitMs;
 }
 
-/** Each synced write waits for several turns of the process. */
+/** A measured sync includes several event loop iterations, so event loop delay inflates it by up to this factor. */
 const TURNS = 4;
 
 function slowDisk({ name, look }: MemberView): readonly Finding[] {
   if (!isSlow(look?.syncs, SYNC_MS)) return [];
   const turnMs = look.loopDelays?.p99Ms ?? 0;
-  // A few long turns do not slow down every second write.
+  // CPU is blamed only if the event loop delay explains both the median and the p99 of the syncs.
   const isShortOfCpu = turnMs > SYNC_MS && turnMs > look.syncs.p50Ms && turnMs * TURNS > look.syncs.p99Ms;
   const disk = `a disk of its own with syncs below ${SYNC_MS} ms, or find out who else writes there`;
   return [
@@ -102,7 +102,7 @@ function lagging(members: readonly MemberView[]): readonly Finding[] {
   });
 }
 
-/** As the member saw it that saw most. */
+/** Reports frequent leader loss, using the event log of the member that saw the most losses in the last hour. */
 function elections(members: readonly MemberView[], takenAt: number): readonly Finding[] {
   const recent = members.map(({ events }) => events.filter(({ wallTimeMs }) => wallTimeMs > takenAt - HOUR_MS));
   const lost = recent.map((events) => events.filter(({ kind }) => kind === 'leader-lost'));

@@ -1,4 +1,4 @@
-/** Locks that others wait for in vain. */
+/** Lock checks: deadlocks, holders that stopped renewing their lease, and locks that are held for a long time. */
 import { circleText } from '../cluster/deadlocks.js';
 import { whoIs } from '../cluster/grants.js';
 import { shownDuration } from '../core/duration.js';
@@ -7,7 +7,7 @@ import type { Finding } from './finding.js';
 import type { HeldLease, Picture } from './cluster-view.js';
 
 const HOUR_MS = 3_600_000;
-/** Clients renew when a third of the time is over. */
+/** A lease with less than this fraction of its TTL left is overdue, because clients renew after a third of the TTL. */
 const OVERDUE_SHARE = 0.5;
 
 export function lockFindings({ queues = [], circles, leases }: Picture): readonly Finding[] {
@@ -23,7 +23,7 @@ export function lockFindings({ queues = [], circles, leases }: Picture): readonl
     ),
     ...leases.filter(isOverdue).map(stuckHolder),
     ...queues
-      // Candidates wait for as long as somebody leads.
+      // It is normal for election candidates to wait for a long time.
       .filter(({ kind }) => kind !== 'election')
       .filter(({ waitingCount, granted: [holder] }) => waitingCount > 0 && (holder?.ageMs ?? 0) > HOUR_MS)
       .map(

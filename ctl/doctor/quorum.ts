@@ -1,4 +1,4 @@
-/** Whether the cluster can decide anything, and who is missing. */
+/** Availability checks: a missing leader, unreachable members, broken peer links and endpoints of other clusters. */
 import { shownDuration } from '../core/duration.js';
 import { counted } from '../output/text.js';
 import { type Finding, RENEWAL } from './finding.js';
@@ -15,7 +15,7 @@ export function voteFindings({ members, strangers }: Picture): readonly Finding[
   ];
 }
 
-/** What a member says itself of why it has no leader. */
+/** Matches the warning in which a member explains why it has no leader. The server must keep this wording. */
 const OWN_WORDS = /^there has been no leader/;
 
 function leaderless(members: readonly MemberView[]): Finding {
@@ -47,7 +47,10 @@ function leaderless(members: readonly MemberView[]): Finding {
   };
 }
 
-/** Who is there may lack confirmed writes that another one has, also one without a vote. The first of equals is named. */
+/**
+ * Recommends the member with the newest log for `--force-new-cluster`, because the others may lack committed writes.
+ * Learners are candidates too, and the first member wins a tie.
+ */
 function survivorText(there: readonly MemberView[]): string {
   const [newest, ...others] = there
     .filter(({ look }) => look !== undefined)
@@ -100,7 +103,7 @@ function adviceFor(id: string, isExpired: boolean, isHeard: boolean): string {
     : `look at its process and its log, and start it. If its disk is gone: \`quoratectl members replace ${id}\`. If it is not to come back: \`quoratectl members remove ${id}\``;
 }
 
-/** Both ends answer here, and do not reach each other. */
+/** Reports pairs of members that are both reachable from here but not connected to each other. */
 function brokenLinks(members: readonly MemberView[]): readonly Finding[] {
   return members.flatMap((member) =>
     (member.look?.peers ?? []).flatMap(({ id, isConnected, silenceMs, problem }): readonly Finding[] => {
@@ -120,7 +123,7 @@ function brokenLinks(members: readonly MemberView[]): readonly Finding[] {
   );
 }
 
-/** The others have a leader, and this one knows of none. */
+/** Reports a member that knows no leader. Called only when the cluster has a leader. */
 function cutOff({ name, look }: MemberView): readonly Finding[] {
   if (look === undefined || look.leader !== undefined) return [];
   const words = look.warnings.find((warning) => OWN_WORDS.test(warning));

@@ -1,30 +1,30 @@
-/** What members were asked for between two looks at them, by kind. */
+/** Computes request counts by type from two consecutive reports of a member. */
 import type { MemberReport } from '@quorate/client';
 
 type RequestTotals = MemberReport['requests'][number];
 
 export interface Requests {
-  /** As in gRPC, or the kind of a session's request. */
+  /** The gRPC method path, or the type of a session request. */
   readonly name: string;
-  /** How many have ended. */
+  /** Number of completed requests. */
   readonly count: number;
-  /** For the state of the cluster, and not for what they asked. */
+  /** Requests that failed because of the cluster's state. Invalid requests are not counted. */
   readonly failed: number;
-  /** Without streams, and without those that waited for others by design. */
+  /** Requests whose duration was measured. This excludes streams and calls that block by design. */
   readonly timed: number;
-  /** What those took together. */
+  /** Total duration of the `timed` requests. */
   readonly ms: number;
 }
 
-/** The same of several members, one by one. */
+/** Totals of one request type across members, with the count of each member in `by`. */
 export interface SharedRequests extends Requests {
   readonly by: readonly { readonly member: string; readonly count: number }[];
 }
 
-/** The busiest kind first. None, where one of the looks is missing. */
+/** Returns the requests between two reports, most frequent type first. Empty if either report is missing. */
 export function requestsBetween(before: MemberReport | undefined, now: MemberReport | undefined): readonly Requests[] {
   if (before === undefined || now === undefined) return [];
-  // A new process counts anew.
+  // The counters start at zero when the member restarts.
   const counted = now.upMs < before.upMs ? [] : before.requests;
   const earlier = new Map(counted.map((totals) => [totals.name, totals]));
   return now.requests
@@ -33,7 +33,7 @@ export function requestsBetween(before: MemberReport | undefined, now: MemberRep
     .toSorted(busiestFirst);
 }
 
-/** The busiest kind first, and of each kind the busiest member. */
+/** Sums requests across members. Types, and the members within each type, are sorted by descending count. */
 export function sharedRequests(
   members: readonly { readonly name: string; readonly requests: readonly Requests[] }[],
 ): readonly SharedRequests[] {
@@ -54,7 +54,7 @@ export function sharedRequests(
   return [...kinds.values()].toSorted(busiestFirst);
 }
 
-/** Undefined: none of them was timed. */
+/** Returns the mean duration, or undefined if no request was timed. */
 export function averageMs({ ms, timed }: Requests): number | undefined {
   return timed === 0 ? undefined : ms / timed;
 }

@@ -1,4 +1,7 @@
-/** What runs out: space, certificates, votes. And what members warn of themselves. */
+/**
+ * Resource and configuration checks: space, alarms, certificates, clocks, versions, voters and the members' own
+ * warnings.
+ */
 import { shownDuration } from '../core/duration.js';
 import { shownSize } from '../output/text.js';
 import { type Finding, RENEWAL } from './finding.js';
@@ -9,14 +12,14 @@ const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
 const CERTIFICATE_DAYS = 30;
 const CLOCKS_MS = 500;
-/** So long it is news that a member was removed. */
+/** How long a member's removal is reported. */
 const REMOVED_MS = 3_600_000;
 
 export function resourceFindings({ members, takenAt }: Picture): readonly Finding[] {
   const found = alarms(members);
   return [
     ...found.map(({ finding }) => finding),
-    // Of the others: an alarm says already what is full.
+    // Members with a NOSPACE alarm are skipped, because the alarm's finding includes their space details.
     ...members.filter(({ id }) => !found.some((alarm) => alarm.isSpace && alarm.id === id)).flatMap(space),
     ...members.flatMap((member) => certificate(member, takenAt)),
     ...clocks(members),
@@ -30,11 +33,11 @@ export function resourceFindings({ members, takenAt }: Picture): readonly Findin
 interface Alarm {
   readonly finding: Finding;
   readonly isSpace: boolean;
-  /** Of the member that raised it. */
+  /** The ID of the member that raised the alarm. */
   readonly id: string | undefined;
 }
 
-/** Every member tells the alarms of all, as etcd writes them: `memberID:123 alarm:NOSPACE`. */
+/** Extracts the alarms from `status.errors`, where every member lists all of them as `memberID:123 alarm:NOSPACE`. */
 function alarms(members: readonly MemberView[]): readonly Alarm[] {
   const errors = members.flatMap(({ status }) => status?.errors ?? []);
   return [...new Set(errors)]
@@ -61,7 +64,10 @@ function alarms(members: readonly MemberView[]): readonly Alarm[] {
     });
 }
 
-/** Only the member knows what it keeps in memory, and when its disk has too little room for it. These are its words. */
+/**
+ * Match a member's warnings about memory and disk space, whose limits only the member knows. The server must keep this
+ * wording.
+ */
 const OWN_MEMORY = /^(\d+) bytes of memory are taken, the limit is (\d+)/;
 const OWN_DISK = /^the disk (?:has (\d+) bytes left, and at (\d+)|takes only (\d+) more files)/;
 
@@ -184,7 +190,9 @@ function votes(members: readonly MemberView[]): readonly Finding[] {
   ];
 }
 
-/** Each member tells of it. Who looks may not know that a colleague did it, or what is still to be done. */
+/**
+ * Reports recently removed members, because the operator may not know of the removal or that a replacement is missing.
+ */
 function removals(members: readonly MemberView[], takenAt: number): readonly Finding[] {
   const changes = members.flatMap(({ events }) => events.filter(({ kind }) => kind === 'member-changed'));
   const joinedAt = Math.max(
@@ -209,7 +217,7 @@ function agoText(ms: number): string {
   return ms < MINUTE_MS ? 'just now' : `${shownDuration(ms - (ms % MINUTE_MS))} ago`;
 }
 
-/** Those that the findings above say better. */
+/** Member warnings that are not repeated, because other checks report the same problem in more detail. */
 const COVERED = [/^there has been no leader|certificate|^keys and history take/, OWN_MEMORY, OWN_DISK];
 
 function ownWarnings(members: readonly MemberView[]): readonly Finding[] {

@@ -1,4 +1,4 @@
-/** Columns of text. They are as wide as their widest cell: nothing is ever cut, whoever reads it. */
+/** Renders text tables. Each column is as wide as its widest cell, and nothing is truncated. */
 import { oneLine } from './text.js';
 
 export interface Column<Row> {
@@ -14,7 +14,7 @@ export function grid<Row>(columns: readonly Column<Row>[], rows: readonly Row[])
   return lines.map((cells) => lineOf(cells, widths)).join('\n');
 }
 
-/** Names and what they stand for, one a line. */
+/** Renders aligned `name: value` lines, omitting undefined values. */
 export function pairs(facts: readonly (readonly [name: string, value: string | undefined])[]): string {
   const known = facts.filter((fact): fact is readonly [string, string] => fact[1] !== undefined);
   const width = Math.max(0, ...known.map(([name]) => name.length));
@@ -30,7 +30,7 @@ const WIDE =
   /[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6]|\p{Emoji_Presentation}/u;
 const NARROWEST = /\p{Mn}|\p{Me}|\p{Cf}/u;
 
-/** Of a terminal: ideographs take two places, accents that stand alone take none. */
+/** Returns the width in terminal cells: two for ideographs and emoji, zero for combining marks. */
 function widthOf(text: string): number {
   if (/^[ -~]*$/.test(text)) return text.length;
   let width = 0;

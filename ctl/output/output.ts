@@ -1,4 +1,4 @@
-/** Writes answers in the form that was asked for. The same bytes go to a terminal and to a pipe, but for colours. */
+/** Prints results in the selected format. A terminal and a pipe get the same bytes, except for colors. */
 import type { Host } from '../core/host.js';
 import { Paint } from './paint.js';
 import { jsonText } from './text.js';
@@ -18,7 +18,7 @@ export class Output {
     this.paint = new Paint(hasColours && format === 'table');
   }
 
-  /** The whole answer. */
+  /** Prints a command's complete result. */
   async show(view: View): Promise<void> {
     if (view.note !== undefined && this.format !== 'json' && this.format !== 'jsonl') this.note(view.note);
     const items = this.format === 'jsonl' ? (view.items ?? [view.json]) : undefined;
@@ -27,13 +27,13 @@ export class Output {
     await this.#showPlain(view);
   }
 
-  /** One of many answers that come one after the other: in JSON each has a line. */
+  /** Prints one result of a stream. In both JSON formats it takes one line. */
   async event(view: View): Promise<void> {
     if (this.format === 'json' || this.format === 'jsonl') return this.#host.print(line(view.json));
     await this.#showPlain(view);
   }
 
-  /** For people who look on. */
+  /** Prints an informational line to stderr. */
   note(text: string): void {
     this.#host.printError(`${text}\n`);
   }

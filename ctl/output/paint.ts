@@ -1,4 +1,4 @@
-/** Colours, where somebody sees them. They never carry a meaning that the words do not have. */
+/** ANSI colors for terminals. Color only emphasizes what the text already states. */
 const codes = { bold: [1, 22], red: [31, 39], yellow: [33, 39], green: [32, 39], faint: [2, 22] } as const;
 
 export class Paint {

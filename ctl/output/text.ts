@@ -1,8 +1,8 @@
-/** Text of users in lines for people: nothing in it may steer a terminal, or look like another column or line. */
+/** Escapes and formats user data, so that it cannot control the terminal or imitate another column or line. */
 
 const shortNames: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
 
-/** Control characters, and those that change the direction of writing. */
+/** Control characters and bidirectional formatting characters. */
 const UNSEEN = /[\p{Cc}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu;
 
 function escaped(character: string): string {
@@ -12,12 +12,12 @@ function escaped(character: string): string {
   return code < 0x100 ? `\\x${code.toString(16).padStart(2, '0')}` : `\\u${code.toString(16).padStart(4, '0')}`;
 }
 
-/** On one line. */
+/** Escapes all control characters, including line breaks. */
 export function oneLine(text: string): string {
   return text.replace(UNSEEN, escaped);
 }
 
-/** As it is, but for what would steer a terminal. */
+/** Escapes control characters, but keeps line breaks and tabs. */
 export function manyLines(text: string): string {
   return text.replace(UNSEEN, (found, at: number) => {
     const isKept = found === '\n' || found === '\t' || (found === '\r' && text[at + 1] === '\n');
@@ -32,14 +32,14 @@ export function jsonText(value: unknown, indent?: number): string {
   );
 }
 
-/** As it is typed into a shell. */
+/** Quotes the text for a POSIX shell, if necessary. */
 export function shellWord(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** Undefined: the bytes are no text. */
+/** Decodes UTF-8. Returns undefined for invalid input. */
 export function textOf(bytes: Uint8Array): string | undefined {
   try {
     return decoder.decode(bytes);
@@ -48,7 +48,7 @@ export function textOf(bytes: Uint8Array): string | undefined {
   }
 }
 
-/** For people: bytes that are no text are written as `\x..`. */
+/** Formats bytes as text. If they are not valid UTF-8, all but printable ASCII is escaped as `\xNN`. */
 export function shownBytes(bytes: Uint8Array): string {
   return (
     textOf(bytes) ??
@@ -58,7 +58,7 @@ export function shownBytes(bytes: Uint8Array): string {
   );
 }
 
-/** For programs, as the client does it: text, or `{ base64 }`. */
+/** Converts bytes for JSON as the SDK does: a string for valid UTF-8, otherwise `{ base64 }`. */
 export function jsonBytes(bytes: Uint8Array): string | { readonly base64: string } {
   return textOf(bytes) ?? { base64: Buffer.from(bytes).toString('base64') };
 }

@@ -1,28 +1,28 @@
-/** One answer in every form that it can be asked for. */
+/** A command's result in each output format. */
 import { type Column, grid } from './grid.js';
 
 export interface View {
-  /** For programs. Names are those of the client, ids are hexadecimal, nothing is cut. */
+  /** For `-o json`. Field names follow the SDK, and IDs are hexadecimal. */
   readonly json: unknown;
-  /** For people, without the end of the last line. '': there is nothing to show. */
+  /** For `-o table`, without a trailing newline. An empty string prints nothing. */
   readonly text: () => string;
-  /** For scripts that have no parser: the bare value, or the name of each item on a line of its own. */
+  /** For `-o raw`: the bare value, or one name per line for a list. */
   readonly raw: () => string | Uint8Array;
-  /** Of a list, for a line each. */
+  /** For `-o jsonl`: the items of a list, printed one per line. */
   readonly items?: readonly unknown[];
-  /** Said about it, beside the data. */
+  /** A remark for stderr. The JSON formats omit it. */
   readonly note?: string | undefined;
 }
 
 export interface ListParts<Row> {
   readonly rows: readonly Row[];
   readonly columns: readonly Column<Row>[];
-  /** What scripts want to know of a row. */
+  /** Returns a row's line for `-o raw`. */
   readonly raw: (row: Row) => string | Uint8Array;
   readonly json: (row: Row) => unknown;
-  /** What is said when there are no rows. */
+  /** The note to print if there are no rows. */
   readonly none: string;
-  /** Default: the rows alone. */
+  /** Wraps the rows in the JSON document. Default: a bare array. */
   readonly document?: (items: readonly unknown[]) => unknown;
   readonly note?: string | undefined;
 }
@@ -40,12 +40,12 @@ export function listView<Row>({ rows, columns, raw, json, none, document, note }
 
 const LINE_END = Buffer.from('\n');
 
-/** Keys and values may hold anything, and keep each of their bytes. */
+/** Terminates each item with a newline, without escaping any bytes. */
 export function rawLines(items: readonly (string | Uint8Array)[]): Uint8Array {
   return Buffer.concat(items.flatMap((item) => [typeof item === 'string' ? Buffer.from(item) : item, LINE_END]));
 }
 
-/** What was done, in a few words. */
+/** Creates the view for a one-line confirmation. */
 export function doneView(text: string, json: object, raw = ''): View {
   return { json, text: () => text, raw: () => (raw === '' ? '' : `${raw}\n`) };
 }

@@ -1,11 +1,11 @@
-/** How long a disk takes to make a write durable, as a member's log needs it. */
+/** Measures the latency of synced writes, imitating a member's write-ahead log. */
 import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Times, timesOf } from './times.js';
 
-/** About what a group of writes takes in the log. */
+/** Roughly the size of one batch of log entries. */
 const BLOCK = Buffer.alloc(4_096, 'quorate');
-/** Written over and over again. */
+/** The size of the test file in blocks, which are overwritten in a cycle. */
 const BLOCKS = 256;
 const SYNCS_MAX = 5_000;
 
@@ -13,12 +13,12 @@ export interface DiskResult extends Times {
   readonly syncs: number;
 }
 
-/** Makes a file in `folder`, and removes it. */
+/** Measures for up to `ms`, using a temporary file in `directory`. */
 export async function probeDisk(folder: string, ms: number, signal: AbortSignal): Promise<DiskResult> {
   const path = join(folder, `.quorate-check-${process.pid}`);
   const file = await open(path, 'wx');
   try {
-    // A log is made before it is written, so that syncs need not make its file longer.
+    // The file is filled first, like a preallocated log, so that the measured syncs do not extend it.
     for (let block = 0; block < BLOCKS; block += 1) await file.write(BLOCK, 0, BLOCK.length, block * BLOCK.length);
     await file.sync();
     const took: number[] = [];

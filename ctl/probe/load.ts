@@ -1,10 +1,10 @@
-/** Writes at a steady pace, whether or not the cluster keeps up with it. */
+/** Generates writes at a fixed rate for `check load`. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Times, timesOf } from './times.js';
 
 export interface Load {
   readonly perSecond: number;
-  /** Each waits for the answer to its last write before it sends the next one. */
+  /** Number of concurrent writers. Each has one write in flight. */
   readonly writers: number;
   readonly ms: number;
 }
@@ -12,11 +12,11 @@ export interface Load {
 export interface LoadResult extends Times {
   readonly written: number;
   readonly failed: number;
-  /** That were written. */
+  /** The achieved rate of successful writes. */
   readonly perSecond: number;
 }
 
-/** A write that waits for its turn is late already: times count from the moment when it was due. */
+/** Runs the load. Latency is measured from each write's scheduled time, which avoids coordinated omission. */
 export async function applyLoad(
   { perSecond, writers, ms }: Load,
   write: (number: number) => Promise<unknown>,

@@ -1,4 +1,4 @@
-/** How long many things took, in short. */
+/** Latency percentiles. */
 import { shownDuration } from '../core/duration.js';
 
 export interface Times {

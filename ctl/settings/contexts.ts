@@ -1,19 +1,19 @@
 /**
- * The contexts file: clusters that have a name. It holds no secrets, only where they are. A release that meets a newer version of
- * the file changes nothing in it.
+ * Reads and writes the contexts file, which holds named connection settings. It contains paths to secrets, but no
+ * secrets. A file with a newer format version is refused and never modified.
  */
 import { chmod, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { Failure, misuse } from '../core/failure.js';
 
-/** What a context can say, by the names that it has in the file. */
+/** The settings that a context can hold, by their names in the file. */
 export const contextFields = ['endpoints', 'user', 'passwordFile', 'caFile', 'certFile', 'keyFile', 'timeout'] as const;
 export type ContextField = (typeof contextFields)[number];
 export type Context = Readonly<Partial<Record<ContextField, string>>>;
 
 export interface Contexts {
-  /** The one that counts when none is named. */
+  /** The context that applies when none is selected. */
   readonly current: string | undefined;
   readonly byName: ReadonlyMap<string, Context>;
 }
@@ -52,14 +52,14 @@ export async function readContexts(file: string): Promise<Contexts> {
   }
 }
 
-/** Written aside and renamed, so that a crash leaves the old file or the new one. */
+/** Writes a temporary file and renames it, so that a crash leaves either the old or the new file. */
 export async function writeContexts(file: string, { current, byName }: Contexts): Promise<void> {
   await mkdir(dirname(file), { recursive: true, mode: 0o700 });
   const aside = `${file}.${process.pid}`;
   const text = JSON.stringify({ version: VERSION, current, contexts: Object.fromEntries(byName) }, undefined, 2);
   try {
     await writeFile(aside, `${text}\n`, { mode: 0o600 });
-    // The mode of a new file is cut by the umask, and never widened.
+    // The mode of `writeFile` is reduced by the umask, and does not apply to an existing file.
     await chmod(aside, 0o600);
     await rename(aside, file);
   } catch (error) {

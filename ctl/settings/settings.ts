@@ -1,6 +1,7 @@
 /**
- * Where the cluster is and who asks, with the source of each value. A flag overrides the environment, and that the current context. A
- * context that was named by `--context` overrides the environment too: whoever names a cluster means that one.
+ * Resolves the connection settings, and records the source of each. Flags override the environment, which overrides the
+ * current context. A context selected with `--context` overrides the environment, because the user chose that cluster
+ * explicitly.
  */
 import { durationOf } from '../core/options.js';
 import { Failure, misuse } from '../core/failure.js';
@@ -9,11 +10,11 @@ import { type Context, type ContextField, type Contexts, contextFields } from '.
 
 export interface Setting {
   readonly value: string;
-  /** `--endpoints`, `QUORATE_ENDPOINTS`, `context prod` or `default`. */
+  /** The value's source: `--endpoints`, `QUORATE_ENDPOINTS`, `context prod` or `default`. */
   readonly from: string;
 }
 
-/** All that can be set, by the names of the contexts file. `password` never stands there, and how an answer looks is no cluster's business. */
+/** All settings. `password` and `output` cannot be stored in a context. */
 export type SettingName = ContextField | 'password' | 'output';
 export type Settings = ReadonlyMap<SettingName, Setting>;
 
@@ -41,7 +42,7 @@ const variables: Readonly<Record<SettingName, string>> = {
   output: 'OUTPUT',
 };
 
-/** What belongs to one cluster and must not reach another. */
+/** Credentials, which must not be sent to a cluster other than the one that they were configured for. */
 const logins: readonly SettingName[] = ['user', 'password', 'passwordFile', 'certFile', 'keyFile'];
 const places: readonly SettingName[] = ['endpoints', 'caFile', ...logins];
 
@@ -55,11 +56,11 @@ export interface SettingSources {
   readonly given: Given;
   readonly environment: Environment;
   readonly contexts: Contexts;
-  /** The command makes contexts: the one that is named may not be there yet. */
+  /** True for the `context` commands, which may name a context that does not exist yet. */
   readonly makesContexts?: boolean;
 }
 
-/** Throws Failure for a context that is not there. */
+/** Merges flags, environment, context and defaults. Throws Failure for an unknown context. */
 export function settingsFrom({ given, environment, contexts, makesContexts = false }: SettingSources): Settings {
   if (given.text('endpoints') === '' && !makesContexts) {
     throw misuse('--endpoints is empty', 'omit the option to use the environment or the current context');
@@ -90,7 +91,7 @@ export function settingsFrom({ given, environment, contexts, makesContexts = fal
 
 type Add = (key: SettingName, value: string | undefined, from: string) => void;
 
-/** Its login goes to its own endpoints alone. */
+/** Adds a context's settings. Its credentials are skipped if a flag or variable has replaced its endpoints. */
 function addContext(settings: Settings, add: Add, name: string, context: Context): void {
   const isElsewhere = settings.has('endpoints') && context.endpoints !== undefined;
   const hasLogin = settings.has('user');
@@ -101,7 +102,10 @@ function addContext(settings: Settings, add: Add, name: string, context: Context
   }
 }
 
-/** Where the cluster is and who asks come from the variables of one program: those of etcdctl count where Quorate's say nothing. */
+/**
+ * Returns the settings from the environment. Endpoints and credentials come from ETCDCTL_ variables only if no QUORATE_
+ * variable sets any of them, so that the settings of two clusters never mix.
+ */
 function fromEnvironment(environment: Environment): readonly (readonly [SettingName, string, string])[] {
   const valueOf = (prefix: string, key: SettingName): string | undefined =>
     isSet(environment[`${prefix}_${variables[key]}`]);
@@ -117,7 +121,7 @@ function isSet(value: string | undefined): string | undefined {
   return value === '' ? undefined : value;
 }
 
-/** In milliseconds. */
+/** Returns the timeout in milliseconds. */
 export function timeoutOf(settings: Settings): number {
   const { value = '5s', from = '' } = settings.get('timeout') ?? {};
   return durationOf(from === '--timeout' ? from : `the timeout (${from})`, value);
@@ -125,12 +129,12 @@ export function timeoutOf(settings: Settings): number {
 
 export interface Login {
   readonly user: string;
-  /** Undefined: it stands in a file, or nobody has said it yet. */
+  /** Undefined if the password must be read from `passwordFile` or prompted for. */
   readonly password: string | undefined;
   readonly passwordFile: string | undefined;
 }
 
-/** etcdctl takes both as `name:password`. Undefined: nobody logs in. */
+/** Returns the login, or undefined if no user is set. As in etcdctl, the user may be `name:password`. */
 export function loginOf(settings: Settings): Login | undefined {
   const said = settings.get('user')?.value;
   const passwordFile = settings.get('passwordFile')?.value;

@@ -1,4 +1,4 @@
-/** Commands about users and roles, with etcdctl's names. */
+/** The specs of the `auth`, `user` and `role` commands, which have the same names as in etcdctl. */
 import type { CommandSpec, OptionSpec } from './spec.js';
 
 const prefix: OptionSpec = { name: 'prefix', summary: 'all keys that begin with KEY' };

@@ -1,4 +1,4 @@
-/** Commands about members, and about the cluster as a whole. */
+/** The specs of the commands for members, health, backups and schedules. */
 import { hangupOption, SIGNAL_DETAILS } from './run-signals.js';
 import type { CommandSpec, OptionSpec } from './spec.js';
 

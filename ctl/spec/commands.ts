@@ -1,4 +1,4 @@
-/** Every command, in the order of the help. */
+/** The command table: all commands, grouped and ordered as in the help. */
 import { accessCommands } from './access.js';
 import { backupCommands, healthCommands, memberCommands, scheduleCommands } from './cluster.js';
 import { keyCommands } from './keys.js';

@@ -1,4 +1,4 @@
-/** Options that every command takes, anywhere on the line. */
+/** Options that every command accepts, anywhere on the command line. */
 import type { OptionSpec } from './spec.js';
 
 export const globalOptions: readonly OptionSpec[] = [

@@ -1,4 +1,4 @@
-/** Commands about keys. */
+/** The specs of the key commands. */
 import { type CommandSpec, localOption, type OptionSpec } from './spec.js';
 
 const prefix: OptionSpec = { name: 'prefix', summary: 'all keys that begin with KEY' };

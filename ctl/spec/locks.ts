@@ -1,4 +1,4 @@
-/** Commands about locks, elections and the leases that both live by. */
+/** The specs of the `locks`, `elections` and `leases` commands. */
 import { hangupOption, SIGNAL_DETAILS } from './run-signals.js';
 import { type CommandSpec, localOption, type OptionSpec } from './spec.js';
 

@@ -1,4 +1,4 @@
-/** Commands about quoratectl itself. */
+/** The specs of the `context`, `completion` and `version` commands. */
 import type { CommandSpec } from './spec.js';
 
 export const ownCommands: readonly CommandSpec[] = [

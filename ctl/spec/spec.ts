@@ -1,35 +1,38 @@
-/** What a command is called, takes and does. Help, completion and the manual come from it. */
+/** The types of the command table, from which parsing, help, completion and the reference page are derived. */
 import type { Command } from '../commands/command.js';
 
 export interface OptionSpec {
   readonly name: string;
-  /** How its value is called; in capitals, or the words that it can be. Undefined: it is a switch. */
+  /** The value's placeholder in capitals, or its choices separated by `|`. Undefined for a boolean flag. */
   readonly value?: string;
   readonly summary: string;
-  /** Other names, such as those of etcdctl. Help shows only those of one letter. */
+  /** Alternative names, such as etcdctl's. Help shows only single-letter aliases. */
   readonly aliases?: readonly string[];
 }
 
 export interface CommandSpec {
-  /** One word or two. */
+  /** One or two words, such as `get` or `locks ls`. */
   readonly name: string;
-  /** What etcdctl calls it. */
+  /** Alternative names, mostly etcdctl's. */
   readonly aliases?: readonly string[];
-  /** `KEY [VALUE]`. The words in capitals also say what completion offers. After `--` come the words of another program. */
+  /**
+   * The synopsis, such as `KEY [VALUE]`. Placeholders select what completion offers. `--` starts another program's
+   * words.
+   */
   readonly args: string;
   readonly summary: string;
-  /** What else there is to know, in lines of at most 100 characters. */
+  /** Further help text, in lines of at most 100 characters. */
   readonly details?: string;
   readonly options: readonly OptionSpec[];
-  /** `--watch` repeats it. */
+  /** The command accepts `--watch`, which repeats it. */
   readonly isRepeatable?: boolean;
   /** The command accepts `--namespace`. */
   readonly isNamespaced?: boolean;
   /** etcdctl runs the words after `KEY --` as a program. This command cannot, and refuses them. */
   readonly refusesProgram?: boolean;
-  /** All words after its name belong to another program, options as well. */
+  /** All words after the command's name, including options, are passed to another program. */
   readonly passesOn?: boolean;
-  /** It does with signals what it wants. */
+  /** The command handles SIGINT and SIGTERM itself. */
   readonly takesSignals?: boolean;
   readonly load: () => Promise<Command>;
 }

@@ -1,6 +1,6 @@
 /**
- * Until when the command of a holder may run. The holder and the warden are two processes, so they count by clocks that all processes
- * of a machine share. There are two of them: the first one stands still while the machine sleeps, the second one is coarser.
+ * Deadlines for a command that runs under a lock. The lock holder and the watchdog are separate processes, so they use
+ * two machine-wide clocks: `awakeMs` is precise but stops during suspend, and `bootMs` is coarser but keeps running.
  */
 import { uptime } from 'node:os';
 import { uptimeStepMs } from './platform.js';
@@ -11,9 +11,9 @@ export interface Instant {
 }
 
 export interface Until {
-  /** The command is asked to end. */
+  /** When the command gets SIGTERM. */
   readonly term: Instant;
-  /** It is killed. */
+  /** When the command gets SIGKILL. */
   readonly kill: Instant;
 }
 
@@ -25,18 +25,21 @@ export function later({ awakeMs, bootMs }: Instant, ms: number): Instant {
   return { awakeMs: awakeMs + ms, bootMs: bootMs + ms };
 }
 
-/** By either clock. */
+/** Whether `then` has passed on either clock. */
 export function isPast(then: Instant, now = instant()): boolean {
   return now.awakeMs >= then.awakeMs || now.bootMs >= then.bootMs + uptimeStepMs();
 }
 
-/** So much of the ttl is left when the command is killed: a machine that is busy with others may be late by hundreds of milliseconds. */
+/** The fraction of the TTL that remains at SIGKILL. The margin covers scheduling delays of hundreds of milliseconds. */
 const KILL_SHARE = 0.25;
 const KILL_MS_MIN = 500;
-/** So much is left when it is asked to end, because no renewal has come through. */
+/** The fraction of the TTL that remains at SIGTERM, if no keepalive has succeeded. */
 const TERM_SHARE = 0.4;
 
-/** `begin`: an instant that was read before `remainingMs` was, however much time went by in between. */
+/**
+ * Computes the deadlines. `begin` must be read before `remainingMs`, so that a pause in between only makes them
+ * earlier.
+ */
 export function untilOf(begin: Instant, remainingMs: number, ttlMs: number): Until {
   const killLeft = Math.max(KILL_MS_MIN, ttlMs * KILL_SHARE);
   const termLeft = Math.max(1.5 * KILL_MS_MIN, ttlMs * TERM_SHARE);

@@ -1,16 +1,19 @@
-/** How `locks run` and `cron run` exit: as their command did, or with a number that tells why there was no such end. */
+/**
+ * The exit codes of `locks run` and `cron run`: the command's own code, or one that explains why it did not run to its
+ * end.
+ */
 import { constants } from 'node:os';
 import { oneLine } from '../output/text.js';
 import type { Output } from '../output/output.js';
 import type { GuardedEnd } from './supervised-run.js';
 
 export const guardCodes = {
-  /** The lock was lost, and the command was ended. */
+  /** The lock was lost, and the command was terminated. */
   lost: 123,
-  /** Somebody else kept the lock. */
+  /** Another client held the lock for the whole wait time. */
   notGot: 124,
   ownFailure: 125,
-  /** As in shells. */
+  /** 126 and 127 have the same meaning as in POSIX shells. */
   notRunnable: 126,
   notFound: 127,
 } as const;

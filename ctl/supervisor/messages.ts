@@ -1,4 +1,4 @@
-/** What the holder of a lock and the warden of its command tell each other. */
+/** The IPC messages between the lock holder and the watchdog process that runs its command. */
 import type { Instant, Until } from './deadlines.js';
 
 export type ToWarden =
@@ -6,32 +6,32 @@ export type ToWarden =
       readonly kind: 'start';
       readonly command: string;
       readonly args: readonly string[];
-      /** Beside that of the warden. */
+      /** Variables that are added to the watchdog's own environment. */
       readonly environment: Readonly<Record<string, string>>;
       readonly until: Until;
     }
-  /** The lock is held for longer. */
+  /** The lease was renewed, which extends the deadlines. */
   | { readonly kind: 'hold'; readonly until: Until }
   | { readonly kind: 'signal'; readonly name: NodeJS.Signals }
-  /** The lock is lost. */
+  /** The lock was lost, so the command must be terminated. */
   | { readonly kind: 'end' };
 
 export interface Ended {
   readonly kind: 'ended';
-  /** Null: a signal has ended it. */
+  /** The exit code, or null if a signal ended the command. */
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
-  /** When nothing was left of it. */
+  /** When the last process of the command's session had exited. */
   readonly at: Instant;
-  /** The warden had to end it, because the lock was lost or about to be. */
+  /** True if the watchdog terminated the command because the lock was lost or about to expire. */
   readonly isCutShort: boolean;
 }
 
 export type FromWarden =
-  /** It can be told what to start. Until then much time may have passed. */
+  /** The watchdog has started up, which may take long on a busy machine, and is waiting for `start`. */
   | { readonly kind: 'ready' }
-  /** `pid` is that of its process group and session as well. */
+  /** The command has started. Its `pid` is also its process group ID and session ID. */
   | { readonly kind: 'started'; readonly pid: number }
-  /** `code`: of the system, such as ENOENT. */
+  /** The command could not be spawned. `code` is the system error, such as ENOENT. */
   | { readonly kind: 'notStarted'; readonly code: string; readonly message: string }
   | Ended;

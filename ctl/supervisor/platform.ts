@@ -1,4 +1,4 @@
-/** The platform differences that affect a guarded command. */
+/** The platform differences that affect a command that runs under a lock. */
 import { Failure } from '../core/failure.js';
 
 /** Throws on Windows, which has no process groups or signals to stop a command and its children. */

@@ -1,6 +1,6 @@
 /**
- * A command with all that it has started: the processes of its session. A process that makes a session of its own, as daemons do, has
- * left it.
+ * Signals and awaits a POSIX session: a command and all its descendants, except those that called `setsid`, as daemons
+ * do.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -13,17 +13,19 @@ interface Found {
 
 const LOOK_MS = 25;
 
-/** `id`: the pid of the command, which leads its process group and its session. */
+/**
+ * Signals every process of a session. `id` is the PID of the command, which leads the session and its process group.
+ */
 export function signalSession(id: number, name: NodeJS.Signals): void {
   signal(-id, name);
-  // A shell with job control gives each of its jobs a group of its own.
+  // A shell with job control puts each job into a separate process group.
   for (const { pid, group } of processesOf(id) ?? []) if (group !== id) signal(pid, name);
 }
 
-/** Resolves when nothing of it is left. Asks it to end, and kills it at `killAt`. */
+/** Sends SIGTERM to the session, and SIGKILL at `killAt`. Resolves when no process is left. */
 export async function endSession(id: number, killAt: () => Instant): Promise<void> {
   signalSession(id, 'SIGTERM');
-  // One that is stopped would never hear of it.
+  // A stopped process would not handle SIGTERM.
   signalSession(id, 'SIGCONT');
   await awaitSession(id, killAt);
 }
@@ -41,13 +43,13 @@ export function isAlive(id: number): boolean {
   return found === undefined ? signal(-id, 0) : found.length > 0;
 }
 
-/** The sessions of all processes that were started with this variable, as NAME=value. None where the system does not tell. */
+/** Returns the sessions of all processes whose environment contains `variable` (NAME=value). Empty without /proc. */
 export function sessionsWith(variable: string): readonly number[] {
   const started = (allProcesses() ?? []).filter((pid) => environmentOf(pid).includes(variable));
   return [...new Set(started.map((pid) => Number(statOf(pid)[3])).filter((session) => session > 0))];
 }
 
-/** Undefined: the system does not tell. What has ended and was not collected by its parent does not count. */
+/** Returns the processes of a session, excluding zombies. Returns undefined without /proc. */
 function processesOf(session: number): readonly Found[] | undefined {
   return allProcesses()?.flatMap((name) => {
     const [state = '', , group, own] = statOf(name);
@@ -56,7 +58,7 @@ function processesOf(session: number): readonly Found[] | undefined {
   });
 }
 
-/** Their folders in /proc. */
+/** Returns the PIDs in /proc, or undefined if it cannot be used. */
 function allProcesses(): readonly string[] | undefined {
   // Other systems have no /proc, or one with different files.
   if (process.platform !== 'linux') return undefined;
@@ -72,23 +74,23 @@ function environmentOf(pid: string): readonly string[] {
   try {
     return readFileSync(`/proc/${pid}/environ`, 'latin1').split('\0');
   } catch {
-    // It has ended meanwhile, or is another user's.
+    // The process has exited, or belongs to another user.
     return [];
   }
 }
 
-/** State, parent, group, session. The name before them may hold anything, brackets as well. */
+/** Returns a process's state, parent, group and session. They follow its name, which may itself contain parentheses. */
 function statOf(pid: string): readonly string[] {
   try {
     const text = readFileSync(`/proc/${pid}/stat`, 'latin1');
     return text.slice(text.lastIndexOf(')') + 2).split(' ', 4);
   } catch {
-    // It has ended meanwhile.
+    // The process has exited.
     return [];
   }
 }
 
-/** False: there is nobody. */
+/** Sends a signal. Returns false if the process or group does not exist. */
 function signal(target: number, name: NodeJS.Signals | 0): boolean {
   try {
     return process.kill(target, name);

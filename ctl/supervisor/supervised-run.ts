@@ -1,4 +1,6 @@
-/** The holder's side of a command that runs under a lock: says for how long the lock is held, and what becomes of it. */
+/**
+ * The lock holder's side of a supervised command: starts the watchdog, extends its deadlines and reports the result.
+ */
 import { type ChildProcess, fork } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
@@ -6,10 +8,10 @@ import type { Ended, FromWarden, ToWarden } from './messages.js';
 import { endSession, sessionsWith, signalSession } from './process-session.js';
 import { type Instant, instant, isPast, later, type Until, untilOf } from './deadlines.js';
 
-/** What the client gives to whoever holds. */
+/** The state of a held lock, as provided by the SDK's `Grant` and `CronRun`. */
 export interface Holding {
   readonly remainingMs: number;
-  /** Aborted when it is lost. */
+  /** Aborted when the lock is lost. */
   readonly signal: AbortSignal;
 }
 
@@ -23,38 +25,38 @@ export interface GuardedCommand {
 export type GuardedEnd =
   | (Pick<Ended, 'code' | 'signal'> & { readonly kind: 'ended' })
   | { readonly kind: 'lost' }
-  /** The warden was ended, and so the command was too. */
+  /** The watchdog died, so the holder terminated the command. */
   | { readonly kind: 'unguarded' }
   | { readonly kind: 'notStarted'; readonly code: string; readonly message: string };
 
 type LastWord = Extract<FromWarden, { readonly kind: 'ended' | 'notStarted' }>;
 
 const LOOK_MS = 100;
-/** The warden is late by so much: then the holder does it. */
+/** If the watchdog misses the kill deadline by this much, the holder kills the command itself. */
 const LATE_MS = 100;
-/** Without a warden the command gets so long to end. */
+/** Grace period between SIGTERM and SIGKILL after the watchdog has died. */
 const ALONE_MS = 2_000;
 
 export class GuardedRun {
   readonly #holding: Holding;
   readonly #command: GuardedCommand;
   readonly #warden: ChildProcess;
-  /** Names this run in the environment of the warden, and so of the command. */
+  /** Marks the environment of the watchdog and the command, so that their processes can be found without a PID. */
   readonly #id = randomUUID();
   #until: Until;
   #pid: number | undefined;
-  /** The lock went to somebody else although its lease lived. */
+  /** True if the lock was lost before its lease could have expired, for example by `locks force`. */
   #wasTaken = false;
   #hasBegun = false;
-  /** By this signal. */
+  /** A signal that arrived before the command started, and cancels it. */
   #calledOff: NodeJS.Signals | undefined;
 
-  /** Starts the warden. */
+  /** Spawns the watchdog process. */
   constructor(holding: Holding, command: GuardedCommand) {
     this.#holding = holding;
     this.#command = command;
     this.#until = this.#untilNow();
-    // In a session of its own: what a terminal sends to this group must not reach it.
+    // `detached` gives the watchdog its own session, so that terminal signals such as Ctrl-C do not reach it.
     this.#warden = fork(join(import.meta.dirname, 'watchdog.js'), {
       detached: true,
       stdio: ['inherit', 'inherit', 'inherit', 'ipc'],
@@ -62,13 +64,13 @@ export class GuardedRun {
     });
   }
 
-  /** Before the command has begun, it never does. */
+  /** Forwards a signal to the command. If the command has not started yet, it never starts. */
   signal(name: NodeJS.Signals): void {
     if (this.#hasBegun) this.#tell({ kind: 'signal', name });
     else this.#calledOff ??= name;
   }
 
-  /** Once nothing of the command is left. Rejects when there is no warden to be had. */
+  /** Resolves when all of the command's processes have exited. Rejects if the watchdog cannot be spawned. */
   async end(): Promise<GuardedEnd> {
     const looking = setInterval(() => this.#look(), LOOK_MS);
     const onLost = (): void => {
@@ -89,7 +91,7 @@ export class GuardedRun {
     }
   }
 
-  /** Undefined: the warden has died before the command. */
+  /** Resolves with the watchdog's final message, or with undefined if the watchdog died before sending it. */
   #lastWord(): Promise<LastWord | undefined> {
     return new Promise((resolve, reject) => {
       this.#warden.on('message', (message: FromWarden) => {
@@ -98,12 +100,15 @@ export class GuardedRun {
         else resolve(message);
       });
       this.#warden.once('error', (error) => (this.#warden.pid === undefined ? reject(error) : undefined));
-      // Its words come first.
+      // `close` fires after all messages of the watchdog have been delivered.
       this.#warden.once('close', () => resolve(undefined));
     });
   }
 
-  /** A busy machine takes long to start a process: only now is it known for how long the command may run. */
+  /**
+   * Starts the command when the watchdog is ready. The deadlines are recomputed, because its startup may have been
+   * slow.
+   */
   #begin(resolve: (end: LastWord) => void): void {
     const signal = this.#calledOff ?? null;
     this.#until = this.#untilNow();
@@ -130,20 +135,20 @@ export class GuardedRun {
     const killAt = (): Instant => (this.#until.kill.awakeMs < soon.awakeMs ? this.#until.kill : soon);
     if (this.#pid !== undefined) await endSession(this.#pid, killAt);
     else {
-      // The warden may have started the command, and died before it could say so.
+      // The watchdog may have started the command and died before reporting its PID.
       const left = (): readonly number[] => sessionsWith(`_QUORATE_RUN=${this.#id}`);
       for (let ids = left(); ids.length > 0; ids = left()) await Promise.all(ids.map((id) => endSession(id, killAt)));
     }
     return { kind: 'unguarded' };
   }
 
-  /** The clocks are read first: whatever stops this process in between makes the time shorter, never longer. */
+  /** Reads the clocks before the remaining TTL, so that a pause of this process can only make the deadlines earlier. */
   #untilNow(): Until {
     const now = instant();
     return untilOf(now, this.#holding.remainingMs, this.#command.ttlMs);
   }
 
-  /** A warden that has ended needs to know nothing. */
+  /** Sends a message to the watchdog, unless it has exited. */
   #tell(message: ToWarden): void {
     if (this.#warden.connected) this.#warden.send(message, () => undefined);
   }

@@ -1,7 +1,6 @@
 /**
- * The warden of a command that runs under a lock: a process of its own, so that the command ends in time also when the holder is stopped
- * or killed. It starts the command, and lets it run only as long as the holder has said.
- * See server/adr/0026.
+ * The watchdog starts a command that runs under a lock, and terminates it at the deadlines that the lock holder sends.
+ * It is a separate process, so the deadlines hold even if the holder is stopped or killed. See server/adr/0026.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import type { FromWarden, ToWarden } from './messages.js';
@@ -9,11 +8,13 @@ import { awaitSession, endSession, isAlive, signalSession } from './process-sess
 import { DUPLICATE_WAIT_MS, SignalRelay } from './signal-relay.js';
 import { type Instant, instant, isPast, later, type Until } from './deadlines.js';
 
-/** The machine may have slept: so often the clocks are looked at. */
+/** The deadline is polled at this interval, because a timer would not account for a suspend of the machine. */
 const LOOK_MS = 50;
-/** Somebody else may have the lock already. */
+/**
+ * Grace period before SIGKILL after the lock is lost. It is short, because another client may hold the lock already.
+ */
 const LOST_MS = 1_000;
-/** What a command leaves behind when it ends may take so long. */
+/** Grace period for the processes that remain when the command exits. */
 const LEFT_BEHIND_MS = 5_000;
 
 class Warden {
@@ -21,7 +22,7 @@ class Warden {
   #killAt: Instant | undefined;
   #child: ChildProcess | undefined;
   #isCutShort = false;
-  /** Until then, the last TERM also counts for the processes that the command leaves behind. */
+  /** Until this instant, processes that the command leaves behind get no extra SIGTERM, because one was just sent. */
   #termCountsUntil = instant();
   readonly #relay = new SignalRelay((name) => {
     if (this.#child?.pid !== undefined) signalSession(this.#child.pid, name);
@@ -32,18 +33,17 @@ class Warden {
   }
 
   start({ command, args, environment }: Extract<ToWarden, { kind: 'start' }>): void {
-    // The holder may have been stopped between its words and this moment.
+    // The holder may have been paused after it computed the deadlines.
     if (isPast(this.#until.term))
       return this.#say({ kind: 'ended', code: null, signal: null, at: instant(), isCutShort: true });
     const env = { ...process.env, ...environment };
-    // A session of its own, and with it a process group.
     const notStarted = ({ code = '', message }: NodeJS.ErrnoException): void =>
       this.#say({ kind: 'notStarted', code, message });
     let child: ChildProcess;
     try {
       child = spawn(command, args, { stdio: ['inherit', 'inherit', 'inherit'], detached: true, env });
     } catch (error) {
-      // Node.js emits the usual reasons, and throws others, such as ENOTDIR and E2BIG.
+      // Node.js emits common spawn errors as events, but throws others, such as ENOTDIR and E2BIG.
       return notStarted(error as NodeJS.ErrnoException);
     }
     this.#child = child;
@@ -52,7 +52,7 @@ class Warden {
     });
     const { pid } = child;
     if (pid === undefined) return;
-    // The holder may be gone: that is told by the end of the channel.
+    // A send error is ignored: if the holder has died, the `disconnect` event handles that.
     process.send?.({ kind: 'started', pid } satisfies FromWarden, () => undefined);
     const looking = setInterval(() => {
       if (isPast(this.#until.term)) this.cutShort(this.#until.kill);
@@ -63,7 +63,10 @@ class Warden {
     });
   }
 
-  /** Never for less than before: a doubt of the holder's clocks is no news of the lock. */
+  /**
+   * Extends the deadlines. Earlier deadlines are ignored, because they reflect clock uncertainty and not a shorter
+   * lease.
+   */
   hold(until: Until): void {
     if (until.kill.awakeMs > this.#until.kill.awakeMs) this.#until = until;
   }
@@ -73,12 +76,15 @@ class Warden {
     this.#relay.receive(name, receiver);
   }
 
-  /** The lock is lost, or will be. */
+  /** Terminates the command because the lock is lost or about to be. */
   lost(): void {
     this.cutShort(later(instant(), LOST_MS));
   }
 
-  /** The holder has died. Nobody else can have the lock before its lease is over. */
+  /**
+   * Handles the holder's death. The command may shut down until the kill deadline, because the lease still protects the
+   * lock.
+   */
   orphaned(): void {
     if (this.#child === undefined) process.exit();
     this.cutShort(this.#until.kill);
@@ -112,14 +118,14 @@ class Warden {
     this.#say({ kind: 'ended', code, signal, at: instant(), isCutShort: this.#isCutShort });
   }
 
-  /** The last word. */
+  /** Sends the final message to the holder, and exits. */
   #say(message: FromWarden): void {
     if (!process.connected) process.exit();
     process.send?.(message, () => process.exit());
   }
 }
 
-// A signal by name to `node` or `quoratectl` must miss the warden, or it would look like a signal to every process.
+// A signal by name to `node` or `quoratectl` must miss the watchdog, or it would look like a signal to every process.
 process.title = 'lock-warden';
 
 let warden: Warden | undefined;
@@ -138,9 +144,9 @@ process.on('message', (message: ToWarden) => {
   }
 });
 process.on('disconnect', () => (warden === undefined ? process.exit() : warden.orphaned()));
-// A fault in here must not leave the command to itself.
+// A bug in the watchdog must not leave the command running unsupervised.
 process.on('uncaughtException', () => warden?.orphaned());
-// Whoever ends the warden means the command.
+// Signals that are sent to the watchdog are forwarded to the command.
 for (const name of ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT'] as const)
   process.on(name, () => warden?.signal(name, 'warden'));
 process.send?.({ kind: 'ready' } satisfies FromWarden, () => undefined);

@@ -1,4 +1,4 @@
-/** Who asks. */
+/** Login and TLS settings of quoratectl: their sources, their precedence and their errors. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

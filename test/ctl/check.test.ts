@@ -1,4 +1,4 @@
-/** `quoratectl check`: what it says follows from what it measured, however fast this machine is just now. */
+/** `quoratectl check`: the verdict must match the measurements, however fast the test machine is. */
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** What is said about a command line that makes no sense. */
+/** Hints for unknown options. */
 import { expect, it } from 'vitest';
 import { checkCommandLine, readCommandLine } from '../../ctl/arguments/command-line.js';
 import { commands } from '../../ctl/spec/commands.js';

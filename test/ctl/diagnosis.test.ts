@@ -1,4 +1,4 @@
-/** What `status`, `doctor` and `top` say, case by case, of members that say what is wrong with them. */
+/** The output of `status`, `doctor` and `top` for fake members that report each kind of problem. */
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { stripVTControlCharacters } from 'node:util';

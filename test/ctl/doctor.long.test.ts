@@ -1,4 +1,4 @@
-/** `doctor` and `status` with real members and real troubles: each is named for what it is. */
+/** `doctor` and `status` must identify real faults in a cluster of member processes. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** Runs `quoratectl` in this process: everything that it writes is kept, and nothing of the real process is touched. */
+/** Runs `quoratectl` in this process with a fake Host that captures its output. */
 import type { Host } from '../../ctl/core/host.js';
 import { run } from '../../ctl/run.js';
 
@@ -10,7 +10,7 @@ export interface Surroundings {
 
 export interface Outcome {
   readonly output: string;
-  /** As it came. */
+  /** The undecoded bytes of stdout. */
   readonly bytes: Buffer;
   readonly errors: string;
   readonly code: number;
@@ -22,7 +22,7 @@ export async function runCtl(args: readonly string[], surroundings: Surroundings
   let errors = '';
   const host: Host = {
     args,
-    // The machine may be busy.
+    // A long timeout, because the test machine may be busy.
     environment: { QUORATE_TIMEOUT: '60s', ...environment },
     print: async (data) => void pieces.push(Buffer.from(data as Uint8Array)),
     printError: (text) => {

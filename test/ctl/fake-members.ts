@@ -1,4 +1,4 @@
-/** Members that only say how they are, and say what a test wants. */
+/** Fake gRPC members that return the status, diagnosis and membership data that a test configures. */
 import { type handleUnaryCall, Server, ServerCredentials, status as codes } from '@grpc/grpc-js';
 import {
   ClusterService,
@@ -22,27 +22,30 @@ import {
 export interface FakeMember {
   readonly id: bigint;
   readonly name: string;
-  /** Beside what a healthy member says. */
+  /** Overrides fields of a healthy member's `Look` response. */
   readonly look?: Parameters<typeof LookResponse.fromPartial>[0];
-  /** From the second look on, beside that. */
+  /** Further overrides that apply from the second `Look` call on. */
   readonly later?: Parameters<typeof LookResponse.fromPartial>[0];
   readonly status?: Parameters<typeof StatusResponse.fromPartial>[0];
   readonly events?: readonly { readonly agoMs: number; readonly kind: string; readonly text: string }[];
-  /** What holds and waits, as each member knows it. */
+  /** The lock queues that this member reports. */
   readonly queues?: readonly Parameters<typeof GrantQueue.fromPartial>[0][];
   readonly isLearner?: boolean;
-  /** Nobody listens there. */
+  /** The member's port refuses connections. */
   readonly isDown?: boolean;
-  /** It knows etcd's API alone. */
+  /** The member returns UNIMPLEMENTED for Quorate's own services. */
   readonly isEtcd?: boolean;
-  /** No member of its own, but what stands in front of them: who answers changes from call to call. */
+  /** Simulates a load balancer: this server is not in the member list, but responds with the ID of a member. */
   readonly isBalancer?: boolean;
 }
 
 const CLUSTER = 0xc1n;
 const NEWCOMER = 0xddn;
 const HOUR_MS = 3_600_000;
-/** Whoever asks may have looked at the clock long before the answer is made; minutes are shown, and no seconds. */
+/**
+ * Extra age for events. The doctor reads its clock before the response is built, and must not round down to the minute
+ * before.
+ */
 const SLACK_MS = 30_000;
 
 export class FakeMembers {
@@ -54,7 +57,7 @@ export class FakeMembers {
     this.addresses = addresses;
   }
 
-  /** The first one leads, unless it says something else. */
+  /** Starts the members. The first is the leader, unless overrides say otherwise. */
   static async start(fakes: readonly FakeMember[]): Promise<FakeMembers> {
     const members: Member[] = [];
     const servers = fakes.map((fake) => serverOf(fake, fakes, members));
@@ -124,7 +127,7 @@ function serverOf(fake: FakeMember, fakes: readonly FakeMember[], members: Membe
     const place = members.findIndex(({ ID }) => ID === call.request.ID);
     const [removed] = members.splice(place, 1);
     done(null, { header, members: [...members] });
-    // As a member does that learns of it.
+    // A real member stops when it is removed.
     if (removed?.ID === fake.id) server.tryShutdown(() => undefined);
   };
   const memberAdd: handleUnaryCall<MemberAddRequest, MemberAddResponse> = (call, done) => {

@@ -1,6 +1,7 @@
 /**
- * `quoratectl locks run`: whatever happens to the holder, its command is dead before the next one holds the lock. The command's grandchild
- * writes the time into a file again and again; what it wrote last is compared with the moment at which somebody else got the lock.
+ * `quoratectl locks run`: whatever happens to the holder, its command must be dead before another client gets the lock.
+ * A grandchild of the command keeps writing the time to a file, and its last write is compared with the next
+ * acquisition.
  */
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';

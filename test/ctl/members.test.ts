@@ -1,4 +1,4 @@
-/** What the commands for members do where the members that they ask change with them. */
+/** The `members` commands against fake members whose membership changes. */
 import { afterEach, expect, it } from 'vitest';
 import { runCtl } from './fake-host.js';
 import { FakeMembers } from './fake-members.js';

@@ -1,4 +1,4 @@
-/** `quoratectl` as its users start it: from a shell, against real etcd, and what it starts itself. */
+/** `quoratectl` as a real process: in shell pipelines, against etcd, and with child processes. */
 import { execFile, spawn } from 'node:child_process';
 import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

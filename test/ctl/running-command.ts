@@ -1,4 +1,4 @@
-/** `quoratectl` as a process of its own, as the package has it, with nothing from outside that could configure it. */
+/** Runs the packaged `quoratectl` as a child process, isolated from the user's environment and contexts. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -26,12 +26,12 @@ export class RunningCommand {
     environment: Readonly<Record<string, string>> = {},
     output: 'pipe' | 'ignore' = 'pipe',
   ) {
-    // The machine may be busy.
+    // A long timeout, because the test machine may be busy.
     const env = { PATH: process.env['PATH'], HOME: '/nonexistent', QUORATE_TIMEOUT: '60s', ...environment };
     this.#child = spawn(process.execPath, [ctlMain, ...args], { stdio: ['ignore', output, 'pipe'], env });
     this.#child.stdout?.on('data', (text) => (this.output += text));
     this.#child.stderr?.on('data', (text) => (this.errors += text));
-    // Not `close`: what the command has started may keep the pipes open.
+    // Waits for `exit` and not `close`, because child processes may keep the pipes open.
     this.ended = new Promise((done) =>
       this.#child.once('exit', (code, signal) => {
         running.delete(this.#child);
@@ -49,7 +49,7 @@ export class RunningCommand {
     this.#child.kill(name);
   }
 
-  /** The processes that it has started itself. */
+  /** Returns the PIDs of the direct child processes. */
   children(): readonly number[] {
     return childrenOf(this.pid);
   }

@@ -1,11 +1,11 @@
-/** What commands print, as text that is the same on every run. */
+/** Records commands and their output, normalized for snapshot comparison. */
 import { expect } from 'vitest';
 import { resolve } from 'node:path';
 import { type Outcome, runCtl, type Surroundings } from './fake-host.js';
 
 export const formats = ['table', 'json', 'raw'] as const;
 
-/** Commands that were run, by the words that they begin with. */
+/** Every command line that was run, for the check that each command has a transcript. */
 export const typed: string[] = [];
 
 export class Transcript {
@@ -15,7 +15,10 @@ export class Transcript {
   readonly #isMeasured: boolean;
   #text = '';
 
-  /** `known`: what differs between runs, and what to write instead. `isMeasured`: so do times and amounts, and with them the columns. */
+  /**
+   * `known` maps varying strings to placeholders. `isMeasured` also masks times and sizes, and collapses column
+   * padding.
+   */
   constructor(
     surroundings: Surroundings,
     { known = [], isMeasured = false }: { known?: readonly (readonly [string, string])[]; isMeasured?: boolean } = {},
@@ -25,14 +28,14 @@ export class Transcript {
     this.#isMeasured = isMeasured;
   }
 
-  /** Runs a command in each format. `{}` becomes another number each time. */
+  /** Runs a command in each output format. `{}` is replaced by 1, 2 and 3. */
   async all(command: string, input?: string): Promise<void> {
     for (const [place, format] of formats.entries()) {
       await this.one(`${command.replaceAll('{}', `${place + 1}`)}${format === 'table' ? '' : ` -o ${format}`}`, input);
     }
   }
 
-  /** Words are divided by spaces, but for those in quotes. */
+  /** Runs one command line, which is split at spaces outside single quotes. */
   async one(command: string, input?: string): Promise<Outcome> {
     typed.push(command);
     const args = (command.match(/'[^']*'|\S+/g) ?? []).map((word) => word.replace(/^'(.*)'$/s, '$1'));
@@ -53,10 +56,10 @@ export class Transcript {
     for (const [found, instead] of this.#known) steady = steady.replaceAll(found, instead);
     steady = steady.replace(/\b[0-9a-f]{32}\b/g, 'ATTEMPT').replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, recentAsWord);
     if (this.#isMeasured) steady = withoutMeasures(steady);
-    // Messages of members leave out zeros in front.
+    // Server messages print IDs without leading zeros.
     return steady.replace(/\b[0-9a-f]{13,16}\b/g, (found) => {
       const id = found.padStart(16, '0');
-      // As wide as it was, so that columns stay in line.
+      // The placeholder has the width of an ID, so that columns stay aligned.
       const known = this.#ids.get(id) ?? `id-${`${this.#ids.size + 1}`.padStart(13, '0')}`;
       this.#ids.set(id, known);
       return known;
@@ -64,12 +67,12 @@ export class Transcript {
   }
 }
 
-/** Those that a test has chosen itself stay. */
+/** Masks timestamps within a day of now. Fixed timestamps that a test chose are kept. */
 function recentAsWord(instant: string): string {
   return Math.abs(Date.parse(instant) - Date.now()) < 86_400_000 ? 'INSTANT' : instant;
 }
 
-// Hashes come before times: now and then one is seven digits and a d.
+// Hashes are masked before durations, because a hash such as `1234567d` also matches the duration pattern.
 function withoutMeasures(text: string): string {
   return text
     .replace(/("\w+": )-?\d+(\.\d+)?/g, '$1N')

@@ -1,6 +1,6 @@
 /**
- * Every command of `quoratectl` against a member in memory, in each form of its answer. The transcripts stand in test/testdata/ctl; `vitest -u`
- * rewrites them, and the diff is the review.
+ * Snapshots of every `quoratectl` command in each output format, against an in-memory member. `vitest -u` rewrites the
+ * transcripts in test/testdata/ctl; review the diff.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
