@@ -46,7 +46,7 @@ import { type Random, systemRandom } from './lib/random.js';
 import { decodeSavedSecret } from './lib/saved-text.js';
 import { GrpcTransport } from './transport/grpc-transport.js';
 import { Connections } from './transport/connections.js';
-import { type MemberDoor, MemoryTransport } from './transport/memory-transport.js';
+import { type InProcessMember, MemoryTransport } from './transport/memory-transport.js';
 import { TlsMaterial, TlsMaterialError, type TlsOptions } from './transport/tls-credentials.js';
 import type { Connection } from './transport/transport.js';
 import { namespaceFrom } from './wire/key-range.js';
@@ -64,9 +64,9 @@ const IN_PROCESS = 'in-process:1';
 /** A member that runs in this process, as returned by `startServer`. */
 export interface InProcessServer {
   /** The member's in-process transport. */
-  readonly inProcess?: MemberDoor;
+  readonly inProcess?: InProcessMember;
   /** @deprecated Use `inProcess`. */
-  readonly door?: MemberDoor;
+  readonly door?: InProcessMember;
   /** Settles when the member has stopped. */
   readonly done?: Promise<unknown>;
 }

@@ -89,7 +89,7 @@ export type { Logger } from './lib/logger.js';
 export type { Random } from './lib/random.js';
 export { GrpcTransport } from './transport/grpc-transport.js';
 export type { TlsOptions } from './transport/tls-credentials.js';
-export type { MemberDoor } from './transport/memory-transport.js';
+export type { InProcessMember, MemberDoor } from './transport/memory-transport.js';
 export type {
   CallStatus,
   Connection,

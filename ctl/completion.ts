@@ -1,7 +1,7 @@
 /** `quoratectl __complete WORDS`, which shells run when Tab is pressed. It ignores errors and has a short timeout. */
 import { nextWords } from './arguments/complete.js';
 import { optionsFor, readCommandLine } from './arguments/command-line.js';
-import { Given } from './core/options.js';
+import { ParsedOptions } from './core/options.js';
 import type { Host } from './core/host.js';
 import { oneLine } from './output/text.js';
 import { contextsFile, maskSecrets, readContexts } from './settings/contexts.js';
@@ -47,14 +47,14 @@ async function liveNames(
   }
   const { command, values } = readCommandLine(words, commands);
   const options = command === undefined ? globalOptions : optionsFor(command);
-  const given = new Given(
+  const opts = new ParsedOptions(
     values,
     options.map(({ name }) => name),
   );
-  const settings = settingsFrom({ given, environment, contexts });
+  const settings = settingsFrom({ opts, environment, contexts });
   const ending = new AbortController();
   const [{ Cluster }, { namesOf }] = await Promise.all([import('./cluster/cluster.js'), import('./cluster/names.js')]);
-  const namespace = command?.isNamespaced === true ? given.text('namespace') : undefined;
+  const namespace = command?.isNamespaced === true ? opts.text('namespace') : undefined;
   // Completion must never prompt for a password.
   const cluster = await Cluster.open(settings, { ...host, isInputTerminal: false }, ending.signal, namespace);
   const timer = setTimeout(() => ending.abort(new Error('late')), NAMES_MS);

@@ -3,7 +3,7 @@
 import { fstatSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
-import { Failure, misuse } from './core/failure.js';
+import { Failure, usageError } from './core/failure.js';
 import type { Host } from './core/host.js';
 import { run } from './run.js';
 
@@ -26,7 +26,7 @@ const host: Host = {
     new Promise((resolve, reject) => {
       process.stdout.write(data, (error?: NodeJS.ErrnoException | null) => {
         if (!error || error.code === 'EPIPE') resolve();
-        else reject(new Failure('failed', `stdout takes no more: ${error.message}`));
+        else reject(new Failure('failed', `cannot write to stdout: ${error.message}`));
       });
     }),
   printError: (text) => {
@@ -39,15 +39,15 @@ const host: Host = {
     let bytes = 0;
     for await (const piece of process.stdin as AsyncIterable<Buffer>) {
       bytes += piece.length;
-      if (bytes > INPUT_BYTES_MAX) throw misuse(`stdin has more than ${INPUT_BYTES_MAX} bytes`);
+      if (bytes > INPUT_BYTES_MAX) throw usageError(`stdin has more than ${INPUT_BYTES_MAX} bytes`);
       pieces.push(piece);
     }
     // Node.js opens /dev/null for a closed stdin, as in `kubectl exec` without -i. That must not count as an empty
     // value.
     if (bytes === 0 && fstatSync(0).isCharacterDevice() && !process.stdin.isTTY) {
-      throw misuse(
+      throw usageError(
         'stdin is closed, so there is nothing to read',
-        "an empty value is written '', or comes from an empty file",
+        "for an empty value, pass '' or redirect an empty file",
       );
     }
     return Buffer.concat(pieces);
@@ -65,7 +65,7 @@ const host: Host = {
       // Closing before a line was entered means Ctrl-D. After a line, the rejection has no effect.
       lines.once('close', () => {
         process.stderr.write('\n');
-        reject(misuse('nobody has typed the password'));
+        reject(usageError('no password was entered'));
       });
       lines.once('SIGINT', () => process.exit(130));
     }),

@@ -14,7 +14,7 @@ import { complete } from './completion.js';
 import type { Cluster } from './cluster/cluster.js';
 import { type Exit, exitCodes } from './core/exit.js';
 import { Failure, failureOf } from './core/failure.js';
-import { Given } from './core/options.js';
+import { ParsedOptions } from './core/options.js';
 import type { Host } from './core/host.js';
 import { type Format, formats, Output } from './output/output.js';
 import { jsonText } from './output/text.js';
@@ -34,15 +34,15 @@ export async function run(host: Host): Promise<number> {
     return typeof exit === 'number' ? exit : exitCodes[exit];
   } catch (error) {
     const failure = failureOf(error);
-    host.printError(isForPrograms(host, line) ? jsonOf(failure) : textOf(failure));
+    host.printError(isJsonOutput(host, line) ? jsonOf(failure) : textOf(failure));
     return exitCodes[failure.exit];
   }
 }
 
 async function perform(host: Host, line: CommandLine): Promise<Exit | number> {
   const { command, words, values } = line;
-  const isAsking = words[0] === 'help' || values.get('help') === true || words.length === 0;
-  if (isAsking) return explain(host, line, words[0] === 'help' ? words.slice(1) : words);
+  const wantsHelp = words[0] === 'help' || values.get('help') === true || words.length === 0;
+  if (wantsHelp) return explain(host, line, words[0] === 'help' ? words.slice(1) : words);
   if (command === undefined) {
     checkOptionNames(line, commands);
     const help = words.length === 1 ? groupHelp(words[0] ?? '', commands) : undefined;
@@ -71,18 +71,18 @@ async function explain(host: Host, line: CommandLine, words: readonly string[]):
 
 async function execute(host: Host, { args, rest, values }: CommandLine, spec: CommandSpec): Promise<Exit | number> {
   const { environment } = host;
-  const given = new Given(
+  const opts = new ParsedOptions(
     values,
     optionsFor(spec).map(({ name }) => name),
   );
   const contexts = await readContexts(contextsFile(environment));
-  const settings = settingsFrom({ given, environment, contexts, makesContexts: spec.name.startsWith('context ') });
+  const settings = settingsFrom({ opts, environment, contexts, makesContexts: spec.name.startsWith('context ') });
   const format = formatFrom(settings.get('output')?.value);
-  const hasColours = host.isTerminal && !given.has('no-color') && (environment['NO_COLOR'] ?? '') === '';
+  const hasColors = host.isTerminal && !opts.has('no-color') && (environment['NO_COLOR'] ?? '') === '';
   const ending = new AbortController();
-  const interrupted = (name: string): void => ending.abort(new Failure('interrupted', `ended by ${name}`));
+  const interrupted = (name: string): void => ending.abort(new Failure('interrupted', `interrupted by ${name}`));
   const forget = spec.takesSignals === true ? undefined : host.onSignal(['SIGINT', 'SIGTERM'], interrupted);
-  const namespace = spec.isNamespaced === true ? given.text('namespace') : undefined;
+  const namespace = spec.isNamespaced === true ? opts.text('namespace') : undefined;
   let opened: Promise<Cluster> | undefined;
   const cluster = (): Promise<Cluster> => {
     opened ??= import('./cluster/cluster.js').then((module) =>
@@ -90,8 +90,8 @@ async function execute(host: Host, { args, rest, values }: CommandLine, spec: Co
     );
     return opened;
   };
-  const output = new Output(host, format, hasColours);
-  const call: Call = { args, rest, given, settings, output, host, signal: ending.signal, cluster };
+  const output = new Output(host, format, hasColors);
+  const call: Call = { args, rest, opts, settings, output, host, signal: ending.signal, cluster };
   try {
     const command = await spec.load();
     return await (spec.isRepeatable === true ? repeated(call, () => command(call)) : command(call));
@@ -105,10 +105,10 @@ async function execute(host: Host, { args, rest, values }: CommandLine, spec: Co
 
 /** Runs the command once, or with `--watch` repeatedly until interrupted. Only usage errors end the repetition. */
 async function repeated(
-  { given, output, host, signal }: Call,
+  { opts, output, host, signal }: Call,
   once: () => Promise<Exit | number>,
 ): Promise<Exit | number> {
-  const pauseMs = given.duration('watch', 100);
+  const pauseMs = opts.duration('watch', 100);
   if (pauseMs === undefined) return once();
   for (;;) {
     // On a terminal, each result replaces the previous one.
@@ -126,11 +126,11 @@ function formatFrom(text = 'table'): Format {
   // `simple` is etcdctl's name for the human-readable format.
   const format = text === 'simple' ? 'table' : formats.find((known) => known === text);
   if (format !== undefined) return format;
-  throw new Failure('usage', `there is no output ${JSON.stringify(text)}`, { hint: formats.join(', ') });
+  throw new Failure('usage', `unknown output format ${JSON.stringify(text)}`, { hint: formats.join(', ') });
 }
 
 /** Whether errors are printed as JSON. It does not use the settings, because loading them may be what failed. */
-function isForPrograms({ environment }: Host, { values }: CommandLine): boolean {
+function isJsonOutput({ environment }: Host, { values }: CommandLine): boolean {
   const format = values.get('output') ?? environment['QUORATE_OUTPUT'];
   return format === 'json' || format === 'jsonl';
 }

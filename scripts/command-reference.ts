@@ -14,10 +14,10 @@ export function commandReference(): string {
       summary,
       aliases.map(code).join(', '),
     ]);
-    return `### ${title}\n\n${markdownTable(['command', 'does', 'also'], rows)}`;
+    return `### ${title}\n\n${markdownTable(['Command', 'Description', 'Aliases'], rows)}`;
   });
   const options = globalOptions.map((option) => [code(optionText(option)), option.summary]);
-  return `${sections.join('\n')}\n### Options of all commands\n\n${markdownTable(['option', 'means'], options)}`;
+  return `${sections.join('\n')}\n### Global options\n\n${markdownTable(['Option', 'Description'], options)}`;
 }
 
 /** Formats inline code for a Markdown table, where `|` must be escaped even inside backticks. */

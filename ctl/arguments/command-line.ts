@@ -1,7 +1,7 @@
 /** Parses a command line into a command, its arguments and its options. Options may appear anywhere. */
 import { parseArgs } from 'node:util';
 import { closestMatch } from 'leven';
-import { misuse } from '../core/failure.js';
+import { usageError } from '../core/failure.js';
 import { booleanFrom, type Values } from '../core/options.js';
 import { globalOptions, namespaceOption, watchOption } from '../spec/global-options.js';
 import type { CommandSpec, OptionSpec } from '../spec/spec.js';
@@ -25,25 +25,25 @@ type Token = NonNullable<ReturnType<typeof tokensOf>>[number];
 /** Parses without validating, because errors must be printed in the output format that the same line selects. */
 export function readCommandLine(args: readonly string[], commands: readonly CommandSpec[]): CommandLine {
   const tokens = tokensOf(args, commands);
-  const places = tokens.filter((token) => token.kind === 'positional');
-  const words = places.map((token) => token.value);
+  const positionals = tokens.filter((token) => token.kind === 'positional');
+  const words = positionals.map((token) => token.value);
   const found = commandFrom(words, commands);
   const command = found?.command;
-  const last = places[(found?.length ?? 0) - 1];
+  const last = positionals[(found?.length ?? 0) - 1];
   const own =
     command?.passesOn === true && last !== undefined ? tokens.filter(({ index }) => index <= last.index) : tokens;
   const end = own.find(({ kind }) => kind === 'option-terminator')?.index ?? Infinity;
   const takesRest = command !== undefined && (/(^|\s)-- /.test(command.args) || command.passesOn === true);
   const passed = command?.passesOn === true && last !== undefined ? args.slice(last.index + 1) : args.slice(end + 1);
   const isOwn = ({ index }: { readonly index: number }): boolean => !takesRest || index < end;
-  const argPlaces = places.slice(found?.length ?? 0);
+  const argTokens = positionals.slice(found?.length ?? 0);
   return {
     command,
     words,
-    args: command?.passesOn === true ? [] : argPlaces.filter(isOwn).map(({ value }) => value),
+    args: command?.passesOn === true ? [] : argTokens.filter(isOwn).map(({ value }) => value),
     rest: takesRest ? passed : [],
     values: valuesOf(own, optionsOf(commands)),
-    hasSplitArgs: argPlaces.some(({ index }) => index < end) && argPlaces.some(({ index }) => index > end),
+    hasSplitArgs: argTokens.some(({ index }) => index < end) && argTokens.some(({ index }) => index > end),
   };
 }
 
@@ -55,7 +55,7 @@ export function checkCommandLine(line: CommandLine, commands: readonly CommandSp
   for (const [name, value] of values) {
     const option = taken.find((known) => known.name === name);
     if (option === undefined && command.passesOn === true) {
-      throw misuse(`${dashed(name)} must come after \`${command.name}\``);
+      throw usageError(`${dashed(name)} must come after \`${command.name}\``);
     }
     if (option === undefined) throw unknownOption(name, command, taken, commands);
     checkValue(option, value);
@@ -63,7 +63,7 @@ export function checkCommandLine(line: CommandLine, commands: readonly CommandSp
   // The other program checks the words that are passed on.
   if (command.passesOn === true) return;
   if (command.refusesProgram === true && line.hasSplitArgs) {
-    throw misuse(
+    throw usageError(
       `${command.name} cannot run a program after --`,
       'pipe its output into the program; for keys that begin with a dash, write -- before KEY',
     );
@@ -75,16 +75,17 @@ export function checkCommandLine(line: CommandLine, commands: readonly CommandSp
     .filter(Boolean);
   const least = wanted.filter((word) => !word.startsWith('[')).length;
   const most = wanted.some((word) => word.includes('...')) ? Infinity : wanted.length;
-  if (args.length < least) throw misuse(`${wanted[args.length]} is missing: ${usage}`);
+  if (args.length < least) throw usageError(`${wanted[args.length]} is missing: ${usage}`);
   if (args.length > most && command.args === 'USER') {
     // The extra word is probably a password.
-    throw misuse(`too many arguments: ${usage}`, 'passwords are read from the terminal or from stdin');
+    throw usageError(`too many arguments: ${usage}`, 'passwords are read from the terminal or from stdin');
   }
   if (args.length > most) {
-    const hint = /-- /.test(command.args) ? 'write -- before the command that is to run' : undefined;
-    throw misuse(`${JSON.stringify(args[most])} is one word too many: ${usage}`, hint);
+    const hint = /-- /.test(command.args) ? 'put -- before the command to run' : undefined;
+    throw usageError(`unexpected argument ${JSON.stringify(args[most])}: ${usage}`, hint);
   }
-  if (/(^|\s)-- [A-Z]/.test(command.args) && rest.length === 0) throw misuse(`a command is missing after --: ${usage}`);
+  if (/(^|\s)-- [A-Z]/.test(command.args) && rest.length === 0)
+    throw usageError(`a command is missing after --: ${usage}`);
 }
 
 /** Throws Failure for an unknown option or a missing value. The next word may be a password, and must not be reported as an unknown command. */
@@ -92,31 +93,32 @@ export function checkOptionNames({ values }: CommandLine, commands: readonly Com
   const known = optionsOf(commands);
   for (const [name, value] of values) {
     const option = known.find((one) => one.name === name);
-    if (option === undefined) throw misuse(`there is no option ${dashed(name)}`, '`quoratectl help` lists the options');
+    if (option === undefined)
+      throw usageError(`there is no option ${dashed(name)}`, '`quoratectl help` lists the options');
     checkValue(option, value);
   }
 }
 
 function checkValue({ name, value: wanted }: OptionSpec, value: string | boolean): void {
-  if (wanted === undefined && typeof value === 'string') throw misuse(`--${name} takes no value`);
-  if (wanted !== undefined && typeof value === 'boolean') throw misuse(`--${name} needs a value: ${wanted}`);
+  if (wanted === undefined && typeof value === 'string') throw usageError(`--${name} takes no value`);
+  if (wanted !== undefined && typeof value === 'boolean') throw usageError(`--${name} needs a value: ${wanted}`);
 }
 
 export function unknownCommand(words: readonly string[], commands: readonly CommandSpec[]): Error {
-  const said = words.slice(0, 2).join(' ');
+  const text = words.slice(0, 2).join(' ');
   const near = closest(
-    said,
+    text,
     commands.flatMap(({ name, aliases = [] }) => [name, ...aliases]),
   );
-  return misuse(
-    `there is no command ${JSON.stringify(said)}`,
-    near === undefined ? '`quoratectl help` lists them' : `did you mean ${near}?`,
+  return usageError(
+    `unknown command ${JSON.stringify(text)}`,
+    near === undefined ? '`quoratectl help` lists the commands' : `did you mean ${near}?`,
   );
 }
 
 export function optionsFor(command: CommandSpec): readonly OptionSpec[] {
   return [
-    ...command.options,
+    ...(command.options ?? []),
     ...(command.isNamespaced === true ? [namespaceOption] : []),
     ...(command.isRepeatable === true ? [watchOption] : []),
     ...globalOptions,
@@ -139,7 +141,7 @@ export function commandFrom(
 }
 
 function optionsOf(commands: readonly CommandSpec[]): readonly OptionSpec[] {
-  return [...globalOptions, namespaceOption, watchOption, ...commands.flatMap(({ options }) => options)];
+  return [...globalOptions, namespaceOption, watchOption, ...commands.flatMap(({ options = [] }) => options)];
 }
 
 /**
@@ -192,14 +194,15 @@ function unknownOption(
   taken: readonly OptionSpec[],
   commands: readonly CommandSpec[],
 ): Error {
-  if (/^\d$/.test(name)) return misuse(`-${name} is no option`, 'write -- before words that begin with a dash');
+  if (/^\d$/.test(name))
+    return usageError(`-${name} is not an option`, 'put -- before arguments that start with a dash');
   // Single-letter aliases are not suggested, because their edit distance to any short word is small.
   const names = taken.flatMap(({ name: own, aliases = [] }) => [own, ...aliases]).filter((own) => own.length > 1);
   const begun = name.length === 1 ? undefined : names.find((own) => own.startsWith(name));
   const near = begun ?? closest(name, names);
   const isElsewhere = optionsOf(commands).some((option) => option.name === name);
   const reason = isElsewhere ? `${command.name} does not take ${dashed(name)}` : `there is no option ${dashed(name)}`;
-  return misuse(
+  return usageError(
     reason,
     near === undefined ? `\`quoratectl help ${command.name}\` lists them` : `did you mean --${near}?`,
   );
@@ -209,6 +212,6 @@ function dashed(name: string): string {
   return name.length === 1 ? `-${name}` : `--${name}`;
 }
 
-function closest(said: string, known: readonly string[]): string | undefined {
-  return closestMatch(said, [...known], { maxDistance: Math.min(DISTANCE_MAX, (said.length + 1) >> 1) });
+function closest(text: string, known: readonly string[]): string | undefined {
+  return closestMatch(text, [...known], { maxDistance: Math.min(DISTANCE_MAX, (text.length + 1) >> 1) });
 }

@@ -5,19 +5,17 @@ import type { Group } from '../spec/commands.js';
 import type { CommandSpec, OptionSpec } from '../spec/spec.js';
 import { optionsFor } from './command-line.js';
 
-const INTRODUCTION = `quoratectl looks into a cluster of Quorate or etcd, and steers it.
+const INTRODUCTION = `quoratectl inspects and administers a Quorate or etcd cluster.
 
 Usage: quoratectl COMMAND [ARGUMENTS] [OPTIONS]`;
 
-const EXIT_CODES = `Exit codes: 0 done; 1 failed or unhealthy; 2 wrong usage; 3 not found; 4 nobody reachable, or no
-leader; 5 the write may have happened; 6 denied; 7 a condition does not hold; 130 interrupted`;
+const EXIT_CODES = `Exit codes: 0 success; 1 failed or unhealthy; 2 invalid usage; 3 not found; 4 unreachable or no
+leader; 5 outcome of the write unknown; 6 access denied; 7 condition false; 130 interrupted`;
 
 export function overview(groups: readonly Group[]): string {
   const lists = groups.map(({ title, commands }) => `${title}\n${commandList(commands)}`);
-  const more = 'quoratectl help COMMAND explains one of them, with its options.';
-  return [INTRODUCTION, ...lists, `Options of all commands\n${optionList(globalOptions)}`, EXIT_CODES, more].join(
-    '\n\n',
-  );
+  const more = 'Run `quoratectl help COMMAND` for the details and options of a command.';
+  return [INTRODUCTION, ...lists, `Global options\n${optionList(globalOptions)}`, EXIT_CODES, more].join('\n\n');
 }
 
 /** Returns the help for a command group such as `locks`, or undefined if there is no such group. */
@@ -27,7 +25,7 @@ export function groupHelp(word: string, commands: readonly CommandSpec[]): strin
 }
 
 export function commandHelp(command: CommandSpec): string {
-  const { name, args, summary, details, options, aliases = [] } = command;
+  const { name, args, summary, details, aliases = [] } = command;
   const isGlobal = (option: OptionSpec): boolean => globalOptions.includes(option);
   const own = optionsFor(command).filter((option) => !isGlobal(option));
   return [
@@ -35,12 +33,8 @@ export function commandHelp(command: CommandSpec): string {
     `${summary[0]?.toUpperCase()}${summary.slice(1)}.`,
     ...(details === undefined ? [] : [details]),
     ...(own.length === 0 ? [] : [`Options\n${optionList(own)}`]),
-    ...(options.length === 0 && aliases.length === 0
-      ? []
-      : aliases.length === 0
-        ? []
-        : [`Also: ${aliases.join(', ')}`]),
-    '`quoratectl help` lists the options of all commands.',
+    ...(aliases.length === 0 ? [] : [`Aliases: ${aliases.join(', ')}`]),
+    '`quoratectl help` lists the global options.',
   ].join('\n\n');
 }
 

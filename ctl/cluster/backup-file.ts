@@ -8,9 +8,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { createGunzip, createGzip } from 'node:zlib';
 import type { Backup } from '@quorate/client';
 import { exitCodes } from '../core/exit.js';
-import { Failure, misuse } from '../core/failure.js';
+import { Failure, usageError } from '../core/failure.js';
 import type { Host } from '../core/host.js';
-import { type BackupFacts, BackupVerifier } from './backup-format.js';
+import { type BackupInfo, BackupVerifier } from './backup-format.js';
 
 const READER_POLL_MS = 50;
 /** A backup holds every key and the password hashes. */
@@ -35,7 +35,7 @@ export async function saveBackup(
   backup: Backup,
   path: string,
   { host, signal }: Io,
-): Promise<BackupFacts & { readonly revision: number }> {
+): Promise<BackupInfo & { readonly revision: number }> {
   const verifier = new BackupVerifier();
   async function* download(): AsyncGenerator<Uint8Array> {
     for await (const blob of backup) {
@@ -43,7 +43,7 @@ export async function saveBackup(
       yield blob;
     }
   }
-  const writeTo = async (sink: Writable): Promise<BackupFacts & { readonly revision: number }> => {
+  const writeTo = async (sink: Writable): Promise<BackupInfo & { readonly revision: number }> => {
     if (path.endsWith('.gz')) await pipeline(download(), createGzip(), sink, { signal });
     else await pipeline(download(), sink, { signal });
     return { ...verifier.finish(), revision: backup.revision };
@@ -60,7 +60,7 @@ export async function saveBackup(
 /** Returns undefined for a regular file, or one that does not exist yet. */
 async function openStream(path: string, { host, signal }: Io): Promise<Writable | undefined> {
   if (isStandardStream(path, 1)) {
-    if (host.isTerminal) throw misuse('a backup is binary data, and stdout is a terminal', 'redirect or pipe it');
+    if (host.isTerminal) throw usageError('a backup is binary data, and stdout is a terminal', 'redirect or pipe it');
     return sinkOf((chunk) => printChunk(host, chunk));
   }
   const stats = statOf(path);
@@ -106,7 +106,7 @@ async function replaceFile<T>(path: string, write: (sink: Writable) => Promise<T
 }
 
 /** Throws Failure unless the backup is complete and intact. */
-export async function checkBackup(path: string, signal: AbortSignal): Promise<BackupFacts> {
+export async function checkBackup(path: string, signal: AbortSignal): Promise<BackupInfo> {
   const verifier = new BackupVerifier();
   try {
     const source = isStandardStream(path, 0) ? process.stdin : openSource(path);

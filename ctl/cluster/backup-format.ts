@@ -20,7 +20,7 @@ const FORMATS = [
   [0, '04224d18', 'compressed with lz4'],
 ] as const;
 
-export interface BackupFacts {
+export interface BackupInfo {
   /** The uncompressed size. */
   readonly bytes: number;
   readonly sha256: string;
@@ -46,7 +46,7 @@ export class BackupVerifier {
   }
 
   /** Throws Failure unless the backup is complete and intact. */
-  finish(): BackupFacts {
+  finish(): BackupInfo {
     this.#checkFormat();
     const sha256 = this.#hash.digest('hex');
     if (sha256 === this.#tail.toString('hex')) return { bytes: this.#bytes, sha256 };
@@ -56,7 +56,7 @@ export class BackupVerifier {
       const hint = '`quorate restore --skip-hash-check` restores it';
       throw new Failure('failed', "this is a database without a checksum, like etcd's member/snap/db", { hint });
     }
-    throw new Failure('failed', 'the backup is damaged or was cut short: its SHA-256 is another one than it says');
+    throw new Failure('failed', 'the backup is corrupt or was cut short: its SHA-256 checksum does not match');
   }
 
   #checkFormat(): void {
@@ -64,6 +64,6 @@ export class BackupVerifier {
     if (head.length >= META.end && head.readUInt32LE(META.magic) === MAGIC) return;
     const format = FORMATS.find(([at, signature]) => head.toString('hex', at).startsWith(signature));
     if (format !== undefined) throw new Failure('failed', `this file is ${format[2]}: unpack the backup first`);
-    throw new Failure('failed', 'this is no backup: neither Quorate nor etcd begins one so');
+    throw new Failure('failed', 'this file is not a Quorate or etcd backup');
   }
 }

@@ -53,13 +53,13 @@ export class Cluster {
   /** Connects a new client, which is closed when the command ends. */
   client({ namespace = this.namespace, signal = this.#signal }: ClientOptions = {}): Promise<Client> {
     const { addresses, tls, auth, timeoutMs } = this.target;
-    const say = (text: string): void => this.#host.printError(`quoratectl: ${text}\n`);
+    const printLine = (text: string): void => this.#host.printError(`quoratectl: ${text}\n`);
     const client = connect(addresses, {
       name: 'quoratectl',
       timeout: timeoutMs,
       connectTimeout: timeoutMs,
       signal,
-      logger: { ...SILENT, warn: say, error: say },
+      logger: { ...SILENT, warn: printLine, error: printLine },
       ...(tls !== undefined && { tls }),
       ...(auth !== undefined && { auth }),
       ...(namespace !== '' && { namespace }),

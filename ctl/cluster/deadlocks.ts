@@ -1,8 +1,8 @@
 /** Detects deadlocks as cycles in the wait-for graph of lock holders and waiters. */
-import { type Attempt, type Queue, whoIs } from './grants.js';
+import { type QueueEntry, type Queue, describeClient } from './grants.js';
 
 /** An edge of the wait-for graph: `who` waits for a lock that the next client in the cycle holds. */
-export interface Link {
+export interface WaitEdge {
   readonly who: string;
   readonly waitsFor: string;
   /** The name of the awaited lock, without its kind. */
@@ -11,17 +11,17 @@ export interface Link {
   readonly token: number;
 }
 
-export type Circle = readonly Link[];
+export type Deadlock = readonly WaitEdge[];
 
 /** Identifies a client by its owner string, or by its lease if it has none. */
-const identityOf = ({ owner, lease }: Attempt): string => (owner === '' ? `lease ${lease}` : owner);
+const identityOf = ({ owner, lease }: QueueEntry): string => (owner === '' ? `lease ${lease}` : owner);
 
 /**
  * Returns suspected deadlocks. Members report only the first waiters of each queue, so a cycle can be missed. A client
  * may also wait for one lock while it works under another, in which case the cycle resolves by itself.
  */
-export function circlesIn(queues: readonly Queue[]): readonly Circle[] {
-  const links = new Map<string, { readonly link: Link; readonly to: string }[]>();
+export function findDeadlocks(queues: readonly Queue[]): readonly Deadlock[] {
+  const links = new Map<string, { readonly link: WaitEdge; readonly to: string }[]>();
   for (const { kind, name, granted, waiting } of queues) {
     // Election candidates are not blocked while they wait.
     if (kind === 'election') continue;
@@ -31,28 +31,31 @@ export function circlesIn(queues: readonly Queue[]): readonly Circle[] {
       links.set(from, own);
       for (const holder of granted) {
         if (holder.isBar || identityOf(holder) === from) continue;
-        const link = { who: whoIs(waiter), waitsFor: `${kind} ${name}`, name, token: holder.token };
+        const link = { who: describeClient(waiter), waitsFor: `${kind} ${name}`, name, token: holder.token };
         own.push({ link, to: identityOf(holder) });
       }
     }
   }
-  const circles: Circle[] = [];
+  const deadlocks: Deadlock[] = [];
   const done = new Set<string>();
   for (const start of links.keys()) {
-    const circle = circleFrom(start, links, done);
-    if (circle !== undefined) circles.push(circle);
+    const deadlock = findCycle(start, links, done);
+    if (deadlock !== undefined) deadlocks.push(deadlock);
   }
-  return circles;
+  return deadlocks;
 }
 
 /** Finds a cycle by depth-first search from `start`. `done` holds the clients from which no new cycle can be found. */
-function circleFrom(
+function findCycle(
   start: string,
-  links: ReadonlyMap<string, readonly { readonly link: Link; readonly to: string }[]>,
+  links: ReadonlyMap<string, readonly { readonly link: WaitEdge; readonly to: string }[]>,
   done: Set<string>,
-): Circle | undefined {
-  const path: { readonly at: string; readonly links: { readonly link: Link; readonly to: string }[]; taken?: Link }[] =
-    [];
+): Deadlock | undefined {
+  const path: {
+    readonly at: string;
+    readonly links: { readonly link: WaitEdge; readonly to: string }[];
+    taken?: WaitEdge;
+  }[] = [];
   const places = new Map<string, number>();
   const enter = (at: string): void => {
     places.set(at, path.length);
@@ -78,6 +81,6 @@ function circleFrom(
   return undefined;
 }
 
-export function circleText(circle: Circle): string {
-  return circle.map(({ who, waitsFor }) => `${who} waits for ${waitsFor}`).join(', whose holder ');
+export function deadlockText(deadlock: Deadlock): string {
+  return deadlock.map(({ who, waitsFor }) => `${who} waits for ${waitsFor}`).join(', whose holder ');
 }

@@ -6,8 +6,8 @@ import {
   type GrantQueue,
   type GrantWait,
 } from '@quorate/proto/quorate/v1/coordination.js';
-import { shownDuration } from '../core/duration.js';
-import { jsonBytes, shownBytes, textOf } from '../output/text.js';
+import { formatDuration } from '../core/duration.js';
+import { jsonBytes, formatBytes, textOf } from '../output/text.js';
 import type { Cluster } from './cluster.js';
 import { hexId } from './ids.js';
 import { prefixRange, type WireRange } from './ranges.js';
@@ -17,7 +17,7 @@ export const lockKinds = ['mutex', 'rwLock', 'semaphore', 'cron'] as const;
 export type QueueKind = (typeof lockKinds)[number] | 'election' | 'other';
 
 /** A holder or waiter in a queue. */
-export interface Attempt {
+export interface QueueEntry {
   readonly attempt: string;
   /** The fencing token, or 0 for a waiter. */
   readonly token: number;
@@ -41,8 +41,8 @@ export interface Queue {
   readonly name: string;
   /** The name as the members store it, including namespace and kind. */
   readonly fullName: Buffer;
-  readonly granted: readonly Attempt[];
-  readonly waiting: readonly Attempt[];
+  readonly granted: readonly QueueEntry[];
+  readonly waiting: readonly QueueEntry[];
   readonly waitingCount: number;
 }
 
@@ -101,16 +101,16 @@ export async function findQueues(
 }
 
 /** Describes a holder or waiter by its metadata, or else by its owner string or lease. */
-export function whoIs({ metadata, owner, lease }: Attempt): string {
-  const said = metadata.length > 0 ? shownBytes(metadata) : owner;
-  return said === '' ? `lease ${lease}` : said;
+export function describeClient({ metadata, owner, lease }: QueueEntry): string {
+  const label = metadata.length > 0 ? formatBytes(metadata) : owner;
+  return label === '' ? `lease ${lease}` : label;
 }
 
 /** The resolution of cluster time, the replicated clock from which ages are computed. */
 const STEP_MS = 10_000;
 
-export function ageText({ ageMs }: Attempt): string {
-  return ageMs < STEP_MS ? `<${shownDuration(STEP_MS)}` : shownDuration(ageMs);
+export function ageText({ ageMs }: QueueEntry): string {
+  return ageMs < STEP_MS ? `<${formatDuration(STEP_MS)}` : formatDuration(ageMs);
 }
 
 export function queueJson({ kind, name, fullName, granted, waiting, waitingCount }: Queue): object {
@@ -124,7 +124,7 @@ export function queueJson({ kind, name, fullName, granted, waiting, waitingCount
   };
 }
 
-export function attemptJson(attempt: Attempt): object {
+export function attemptJson(attempt: QueueEntry): object {
   const { metadata, value, ...facts } = attempt;
   const since = new Date(Date.now() - attempt.ageMs).toISOString();
   return { ...facts, since, metadata: jsonBytes(metadata), value: jsonBytes(value) };
@@ -158,7 +158,7 @@ function queueFrom({ name, granted, waiting, waitingCount }: GrantQueue, namespa
   };
 }
 
-function attemptFrom(entry: GrantEntry): Attempt {
+function attemptFrom(entry: GrantEntry): QueueEntry {
   const { attempt, owner, metadata, value, weight, priority, isBar, mode } = entry;
   return {
     attempt,

@@ -29,22 +29,22 @@ const causes: Readonly<Record<number, string>> = {
 };
 
 /** Interval between progress requests on the watch stream. */
-const ASK_MS = 100;
+const PROGRESS_INTERVAL_MS = 100;
 /**
  * etcd 3.4 may report progress before it has sent all events, so the watch ends only after this many reports in a row.
  */
-const QUIET_ANSWERS = 3;
+const IDLE_REPORTS = 3;
 
 export async function readHistory(admin: Admin, key: Buffer, timeoutMs: number): Promise<KeyHistory> {
   const single = { key, rangeEnd: Buffer.alloc(0) };
   const now = await readRange(admin, single);
   const [last] = now.entries;
   const goal = { revision: now.revision, lastChange: last?.modRevision };
-  const first = await watched(admin, now.member, key, 1, goal, timeoutMs);
+  const first = await watchChanges(admin, now.member, key, 1, goal, timeoutMs);
   if (typeof first !== 'number') return { changes: first, compactedRevision: 0, revision: now.revision };
   const begin = await readRange(admin, single, { revision: BigInt(first) });
   const before = begin.entries.map((entry) => putOf(entry));
-  const after = first < now.revision ? await watched(admin, now.member, key, first + 1, goal, timeoutMs) : [];
+  const after = first < now.revision ? await watchChanges(admin, now.member, key, first + 1, goal, timeoutMs) : [];
   if (typeof after === 'number') {
     throw new Failure('failed', 'the history was compacted while it was read', { hint: 'try again' });
   }
@@ -58,7 +58,7 @@ interface Goal {
 }
 
 /** Returns the key's changes since revision `from`, or the compaction revision if `from` has been compacted. */
-async function watched(
+async function watchChanges(
   admin: Admin,
   member: string,
   key: Buffer,
@@ -69,30 +69,30 @@ async function watched(
   if (lastChange !== undefined && lastChange < from) return [];
   const changes: Change[] = [];
   let quiet = 0;
-  const asking = new Asking(timeoutMs);
+  const poller = new ProgressPoller(timeoutMs);
   try {
-    const start = (stream: Stream): void => asking.begin(stream, key, from);
+    const start = (stream: Stream): void => poller.begin(stream, key, from);
     for await (const message of admin.rpc.stream(WatchDefinition, 'watch', start, { endpoint: member })) {
-      if (asking.isOver) break;
-      if (message.canceled) return refusalOf(message);
+      if (poller.isOver) break;
+      if (message.canceled) return compactionOrThrow(message);
       for (const event of message.events) changes.push(changeOf(event));
       if ((changes.at(-1)?.revision ?? 0) >= (lastChange ?? Infinity)) return changes;
       const isProgress = !message.created && message.events.length === 0;
       quiet = isProgress && Number(message.header?.revision) >= revision ? quiet + 1 : 0;
-      if (quiet >= QUIET_ANSWERS) return changes;
+      if (quiet >= IDLE_REPORTS) return changes;
     }
-    throw new Failure('unavailable', `${member} has not told the whole history in time`, {
-      hint: '--timeout gives it more time',
+    throw new Failure('unavailable', `${member} did not send the complete history in time`, {
+      hint: 'increase --timeout',
     });
   } finally {
-    asking.end();
+    poller.end();
   }
 }
 
-function refusalOf({ compactRevision, cancelReason }: WatchResponse): number {
+function compactionOrThrow({ compactRevision, cancelReason }: WatchResponse): number {
   if (compactRevision > 0n) return Number(compactRevision);
   const isDenied = cancelReason.includes('permission denied');
-  throw new Failure(isDenied ? 'denied' : 'failed', `the member refuses to tell: ${cancelReason}`);
+  throw new Failure(isDenied ? 'denied' : 'failed', `the member canceled the watch: ${cancelReason}`);
 }
 
 function changeOf({ type, kv, deleteCause }: Event): Change {
@@ -107,7 +107,7 @@ function putOf(entry: Entry): Change {
 }
 
 /** Creates the watch, sends periodic progress requests, and cancels the stream at the timeout. */
-class Asking {
+class ProgressPoller {
   readonly #timeoutMs: number;
   #timer: NodeJS.Timeout | undefined;
   isOver = false;
@@ -119,15 +119,15 @@ class Asking {
   begin(stream: Stream, key: Buffer, from: number): void {
     this.end();
     const giveUpAt = performance.now() + this.#timeoutMs;
-    const say = (message: Parameters<typeof WatchRequest.fromPartial>[0]): void =>
+    const send = (message: Parameters<typeof WatchRequest.fromPartial>[0]): void =>
       stream.send(WatchRequest.encode(WatchRequest.fromPartial(message)).finish());
-    say({ requestUnion: { $case: 'createRequest', value: { key, startRevision: BigInt(from) } } });
+    send({ requestUnion: { $case: 'createRequest', value: { key, startRevision: BigInt(from) } } });
     this.#timer = setInterval(() => {
       if (performance.now() >= giveUpAt) {
         this.isOver = true;
         stream.cancel();
-      } else say({ requestUnion: { $case: 'progressRequest', value: {} } });
-    }, ASK_MS);
+      } else send({ requestUnion: { $case: 'progressRequest', value: {} } });
+    }, PROGRESS_INTERVAL_MS);
   }
 
   end(): void {

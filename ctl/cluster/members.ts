@@ -1,15 +1,15 @@
 /** Helpers that resolve member names, IDs and client addresses. */
 import { type Admin, type Member, type MemberReport, parseEndpoints } from '@quorate/client';
-import { Failure, misuse } from '../core/failure.js';
+import { Failure, usageError } from '../core/failure.js';
 
 /**
  * Returns the IDs of the members that cannot vote. Quorate adds a new voter as a learner until it has caught up, which
  * the member list does not show. Returns an empty set without a report, as with etcd.
  */
-export function withoutVote(look: MemberReport | undefined): ReadonlySet<string> {
-  if (look === undefined) return new Set();
-  const peers = look.peers.filter(({ isLearner }) => isLearner).map(({ id }) => id);
-  return new Set(look.role === 'learner' ? [...peers, look.header.memberId] : peers);
+export function nonVoterIds(report: MemberReport | undefined): ReadonlySet<string> {
+  if (report === undefined) return new Set();
+  const peers = report.peers.filter(({ isLearner }) => isLearner).map(({ id }) => id);
+  return new Set(report.role === 'learner' ? [...peers, report.header.memberId] : peers);
 }
 
 /** Returns the `host:port` of each valid URL. */
@@ -31,14 +31,15 @@ export async function allAddresses(admin: Admin): Promise<readonly string[]> {
 }
 
 /** Finds a member by ID or name. Throws Failure if none or several match. */
-export function memberCalled(text: string, members: readonly Member[]): Member {
+export function findMember(text: string, members: readonly Member[]): Member {
   const id = text.toLowerCase().replace(/^0x/, '').padStart(16, '0');
   const found = members.filter((member) => member.id === id || member.name === text);
   const [member] = found;
-  if (found.length > 1) throw misuse(`${found.length} members are called ${JSON.stringify(text)}: name the id`);
+  if (found.length > 1)
+    throw usageError(`${found.length} members are named ${JSON.stringify(text)}: use the member ID`);
   if (member !== undefined) return member;
   const known = members.map(({ id: own, name }) => (name === '' ? own : `${name} (${own})`)).join(', ');
   throw new Failure('notFound', `there is no member ${JSON.stringify(text)}`, {
-    hint: `those that there are: ${known}`,
+    hint: `members: ${known}`,
   });
 }

@@ -1,14 +1,14 @@
 /** Fetches names from the cluster for shell completion. */
 import type { Cluster } from './cluster.js';
-import { listFolder } from './folders.js';
-import { ageText, listQueues, lockKinds, type Queue, whoIs } from './grants.js';
+import { listDir } from './key-tree.js';
+import { ageText, listQueues, lockKinds, type Queue, describeClient } from './grants.js';
 
 export interface Named {
   readonly word: string;
   readonly meaning: string;
 }
 
-const ASK_MS = 300;
+const TIMEOUT_MS = 300;
 
 /** Returns the values for the placeholder `what` of the command table, such as LOCK. `typed` is the partial word. */
 export async function namesOf(cluster: Cluster, what: string, typed: string): Promise<readonly Named[]> {
@@ -19,7 +19,7 @@ export async function namesOf(cluster: Cluster, what: string, typed: string): Pr
     case 'ELECTION':
       return queueNames((await listQueues(cluster, true)).queues, ['election']);
     case 'MEMBER':
-      return (await admin.members.list({ timeout: ASK_MS })).map(({ name, clientUrls }) => ({
+      return (await admin.members.list({ timeout: TIMEOUT_MS })).map(({ name, clientUrls }) => ({
         word: name,
         meaning: clientUrls.join(','),
       }));
@@ -27,9 +27,9 @@ export async function namesOf(cluster: Cluster, what: string, typed: string): Pr
     case 'ROLE':
       return (await (what === 'USER' ? admin.users : admin.roles).list()).map((word) => ({ word, meaning: '' }));
     case 'KEY':
-    case 'FOLDER': {
-      const folder = typed.slice(0, typed.lastIndexOf('/') + 1);
-      const { children } = await listFolder(cluster, Buffer.from(folder), true);
+    case 'DIR': {
+      const dir = typed.slice(0, typed.lastIndexOf('/') + 1);
+      const { children } = await listDir(cluster, Buffer.from(dir), true);
       return children.map(({ path, keys }) => ({
         word: path.toString('utf8'),
         meaning: keys === undefined ? '' : `${keys} keys`,
@@ -45,6 +45,6 @@ function queueNames(queues: readonly Queue[], kinds: readonly string[]): readonl
     .filter(({ kind }) => kinds.includes(kind))
     .map(({ name, granted: [holder] }) => ({
       word: name,
-      meaning: holder === undefined ? '' : `${whoIs(holder)}, for ${ageText(holder)}`,
+      meaning: holder === undefined ? '' : `${describeClient(holder)}, for ${ageText(holder)}`,
     }));
 }

@@ -1,7 +1,7 @@
 /** Converts key ranges between the command line, etcd's wire format and the SDK. */
 import type { KeyRange } from '@quorate/client';
-import { misuse } from '../core/failure.js';
-import type { Given } from '../core/options.js';
+import { usageError } from '../core/failure.js';
+import type { ParsedOptions } from '../core/options.js';
 
 export interface WireRange {
   readonly key: Buffer;
@@ -31,15 +31,15 @@ export function endOfPrefix(prefix: Uint8Array): Buffer {
 }
 
 /** Parses `KEY [RANGE_END]` with `--prefix` or `--from-key`, as etcdctl does. */
-export function rangeFrom([key = '', end]: readonly string[], given: Given): WireRange {
-  const [isPrefix, isFrom] = [given.has('prefix'), given.has('from-key')];
-  if (isPrefix && isFrom) throw misuse('--prefix and --from-key exclude each other');
+export function rangeFrom([key = '', end]: readonly string[], opts: ParsedOptions): WireRange {
+  const [isPrefix, isFrom] = [opts.has('prefix'), opts.has('from-key')];
+  if (isPrefix && isFrom) throw usageError('--prefix and --from-key are mutually exclusive');
   if (end !== undefined && (isPrefix || isFrom)) {
-    throw misuse(`--${isPrefix ? 'prefix' : 'from-key'} and an end of the range exclude each other`);
+    throw usageError(`--${isPrefix ? 'prefix' : 'from-key'} cannot be combined with a range end`);
   }
   if (isPrefix) return prefixRange(Buffer.from(key));
   if (isFrom) return fromKeyOn(Buffer.from(key));
-  if (key === '') throw misuse('the key is empty', '--prefix with an empty key names all keys');
+  if (key === '') throw usageError('the key is empty', 'use --prefix with an empty key to select all keys');
   return { key: Buffer.from(key), rangeEnd: end === undefined ? NOTHING : Buffer.from(end) };
 }
 

@@ -7,7 +7,7 @@ export interface Renewal {
   readonly caller: string;
 }
 
-const ASK_MS = 1_000;
+const TIMEOUT_MS = 1_000;
 const LEASES_MAX = 1_000;
 
 /** Returns the last keepalive by lease ID. The map is empty if no Quorate leader responds. */
@@ -19,7 +19,9 @@ export async function readRenewals(
   if (leases.length === 0) return new Map();
   const ids = leases.slice(0, LEASES_MAX);
   const results = await Promise.all(
-    addresses.map((endpoint) => admin.diagnosis.renewals(ids, { endpoint, timeout: ASK_MS }).catch(() => undefined)),
+    addresses.map((endpoint) =>
+      admin.diagnosis.renewals(ids, { endpoint, timeout: TIMEOUT_MS }).catch(() => undefined),
+    ),
   );
   const renewals = results.find((result) => result !== undefined) ?? [];
   return new Map(renewals.map(({ lease, ageMs, caller }) => [lease, { ageMs, caller }]));

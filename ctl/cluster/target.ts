@@ -14,10 +14,10 @@ export interface Target extends Pick<Endpoints, 'addresses'> {
    * Timeout per member when all members are queried. It is short by default, so that a dead member delays output
    * little.
    */
-  readonly lookMs: number;
+  readonly memberTimeoutMs: number;
 }
 
-const LOOK_MS = 2_000;
+const MEMBER_TIMEOUT_MS = 2_000;
 
 export async function targetOf(settings: Settings, host: Host): Promise<Target> {
   // Checked first, because the errors of parseEndpoints quote the endpoint with its password.
@@ -32,18 +32,18 @@ export async function targetOf(settings: Settings, host: Host): Promise<Target> 
     certFile: settings.get('certFile')?.value,
     keyFile: settings.get('keyFile')?.value,
   };
-  const given = Object.fromEntries(Object.entries(files).filter(([, path]) => path !== undefined));
+  const tlsFiles = Object.fromEntries(Object.entries(files).filter(([, path]) => path !== undefined));
   // As in etcdctl, an `http` endpoint turns TLS off even if certificates are configured, for example for another
   // cluster.
-  const hasTls = isSecure ?? Object.keys(given).length > 0;
+  const hasTls = isSecure ?? Object.keys(tlsFiles).length > 0;
   if (hasTls && (files.certFile === undefined) !== (files.keyFile === undefined))
-    throw new Failure('usage', 'a certificate and its key belong together: give both --cert and --key');
+    throw new Failure('usage', 'a client certificate needs its private key: give both --cert and --key');
   return {
     addresses,
-    tls: hasTls ? given : undefined,
+    tls: hasTls ? tlsFiles : undefined,
     auth: await credentialsFrom(settings, host),
     timeoutMs: timeoutOf(settings),
-    lookMs: settings.get('timeout')?.from === 'default' ? LOOK_MS : timeoutOf(settings),
+    memberTimeoutMs: settings.get('timeout')?.from === 'default' ? MEMBER_TIMEOUT_MS : timeoutOf(settings),
   };
 }
 
@@ -53,8 +53,8 @@ async function credentialsFrom(settings: Settings, host: Host): Promise<Credenti
   const { user, password, passwordFile } = login;
   if (password !== undefined) return { user, password };
   if (passwordFile !== undefined) return { user, password: await passwordIn(passwordFile) };
-  if (host.isInputTerminal) return { user, password: await host.readSecret(`Password of ${user}: `) };
-  throw new Failure('usage', `the password of ${user} is not known`, {
+  if (host.isInputTerminal) return { user, password: await host.readSecret(`Password for ${user}: `) };
+  throw new Failure('usage', `no password was given for ${user}`, {
     hint: 'give --password-file FILE, or set QUORATE_PASSWORD_FILE or QUORATE_PASSWORD',
   });
 }

@@ -6,18 +6,18 @@ import type { ClientOptions, Cluster } from './cluster.js';
 
 const PAUSE_MS = 500;
 
-export interface Patience extends ClientOptions {
+export interface RetryOptions extends ClientOptions {
   /** When to stop retrying, as a `performance.now()` value. Default: never. */
   readonly giveUpAt?: number;
   /** Called once, with the error message of the first failed attempt. */
   readonly onWait: (reason: string) => void;
 }
 
-export async function patientClient(cluster: Cluster, patience: Patience): Promise<Client> {
-  const { giveUpAt = Infinity, signal, onWait } = patience;
+export async function connectWithRetry(cluster: Cluster, options: RetryOptions): Promise<Client> {
+  const { giveUpAt = Infinity, signal, onWait } = options;
   for (let failures = 0; ; failures += 1) {
     try {
-      return await cluster.client(patience);
+      return await cluster.client(options);
     } catch (error) {
       const { exit, message } = failureOf(error);
       if (signal?.aborted === true || exit !== 'unavailable' || performance.now() >= giveUpAt) throw error;

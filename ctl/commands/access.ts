@@ -2,8 +2,8 @@
 import type { Access } from '@quorate/client';
 import { decodeSavedSecret } from '@quorate/client/internal/saved-text';
 import { clientRange, endOfPrefix, inNamespace, rangeFrom, type WireRange } from '../cluster/ranges.js';
-import { Failure, failureOf, misuse } from '../core/failure.js';
-import { jsonBytes, oneLine, shownBytes } from '../output/text.js';
+import { Failure, failureOf, usageError } from '../core/failure.js';
+import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
 import type { Call, Command } from './command.js';
 
@@ -21,33 +21,33 @@ export const authEnable: Command = async ({ output, cluster }) => {
     output.note('granted the role root to the user root');
     await admin.auth.enable();
   });
-  await output.show(doneView('users count now: every call needs a login', { enabled: true }));
+  await output.show(doneView('authentication is enabled', { enabled: true }));
   return 'done';
 };
 
 export const authDisable: Command = async ({ output, cluster }) => {
   const { admin } = await cluster();
   await admin.auth.disable();
-  await output.show(doneView('users do not count any more: the cluster serves everybody', { enabled: false }));
+  await output.show(doneView('authentication is disabled', { enabled: false }));
   return 'done';
 };
 
 export const authStatus: Command = async ({ output, cluster }) => {
   const { admin } = await cluster();
   const { enabled, revision } = await admin.auth.status();
-  const text = enabled ? 'users count: every call needs a login' : 'users do not count: the cluster serves everybody';
+  const text = `authentication is ${enabled ? 'enabled' : 'disabled'}`;
   await output.show(doneView(text, { enabled, revision }, String(enabled)));
   return 'done';
 };
 
 export const userAdd: Command = async (call) => {
-  const { args, given, output, cluster } = call;
-  const noPassword = given.has('no-password');
-  const [name = '', said] = noPassword ? args : splitName(args[0] ?? '');
-  const password = noPassword ? null : (said ?? (await newPassword(call, name)));
+  const { args, opts, output, cluster } = call;
+  const noPassword = opts.has('no-password');
+  const [name = '', inlinePassword] = noPassword ? args : splitName(args[0] ?? '');
+  const password = noPassword ? null : (inlinePassword ?? (await newPassword(call, name)));
   const { admin } = await cluster();
   await admin.users.add(name, password);
-  await output.show(doneView(oneLine(`user ${name} is added`), { user: name }));
+  await output.show(doneView(oneLine(`added user ${name}`), { user: name }));
   return 'done';
 };
 
@@ -77,9 +77,9 @@ function splitName(text: string): readonly [string, string | undefined] {
 
 async function newPassword({ host }: Call, name: string): Promise<string> {
   if (!host.isInputTerminal) return decodeSavedSecret(await host.readInput());
-  const password = await host.readSecret(`New password of ${name}: `);
-  if (password === (await host.readSecret('Once more: '))) return password;
-  throw misuse('these were two different passwords: nothing has changed');
+  const password = await host.readSecret(`New password for ${name}: `);
+  if (password === (await host.readSecret('Repeat the password: '))) return password;
+  throw usageError('the passwords do not match: nothing was changed');
 }
 
 export const userGet: Command = async ({ args, output, cluster }) => {
@@ -108,7 +108,7 @@ export const userDelete: Command = async ({ args, output, cluster }) => {
   const [name = ''] = args;
   const { admin } = await cluster();
   await admin.users.delete(name);
-  await output.show(doneView(oneLine(`user ${name} is deleted`), { user: name }));
+  await output.show(doneView(oneLine(`deleted user ${name}`), { user: name }));
   return 'done';
 };
 
@@ -116,7 +116,7 @@ export const userGrantRole: Command = async ({ args, output, cluster }) => {
   const [user = '', role = ''] = args;
   const { admin } = await cluster();
   await admin.users.grantRole(user, role);
-  await output.show(doneView(oneLine(`user ${user} has the role ${role}`), { user, role }));
+  await output.show(doneView(oneLine(`granted role ${role} to user ${user}`), { user, role }));
   return 'done';
 };
 
@@ -124,7 +124,7 @@ export const userRevokeRole: Command = async ({ args, output, cluster }) => {
   const [name = '', role = ''] = args;
   const { admin } = await cluster();
   await admin.users.revokeRole(name, role);
-  await output.show(doneView(oneLine(`user ${name} has the role ${role} no more`), { user: name, role }));
+  await output.show(doneView(oneLine(`revoked role ${role} from user ${name}`), { user: name, role }));
   return 'done';
 };
 
@@ -132,7 +132,7 @@ export const roleAdd: Command = async ({ args, output, cluster }) => {
   const [name = ''] = args;
   const { admin } = await cluster();
   await admin.roles.add(name);
-  await output.show(doneView(oneLine(`role ${name} is added`), { role: name }));
+  await output.show(doneView(oneLine(`added role ${name}`), { role: name }));
   return 'done';
 };
 
@@ -153,7 +153,7 @@ export const roleGet: Command = async ({ args, output, cluster }) => {
         rangeEnd: jsonBytes(permission.rangeEnd),
       }),
       document: (permissions) => ({ role, permissions }),
-      none: `${oneLine(role)} permits nothing`,
+      none: `${oneLine(role)} has no permissions`,
     }),
   );
   return 'done';
@@ -161,10 +161,12 @@ export const roleGet: Command = async ({ args, output, cluster }) => {
 
 function keysText(range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array }): string {
   const [key, rangeEnd] = [Buffer.from(range.key), Buffer.from(range.rangeEnd)];
-  if (rangeEnd.length === 0) return shownBytes(key);
+  if (rangeEnd.length === 0) return formatBytes(key);
   if (key.equals(Buffer.from([0])) && rangeEnd.equals(key)) return 'all';
-  if (rangeEnd.equals(Buffer.from([0]))) return `${shownBytes(key)} and all after it`;
-  return rangeEnd.equals(endOfPrefix(key)) ? `${shownBytes(key)}*` : `${shownBytes(key)} up to ${shownBytes(rangeEnd)}`;
+  if (rangeEnd.equals(Buffer.from([0]))) return `${formatBytes(key)} and all after it`;
+  return rangeEnd.equals(endOfPrefix(key))
+    ? `${formatBytes(key)}*`
+    : `${formatBytes(key)} up to ${formatBytes(rangeEnd)}`;
 }
 
 export const roleList: Command = async ({ output, cluster }) => {
@@ -177,15 +179,16 @@ export const roleDelete: Command = async ({ args, output, cluster }) => {
   const [role = ''] = args;
   const { admin } = await cluster();
   await admin.roles.delete(role);
-  await output.show(doneView(oneLine(`role ${role} is deleted`), { role }));
+  await output.show(doneView(oneLine(`deleted role ${role}`), { role }));
   return 'done';
 };
 
-export const roleGrantPermission: Command = async ({ args, given, output, cluster }) => {
+export const roleGrantPermission: Command = async ({ args, opts, output, cluster }) => {
   const [name = '', right = '', ...keys] = args;
   const access = ACCESS.find((known) => known === right);
-  if (access === undefined) throw misuse(`a right is read, write or readwrite, not ${JSON.stringify(right)}`);
-  const range = inNamespace(given.text('namespace') ?? '', rangeFrom(keys, given));
+  if (access === undefined)
+    throw usageError(`the permission must be read, write or readwrite, not ${JSON.stringify(right)}`);
+  const range = inNamespace(opts.text('namespace') ?? '', rangeFrom(keys, opts));
   const { admin } = await cluster();
   await admin.roles.grantPermission(name, access, clientRange(range));
   const text = `role ${name} may ${right} ${keysText(range)}`;
@@ -193,12 +196,12 @@ export const roleGrantPermission: Command = async ({ args, given, output, cluste
   return 'done';
 };
 
-export const roleRevokePermission: Command = async ({ args, given, output, cluster }) => {
+export const roleRevokePermission: Command = async ({ args, opts, output, cluster }) => {
   const [role = '', ...keys] = args;
-  const range = inNamespace(given.text('namespace') ?? '', rangeFrom(keys, given));
+  const range = inNamespace(opts.text('namespace') ?? '', rangeFrom(keys, opts));
   const { admin } = await cluster();
   await admin.roles.revokePermission(role, clientRange(range));
-  const text = `role ${role} has no permission of its own for ${keysText(range)} any more`;
+  const text = `revoked the permission of role ${role} for ${keysText(range)}`;
   await output.show(doneView(oneLine(text), { role, ...rangeJson(range) }));
   return 'done';
 };

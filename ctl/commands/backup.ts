@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { checkBackup, isStandardStream, saveBackup } from '../cluster/backup-file.js';
 import { Failure } from '../core/failure.js';
-import { oneLine, shownSize } from '../output/text.js';
+import { oneLine, formatSize } from '../output/text.js';
 import { doneView } from '../output/view.js';
 import type { Command } from './command.js';
 import { serverCommand } from './server-command.js';
@@ -12,10 +12,10 @@ export const save: Command = async ({ args, output, cluster, host, signal }) => 
   const { admin } = await cluster();
   const { leader, endpoint } = await admin.maintenance.status();
   if (leader === undefined) {
-    output.note(`${endpoint} knows no leader: the backup holds what this member knows, which may be old`);
+    output.note(`${endpoint} has no leader: the backup contains its local state, which may be stale`);
   }
   const facts = await saveBackup(admin.maintenance.backup({ endpoint }), path, { host, signal });
-  const text = `${path}: ${shownSize(facts.bytes)}, the state at revision ${facts.revision}`;
+  const text = `${path}: ${formatSize(facts.bytes)}, the state at revision ${facts.revision}`;
   if (isStandardStream(path, 1)) output.note(oneLine(text));
   else await output.show(doneView(oneLine(text), { file: path, ...facts }, path));
   return 'done';
@@ -24,7 +24,7 @@ export const save: Command = async ({ args, output, cluster, host, signal }) => 
 export const check: Command = async ({ args, output, signal }) => {
   const [path = ''] = args;
   const facts = await checkBackup(path, signal);
-  const text = `${path}: whole, ${shownSize(facts.bytes)}, SHA-256 ${facts.sha256}`;
+  const text = `${path}: intact, ${formatSize(facts.bytes)}, SHA-256 ${facts.sha256}`;
   await output.show(doneView(oneLine(text), { file: path, ...facts }, facts.sha256));
   return 'done';
 };
@@ -35,8 +35,8 @@ export const restore: Command = async ({ rest }) => {
   const child = spawn(program, [...first, 'restore', ...rest], { stdio: 'inherit' });
   return new Promise((resolve, reject) => {
     child.once('error', (error) => {
-      const hint = 'it comes with the package quorate, and must be on the PATH';
-      reject(new Failure('failed', `the command quorate cannot be started: ${error.message}`, { hint, cause: error }));
+      const hint = 'it is part of the quorate package, and must be on the PATH';
+      reject(new Failure('failed', `cannot start the quorate command: ${error.message}`, { hint, cause: error }));
     });
     child.once('exit', (code) => resolve(code ?? 'interrupted'));
   });

@@ -2,38 +2,38 @@
 import type { Revision, WatchBatch, WatchEvent } from '@quorate/client';
 import { type Change, type KeyHistory, readHistory } from '../cluster/key-history.js';
 import { clientRange, rangeFrom } from '../cluster/ranges.js';
-import { Failure, misuse } from '../core/failure.js';
-import { jsonBytes, oneLine, shownBytes } from '../output/text.js';
+import { Failure, usageError } from '../core/failure.js';
+import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
 import { listView, type View } from '../output/view.js';
 import type { Command } from './command.js';
 
 /** Prints events until interrupted or until `--events` is reached. The watch resumes after outages. */
-export const watch: Command = async ({ args, given, output, cluster, signal }) => {
-  const range = clientRange(rangeFrom(args, given));
-  const from = given.number('rev', 1);
-  if (given.has('allow-future') && from === undefined) throw misuse('--allow-future needs --rev');
-  const eventsMax = given.number('events', 1) ?? Infinity;
+export const watch: Command = async ({ args, opts, output, cluster, signal }) => {
+  const range = clientRange(rangeFrom(args, opts));
+  const from = opts.number('rev', 1);
+  if (opts.has('allow-future') && from === undefined) throw usageError('--allow-future needs --rev');
+  const eventsMax = opts.number('events', 1) ?? Infinity;
   const client = await (await cluster()).client();
   const options = {
     signal,
-    prevKv: given.has('prev-kv'),
-    allowFuture: given.has('allow-future'),
-    initial: given.has('initial'),
+    prevKv: opts.has('prev-kv'),
+    allowFuture: opts.has('allow-future'),
+    initial: opts.has('initial'),
     ...(from !== undefined && { from: from as Revision }),
   };
-  let told = 0;
+  let printed = 0;
   for await (const batch of client.watch(range, options)) {
     if (batch.kind === 'resync') {
       output.note(
         from !== undefined && from > batch.revision
           ? `the cluster has not reached revision ${from}, so the watch starts now: --allow-future waits instead`
-          : `history before revision ${batch.revision} is lost: something may be missing`,
+          : `history before revision ${batch.revision} is no longer available: events may be missing`,
       );
     }
     for (const view of viewsOf(batch)) {
       await output.event(view);
-      told += 1;
-      if (told >= eventsMax) return 'done';
+      printed += 1;
+      if (printed >= eventsMax) return 'done';
     }
   }
   signal.throwIfAborted();
@@ -57,8 +57,8 @@ function changeText(kind: string, cause: string | undefined): string {
 }
 
 function eventView(json: unknown, what: string, key: Uint8Array, value?: Uint8Array, prev?: Uint8Array): View {
-  const before = prev === undefined ? [] : [`before: ${shownBytes(prev)}`];
-  const words = [what, shownBytes(key), ...(value === undefined ? [] : [shownBytes(value)]), ...before];
+  const before = prev === undefined ? [] : [`before: ${formatBytes(prev)}`];
+  const words = [what, formatBytes(key), ...(value === undefined ? [] : [formatBytes(value)]), ...before];
   // Raw output contains only values, so a deletion prints nothing.
   const raw = value === undefined ? '' : Buffer.concat([value, Buffer.from('\n')]);
   return { json, text: () => words.map(oneLine).join('  '), raw: () => raw };
@@ -69,11 +69,11 @@ export const history: Command = async ({ args, output, cluster }) => {
   const { admin, target, namespace } = await cluster();
   const found = await readHistory(admin, Buffer.from(namespace + key), target.timeoutMs);
   const begins = found.compactedRevision;
-  const note = begins === 0 ? undefined : `history begins at revision ${begins}: what was before it is compacted`;
+  const note = begins === 0 ? undefined : `history begins at revision ${begins}: earlier revisions are compacted`;
   if (found.changes.length === 0) {
     throw new Failure(
       'notFound',
-      `nothing is known of a key ${JSON.stringify(key)}`,
+      `no history found for the key ${JSON.stringify(key)}`,
       note === undefined ? {} : { hint: note },
     );
   }
@@ -88,7 +88,7 @@ function historyView({ changes, compactedRevision, revision }: KeyHistory, note:
       { title: 'REVISION', of: (change) => `${change.revision}` },
       { title: 'CHANGE', of: ({ kind, cause }) => changeText(kind, cause) },
       { title: 'LEASE', of: ({ entry }) => entry?.lease ?? '' },
-      { title: 'VALUE', of: ({ entry }) => (entry === undefined ? '' : shownBytes(entry.value)) },
+      { title: 'VALUE', of: ({ entry }) => (entry === undefined ? '' : formatBytes(entry.value)) },
     ],
     raw: (change) => `${change.revision}`,
     json: changeJson,

@@ -1,12 +1,12 @@
 /** `check load` and `check disk`: benchmarks with a pass or fail verdict. */
 import { randomUUID } from 'node:crypto';
-import { shownDuration } from '../core/duration.js';
+import { formatDuration } from '../core/duration.js';
 import { Failure } from '../core/failure.js';
 import type { Finding } from '../doctor/finding.js';
 import { loadFindings, SYNC_MS } from '../doctor/load.js';
-import { takePicture } from '../doctor/collect.js';
+import { collectClusterView } from '../doctor/collect.js';
 import type { Output } from '../output/output.js';
-import { counted, oneLine } from '../output/text.js';
+import { pluralize, oneLine } from '../output/text.js';
 import { probeDisk } from '../probe/disk.js';
 import { applyLoad, type Load } from '../probe/load.js';
 import { timesText } from '../probe/times.js';
@@ -38,10 +38,10 @@ interface Verdict {
   readonly findings?: readonly Finding[];
 }
 
-export const load: Command = async ({ given, output, cluster, signal }) => {
-  const name = given.oneOf('load', ['s', 'm', 'l', 'xl']) ?? 's';
-  const asked = { ...loads[name], ms: given.duration('time', 1_000) ?? LOAD_MS };
-  const folder = `${given.text('folder') ?? '/quoratectl-check'}/${randomUUID()}/`;
+export const load: Command = async ({ opts, output, cluster, signal }) => {
+  const name = opts.oneOf('load', ['s', 'm', 'l', 'xl']) ?? 's';
+  const asked = { ...loads[name], ms: opts.duration('time', 1_000) ?? LOAD_MS };
+  const folder = `${opts.text('key-prefix') ?? '/quoratectl-check'}/${randomUUID()}/`;
   const target = await cluster();
   const client = await target.client();
   // The keys are attached to a lease, so they are deleted even if this command is killed.
@@ -51,41 +51,38 @@ export const load: Command = async ({ given, output, cluster, signal }) => {
   await write(0);
   const result = await applyLoad(asked, write, signal);
   // Collected before the keys are deleted, because the deletion would distort the members' latencies.
-  const findings = loadFindings(await takePicture(target));
+  const findings = loadFindings(await collectClusterView(target));
   const isFastEnough = result.perSecond >= SHARE_MIN * asked.perSecond && result.maxMs <= LONGEST_MS;
   const passed = isFastEnough && result.failed === 0;
-  const rate = `${asked.perSecond} writes a second`;
-  return tell(output, {
+  const rate = `${asked.perSecond} writes per second`;
+  return showVerdict(output, {
     passed,
     conclusion: passed ? `the cluster keeps up with ${rate}` : `the cluster does not keep up with ${rate}`,
     details:
-      `${result.perSecond.toFixed(0)} a second were written for ${shownDuration(asked.ms)}, and ${result.failed} failed: ` +
+      `${result.perSecond.toFixed(0)} writes per second for ${formatDuration(asked.ms)}, ${result.failed} failed; latency: ` +
       timesText(result),
     measured: { load: name, asked: asked.perSecond, ...result },
     findings,
   });
 };
 
-export const disk: Command = async ({ args: [folder = ''], given, output, signal }) => {
-  const result = await probeDisk(folder, given.duration('time', 1_000) ?? DISK_MS, signal).catch((error: unknown) => {
+export const disk: Command = async ({ args: [folder = ''], opts, output, signal }) => {
+  const result = await probeDisk(folder, opts.duration('time', 1_000) ?? DISK_MS, signal).catch((error: unknown) => {
     signal.throwIfAborted();
-    throw new Failure(
-      'failed',
-      `no file can be written there: ${error instanceof Error ? error.message : String(error)}`,
-    );
+    throw new Failure('failed', `cannot write a test file: ${error instanceof Error ? error.message : String(error)}`);
   });
   const passed = result.p99Ms <= SYNC_MS;
-  return tell(output, {
+  return showVerdict(output, {
     passed,
     conclusion: passed ? 'this disk is fast enough for a member' : 'this disk is too slow for a member',
     details:
-      `${counted(result.syncs, 'synced write')}: ${timesText(result)}. ` +
-      `For a member, all but one in a hundred should take ${SYNC_MS}ms or less`,
+      `${pluralize(result.syncs, 'synced write')}: ${timesText(result)}. ` +
+      `A member needs a p99 of at most ${SYNC_MS}ms`,
     measured: result,
   });
 };
 
-async function tell(
+async function showVerdict(
   output: Output,
   { passed, conclusion, details, measured, findings = [] }: Verdict,
 ): Promise<'done' | 'failed'> {

@@ -1,7 +1,7 @@
 /** The interface between run.ts and the individual commands. */
 import type { Cluster } from '../cluster/cluster.js';
 import type { Exit } from '../core/exit.js';
-import type { Given } from '../core/options.js';
+import type { ParsedOptions } from '../core/options.js';
 import type { Host } from '../core/host.js';
 import type { Output } from '../output/output.js';
 import type { Settings } from '../settings/settings.js';
@@ -11,7 +11,7 @@ export interface Call {
   readonly args: readonly string[];
   /** The words after `--`, or all words after the name of a `passesOn` command. */
   readonly rest: readonly string[];
-  readonly given: Given;
+  readonly opts: ParsedOptions;
   readonly settings: Settings;
   readonly output: Output;
   readonly host: Host;

@@ -1,5 +1,5 @@
 /** The `completion` command, which prints a shell script that calls `quoratectl __complete`. */
-import { misuse } from '../core/failure.js';
+import { usageError } from '../core/failure.js';
 import type { Command } from './command.js';
 
 /** Completion scripts by shell. Names may contain any character, so each script quotes the words that it inserts. */
@@ -39,7 +39,7 @@ complete -c quoratectl -f -a '(__quoratectl)'
 
 export const completion: Command = async ({ args, host }) => {
   const script = scripts[args[0] ?? ''];
-  if (script === undefined) throw misuse(`${JSON.stringify(args[0])} is not bash, zsh or fish`);
+  if (script === undefined) throw usageError(`${JSON.stringify(args[0])} is not bash, zsh or fish`);
   await host.print(script);
   return 'done';
 };

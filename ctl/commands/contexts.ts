@@ -1,6 +1,6 @@
 /** The `context` commands, which manage named sets of connection settings. */
 import { resolve } from 'node:path';
-import { Failure, misuse } from '../core/failure.js';
+import { Failure, usageError } from '../core/failure.js';
 import {
   type Context,
   checkContextName,
@@ -35,7 +35,7 @@ export const ls: Command = async ({ output, host }) => {
       ],
       raw: ({ name }) => name,
       json: ({ name, context, isCurrent }) => ({ name, isCurrent, ...context }),
-      none: 'no contexts: `quoratectl context set NAME --endpoints ...` makes one',
+      none: 'no contexts: `quoratectl context set NAME --endpoints ...` creates one',
     }),
   );
   return 'done';
@@ -79,7 +79,7 @@ export const use: Command = async ({ args, output, host }) => {
   const file = contextsFile(host.environment);
   const contexts = await readContexts(file);
   if (!contexts.byName.has(name)) {
-    const hint = `\`quoratectl context set ${name} --endpoints ...\` makes it`;
+    const hint = `\`quoratectl context set ${name} --endpoints ...\` creates it`;
     throw new Failure('notFound', `there is no context ${JSON.stringify(name)}`, { hint });
   }
   await writeContexts(file, { ...contexts, current: name });
@@ -88,19 +88,19 @@ export const use: Command = async ({ args, output, host }) => {
 };
 
 /** Stores the given flags in a context. Omitted settings are kept, and an empty value removes a setting. */
-export const set: Command = async ({ args, given, output, host }) => {
+export const set: Command = async ({ args, opts, output, host }) => {
   const [name = ''] = args;
   checkContextName(name);
   const file = contextsFile(host.environment);
   const contexts = await readContexts(file);
-  given.duration('timeout');
+  opts.duration('timeout');
   const fields = new Map(Object.entries(contexts.byName.get(name) ?? {}));
   for (const field of contextFields) {
-    const value = given.text(flagOf[field]);
+    const value = opts.text(flagOf[field]);
     if (value !== undefined && maskSecrets(field, value) !== value) {
-      throw misuse(
+      throw usageError(
         'a context holds no password',
-        'put it into a file that only you can read, and name that: --password-file',
+        'store it in a file that only you can read, and use --password-file',
       );
     }
     if (value === '') fields.delete(field);
@@ -125,6 +125,6 @@ export const remove: Command = async ({ args, output, host }) => {
   if (!byName.has(name)) throw new Failure('notFound', `there is no context ${JSON.stringify(name)}`);
   const others = new Map([...byName].filter(([other]) => other !== name));
   await writeContexts(file, { current: current === name ? undefined : current, byName: others });
-  await output.show(doneView(oneLine(`${name} is removed`), { name }));
+  await output.show(doneView(oneLine(`removed context ${name}`), { name }));
   return 'done';
 };

@@ -1,36 +1,44 @@
 /** The `status` and `doctor` commands. */
-import { answers, appliedOf, leaderOf, type MemberView, type Picture, roleOf, termOf } from '../doctor/cluster-view.js';
+import {
+  isReachable,
+  appliedOf,
+  leaderOf,
+  type MemberView,
+  type ClusterView,
+  roleOf,
+  termOf,
+} from '../doctor/cluster-view.js';
 import { conclusionOf, findingsOf } from '../doctor/conclusion.js';
 import type { Finding, Level } from '../doctor/finding.js';
-import { takePicture } from '../doctor/collect.js';
-import { shownDuration } from '../core/duration.js';
+import { collectClusterView } from '../doctor/collect.js';
+import { formatDuration } from '../core/duration.js';
 import { type Column, grid } from '../output/grid.js';
 import type { Paint } from '../output/paint.js';
-import { oneLine, shownSize } from '../output/text.js';
+import { oneLine, formatSize } from '../output/text.js';
 import type { Command } from './command.js';
 import { memberJson } from './member-json.js';
 
-const colours: Readonly<Record<Level, 'red' | 'yellow' | 'faint'>> = {
+const colors: Readonly<Record<Level, 'red' | 'yellow' | 'faint'>> = {
   critical: 'red',
   warning: 'yellow',
   hint: 'faint',
 };
 
 export const status: Command = async ({ output, cluster }) => {
-  const picture = await takePicture(await cluster());
-  const findings = findingsOf(picture);
-  const conclusion = conclusionOf(picture, findings);
+  const view = await collectClusterView(await cluster());
+  const findings = findingsOf(view);
+  const conclusion = conclusionOf(view, findings);
   const shown = findings.filter(({ level }) => level !== 'hint');
   await output.show({
-    json: { conclusion, findings, members: picture.members.map((member) => memberJson({ ...member, events: [] })) },
-    items: picture.members.map((member) => memberJson({ ...member, events: [] })),
+    json: { conclusion, findings, members: view.members.map((member) => memberJson({ ...member, events: [] })) },
+    items: view.members.map((member) => memberJson({ ...member, events: [] })),
     text: () =>
       [
         headline(conclusion, findings, output.paint),
-        grid(statusColumns(picture), picture.members),
-        ...shown.map(({ level, what }) => `${output.paint.with(colours[level], level)}: ${oneLine(what)}`),
+        grid(statusColumns(view), view.members),
+        ...shown.map(({ level, what }) => `${output.paint.with(colors[level], level)}: ${oneLine(what)}`),
       ].join('\n'),
-    raw: () => picture.members.map((member) => `${member.name} ${roleOf(member)}\n`).join(''),
+    raw: () => view.members.map((member) => `${member.name} ${roleOf(member)}\n`).join(''),
   });
   return isCritical(findings) ? 'failed' : 'done';
 };
@@ -43,10 +51,10 @@ function isCritical(findings: readonly Finding[]): boolean {
   return findings.some(({ level }) => level === 'critical');
 }
 
-function statusColumns({ members }: Picture): readonly Column<MemberView>[] {
+function statusColumns({ members }: ClusterView): readonly Column<MemberView>[] {
   const leader = leaderOf(members);
-  const last = leader?.look?.lastIndex ?? leader?.status?.raftIndex;
-  const known = (member: MemberView, text: () => string): string => (answers(member) ? text() : '');
+  const last = leader?.report?.lastIndex ?? leader?.status?.raftIndex;
+  const known = (member: MemberView, text: () => string): string => (isReachable(member) ? text() : '');
   const behind = (member: MemberView): string => {
     if (last === undefined) return '';
     const entries = last - appliedOf(member);
@@ -60,12 +68,13 @@ function statusColumns({ members }: Picture): readonly Column<MemberView>[] {
     { title: 'BEHIND', of: (member) => known(member, () => behind(member)) },
     {
       title: 'DATA',
-      of: (member) => known(member, () => shownSize(member.look?.dataBytes ?? member.status?.dbSize ?? 0)),
+      of: (member) => known(member, () => formatSize(member.report?.dataBytes ?? member.status?.dbSize ?? 0)),
     },
-    { title: 'UP', of: ({ look }) => (look === undefined ? '' : shownDuration(look.upMs)) },
+    { title: 'UP', of: ({ report }) => (report === undefined ? '' : formatDuration(report.upMs)) },
     {
       title: 'RELEASE',
-      of: ({ look, status: said }) => look?.version ?? (said === undefined ? '' : `etcd ${said.version}`),
+      of: ({ report, status: etcdStatus }) =>
+        report?.version ?? (etcdStatus === undefined ? '' : `etcd ${etcdStatus.version}`),
     },
     { title: 'ADDRESS', of: ({ address }) => address },
   ];
@@ -73,17 +82,17 @@ function statusColumns({ members }: Picture): readonly Column<MemberView>[] {
 
 /** Prints the conclusion, all findings and the evidence, in a form that can be pasted into a ticket. */
 export const doctor: Command = async ({ output, cluster }) => {
-  const picture = await takePicture(await cluster());
-  const findings = findingsOf(picture);
-  const conclusion = conclusionOf(picture, findings);
+  const view = await collectClusterView(await cluster());
+  const findings = findingsOf(view);
+  const conclusion = conclusionOf(view, findings);
   await output.show({
-    json: { conclusion, findings, members: picture.members.map(memberJson) },
+    json: { conclusion, findings, members: view.members.map(memberJson) },
     items: findings,
     text: () =>
       [
         headline(conclusion, findings, output.paint),
         ...findings.map((finding, place) => findingText(finding, place, output.paint)),
-        evidence(picture),
+        evidence(view),
       ].join('\n\n'),
     raw: () => findings.map(({ level, code }) => `${level} ${code}\n`).join(''),
   });
@@ -91,7 +100,7 @@ export const doctor: Command = async ({ output, cluster }) => {
 };
 
 function findingText({ level, what, effect, advice }: Finding, place: number, paint: Paint): string {
-  const head = `${place + 1}. ${paint.with(colours[level], level)}: ${oneLine(what)}`;
+  const head = `${place + 1}. ${paint.with(colors[level], level)}: ${oneLine(what)}`;
   const rest = [
     effect === '' ? '' : `   Effect: ${oneLine(effect)}`,
     advice === '' ? '' : `   What to do: ${oneLine(advice)}`,
@@ -101,8 +110,8 @@ function findingText({ level, what, effect, advice }: Finding, place: number, pa
 
 const LAST_EVENTS = 10;
 
-function evidence(picture: Picture): string {
-  const { members, takenAt } = picture;
+function evidence(view: ClusterView): string {
+  const { members, collectedAt } = view;
   const happened = members
     .flatMap(({ name, events }) => events.map((event) => ({ ...event, by: name })))
     .toSorted((a, b) => a.wallTimeMs - b.wallTimeMs)
@@ -111,16 +120,16 @@ function evidence(picture: Picture): string {
     oneLine(`${new Date(wallTimeMs).toISOString()} ${by}: ${text}`),
   );
   return [
-    `What the members say, at ${new Date(takenAt).toISOString()}:`,
-    grid([...statusColumns(picture), ...timingColumns], members),
-    ...(events.length === 0 ? [] : ['', 'What has happened last:', ...events]),
+    `Member status at ${new Date(collectedAt).toISOString()}:`,
+    grid([...statusColumns(view), ...timingColumns], members),
+    ...(events.length === 0 ? [] : ['', 'Recent events:', ...events]),
   ].join('\n');
 }
 
 const timingColumns: readonly Column<MemberView>[] = [
-  { title: 'SYNC P99', of: ({ look }) => p99Text(look?.syncs) },
-  { title: 'BUSY P99', of: ({ look }) => p99Text(look?.loopDelays) },
-  { title: 'SESSIONS', of: ({ look }) => (look === undefined ? '' : `${look.sessions}`) },
+  { title: 'SYNC P99', of: ({ report }) => p99Text(report?.syncs) },
+  { title: 'BUSY P99', of: ({ report }) => p99Text(report?.loopDelays) },
+  { title: 'SESSIONS', of: ({ report }) => (report === undefined ? '' : `${report.sessions}`) },
 ];
 
 function p99Text(timings: { readonly count: number; readonly p99Ms: number } | undefined): string {

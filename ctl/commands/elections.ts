@@ -1,20 +1,20 @@
 /** The `elections` commands. */
 import type { Observation } from '@quorate/client';
 import type { Cluster } from '../cluster/cluster.js';
-import { ageText, findQueues, listQueues, queueJson, splitFullName, whoIs } from '../cluster/grants.js';
-import { fromMember } from '../cluster/local-answer.js';
+import { ageText, findQueues, listQueues, queueJson, splitFullName, describeClient } from '../cluster/grants.js';
+import { localReadNote } from '../cluster/local-read.js';
 import { allAddresses } from '../cluster/members.js';
 import { readRenewals } from '../cluster/renewals.js';
 import { Failure, ifDenied } from '../core/failure.js';
-import { jsonBytes, oneLine, shownBytes } from '../output/text.js';
+import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
 import { listView, rawLines, type View } from '../output/view.js';
 import type { Command } from './command.js';
-import { ofEtcd, queueText, showEtcdQueue, takeAway } from './locks.js';
+import { ignoreUnimplemented, queueText, showEtcdQueue, forceRelease } from './locks.js';
 
-export const ls: Command = async ({ args, given, output, cluster }) => {
+export const ls: Command = async ({ args, opts, output, cluster }) => {
   const { admin } = await cluster();
   const [prefix = ''] = args;
-  const isLocal = given.has('local');
+  const isLocal = opts.has('local');
   const { queues, member } = await listQueues(await cluster(), isLocal);
   await output.show(
     listView({
@@ -23,8 +23,8 @@ export const ls: Command = async ({ args, given, output, cluster }) => {
       }),
       columns: [
         { title: 'NAME', of: ({ name }) => name },
-        { title: 'LEADER', of: ({ granted: [leader] }) => (leader === undefined ? '' : whoIs(leader)) },
-        { title: 'VALUE', of: ({ granted: [leader] }) => (leader === undefined ? '' : shownBytes(leader.value)) },
+        { title: 'LEADER', of: ({ granted: [leader] }) => (leader === undefined ? '' : describeClient(leader)) },
+        { title: 'VALUE', of: ({ granted: [leader] }) => (leader === undefined ? '' : formatBytes(leader.value)) },
         { title: 'TERM', of: ({ granted: [leader] }) => `${leader?.token ?? ''}` },
         { title: 'LEADS', of: ({ granted: [leader] }) => (leader === undefined ? '' : ageText(leader)) },
         { title: 'CANDIDATES', of: ({ waitingCount }) => `${waitingCount}` },
@@ -32,7 +32,7 @@ export const ls: Command = async ({ args, given, output, cluster }) => {
       raw: ({ name }) => name,
       json: queueJson,
       none: 'no elections',
-      note: isLocal ? await fromMember(admin, member) : undefined,
+      note: isLocal ? await localReadNote(admin, member) : undefined,
     }),
   );
   return 'done';
@@ -40,9 +40,9 @@ export const ls: Command = async ({ args, given, output, cluster }) => {
 
 export const show: Command = async (call) => {
   const [name = ''] = call.args;
-  const isLocal = call.given.has('local');
+  const isLocal = call.opts.has('local');
   const { admin } = await call.cluster();
-  const found = await findQueues(await call.cluster(), name, ['election'], isLocal).catch(ofEtcd);
+  const found = await findQueues(await call.cluster(), name, ['election'], isLocal).catch(ignoreUnimplemented);
   const [queue] = found?.queues ?? [];
   if (queue === undefined) return showEtcdQueue(call, name, 'election');
   const leases = queue.granted.map(({ lease }) => lease);
@@ -51,20 +51,20 @@ export const show: Command = async (call) => {
     json: { ...queueJson(queue), renewals: Object.fromEntries(renewals) },
     text: () => queueText(queue, renewals),
     raw: () => rawLines(queue.granted.map(({ value }) => value)),
-    note: isLocal && found !== undefined ? await fromMember(admin, found.member) : undefined,
+    note: isLocal && found !== undefined ? await localReadNote(admin, found.member) : undefined,
   });
   return 'done';
 };
 
-export const observe: Command = async ({ args, given, output, cluster, signal }) => {
-  const eventsMax = given.number('events', 1) ?? Infinity;
+export const observe: Command = async ({ args, opts, output, cluster, signal }) => {
+  const eventsMax = opts.number('events', 1) ?? Infinity;
   const { namespace, name } = await locateElection(await cluster(), args[0] ?? '');
   const client = await (await cluster()).client({ namespace });
-  let told = 0;
+  let printed = 0;
   for await (const observation of client.election(name).observe({ signal })) {
     await output.event(observationView(observation));
-    told += 1;
-    if (told >= eventsMax) return 'done';
+    printed += 1;
+    if (printed >= eventsMax) return 'done';
   }
   signal.throwIfAborted();
   return 'done';
@@ -81,11 +81,11 @@ async function locateElection(cluster: Cluster, text: string): Promise<{ namespa
 }
 
 function observationView(observation: Observation): View {
-  if (observation === null) return { json: null, text: () => 'nobody leads', raw: () => '\n' };
+  if (observation === null) return { json: null, text: () => 'no leader', raw: () => '\n' };
   const { leader, term } = observation;
   return {
     json: { leader: { value: jsonBytes(leader.value), attempt: leader.attempt }, term },
-    text: () => oneLine(`${shownBytes(leader.value) || `attempt ${leader.attempt}`} leads, term ${term}`),
+    text: () => oneLine(`${formatBytes(leader.value) || `attempt ${leader.attempt}`} leads, term ${term}`),
     raw: () => Buffer.concat([leader.value, Buffer.from('\n')]),
   };
 }
@@ -93,7 +93,7 @@ function observationView(observation: Observation): View {
 export const resign: Command = async (call) => {
   const [name = ''] = call.args;
   const { queues } = await findQueues(await call.cluster(), name, ['election']);
-  const token = call.given.number('token', 1) ?? queues[0]?.granted[0]?.token;
-  if (token === undefined) throw new Failure('notFound', `nobody leads ${JSON.stringify(name)}`);
-  return takeAway(call, name, queues, token);
+  const token = call.opts.number('token', 1) ?? queues[0]?.granted[0]?.token;
+  if (token === undefined) throw new Failure('notFound', `the election ${JSON.stringify(name)} has no leader`);
+  return forceRelease(call, name, queues, token);
 };

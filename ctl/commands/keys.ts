@@ -13,12 +13,12 @@ import {
 } from '@quorate/client';
 import { RangeRequest_SortOrder, RangeRequest_SortTarget } from '@quorate/proto/etcd/kv.js';
 import { type Entry, type Found, type ReadOptions, readRange } from '../cluster/keys.js';
-import { fromMember } from '../cluster/local-answer.js';
+import { localReadNote } from '../cluster/local-read.js';
 import { hexId, idFrom } from '../cluster/ids.js';
 import { clientRange, isSingle, rangeFrom, type WireRange } from '../cluster/ranges.js';
-import { Failure, misuse } from '../core/failure.js';
-import type { Given } from '../core/options.js';
-import { counted, manyLines, oneLine, shownBytes } from '../output/text.js';
+import { Failure, usageError } from '../core/failure.js';
+import type { ParsedOptions } from '../core/options.js';
+import { pluralize, escapeMultiline, oneLine, formatBytes } from '../output/text.js';
 import { listView, type View } from '../output/view.js';
 import type { Call, Command } from './command.js';
 
@@ -32,36 +32,36 @@ const targets = {
 } as const;
 
 export const get: Command = async (call) => {
-  const { args, given, output } = call;
-  const range = rangeFrom(args, given);
+  const { args, opts, output } = call;
+  const range = rangeFrom(args, opts);
   const isOne = isSingle(range);
   const { admin, namespace } = await call.cluster();
-  const found = await readRange(admin, range, { ...wishesFrom(given), namespace, serializable: isLocal(given) });
-  const note = isLocal(given) ? await fromMember(admin, found.member) : undefined;
-  if (given.has('count-only')) {
+  const found = await readRange(admin, range, { ...readOptionsFrom(opts), namespace, serializable: isLocal(opts) });
+  const note = isLocal(opts) ? await localReadNote(admin, found.member) : undefined;
+  if (opts.has('count-only')) {
     await output.show({ ...countView(found), note });
     return 'done';
   }
   const [entry] = found.entries;
   if (isOne && entry === undefined) throw new Failure('notFound', `there is no key ${JSON.stringify(args[0])}`);
-  if (isOne && entry !== undefined) await output.show({ ...valueView(entry, given.has('keys-only')), note });
-  else await output.show(entriesView(found, given, note));
+  if (isOne && entry !== undefined) await output.show({ ...valueView(entry, opts.has('keys-only')), note });
+  else await output.show(entriesView(found, opts, note));
   return 'done';
 };
 
 /** Returns whether a serializable read was requested, with `--local` or with etcdctl's `--consistency=s`. */
-export function isLocal(given: Given): boolean {
-  return given.has('local') || given.oneOf('consistency', ['l', 's']) === 's';
+export function isLocal(opts: ParsedOptions): boolean {
+  return opts.has('local') || opts.oneOf('consistency', ['l', 's']) === 's';
 }
 
-function wishesFrom(given: Given): ReadOptions {
-  const order = given.oneOf('order', ['ascend', 'descend']);
-  const target = given.oneOf('sort-by', ['key', 'version', 'create', 'modify', 'value']);
+function readOptionsFrom(opts: ParsedOptions): ReadOptions {
+  const order = opts.oneOf('order', ['ascend', 'descend']);
+  const target = opts.oneOf('sort-by', ['key', 'version', 'create', 'modify', 'value']);
   return {
-    limit: given.number('limit') ?? 0,
-    revision: BigInt(given.number('rev') ?? 0),
-    keysOnly: given.has('keys-only'),
-    countOnly: given.has('count-only'),
+    limit: opts.number('limit') ?? 0,
+    revision: BigInt(opts.number('rev') ?? 0),
+    keysOnly: opts.has('keys-only'),
+    countOnly: opts.has('count-only'),
     ...(order !== undefined && { sortOrder: orders[order] }),
     ...(target !== undefined && { sortTarget: targets[target] }),
   };
@@ -73,13 +73,13 @@ function countView({ count, revision }: Found): View {
 
 function valueView(entry: Entry, isKeyAlone: boolean): View {
   const bytes = isKeyAlone ? entry.key : entry.value;
-  return { json: entry, text: () => manyLines(shownBytes(bytes)), raw: () => bytes };
+  return { json: entry, text: () => escapeMultiline(formatBytes(bytes)), raw: () => bytes };
 }
 
-function entriesView({ entries, more, count, revision }: Found, given: Given, note: string | undefined): View {
-  const [keysOnly, valuesOnly] = [given.has('keys-only'), given.has('print-value-only')];
-  const keys = { title: 'KEY', of: ({ key }: Entry) => shownBytes(key) };
-  const values = { title: 'VALUE', of: ({ value }: Entry) => shownBytes(value) };
+function entriesView({ entries, more, count, revision }: Found, opts: ParsedOptions, note: string | undefined): View {
+  const [keysOnly, valuesOnly] = [opts.has('keys-only'), opts.has('print-value-only')];
+  const keys = { title: 'KEY', of: ({ key }: Entry) => formatBytes(key) };
+  const values = { title: 'VALUE', of: ({ value }: Entry) => formatBytes(value) };
   const columns = keysOnly ? [keys] : valuesOnly ? [values] : [keys, values];
   return listView({
     rows: entries,
@@ -87,19 +87,19 @@ function entriesView({ entries, more, count, revision }: Found, given: Given, no
     raw: ({ key, value }) => (valuesOnly ? value : key),
     json: (entry) => entry.toJSON(),
     document: (items) => ({ entries: items, more, count, revision }),
-    none: 'no keys there',
-    note: note ?? (more ? `${entries.length} of ${counted(count, 'key')}` : undefined),
+    none: 'no keys found',
+    note: note ?? (more ? `${entries.length} of ${pluralize(count, 'key')}` : undefined),
   });
 }
 
 /** Writes a key. With `--if-rev` or `--if-absent`, the write is a conditional transaction. */
 export const put: Command = async (call) => {
-  const { args, given, output, host } = call;
+  const { args, opts, output, host } = call;
   const [key = '', text] = args;
   const value = text ?? (await host.readInput());
-  const options = { ...leaseFrom(given), prevKv: given.has('prev-kv') };
-  const [revision, isAbsent] = [given.number('if-rev', 1), given.has('if-absent')];
-  if (revision !== undefined && isAbsent) throw misuse('--if-rev and --if-absent exclude each other');
+  const options = { ...leaseFrom(opts), prevKv: opts.has('prev-kv') };
+  const [revision, isAbsent] = [opts.number('if-rev', 1), opts.has('if-absent')];
+  if (revision !== undefined && isAbsent) throw usageError('--if-rev and --if-absent are mutually exclusive');
   const client = await (await call.cluster()).client();
   if (revision === undefined && !isAbsent) {
     const done = await client.kv.put(key, value, options);
@@ -118,11 +118,11 @@ export const put: Command = async (call) => {
 };
 
 export const del: Command = async (call) => {
-  const { args, given, output } = call;
-  const wire = rangeFrom(args, given);
+  const { args, opts, output } = call;
+  const wire = rangeFrom(args, opts);
   const range = clientRange(wire);
-  const expected = given.number('if-rev', 1);
-  const prevKv = given.has('prev-kv');
+  const expected = opts.number('if-rev', 1);
+  const prevKv = opts.has('prev-kv');
   const client = await (await call.cluster()).client();
   if (expected !== undefined) return deleteIf(call, wire, expected as Revision);
   const result = await client.kv.delete(range, { prevKv });
@@ -132,16 +132,16 @@ export const del: Command = async (call) => {
 };
 
 async function deleteIf(
-  { cluster, output, args, given }: Call,
+  { cluster, output, args, opts }: Call,
   wire: WireRange,
   modRevision: Revision,
 ): Promise<'done'> {
-  if (!isSingle(wire)) throw misuse('--if-rev is about one key');
+  if (!isSingle(wire)) throw usageError('--if-rev needs a single key, not a range');
   const client = await (await cluster()).client();
   const { ok, results } = await client
     .txn()
     .if(cmp(wire.key).modRevision.equals(modRevision))
-    .then(deletion(wire.key, { prevKv: given.has('prev-kv') }))
+    .then(deletion(wire.key, { prevKv: opts.has('prev-kv') }))
     .else(read(wire.key))
     .commit();
   if (!ok) throw notAsExpected(args[0] ?? '', results[0]);
@@ -149,10 +149,10 @@ async function deleteIf(
   return 'done';
 }
 
-function leaseFrom(given: Given): { readonly lease?: LeaseId; readonly keepLease?: boolean } {
-  const lease = given.text('lease');
-  if (given.has('keep-lease')) {
-    if (lease !== undefined) throw misuse('--lease and --keep-lease exclude each other');
+function leaseFrom(opts: ParsedOptions): { readonly lease?: LeaseId; readonly keepLease?: boolean } {
+  const lease = opts.text('lease');
+  if (opts.has('keep-lease')) {
+    if (lease !== undefined) throw usageError('--lease and --keep-lease are mutually exclusive');
     return { keepLease: true };
   }
   return lease === undefined ? {} : { lease: leaseId(hexId(idFrom('--lease', lease))) };

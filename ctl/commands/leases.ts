@@ -7,20 +7,20 @@ import {
   type LeaseKeepAliveResponse,
   type LeaseTimeToLiveResponse,
 } from '@quorate/proto/etcd/lease.js';
-import { type Queue, readGrants, whoIs } from '../cluster/grants.js';
+import { type Queue, readGrants, describeClient } from '../cluster/grants.js';
 import { hexId, idFrom, signedId } from '../cluster/ids.js';
 import { allAddresses } from '../cluster/members.js';
 import { readRenewals } from '../cluster/renewals.js';
-import { shownDuration } from '../core/duration.js';
+import { formatDuration } from '../core/duration.js';
 import { Failure, failureOf } from '../core/failure.js';
 import { wholeNumber } from '../core/options.js';
 import { pairs } from '../output/grid.js';
-import { jsonBytes, oneLine, shownBytes } from '../output/text.js';
+import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
 import type { Call, Command } from './command.js';
-import { ofEtcd } from './locks.js';
+import { ignoreUnimplemented } from './locks.js';
 
-interface LeaseFacts {
+interface LeaseInfo {
   readonly id: string;
   readonly remainingSeconds: number;
   readonly grantedSeconds: number;
@@ -28,15 +28,15 @@ interface LeaseFacts {
 }
 
 /** Maximum number of concurrent LeaseTimeToLive calls. */
-const AT_ONCE = 32;
+const CONCURRENCY = 32;
 
 export const ls: Command = async ({ output, cluster }) => {
   const { admin } = await cluster();
   const { response } = await admin.rpc.read(LeaseDefinition, 'leaseLeases', {});
   const ids = response.leases.map(({ ID }) => ID);
-  const rows: LeaseFacts[] = [];
-  for (let from = 0; from < ids.length; from += AT_ONCE) {
-    const facts = await Promise.all(ids.slice(from, from + AT_ONCE).map((id) => lookAt(admin, id)));
+  const rows: LeaseInfo[] = [];
+  for (let from = 0; from < ids.length; from += CONCURRENCY) {
+    const facts = await Promise.all(ids.slice(from, from + CONCURRENCY).map((id) => readLease(admin, id)));
     // A lease that has expired since it was listed has a negative TTL.
     rows.push(...facts.filter(({ remainingSeconds }) => remainingSeconds >= 0));
   }
@@ -45,8 +45,8 @@ export const ls: Command = async ({ output, cluster }) => {
       rows,
       columns: [
         { title: 'LEASE', of: ({ id }) => id },
-        { title: 'LEFT', of: ({ remainingSeconds }) => shownDuration(remainingSeconds * 1_000) },
-        { title: 'OF', of: ({ grantedSeconds }) => shownDuration(grantedSeconds * 1_000) },
+        { title: 'LEFT', of: ({ remainingSeconds }) => formatDuration(remainingSeconds * 1_000) },
+        { title: 'OF', of: ({ grantedSeconds }) => formatDuration(grantedSeconds * 1_000) },
         { title: 'KEYS', of: ({ keys }) => `${keys.length}` },
       ],
       raw: ({ id }) => id,
@@ -59,14 +59,15 @@ export const ls: Command = async ({ output, cluster }) => {
 
 export const show: Command = async ({ args, output, cluster }) => {
   const { admin } = await cluster();
-  const lease = await lookAt(admin, signedId(idFrom('LEASE', args[0] ?? '')));
-  if (lease.remainingSeconds < 0) throw new Failure('notFound', `there is no lease ${lease.id}: it has ended`);
+  const lease = await readLease(admin, signedId(idFrom('LEASE', args[0] ?? '')));
+  if (lease.remainingSeconds < 0)
+    throw new Failure('notFound', `there is no lease ${lease.id}: it has expired or was revoked`);
   const [renewals, grants] = await Promise.all([
     allAddresses(admin).then((addresses) => readRenewals(admin, [lease.id], addresses)),
-    readGrants(admin).catch(ofEtcd),
+    readGrants(admin).catch(ignoreUnimplemented),
   ]);
   const renewal = renewals.get(lease.id);
-  const held = (grants?.queues ?? []).filter((queue) => hangsOn(queue, lease.id));
+  const held = (grants?.queues ?? []).filter((queue) => isHeldUnder(queue, lease.id));
   const names = held.map(({ kind, name }) => `${kind} ${name}`);
   const attempt = held.flatMap(({ granted }) => granted).find((one) => one.lease === lease.id);
   await output.show({
@@ -77,26 +78,28 @@ export const show: Command = async ({ args, output, cluster }) => {
           ['lease', lease.id],
           [
             'left',
-            `${shownDuration(lease.remainingSeconds * 1_000)} of ${shownDuration(lease.grantedSeconds * 1_000)}`,
+            `${formatDuration(lease.remainingSeconds * 1_000)} of ${formatDuration(lease.grantedSeconds * 1_000)}`,
           ],
-          ['renewed', renewal && `${shownDuration(renewal.ageMs)} ago, by ${renewal.caller}`],
-          ['who', attempt && whoIs(attempt)],
+          ['renewed', renewal && `${formatDuration(renewal.ageMs)} ago, by ${renewal.caller}`],
+          ['who', attempt && describeClient(attempt)],
         ]),
         ...names.map((name) => oneLine(`holds ${name}`)),
-        ...lease.keys.map((key) => oneLine(`key ${shownBytes(key)}`)),
+        ...lease.keys.map((key) => oneLine(`key ${formatBytes(key)}`)),
       ].join('\n'),
     raw: () => `${lease.remainingSeconds}\n`,
   });
   return 'done';
 };
 
-const hangsOn = ({ granted }: Queue, id: string): boolean => granted.some(({ lease }) => lease === id);
+const isHeldUnder = ({ granted }: Queue, id: string): boolean => granted.some(({ lease }) => lease === id);
 
 export const revoke: Command = async ({ args, output, cluster }) => {
   const { admin } = await cluster();
   const id = signedId(idFrom('LEASE', args[0] ?? ''));
   await admin.rpc.write(LeaseDefinition, 'leaseRevoke', { ID: id });
-  await output.show(doneView(`lease ${hexId(id)} has ended, with its keys and locks`, { lease: hexId(id) }));
+  await output.show(
+    doneView(`revoked lease ${hexId(id)}, deleting its keys and releasing its locks`, { lease: hexId(id) }),
+  );
   return 'done';
 };
 
@@ -107,21 +110,21 @@ export const grant: Command = async ({ args, output, cluster }) => {
   const { response } = await admin.rpc.write(LeaseDefinition, 'leaseGrant', request);
   const [lease, ttl] = [hexId(response.ID), Number(response.TTL)];
   await output.show(
-    doneView(`lease ${lease}, ends in ${shownDuration(ttl * 1_000)} unless it is renewed`, { lease, ttl }, lease),
+    doneView(`lease ${lease}, expires in ${formatDuration(ttl * 1_000)} unless it is renewed`, { lease, ttl }, lease),
   );
   return 'done';
 };
 
 /** Renews a lease until it is lost or the command is interrupted. Retries while the cluster is unavailable. */
 export const keepAlive: Command = async (call) => {
-  const { args, given, output, cluster, signal } = call;
+  const { args, opts, output, cluster, signal } = call;
   const { admin, target } = await cluster();
   const id = signedId(idFrom('LEASE', args[0] ?? ''));
-  const giveUpAt = given.has('once') ? performance.now() + target.timeoutMs : Infinity;
+  const giveUpAt = opts.has('once') ? performance.now() + target.timeoutMs : Infinity;
   for (;;) {
     const ttl = await renewed(call, admin, id, giveUpAt);
-    await output.event(doneView(`lease ${hexId(id)} lives for another ${ttl}s`, { lease: hexId(id), ttl }, `${ttl}`));
-    if (given.has('once')) return 'done';
+    await output.event(doneView(`lease ${hexId(id)} renewed for ${ttl}s`, { lease: hexId(id), ttl }, `${ttl}`));
+    if (opts.has('once')) return 'done';
     await delay((ttl * 1_000) / 3, undefined, { signal });
   }
 };
@@ -145,20 +148,21 @@ async function renewed({ output, signal }: Call, admin: Admin, ID: bigint, giveU
       if (failures === 0) output.note(failure.message);
     }
     if (answer !== undefined && answer.TTL > 0n) return Number(answer.TTL);
-    if (answer !== undefined) throw new Failure('notFound', `there is no lease ${hexId(ID)}: it has ended`);
+    if (answer !== undefined)
+      throw new Failure('notFound', `there is no lease ${hexId(ID)}: it has expired or was revoked`);
     await delay(RETRY_MS, undefined, { signal });
   }
 }
 
-async function lookAt(admin: Admin, ID: bigint): Promise<LeaseFacts> {
+async function readLease(admin: Admin, ID: bigint): Promise<LeaseInfo> {
   const { response } = await admin.rpc.read(LeaseDefinition, 'leaseTimeToLive', { ID, keys: true });
   return factsFrom(response);
 }
 
-function factsFrom({ ID, TTL, grantedTTL, keys }: LeaseTimeToLiveResponse): LeaseFacts {
+function factsFrom({ ID, TTL, grantedTTL, keys }: LeaseTimeToLiveResponse): LeaseInfo {
   return { id: hexId(ID), remainingSeconds: Number(TTL), grantedSeconds: Number(grantedTTL), keys };
 }
 
-function leaseJson({ id, remainingSeconds, grantedSeconds, keys }: LeaseFacts): object {
+function leaseJson({ id, remainingSeconds, grantedSeconds, keys }: LeaseInfo): object {
   return { lease: id, remainingSeconds, grantedSeconds, keys: keys.map(jsonBytes) };
 }

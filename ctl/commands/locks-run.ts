@@ -3,10 +3,10 @@ import { hostname } from 'node:os';
 import { basename } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Grant, Lease } from '@quorate/client';
-import { patientClient } from '../cluster/waiting-client.js';
+import { connectWithRetry } from '../cluster/waiting-client.js';
 import { failureOf } from '../core/failure.js';
-import { exitCodeOf, guardCodes, signalCode } from '../supervisor/exit-code.js';
-import { GuardedRun } from '../supervisor/supervised-run.js';
+import { exitCodeOf, runExitCodes, signalCode } from '../supervisor/exit-code.js';
+import { SupervisedRun } from '../supervisor/supervised-run.js';
 import { onForwardedSignal } from '../supervisor/hangup.js';
 import { checkPlatform } from '../supervisor/platform.js';
 import type { Call, Command } from './command.js';
@@ -16,9 +16,9 @@ const TTL_MS_MIN = 2_000;
 const RETRY_MS = 500;
 const RELEASE_MS = 2_000;
 /** Timeout of the final, non-blocking attempt to acquire the lock. */
-const ANSWER_MS = 5_000;
+const TRY_ACQUIRE_MS = 5_000;
 /** Delay before the "waiting for the lock" notice is printed. */
-const SILENT_MS = 1_000;
+const NOTICE_DELAY_MS = 1_000;
 
 interface Held {
   readonly grant: Grant;
@@ -26,35 +26,38 @@ interface Held {
 }
 
 export const run: Command = async (call) => {
-  const { args, rest, given, output, host } = call;
+  const { args, rest, opts, output, host } = call;
   const [name = ''] = args;
   const [command = '', ...commandArgs] = rest;
-  const ttlMs = given.duration('ttl', TTL_MS_MIN) ?? TTL_MS;
-  const isSkipped = given.oneOf('if-held', ['fail', 'skip']) === 'skip';
+  const ttlMs = opts.duration('ttl', TTL_MS_MIN) ?? TTL_MS;
+  const isSkipped = opts.oneOf('if-held', ['fail', 'skip']) === 'skip';
   const giveUp = new AbortController();
-  let running: GuardedRun | undefined;
+  let running: SupervisedRun | undefined;
   const forget = onForwardedSignal(
     call,
     (signal) => {
       if (running === undefined) giveUp.abort(signal);
       else running.signal(signal);
     },
-    given.oneOf('on-hup', ['forward', 'ignore']),
+    opts.oneOf('on-hup', ['forward', 'ignore']),
   );
   // Ctrl-Z is refused, because a suspended process cannot renew its lease and the command would be killed.
-  const stay = host.onSignal(['SIGTSTP'], () => output.note('quoratectl: a holder of a lock cannot be suspended'));
+  const stay = host.onSignal(['SIGTSTP'], () => output.note('quoratectl: cannot be suspended while holding a lock'));
   try {
     checkPlatform('locks run');
-    const telling = setTimeout(() => output.note(`quoratectl: waits for the lock ${JSON.stringify(name)}`), SILENT_MS);
-    const held = await acquired(call, name, ttlMs, giveUp.signal).finally(() => clearTimeout(telling));
+    const notice = setTimeout(
+      () => output.note(`quoratectl: waiting for the lock ${JSON.stringify(name)}`),
+      NOTICE_DELAY_MS,
+    );
+    const held = await acquired(call, name, ttlMs, giveUp.signal).finally(() => clearTimeout(notice));
     if (held === undefined) {
-      output.note(`quoratectl: somebody else holds ${JSON.stringify(name)}`);
-      return isSkipped ? 'done' : guardCodes.notGot;
+      output.note(`quoratectl: another client holds ${JSON.stringify(name)}`);
+      return isSkipped ? 'done' : runExitCodes.notAcquired;
     }
     // A signal may have arrived just as the lock was acquired.
     giveUp.signal.throwIfAborted();
     const environment = { QUORATE_LOCK: name, QUORATE_TOKEN: `${held.grant.token}`, QUORATE_LEASE: held.lease.id };
-    running = new GuardedRun(held.grant, { command, args: commandArgs, environment, ttlMs: held.lease.ttlMs });
+    running = new SupervisedRun(held.grant, { command, args: commandArgs, environment, ttlMs: held.lease.ttlMs });
     const end = await running.end();
     // If the release fails, the lock becomes free when its lease expires.
     await held.grant.release({ timeout: RELEASE_MS }).catch(() => undefined);
@@ -64,7 +67,7 @@ export const run: Command = async (call) => {
     const failure = failureOf(error);
     if (failure.exit === 'usage') throw error;
     output.note(`quoratectl: ${failure.message}`);
-    return guardCodes.ownFailure;
+    return runExitCodes.ownFailure;
   } finally {
     forget();
     stay();
@@ -73,15 +76,15 @@ export const run: Command = async (call) => {
 
 /** Acquires the lock. Returns undefined if another client still holds it when the wait time ends. */
 async function acquired(call: Call, name: string, ttl: number, signal: AbortSignal): Promise<Held | undefined> {
-  const { given, output, rest } = call;
-  const waitMs = given.has('no-wait') ? 0 : (given.duration('wait') ?? Infinity);
+  const { opts, output, rest } = call;
+  const waitMs = opts.has('no-wait') ? 0 : (opts.duration('wait') ?? Infinity);
   const giveUpAt = performance.now() + waitMs;
-  const client = await patientClient(await call.cluster(), {
+  const client = await connectWithRetry(await call.cluster(), {
     giveUpAt,
     signal,
-    onWait: (reason) => output.note(`quoratectl: waits for the cluster: ${reason}`),
+    onWait: (reason) => output.note(`quoratectl: waiting for the cluster: ${reason}`),
   });
-  const lockDelay = given.duration('lock-delay') ?? 0;
+  const lockDelay = opts.duration('lock-delay') ?? 0;
   const metadata = `${hostname()} ${process.pid}: ${basename(rest[0] ?? '')}`;
   for (;;) {
     const left = giveUpAt - performance.now();
@@ -93,21 +96,21 @@ async function acquired(call: Call, name: string, ttl: number, signal: AbortSign
       const options = { lease, lockDelay, metadata, signal };
       const mutex = client.mutex(name);
       const grant = isLast
-        ? await mutex.tryAcquire({ ...options, timeout: ANSWER_MS })
+        ? await mutex.tryAcquire({ ...options, timeout: TRY_ACQUIRE_MS })
         : await mutex.acquire({ ...options, timeout: left });
       return grant === null ? undefined : { grant, lease };
     } catch (error) {
       // The failed attempt may still be queued or granted under this lease, and would block the next attempt.
       lease?.revoke().catch(() => undefined);
       // An outage longer than the TTL expires the lease, so each retry starts with a new lease.
-      if (isLast || !passing.includes(codeOf(error))) throw error;
+      if (isLast || !RETRYABLE_CODES.includes(codeOf(error))) throw error;
     }
     if (performance.now() < giveUpAt) await delay(RETRY_MS, undefined, { signal });
   }
 }
 
 /** Error codes after which acquiring the lock is retried. */
-const passing: readonly unknown[] = [
+const RETRYABLE_CODES: readonly unknown[] = [
   'LEASE_LOST',
   'LEASE_AT_RISK',
   'GRANT_LOST',

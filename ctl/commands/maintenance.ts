@@ -4,16 +4,16 @@ import { KVDefinition } from '@quorate/proto/etcd/kv.js';
 import { allAddresses } from '../cluster/members.js';
 import { wholeNumber } from '../core/options.js';
 import { failureOf } from '../core/failure.js';
-import { shownDuration } from '../core/duration.js';
+import { formatDuration } from '../core/duration.js';
 import { doneView, listView } from '../output/view.js';
 import type { Command } from './command.js';
 
 const HEALTH_KEY = Buffer.from('health');
 
 /** Checks that each endpoint can serve a linearizable read, which requires a quorum. */
-export const health: Command = async ({ given, output, cluster }) => {
+export const health: Command = async ({ opts, output, cluster }) => {
   const { admin } = await cluster();
-  const addresses = given.has('cluster') ? await allAddresses(admin) : admin.endpoints;
+  const addresses = opts.has('cluster') ? await allAddresses(admin) : admin.endpoints;
   const rows = await Promise.all(
     addresses.map(async (member) => {
       const startedAt = performance.now();
@@ -31,7 +31,7 @@ export const health: Command = async ({ given, output, cluster }) => {
       columns: [
         { title: 'MEMBER', of: ({ member }) => member },
         { title: 'HEALTHY', of: ({ healthy }) => (healthy ? 'yes' : 'no') },
-        { title: 'TOOK', of: ({ tookMs }) => shownDuration(tookMs) },
+        { title: 'TOOK', of: ({ tookMs }) => formatDuration(tookMs) },
         { title: 'ERROR', of: ({ error }) => error ?? '' },
       ],
       raw: ({ member, healthy }) => `${member} ${healthy}`,
@@ -61,11 +61,11 @@ export const alarms: Command = async ({ output, cluster }) => {
   return 'done';
 };
 
-export const compact: Command = async ({ args, given, output, cluster }) => {
+export const compact: Command = async ({ args, opts, output, cluster }) => {
   const revision = wholeNumber('REVISION', args[0] ?? '', 1);
   const { admin } = await cluster();
-  await admin.rpc.write(KVDefinition, 'compact', { revision: BigInt(revision), physical: given.has('physical') });
-  await output.show(doneView(`history begins at revision ${revision} now`, { compactedRevision: revision }));
+  await admin.rpc.write(KVDefinition, 'compact', { revision: BigInt(revision), physical: opts.has('physical') });
+  await output.show(doneView(`compacted the history before revision ${revision}`, { compactedRevision: revision }));
   return 'done';
 };
 
@@ -93,7 +93,9 @@ export const hashes: Command = async ({ output, cluster }) => {
       json: (row) => row,
       document: (members) => ({ revision, isSame, members }),
       none: '',
-      note: isSame ? `the members have the same history up to revision ${revision}` : 'the members differ',
+      note: isSame
+        ? `the members have the same history up to revision ${revision}`
+        : 'the hashes of the members differ',
     }),
   );
   return isSame ? 'done' : 'failed';

@@ -3,7 +3,7 @@ import { type MemberView, roleOf } from '../doctor/cluster-view.js';
 import { jsonBytes } from '../output/text.js';
 
 export function memberJson(member: MemberView): object {
-  const { id, name, address, isLearner, problem, look, status, events } = member;
+  const { id, name, address, isLearner, problem, report, status, events } = member;
   return {
     id,
     name,
@@ -11,7 +11,7 @@ export function memberJson(member: MemberView): object {
     isLearner,
     role: roleOf(member),
     problem,
-    look: look && plain({ ...look, role: undefined }),
+    look: report && plain({ ...report, role: undefined }),
     status: status && plain({ ...status, endpoint: undefined }),
     events: events.length === 0 ? undefined : events.map((event) => plain(event)),
   };

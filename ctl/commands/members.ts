@@ -1,7 +1,7 @@
 /** The `members` commands. */
 import { isQuorateError, type Member } from '@quorate/client';
-import { addressesOf, memberCalled, withoutVote } from '../cluster/members.js';
-import { Failure, failureOf, misuse } from '../core/failure.js';
+import { addressesOf, findMember, nonVoterIds } from '../cluster/members.js';
+import { Failure, failureOf, usageError } from '../core/failure.js';
 import { oneLine } from '../output/text.js';
 import { doneView, listView, type View } from '../output/view.js';
 import type { Command } from './command.js';
@@ -10,12 +10,12 @@ import type { Command } from './command.js';
 export const ls: Command = async ({ output, cluster }) => {
   const { admin } = await cluster();
   const members = await admin.members.list();
-  const voteless = withoutVote(await admin.diagnosis.inspect().catch(() => undefined));
-  await output.show(membersView(members, voteless));
+  const nonVoters = nonVoterIds(await admin.diagnosis.inspect().catch(() => undefined));
+  await output.show(membersView(members, nonVoters));
   return 'done';
 };
 
-function membersView(rows: readonly Member[], voteless: ReadonlySet<string>): View {
+function membersView(rows: readonly Member[], nonVoters: ReadonlySet<string>): View {
   return listView({
     rows,
     columns: [
@@ -23,7 +23,7 @@ function membersView(rows: readonly Member[], voteless: ReadonlySet<string>): Vi
       { title: 'NAME', of: ({ name }) => (name === '' ? '(not started yet)' : name) },
       {
         title: 'VOTES',
-        of: ({ id, isLearner }) => (isLearner ? 'no, it learns' : voteless.has(id) ? 'not yet' : 'yes'),
+        of: ({ id, isLearner }) => (isLearner ? 'no (learner)' : nonVoters.has(id) ? 'not yet' : 'yes'),
       },
       { title: 'PEERS REACH IT AT', of: ({ peerUrls }) => peerUrls.join(',') },
       { title: 'CLIENTS REACH IT AT', of: ({ clientUrls }) => clientUrls.join(',') },
@@ -34,11 +34,11 @@ function membersView(rows: readonly Member[], voteless: ReadonlySet<string>): Vi
   });
 }
 
-export const add: Command = async ({ args, given, output, cluster }) => {
+export const add: Command = async ({ args, opts, output, cluster }) => {
   const { admin } = await cluster();
   // In etcdctl's form, `member add NAME --peer-urls URLS`, the name is ignored: the cluster never receives it.
-  const peerUrls = urlsFrom(given.text('peer-urls') ?? args[0]);
-  const { member, members } = await admin.members.add(peerUrls, { learner: given.has('learner') });
+  const peerUrls = urlsFrom(opts.text('peer-urls') ?? args[0]);
+  const { member, members } = await admin.members.add(peerUrls, { learner: opts.has('learner') });
   await output.show(doneView(startText(member, members), { member, members }, member.id));
   return 'done';
 };
@@ -47,10 +47,10 @@ function urlsFrom(text: string | undefined): readonly string[] {
   const urls = (text ?? '').split(',').filter((url) => url !== '');
   if (urls.length > 0 && urls.every((url) => /^https?:\/\/.+:\d+$/.test(url))) return urls;
   const shown = text === undefined ? 'nothing' : JSON.stringify(text);
-  throw misuse(`the URLs at which other members reach it are expected, such as http://10.0.0.4:2380, not ${shown}`);
+  throw usageError(`expected peer URLs such as http://10.0.0.4:2380, not ${shown}`);
 }
 
-function called({ id, name }: Member): string {
+function memberLabel({ id, name }: Member): string {
   return name === '' ? id : `${name} (${id})`;
 }
 
@@ -59,10 +59,12 @@ function startText({ id, peerUrls, isLearner }: Member, members: readonly Member
   const others = members.filter((member) => member.id !== id && member.name !== '');
   const cluster = [`NAME=${url}`, ...others.map(({ name, peerUrls: [peer = ''] }) => `${name}=${peer}`)].join(',');
   return [
-    `member ${id} is added. Start it with an empty data directory, and with these options beside your own:`,
+    `added member ${id}. Start it with an empty data directory and these additional flags:`,
     `  --name NAME --initial-advertise-peer-urls ${url} \\`,
     `  --initial-cluster ${cluster} --initial-cluster-state existing`,
-    isLearner ? `It votes once \`quoratectl members promote ${id}\` says so.` : 'It votes as soon as it has caught up.',
+    isLearner
+      ? `To make it a voter, run \`quoratectl members promote ${id}\`.`
+      : 'It becomes a voter when it has caught up.',
   ]
     .map(oneLine)
     .join('\n');
@@ -70,9 +72,9 @@ function startText({ id, peerUrls, isLearner }: Member, members: readonly Member
 
 export const remove: Command = async ({ args, output, cluster }) => {
   const { admin } = await cluster();
-  const member = memberCalled(args[0] ?? '', await admin.members.list());
+  const member = findMember(args[0] ?? '', await admin.members.list());
   const members = await admin.members.remove(member.id);
-  const text = `member ${called(member)} is removed for good. Delete its data directory.`;
+  const text = `removed member ${memberLabel(member)}. Delete its data directory.`;
   await output.show(doneView(oneLine(text), { member, members }, member.id));
   return 'done';
 };
@@ -81,19 +83,19 @@ export const remove: Command = async ({ args, output, cluster }) => {
 export const replace: Command = async ({ args, output, cluster }) => {
   const { admin } = await cluster();
   const members = await admin.members.list();
-  const former = memberCalled(args[0] ?? '', members);
+  const former = findMember(args[0] ?? '', members);
   const peerUrls = args[1] === undefined ? former.peerUrls : urlsFrom(args[1]);
   const others = addressesWithout(former, members, admin.endpoints);
   await admin.members.remove(former.id);
   const remaining = (await cluster()).adminFor(others);
   const result = await remaining.members.add(peerUrls, { learner: former.isLearner }).catch((error: unknown) => {
     const { exit, message } = failureOf(error);
-    throw new Failure(exit, `member ${former.id} is removed, but no new one could be added: ${message}`, {
-      hint: `go on with \`quoratectl members add ${peerUrls.join(',')}\``,
+    throw new Failure(exit, `member ${former.id} was removed, but adding its replacement failed: ${message}`, {
+      hint: `continue with \`quoratectl members add ${peerUrls.join(',')}\``,
       cause: error,
     });
   });
-  const text = `member ${called(former)} is removed for good.`;
+  const text = `removed member ${memberLabel(former)}.`;
   await output.show(
     doneView(
       `${oneLine(text)}\n${startText(result.member, result.members)}`,
@@ -114,21 +116,21 @@ function addressesWithout(former: Member, members: readonly Member[], named: rea
   return others.length === 0 ? named : others;
 }
 
-export const update: Command = async ({ args, given, output, cluster }) => {
+export const update: Command = async ({ args, opts, output, cluster }) => {
   const { admin } = await cluster();
-  const member = memberCalled(args[0] ?? '', await admin.members.list());
-  const peerURLs = urlsFrom(given.text('peer-urls') ?? args[1]);
+  const member = findMember(args[0] ?? '', await admin.members.list());
+  const peerURLs = urlsFrom(opts.text('peer-urls') ?? args[1]);
   const members = await admin.members.update(member.id, peerURLs);
-  const text = `other members reach ${called(member)} at ${peerURLs.join(',')} now`;
+  const text = `set the peer URLs of ${memberLabel(member)} to ${peerURLs.join(',')}`;
   await output.show(doneView(oneLine(text), { members }, member.id));
   return 'done';
 };
 
 export const promote: Command = async ({ args, output, cluster }) => {
   const { admin } = await cluster();
-  const member = memberCalled(args[0] ?? '', await admin.members.list());
+  const member = findMember(args[0] ?? '', await admin.members.list());
   const members = await admin.members.promote(member.id);
-  const text = `member ${called(member)} votes now`;
+  const text = `promoted member ${memberLabel(member)} to a voter`;
   await output.show(doneView(oneLine(text), { members }, member.id));
   return 'done';
 };
@@ -136,13 +138,19 @@ export const promote: Command = async ({ args, output, cluster }) => {
 /** Transfers the leadership to a member. */
 export const lead: Command = async ({ args, output, cluster }) => {
   const { admin } = await cluster();
-  const member = memberCalled(args[0] ?? '', await admin.members.list());
+  const member = findMember(args[0] ?? '', await admin.members.list());
   const wasMoved = await admin.members.moveLeader(member.id).catch((error: unknown) => {
     if (!isQuorateError(error, 'NO_LEADER')) throw error;
-    throw new Failure('unavailable', 'no member leads at the moment', { hint: '`quoratectl doctor` says why' });
+    throw new Failure('unavailable', 'the cluster has no leader', {
+      hint: 'run `quoratectl doctor` to find the cause',
+    });
   });
   await output.show(
-    doneView(oneLine(`${called(member)} leads${wasMoved ? '' : ' already'}`), { leader: member }, member.id),
+    doneView(
+      oneLine(`${memberLabel(member)} is ${wasMoved ? 'now' : 'already'} the leader`),
+      { leader: member },
+      member.id,
+    ),
   );
   return 'done';
 };

@@ -1,9 +1,9 @@
 /** `cron run`: runs a command on a cron schedule, each time on one of the machines that run this command. */
 import { once } from 'node:events';
 import { exitCodeOf, signalCode } from '../supervisor/exit-code.js';
-import { type GuardedEnd, GuardedRun } from '../supervisor/supervised-run.js';
-import { patientClient } from '../cluster/waiting-client.js';
-import { misuse } from '../core/failure.js';
+import { type SupervisedEnd, SupervisedRun } from '../supervisor/supervised-run.js';
+import { connectWithRetry } from '../cluster/waiting-client.js';
+import { usageError } from '../core/failure.js';
 import { onForwardedSignal } from '../supervisor/hangup.js';
 import { checkPlatform } from '../supervisor/platform.js';
 import type { Command } from './command.js';
@@ -14,29 +14,29 @@ const TTL_MS = 10_000;
 /** Runs the schedule until a signal arrives, surviving outages. The signal is forwarded to a running command. */
 export const run: Command = async (call) => {
   checkPlatform('cron run');
-  const { args, rest, given, output, cluster } = call;
+  const { args, rest, opts, output, cluster } = call;
   const [name = ''] = args;
   const [command = '', ...commandArgs] = rest;
-  const [rule, timezone] = [given.text('rule'), given.text('timezone')];
+  const [rule, timezone] = [opts.text('rule'), opts.text('timezone')];
   if (rule === undefined || timezone === undefined) {
-    throw misuse('a schedule needs --rule and --timezone', "such as --rule '0 3 * * *' --timezone Europe/Berlin");
+    throw usageError('a schedule needs --rule and --timezone', "such as --rule '0 3 * * *' --timezone Europe/Berlin");
   }
-  const dayFields = given.oneOf('day-fields', ['both', 'crontab']);
-  const running = new Set<GuardedRun>();
+  const dayFields = opts.oneOf('day-fields', ['both', 'crontab']);
+  const running = new Set<SupervisedRun>();
   const stop = new AbortController();
   const ended = once(stop.signal, 'abort');
   // Before connecting: under nohup, HUP must not end the wait for the cluster either.
   onForwardedSignal(
     call,
     (signal) => {
-      for (const guarded of running) guarded.signal(signal);
+      for (const supervised of running) supervised.signal(signal);
       stop.abort(signal);
     },
-    given.oneOf('on-hup', ['forward', 'ignore']),
+    opts.oneOf('on-hup', ['forward', 'ignore']),
   );
-  const client = await patientClient(await cluster(), {
+  const client = await connectWithRetry(await cluster(), {
     signal: stop.signal,
-    onWait: (reason) => output.note(`quoratectl: waits for the cluster: ${reason}`),
+    onWait: (reason) => output.note(`quoratectl: waiting for the cluster: ${reason}`),
   }).catch((error: unknown) => {
     if (!stop.signal.aborted) throw error;
   });
@@ -50,13 +50,13 @@ export const run: Command = async (call) => {
         QUORATE_TOKEN: `${slot.token}`,
         QUORATE_SCHEDULED_AT: slot.scheduledAt.toISOString(),
       };
-      const guarded = new GuardedRun(slot, { command, args: commandArgs, environment, ttlMs: TTL_MS });
-      running.add(guarded);
-      let end: GuardedEnd;
+      const supervised = new SupervisedRun(slot, { command, args: commandArgs, environment, ttlMs: TTL_MS });
+      running.add(supervised);
+      let end: SupervisedEnd;
       try {
-        end = await guarded.end();
+        end = await supervised.end();
       } finally {
-        running.delete(guarded);
+        running.delete(supervised);
       }
       const code = exitCodeOf(end, command, output);
       output.note(`quoratectl: the run for ${slot.scheduledAt.toISOString()} ended with exit code ${code}`);

@@ -1,7 +1,7 @@
-/** `cron ls`, `cron history` and `cron trigger`. */
+/** `cron ls`, `cron history`, `cron trigger` and `cron rm`. */
 import type { PastRun, ScheduleInfo } from '@quorate/client';
 import { listSchedules, openSchedule } from '../cluster/schedules.js';
-import { shownDuration } from '../core/duration.js';
+import { formatDuration } from '../core/duration.js';
 import { Failure } from '../core/failure.js';
 import type { Column } from '../output/grid.js';
 import { oneLine } from '../output/text.js';
@@ -22,11 +22,11 @@ const columns: readonly Column<ScheduleInfo>[] = [
 function nextText(next: Date | undefined): string {
   if (next === undefined) return '';
   const ms = next.getTime() - Date.now();
-  return ms < -1_000 ? `overdue for ${shownDuration(-ms)}` : `in ${shownDuration(Math.max(0, ms))}`;
+  return ms < -1_000 ? `overdue for ${formatDuration(-ms)}` : `in ${formatDuration(Math.max(0, ms))}`;
 }
 
 function runText({ state, scheduledAt }: PastRun): string {
-  return `${state} ${shownDuration(Math.max(0, Date.now() - scheduledAt.getTime()))} ago`;
+  return `${state} ${formatDuration(Math.max(0, Date.now() - scheduledAt.getTime()))} ago`;
 }
 
 export const ls: Command = async ({ output, cluster }) => {
@@ -47,7 +47,7 @@ export const ls: Command = async ({ output, cluster }) => {
 export const history: Command = async ({ args, output, cluster }) => {
   const { client, name } = await openSchedule(await cluster(), args[0] ?? '');
   const rows = await client.schedules.history(name);
-  if (rows.length === 0) throw new Failure('notFound', `no runs are known of a schedule ${JSON.stringify(name)}`);
+  if (rows.length === 0) throw new Failure('notFound', `no runs found for the schedule ${JSON.stringify(name)}`);
   await output.show(
     listView({
       rows,
@@ -56,7 +56,7 @@ export const history: Command = async ({ args, output, cluster }) => {
         { title: 'STATE', of: ({ state }) => state },
         { title: 'ATTEMPT', of: ({ attempt }) => `${attempt}` },
         { title: 'BY', of: ({ by }) => by },
-        { title: 'LATE', of: ({ lateMs }) => (lateMs === undefined ? '' : shownDuration(lateMs)) },
+        { title: 'LATE', of: ({ lateMs }) => (lateMs === undefined ? '' : formatDuration(lateMs)) },
         { title: 'TOOK', of: tookText },
         { title: 'ERROR', of: ({ error }) => error ?? '' },
       ],
@@ -74,16 +74,23 @@ export const trigger: Command = async ({ args, output, cluster }) => {
   const scheduledAt = await client.schedules.trigger(name);
   const when = scheduledAt.toISOString();
   await output.show(
-    doneView(
-      oneLine(`one of the instances is to run ${name} now: \`cron history\` tells of ${when}`),
-      { scheduledAt },
-      when,
-    ),
+    doneView(oneLine(`triggered ${name}: \`cron history\` will list the run as ${when}`), { scheduledAt }, when),
   );
+  return 'done';
+};
+
+export const remove: Command = async ({ args, output, cluster }) => {
+  const { client, name } = await openSchedule(await cluster(), args[0] ?? '');
+  const { schedules } = client;
+  if (!(await schedules.list()).some((schedule) => schedule.name === name)) {
+    throw new Failure('notFound', `there is no schedule ${JSON.stringify(name)}`);
+  }
+  await schedules.remove(name);
+  await output.show(doneView(oneLine(`removed the schedule ${name} and its history`), { removed: name }));
   return 'done';
 };
 
 function tookText({ startedAt, endedAt }: PastRun): string {
   if (startedAt === undefined || endedAt === undefined) return '';
-  return shownDuration(Math.max(0, endedAt.getTime() - startedAt.getTime()));
+  return formatDuration(Math.max(0, endedAt.getTime() - startedAt.getTime()));
 }

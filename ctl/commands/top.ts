@@ -1,10 +1,10 @@
 /** The `top` command, which shows request rates and latencies per member. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Cluster } from '../cluster/cluster.js';
-import { shownDuration } from '../core/duration.js';
-import { askMembers } from '../doctor/ask-members.js';
-import { type BusyFolder, busyFolders } from '../doctor/folders.js';
-import { answers, type MemberView, roleOf } from '../doctor/cluster-view.js';
+import { formatDuration } from '../core/duration.js';
+import { queryMembers } from '../doctor/query-members.js';
+import { type BusyPrefix, busyPrefixes } from '../doctor/prefixes.js';
+import { isReachable, type MemberView, roleOf } from '../doctor/cluster-view.js';
 import { averageMs, type Requests, requestsBetween, type SharedRequests, sharedRequests } from '../doctor/requests.js';
 import { type Column, grid } from '../output/grid.js';
 import type { View } from '../output/view.js';
@@ -15,7 +15,7 @@ const INTERVAL_MS = 2_000;
 const BUSIEST = 10;
 const SLOWEST = 10;
 
-interface Moment {
+interface Sample {
   readonly at: number;
   readonly members: readonly MemberView[];
 }
@@ -31,14 +31,14 @@ interface Rates {
 }
 
 /** Refreshes until interrupted, or `--times` times. */
-export const top: Command = async ({ given, output, host, cluster, signal }) => {
-  const asked = await cluster();
-  const intervalMs = given.duration('interval', 100) ?? INTERVAL_MS;
-  const timesMax = given.number('times', 1) ?? Infinity;
-  let before = await momentOf(asked);
+export const top: Command = async ({ opts, output, host, cluster, signal }) => {
+  const target = await cluster();
+  const intervalMs = opts.duration('interval', 100) ?? INTERVAL_MS;
+  const timesMax = opts.number('times', 1) ?? Infinity;
+  let before = await takeSample(target);
   for (let times = 1; ; times += 1) {
     await delay(intervalMs, undefined, { signal });
-    const now = await momentOf(asked).catch((error: unknown) => {
+    const now = await takeSample(target).catch((error: unknown) => {
       signal.throwIfAborted();
       output.note(error instanceof Error ? error.message : String(error));
       return undefined;
@@ -52,29 +52,29 @@ export const top: Command = async ({ given, output, host, cluster, signal }) => 
   }
 };
 
-async function momentOf(cluster: Cluster): Promise<Moment> {
-  return { at: performance.now(), members: (await askMembers(cluster)).members };
+async function takeSample(cluster: Cluster): Promise<Sample> {
+  return { at: performance.now(), members: (await queryMembers(cluster)).members };
 }
 
-function topView(before: Moment, now: Moment): View {
+function topView(before: Sample, now: Sample): View {
   const seconds = (now.at - before.at) / 1_000;
   const rates = now.members.map((member): Rates => {
     const earlier = before.members.find(({ id }) => id === member.id);
     const since = (read: (from: MemberView) => number): number => {
-      if (earlier === undefined || !answers(earlier) || !answers(member)) return 0;
+      if (earlier === undefined || !isReachable(earlier) || !isReachable(member)) return 0;
       return Math.max(0, (read(member) - read(earlier)) / seconds);
     };
     return {
       member,
-      changes: since(({ look, status }) => look?.header.revision ?? status?.header.revision ?? 0),
-      entries: since(({ look, status }) => look?.lastIndex ?? status?.raftIndex ?? 0),
-      requests: requestsBetween(earlier?.look, member.look),
+      changes: since(({ report, status }) => report?.header.revision ?? status?.header.revision ?? 0),
+      entries: since(({ report, status }) => report?.lastIndex ?? status?.raftIndex ?? 0),
+      requests: requestsBetween(earlier?.report, member.report),
     };
   });
   const busy = sharedRequests(rates.map(({ member: { name }, requests }) => ({ name, requests }))).slice(0, BUSIEST);
-  const folders = busyFolders(now.members).slice(0, BUSIEST);
+  const folders = busyPrefixes(now.members).slice(0, BUSIEST);
   const slow = now.members
-    .flatMap(({ name, look }) => (look?.slowRequests ?? []).map((request) => ({ ...request, by: name })))
+    .flatMap(({ name, report }) => (report?.slowRequests ?? []).map((request) => ({ ...request, by: name })))
     .toSorted((a, b) => b.ms - a.ms)
     .slice(0, SLOWEST);
   return {
@@ -93,7 +93,7 @@ function topView(before: Moment, now: Moment): View {
       [
         grid(columns, rates),
         ...(busy.length === 0 ? [] : ['', 'Busiest requests:', grid(busyColumns(seconds), busy)]),
-        ...(folders.length === 0 ? [] : ['', 'Busiest folders of the last minute:', grid(folderColumns, folders)]),
+        ...(folders.length === 0 ? [] : ['', 'Busiest key prefixes of the last minute:', grid(prefixColumns, folders)]),
         ...(slow.length === 0 ? [] : ['', 'Slowest requests of the last hour:', grid(slowColumns, slow)]),
       ].join('\n'),
     raw: () => rates.map(({ member, changes }) => `${member.name} ${changes.toFixed(1)}\n`).join(''),
@@ -105,10 +105,10 @@ const columns: readonly Column<Rates>[] = [
   { title: 'ROLE', of: ({ member }) => roleOf(member) },
   { title: 'CHANGES/S', of: ({ changes }) => changes.toFixed(1) },
   { title: 'LOG ENTRIES/S', of: ({ entries }) => entries.toFixed(1) },
-  { title: 'SYNC P99', of: ({ member: { look } }) => timeText(look?.syncs) },
-  { title: 'BUSY P99', of: ({ member: { look } }) => timeText(look?.loopDelays) },
-  { title: 'SESSIONS', of: ({ member: { look } }) => `${look?.sessions ?? ''}` },
-  { title: 'WATCHERS BEHIND', of: ({ member: { look } }) => `${look?.watchersBehind ?? ''}` },
+  { title: 'SYNC P99', of: ({ member: { report } }) => timeText(report?.syncs) },
+  { title: 'BUSY P99', of: ({ member: { report } }) => timeText(report?.loopDelays) },
+  { title: 'SESSIONS', of: ({ member: { report } }) => `${report?.sessions ?? ''}` },
+  { title: 'WATCHERS BEHIND', of: ({ member: { report } }) => `${report?.watchersBehind ?? ''}` },
 ];
 
 function busyColumns(seconds: number): readonly Column<SharedRequests>[] {
@@ -121,22 +121,22 @@ function busyColumns(seconds: number): readonly Column<SharedRequests>[] {
       title: 'AVERAGE',
       of: (kind) => {
         const ms = averageMs(kind);
-        return ms === undefined ? '' : shownDuration(ms);
+        return ms === undefined ? '' : formatDuration(ms);
       },
     },
     { title: 'BY MEMBER', of: ({ by }) => by.map(({ member, count }) => `${member} ${rateText(count)}`).join(', ') },
   ];
 }
 
-const folderColumns: readonly Column<BusyFolder>[] = [
-  { title: 'FOLDER', of: ({ folder }) => (folder === '' ? 'keys in no folder, and rare ones' : folder) },
+const prefixColumns: readonly Column<BusyPrefix>[] = [
+  { title: 'FOLDER', of: ({ folder }) => (folder === '' ? '(other keys)' : folder) },
   { title: 'READS/S', of: ({ reads }) => reads.toFixed(1) },
   { title: 'WRITES/S', of: ({ writes }) => writes.toFixed(1) },
   { title: 'BY MEMBER', of: ({ by }) => by.map(({ member, rate }) => `${member} ${rate.toFixed(1)}`).join(', ') },
 ];
 
 function timeText(timings: { readonly count: number; readonly p99Ms: number } | undefined): string {
-  return timings === undefined || timings.count === 0 ? '' : shownDuration(timings.p99Ms);
+  return timings === undefined || timings.count === 0 ? '' : formatDuration(timings.p99Ms);
 }
 
 interface Slow {
@@ -149,7 +149,7 @@ interface Slow {
 }
 
 const slowColumns: readonly Column<Slow>[] = [
-  { title: 'TOOK', of: ({ ms }) => shownDuration(ms) },
+  { title: 'TOOK', of: ({ ms }) => formatDuration(ms) },
   { title: 'REQUEST', of: ({ method }) => method },
   { title: 'MEMBER', of: ({ by }) => by },
   { title: 'CLIENT', of: ({ caller }) => caller },

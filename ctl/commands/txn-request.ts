@@ -1,13 +1,13 @@
 /** Parses one request of a transaction script: `put`, `get` or `del` with the flags of etcdctl. */
 import { del, get, type KeyRange, type LeaseId, leaseId, type Op, put, type Revision } from '@quorate/client';
 import { hexId, idFrom } from '../cluster/ids.js';
-import { misuse } from '../core/failure.js';
-import { booleanFrom, Given } from '../core/options.js';
+import { usageError } from '../core/failure.js';
+import { booleanFrom, ParsedOptions } from '../core/options.js';
 import { splitWords, unquote } from './txn-strings.js';
 
 interface Request {
   readonly flags: readonly string[];
-  readonly build: (args: readonly Buffer[], given: Given) => Op<unknown>;
+  readonly build: (args: readonly Buffer[], opts: ParsedOptions) => Op<unknown>;
 }
 
 const requests = new Map<string, Request>([
@@ -50,24 +50,25 @@ export function parseRequest(line: string): Op<unknown> {
   const [verb = '', ...args] = [...plain, ...(terminator === -1 ? [] : words.slice(terminator + 1))];
   const name = verb.toString();
   const request = requests.get(name);
-  if (request === undefined) throw misuse('expected put, get or del', 'empty lines separate conditions, then and else');
+  if (request === undefined)
+    throw usageError('expected put, get or del', 'empty lines separate conditions, then and else');
   const unknown = [...flags.keys()].find((flag) => !request.flags.includes(flag));
   if (unknown !== undefined)
-    throw misuse(`${name} does not take --${unknown}`, `it takes --${request.flags.join(', --')}`);
-  if (args.length > 2) throw misuse('too many arguments', 'quote a key or value that contains spaces');
+    throw usageError(`${name} does not take --${unknown}`, `it takes --${request.flags.join(', --')}`);
+  if (args.length > 2) throw usageError('too many arguments', 'quote a key or value that contains spaces');
   // `del -p a` would delete the range from "-p" to "a".
   if (name !== 'put' && args.length === 2 && plain.some((word) => /^-+[a-z]/i.test(word.toString()))) {
-    throw misuse('a bound of the range looks like a flag', 'write -- before keys that begin with a dash');
+    throw usageError('a bound of the range looks like a flag', 'write -- before keys that begin with a dash');
   }
-  const given = new Given(
+  const opts = new ParsedOptions(
     flags,
     [...requests.values()].flatMap((known) => known.flags),
   );
-  const conflict = exclusiveFlags.find((pair) => pair.every((flag) => given.has(flag)));
-  if (conflict !== undefined) throw misuse(`--${conflict.join(' and --')} exclude each other`);
+  const conflict = exclusiveFlags.find((pair) => pair.every((flag) => opts.has(flag)));
+  if (conflict !== undefined) throw usageError(`--${conflict.join(' and --')} are mutually exclusive`);
   // Where an argument would be missing without it, `--` is that argument.
-  const isLiteral = terminator !== -1 && args.length < (name === 'put' && !given.has('ignore-value') ? 2 : 1);
-  return request.build(isLiteral ? separateFlags(words).plain.slice(1) : args, given);
+  const isLiteral = terminator !== -1 && args.length < (name === 'put' && !opts.has('ignore-value') ? 2 : 1);
+  return request.build(isLiteral ? separateFlags(words).plain.slice(1) : args, opts);
 }
 
 /** Parses a hexadecimal lease ID. Returns undefined for 0, which means no lease. */
@@ -91,23 +92,23 @@ function separateFlags(words: readonly Buffer[]): {
     const text = attached === undefined ? undefined : unquote(attached).toString();
     const takesValue = flagsWithValue.has(name);
     const value = takesValue ? (text ?? remaining.next().value?.toString()) : booleanFrom(text ?? 'true');
-    if (value === undefined) throw misuse(`--${name} ${takesValue ? 'needs a value' : 'must be true or false'}`);
+    if (value === undefined) throw usageError(`--${name} ${takesValue ? 'needs a value' : 'must be true or false'}`);
     flags.set(name, value);
   }
   return { plain, flags };
 }
 
-function buildPut([key, value]: readonly Buffer[], given: Given): Op<unknown> {
-  const keepValue = given.has('ignore-value');
-  if (keepValue !== (value === undefined)) throw misuse('put needs a key and a value, or a key and --ignore-value');
-  const lease = parseLease(given.text('lease') ?? '0');
-  const keepLease = given.has('ignore-lease');
-  if (lease !== undefined && keepLease) throw misuse('--lease and --ignore-lease exclude each other');
+function buildPut([key, value]: readonly Buffer[], opts: ParsedOptions): Op<unknown> {
+  const keepValue = opts.has('ignore-value');
+  if (keepValue !== (value === undefined)) throw usageError('put needs a key and a value, or a key and --ignore-value');
+  const lease = parseLease(opts.text('lease') ?? '0');
+  const keepLease = opts.has('ignore-lease');
+  if (lease !== undefined && keepLease) throw usageError('--lease and --ignore-lease are mutually exclusive');
   return put(requireKey(key), value ?? '', {
     keepValue,
     ...(lease !== undefined && { lease }),
     keepLease,
-    prevKv: given.has('prev-kv'),
+    prevKv: opts.has('prev-kv'),
   });
 }
 
@@ -119,37 +120,37 @@ const sortTargets = {
   value: 'value',
 } as const;
 
-function buildGet(args: readonly Buffer[], given: Given): Op<unknown> {
-  const range = parseRange(args, given);
+function buildGet(args: readonly Buffer[], opts: ParsedOptions): Op<unknown> {
+  const range = parseRange(args, opts);
   // The transaction is linearizable, which satisfies both values.
-  given.oneOf('consistency', ['l', 's']);
-  const by = given.oneOf('sort-by', ['key', 'version', 'create', 'modify', 'value']);
-  const order = given.oneOf('order', ['ascend', 'descend']);
+  opts.oneOf('consistency', ['l', 's']);
+  const by = opts.oneOf('sort-by', ['key', 'version', 'create', 'modify', 'value']);
+  const order = opts.oneOf('order', ['ascend', 'descend']);
   const sort = { by: sortTargets[by ?? 'key'], order: order === 'descend' ? 'descending' : 'ascending' } as const;
   const options = {
-    limit: decimalFlag(given, 'limit'),
-    revision: decimalFlag(given, 'rev') as Revision,
-    keysOnly: given.has('keys-only'),
-    countOnly: given.has('count-only'),
+    limit: decimalFlag(opts, 'limit'),
+    revision: decimalFlag(opts, 'rev') as Revision,
+    keysOnly: opts.has('keys-only'),
+    countOnly: opts.has('count-only'),
     ...((by ?? order) !== undefined && { sort }),
   };
   // For this combination etcd applies the limit before it sorts. The client always sends an order, so its result would differ.
   if (options.limit > 0 && order === undefined && sort.by !== 'key')
-    throw misuse('--sort-by with --limit needs --order');
+    throw usageError('--sort-by with --limit needs --order');
   if (!(range instanceof Uint8Array)) return get(range, options);
   if (options.revision === 0 && !options.keysOnly && !options.countOnly) return get(range);
   // The client takes options only with a range, so this range holds the single key.
   return get({ start: range, end: Buffer.concat([range, ZERO_BYTE]) }, options);
 }
 
-function buildDelete(args: readonly Buffer[], given: Given): Op<unknown> {
-  return del(parseRange(args, given), { prevKv: given.has('prev-kv') });
+function buildDelete(args: readonly Buffer[], opts: ParsedOptions): Op<unknown> {
+  return del(parseRange(args, opts), { prevKv: opts.has('prev-kv') });
 }
 
-function parseRange([key, end]: readonly Buffer[], given: Given): Exclude<KeyRange, string> {
-  if (key !== undefined && (given.has('prefix') || given.has('from-key'))) {
-    if (end !== undefined) throw misuse('--prefix and --from-key take no range end');
-    return given.has('prefix') ? { prefix: key } : { start: key };
+function parseRange([key, end]: readonly Buffer[], opts: ParsedOptions): Exclude<KeyRange, string> {
+  if (key !== undefined && (opts.has('prefix') || opts.has('from-key'))) {
+    if (end !== undefined) throw usageError('--prefix and --from-key take no range end');
+    return opts.has('prefix') ? { prefix: key } : { start: key };
   }
   const start = requireKey(key);
   if (end === undefined || end.length === 0) return start;
@@ -158,12 +159,12 @@ function parseRange([key, end]: readonly Buffer[], given: Given): Exclude<KeyRan
 }
 
 export function requireKey(key: Buffer | undefined): Buffer {
-  if (key === undefined || key.length === 0) throw misuse('the key is missing or empty');
+  if (key === undefined || key.length === 0) throw usageError('the key is missing or empty');
   return key;
 }
 
 /** Returns 0 if the flag is absent. A leading zero is refused, because etcdctl reads such a number as octal. */
-function decimalFlag(given: Given, name: string): number {
-  if (/^0./.test(given.text(name) ?? '')) throw misuse(`--${name} must be a decimal number without a leading zero`);
-  return given.number(name) ?? 0;
+function decimalFlag(opts: ParsedOptions, name: string): number {
+  if (/^0./.test(opts.text(name) ?? '')) throw usageError(`--${name} must be a decimal number without a leading zero`);
+  return opts.number(name) ?? 0;
 }

@@ -4,7 +4,7 @@
  */
 import { cmp, type Condition, type Op, type Property, type Revision } from '@quorate/client';
 import { decodeSavedText } from '@quorate/client/internal/saved-text';
-import { Failure, misuse } from '../core/failure.js';
+import { Failure, usageError } from '../core/failure.js';
 import { wholeNumber } from '../core/options.js';
 import { parseLease, parseRequest, requireKey } from './txn-request.js';
 import { DOUBLE_QUOTED, unquote } from './txn-strings.js';
@@ -43,7 +43,7 @@ export function parseTxn(input: Uint8Array): TxnScript {
   };
   // Without requests, the input may have been cut off, unless an empty line ends each of the three parts.
   if (success.length + failure.length === 0 && others.length < 2) {
-    throw misuse('the transaction does nothing', 'its parts are divided by empty lines: conditions, then, else');
+    throw usageError('the transaction does nothing', 'empty lines separate its parts: conditions, then, else');
   }
   return script;
 }
@@ -74,7 +74,7 @@ function parseLines<Parsed>(lines: readonly Line[], parse: (text: string) => Par
 
 function lineFailure({ number, text }: Line, reason: string, hint?: string): Failure {
   const shown = text.length > QUOTED_LINE_MAX ? `${text.slice(0, QUOTED_LINE_MAX)}...` : text;
-  return misuse(`line ${number}, ${JSON.stringify(shown)}: ${reason}`, hint);
+  return usageError(`line ${number}, ${JSON.stringify(shown)}: ${reason}`, hint);
 }
 
 const QUOTED = `${DOUBLE_QUOTED}|\`[^\`]*\``;
@@ -84,8 +84,10 @@ const OPERAND = new RegExp(String.raw`^(?:${QUOTED}|'(?:[^']|'(?=\S))*'|(?!["'\x
 
 function conditionFrom(line: string): Condition {
   const [, target, key = '', relation = '', operand = ''] = CONDITION.exec(line) ?? [];
-  if (!OPERAND.test(operand)) throw misuse('expected a condition, such as value("key") = "text" or mod("key") > "12"');
-  if (!['=', '!=', '<', '>'].includes(relation)) throw misuse(`the operator must be =, !=, < or >, not ${relation}`);
+  if (!OPERAND.test(operand))
+    throw usageError('expected a condition, such as value("key") = "text" or mod("key") > "12"');
+  if (!['=', '!=', '<', '>'].includes(relation))
+    throw usageError(`the operator must be =, !=, < or >, not ${relation}`);
   const compared = cmp(requireKey(unquote(key)));
   const bytes = unquote(operand);
   const text = bytes.toString();
@@ -105,7 +107,7 @@ function conditionFrom(line: string): Condition {
     case 'lease':
       return related(compared.lease, relation, parseLease(text));
     default:
-      throw misuse('a condition compares value, version, create, mod or lease');
+      throw usageError('a condition compares value, version, create, mod or lease');
   }
 }
 

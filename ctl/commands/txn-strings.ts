@@ -1,5 +1,5 @@
 /** Quoting in transaction scripts. etcdctl uses the string literals of Go, whose escapes can produce any byte. */
-import { misuse } from '../core/failure.js';
+import { usageError } from '../core/failure.js';
 
 export const DOUBLE_QUOTED: string = String.raw`"(?:[^"\\]|\\.)*"`;
 
@@ -9,7 +9,7 @@ const WORD = new RegExp(String.raw`(?:${DOUBLE_QUOTED}|'[^']*')(?![^ \t\f\r])|([
 export function splitWords(line: string): readonly Buffer[] {
   return [...line.matchAll(WORD)].map(([word, unquoted]) => {
     if (unquoted === undefined) return unquote(word);
-    if (/^["']/.test(word)) throw misuse('a quoted string must end before a space or the end of the line');
+    if (/^["']/.test(word)) throw usageError('a quoted string must end before a space or the end of the line');
     return Buffer.from(word);
   });
 }
@@ -49,6 +49,6 @@ function decodeEscape(sequence: string): Buffer {
   if (/^\d../.test(sequence)) return Buffer.from([Number.parseInt(sequence, 8)]);
   const codes = sequence.split('\\').map((part) => Number.parseInt(part.slice(1), 16));
   const text = codes.every((code) => code <= 0x10ffff) ? String.fromCodePoint(...codes) : undefined;
-  if (text === undefined || /\p{Surrogate}/u.test(text)) throw misuse(`\\${sequence} is not a valid escape`);
+  if (text === undefined || /\p{Surrogate}/u.test(text)) throw usageError(`\\${sequence} is not a valid escape`);
   return Buffer.from(text);
 }

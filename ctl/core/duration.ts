@@ -10,7 +10,7 @@ export function parseDuration(text: string): number | undefined {
 }
 
 /** Formats with at most two units, dropping the second for large values: `850ms`, `12s`, `3m20s`, `15m`, `2d4h`. */
-export function shownDuration(ms: number): string {
+export function formatDuration(ms: number): string {
   if (ms < 10 && !Number.isInteger(ms)) return `${ms.toFixed(1)}ms`;
   if (ms < 1_000) return `${Math.round(ms)}ms`;
   const seconds = Math.floor(ms / 1_000);

@@ -2,7 +2,7 @@
 import type { ErrorCode } from '@quorate/client';
 import type { Exit } from './exit.js';
 
-export interface FailureFacts {
+export interface FailureOptions {
   /** A stable identifier for JSON output. Default: the name of the exit status. */
   readonly code?: string;
   /** For a failed write, whether it was applied. */
@@ -19,7 +19,7 @@ export class Failure extends Error {
   readonly outcome: string | undefined;
   readonly hint: string | undefined;
 
-  constructor(exit: Exit, message: string, { code = exit, outcome, hint, cause }: FailureFacts = {}) {
+  constructor(exit: Exit, message: string, { code = exit, outcome, hint, cause }: FailureOptions = {}) {
     super(message, cause === undefined ? undefined : { cause });
     this.exit = exit;
     this.code = code;
@@ -29,7 +29,7 @@ export class Failure extends Error {
 }
 
 /** Creates the Failure for an invalid command line or input (exit code 2). */
-export function misuse(message: string, hint?: string): Failure {
+export function usageError(message: string, hint?: string): Failure {
   return new Failure('usage', message, hint === undefined ? {} : { hint });
 }
 
@@ -73,43 +73,42 @@ const exits: Readonly<Partial<Record<ErrorCode, Exit>>> = {
 };
 
 const hints: Readonly<Partial<Record<ErrorCode, string>>> = {
-  UNAVAILABLE:
-    '`quoratectl doctor` says why. --endpoints names other members; `quoratectl context show` says where the present ones come from',
-  NO_LEADER: '`quoratectl doctor` says why, and --local reads what one member knows',
-  TIMEOUT: '`quoratectl doctor` says why, and --local reads what one member knows',
-  DEADLINE_EXCEEDED: '`quoratectl doctor` says why; --timeout gives the cluster more time',
+  UNAVAILABLE: 'run `quoratectl doctor` to find the cause, or check the endpoints with `quoratectl context show`',
+  NO_LEADER: 'run `quoratectl doctor` to find the cause, or use --local to read without a leader',
+  TIMEOUT: 'run `quoratectl doctor` to find the cause, or use --local to read without a leader',
+  DEADLINE_EXCEEDED: 'run `quoratectl doctor` to find the cause, or increase --timeout',
   INVALID_AUTH_TOKEN: 'log in with --user NAME and --password-file FILE',
   AUTHENTICATION_FAILED: 'log in with --user NAME and --password-file FILE',
 };
 
 /** Message prefixes for codes whose name would be a poor description of the error. */
-const beginnings: Readonly<Partial<Record<ErrorCode, string>>> = {
-  UNAVAILABLE: 'no member serves this',
-  DEADLINE_EXCEEDED: 'no answer in time',
+const messagePrefixes: Readonly<Partial<Record<ErrorCode, string>>> = {
+  UNAVAILABLE: 'cluster unavailable',
+  DEADLINE_EXCEEDED: 'timed out',
 };
 
 /** Codes whose detail is a complete message and needs no prefix. */
-const outspoken: readonly ErrorCode[] = ['INVALID_ARGUMENT', 'UNSUPPORTED', 'UNRECOGNIZED', 'CANCELED'];
+const selfExplanatory: readonly ErrorCode[] = ['INVALID_ARGUMENT', 'UNSUPPORTED', 'UNRECOGNIZED', 'CANCELED'];
 
 /**
  * Builds the message. A member's detail often holds only names and numbers, so it is prefixed with the error's meaning.
  */
 function textOf({ code, detail, message }: ClientError): string {
   if (detail === '') return message.slice(code.length + 2);
-  const beginning = beginnings[code] ?? code.toLowerCase().replaceAll('_', ' ');
-  return outspoken.includes(code) ? detail : `${beginning}: ${detail}`;
+  const prefix = messagePrefixes[code] ?? code.toLowerCase().replaceAll('_', ' ');
+  return selfExplanatory.includes(code) ? detail : `${prefix}: ${detail}`;
 }
 
 export function failureOf(error: unknown): Failure {
   if (error instanceof Failure) return error;
   if (!isClientError(error)) return new Failure('failed', error instanceof Error ? error.message : String(error));
   const { code, outcome } = error;
-  const told = textOf(error);
+  const message = textOf(error);
   const isInDoubt = outcome === 'unknown' && code !== 'CANCELED';
   const hint = hints[code];
   return new Failure(
     isInDoubt ? 'unknownOutcome' : (exits[code] ?? 'failed'),
-    outcome === 'unknown' ? `${told}; the write may have happened` : told,
+    outcome === 'unknown' ? `${message}; the write may have happened` : message,
     { code, outcome, cause: error, ...(hint !== undefined && { hint }) },
   );
 }

@@ -1,10 +1,10 @@
 /** Typed access to a command's options. An invalid value throws a usage error that quotes it. */
 import { parseDuration } from './duration.js';
-import { misuse } from './failure.js';
+import { usageError } from './failure.js';
 
 export type Values = ReadonlyMap<string, string | boolean>;
 
-export class Given {
+export class ParsedOptions {
   readonly #values: Values;
   readonly #declared: ReadonlySet<string>;
 
@@ -42,7 +42,7 @@ export class Given {
     const text = this.text(name);
     const word = words.find((known) => known.toLowerCase() === text?.toLowerCase());
     if (text !== undefined && word === undefined) {
-      throw misuse(`--${name} must be ${words.join(', ')}, not ${JSON.stringify(text)}`);
+      throw usageError(`--${name} must be ${words.join(', ')}, not ${JSON.stringify(text)}`);
     }
     return word;
   }
@@ -64,12 +64,12 @@ export function wholeNumber(what: string, text: string, min = 0, max = Number.MA
   const value = Number(text);
   if (/^-?\d{1,16}$/.test(text) && value >= min && value <= max) return value;
   const range = max === Number.MAX_SAFE_INTEGER ? `from ${min}` : `from ${min} to ${max}`;
-  throw misuse(`${what} must be a whole number ${range}, not ${JSON.stringify(text)}`);
+  throw usageError(`${what} must be a whole number ${range}, not ${JSON.stringify(text)}`);
 }
 
 export function durationOf(what: string, text: string, minMs = 1): number {
   const ms = parseDuration(text);
   if (ms !== undefined && ms >= minMs) return ms;
   const least = minMs > 1 ? ` of at least ${minMs}ms` : '';
-  throw misuse(`${what} must be a time${least}, such as 500ms, 30s or 1h30m, not ${JSON.stringify(text)}`);
+  throw usageError(`${what} must be a duration${least}, such as 500ms, 30s or 1h30m, not ${JSON.stringify(text)}`);
 }

@@ -1,6 +1,6 @@
 /** The data that the doctor's checks analyze: the state of a cluster at one moment, as each member reports it. */
 import type { ClusterEvent, MemberReport, MemberStatus } from '@quorate/client';
-import type { Circle } from '../cluster/deadlocks.js';
+import type { Deadlock } from '../cluster/deadlocks.js';
 import type { Queue } from '../cluster/grants.js';
 
 export interface MemberView {
@@ -10,7 +10,7 @@ export interface MemberView {
   readonly address: string;
   readonly isLearner: boolean;
   /** Undefined if the member is unreachable, or runs etcd or an older release. */
-  readonly look: MemberReport | undefined;
+  readonly report: MemberReport | undefined;
   readonly status: MemberStatus | undefined;
   readonly events: readonly ClusterEvent[];
   /** Why the member is unreachable. Undefined if it responded. */
@@ -29,19 +29,19 @@ export interface HeldLease {
   readonly caller: string;
 }
 
-export interface Picture {
+export interface ClusterView {
   /** When the data was collected, in milliseconds since the Unix epoch. */
-  readonly takenAt: number;
+  readonly collectedAt: number;
   readonly members: readonly MemberView[];
   /** Endpoints that belong to another cluster. */
-  readonly strangers: readonly string[];
+  readonly foreignEndpoints: readonly string[];
   /** All locks and elections. Undefined if they could not be read, as with etcd. */
   readonly queues: readonly Queue[] | undefined;
-  readonly circles: readonly Circle[];
+  readonly deadlocks: readonly Deadlock[];
   readonly leases: readonly HeldLease[];
 }
 
-export function answers({ problem }: MemberView): boolean {
+export function isReachable({ problem }: MemberView): boolean {
   return problem === undefined;
 }
 
@@ -64,20 +64,21 @@ export function leaderOf(members: readonly MemberView[]): MemberView | undefined
   return newest && members.find(({ id }) => id === leaderIn(newest));
 }
 
-function leaderIn({ look, status }: MemberView): string | undefined {
-  return (look ?? status)?.leader;
+function leaderIn({ report, status }: MemberView): string | undefined {
+  return (report ?? status)?.leader;
 }
 
-export function termOf({ look, status }: MemberView): number {
-  return look?.header.raftTerm ?? status?.raftTerm ?? 0;
+export function termOf({ report, status }: MemberView): number {
+  return report?.header.raftTerm ?? status?.raftTerm ?? 0;
 }
 
-export function appliedOf({ look, status }: MemberView): number {
-  return look?.appliedIndex ?? status?.raftAppliedIndex ?? 0;
+export function appliedOf({ report, status }: MemberView): number {
+  return report?.appliedIndex ?? status?.raftAppliedIndex ?? 0;
 }
 
 export function roleOf(member: MemberView): string {
-  if (!answers(member)) return 'no answer';
-  if (member.look !== undefined) return member.look.role === 'preCandidate' ? 'looks for votes' : member.look.role;
+  if (!isReachable(member)) return 'no answer';
+  if (member.report !== undefined)
+    return member.report.role === 'preCandidate' ? 'looks for votes' : member.report.role;
   return leaderIn(member) === member.id ? 'leader' : member.isLearner ? 'learner' : 'follower';
 }

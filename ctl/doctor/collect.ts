@@ -1,24 +1,24 @@
 /** Collects the data for a diagnosis. It works without a leader. */
 import type { Admin } from '@quorate/client';
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { circlesIn } from '../cluster/deadlocks.js';
-import { type Queue, readGrants, whoIs } from '../cluster/grants.js';
+import { findDeadlocks } from '../cluster/deadlocks.js';
+import { type Queue, readGrants, describeClient } from '../cluster/grants.js';
 import { signedId } from '../cluster/ids.js';
 import type { Cluster } from '../cluster/cluster.js';
 import { readRenewals } from '../cluster/renewals.js';
-import { askMembers } from './ask-members.js';
-import { answers, type HeldLease, leaderOf, type MemberView, type Picture } from './cluster-view.js';
+import { queryMembers } from './query-members.js';
+import { isReachable, type HeldLease, leaderOf, type MemberView, type ClusterView } from './cluster-view.js';
 
 /** Maximum number of contended locks whose lease is checked, starting with the longest queues. */
 const LEASES_MAX = 50;
 
-export async function takePicture(cluster: Cluster): Promise<Picture> {
+export async function collectClusterView(cluster: Cluster): Promise<ClusterView> {
   const { admin } = cluster;
-  const takenAt = Date.now();
-  const { members, strangers } = await askMembers(cluster);
-  const queues = members.some(({ look }) => look !== undefined) ? await knownQueues(admin) : undefined;
+  const collectedAt = Date.now();
+  const { members, foreignEndpoints } = await queryMembers(cluster);
+  const queues = members.some(({ report }) => report !== undefined) ? await knownQueues(admin) : undefined;
   const leases = await heldLeases(cluster, members, queues ?? []);
-  return { takenAt, members, strangers, queues, circles: circlesIn(queues ?? []), leases };
+  return { collectedAt, members, foreignEndpoints, queues, deadlocks: findDeadlocks(queues ?? []), leases };
 }
 
 /** Reads all queues from one member's local state. Returns undefined on failure, such as missing permissions. */
@@ -40,19 +40,21 @@ async function heldLeases(
     .filter(({ waitingCount, granted }) => waitingCount > 0 && granted.length > 0)
     .toSorted((a, b) => b.waitingCount - a.waitingCount)
     .slice(0, LEASES_MAX);
-  if (leader === undefined || !answers(leader) || waitedFor.length === 0) return [];
-  const addresses = members.filter(answers).map(({ address }) => address);
+  if (leader === undefined || !isReachable(leader) || waitedFor.length === 0) return [];
+  const addresses = members.filter(isReachable).map(({ address }) => address);
   const ids = waitedFor.flatMap(({ granted }) => granted.map(({ lease }) => lease));
   const renewals = await readRenewals(admin, ids, addresses);
   const found = waitedFor.map(async (queue): Promise<readonly HeldLease[]> => {
     const [holder] = queue.granted;
     if (holder === undefined || holder.isBar) return [];
     const request = { ID: signedId(BigInt(`0x${holder.lease}`)), keys: false };
-    const options = { endpoint: leader.address, timeout: target.lookMs };
+    const options = { endpoint: leader.address, timeout: target.memberTimeoutMs };
     const { response: answer } = await admin.rpc.read(LeaseDefinition, 'leaseTimeToLive', request, options);
     if (answer.TTL < 0n) return [];
     const [remainingMs, grantedMs] = [Number(answer.TTL) * 1_000, Number(answer.grantedTTL) * 1_000];
-    return [{ queue, who: whoIs(holder), remainingMs, grantedMs, caller: renewals.get(holder.lease)?.caller ?? '' }];
+    return [
+      { queue, who: describeClient(holder), remainingMs, grantedMs, caller: renewals.get(holder.lease)?.caller ?? '' },
+    ];
   });
   const settled = await Promise.allSettled(found);
   return settled.flatMap((one) => (one.status === 'fulfilled' ? one.value : []));

@@ -17,8 +17,8 @@ export interface Finding {
  * Advice for expiring certificates. The expiry that a member reports may be its CA's, which a new certificate does not
  * fix.
  */
-export const RENEWAL =
-  'renew the certificate or its authority, whichever the log of the member names: members read the files again by themselves';
+export const CERTIFICATE_ADVICE =
+  'renew the certificate or its CA, whichever the log of the member names; members reload the files automatically';
 
 const levels: readonly Level[] = ['critical', 'warning', 'hint'];
 

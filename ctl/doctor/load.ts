@@ -1,9 +1,9 @@
 /** Performance checks: slow disks, blocked event loops, slow links, lagging followers and frequent elections. */
 import type { Timings } from '@quorate/client';
-import { counted } from '../output/text.js';
+import { pluralize } from '../output/text.js';
 import { timesText } from '../probe/times.js';
 import type { Finding } from './finding.js';
-import { leaderOf, type MemberView, type Picture } from './cluster-view.js';
+import { leaderOf, type MemberView, type ClusterView } from './cluster-view.js';
 
 /** The highest acceptable latency of a disk sync. */
 export const SYNC_MS = 10;
@@ -16,95 +16,98 @@ const HOUR_MS = 3_600_000;
 /** How many log entries a follower may lag. A busy cluster writes a few thousand per second. */
 const LAG_MAX = 10_000;
 
-export function loadFindings({ members, takenAt }: Picture): readonly Finding[] {
+export function loadFindings({ members, collectedAt }: ClusterView): readonly Finding[] {
   return [
     ...members.flatMap(slowDisk),
     ...members.flatMap(busyProcess),
     ...slowLinks(members),
     ...lagging(members),
-    ...elections(members, takenAt),
+    ...elections(members, collectedAt),
     ...members.flatMap(watchersBehind),
   ];
 }
 
 /** With fewer samples, a single outlier decides the p99, so the median is used instead. */
-const ENOUGH = 200;
+const P99_SAMPLES_MIN = 200;
 
 function isSlow(timings: Timings | undefined, limitMs: number): timings is Timings {
   if (timings === undefined || timings.count === 0) return false;
-  return (timings.count < ENOUGH ? timings.p50Ms : timings.p99Ms) > limitMs;
+  return (timings.count < P99_SAMPLES_MIN ? timings.p50Ms : timings.p99Ms) > limitMs;
 }
 
 /** A measured sync includes several event loop iterations, so event loop delay inflates it by up to this factor. */
-const TURNS = 4;
+const LOOP_DELAY_FACTOR = 4;
 
-function slowDisk({ name, look }: MemberView): readonly Finding[] {
-  if (!isSlow(look?.syncs, SYNC_MS)) return [];
-  const turnMs = look.loopDelays?.p99Ms ?? 0;
+function slowDisk({ name, report }: MemberView): readonly Finding[] {
+  if (!isSlow(report?.syncs, SYNC_MS)) return [];
+  const loopDelayMs = report.loopDelays?.p99Ms ?? 0;
   // CPU is blamed only if the event loop delay explains both the median and the p99 of the syncs.
-  const isShortOfCpu = turnMs > SYNC_MS && turnMs > look.syncs.p50Ms && turnMs * TURNS > look.syncs.p99Ms;
-  const disk = `a disk of its own with syncs below ${SYNC_MS} ms, or find out who else writes there`;
+  const isShortOfCpu =
+    loopDelayMs > SYNC_MS && loopDelayMs > report.syncs.p50Ms && loopDelayMs * LOOP_DELAY_FACTOR > report.syncs.p99Ms;
+  const disk = `a dedicated disk with a sync latency below ${SYNC_MS} ms, or stop other writers on that disk`;
   return [
     {
-      level: look.syncs.p99Ms > ELECTION_MS ? 'critical' : 'warning',
+      level: report.syncs.p99Ms > ELECTION_MS ? 'critical' : 'warning',
       code: 'slow-disk',
-      what: `the disk of ${name} ${isShortOfCpu ? 'looks slow, because its process is short of CPU' : 'is slow'}: of its synced writes in the last minute, ${timesText(look.syncs)}`,
-      effect: 'each write waits for the disks of a majority; a leader whose disk takes a second steps down',
-      advice: isShortOfCpu ? `give it more CPU. If that does not help, give it ${disk}` : `give it ${disk}`,
+      what: `the disk of ${name} ${isShortOfCpu ? 'looks slow, because its process is short of CPU' : 'is slow'}: sync latency in the last minute: ${timesText(report.syncs)}`,
+      effect: 'every write waits for the disks of a quorum; a leader steps down if a sync takes a second',
+      advice: isShortOfCpu
+        ? `give the member more CPU. If that does not help, give it ${disk}`
+        : `give the member ${disk}`,
     },
   ];
 }
 
-function busyProcess({ name, look }: MemberView): readonly Finding[] {
-  if (!isSlow(look?.loopDelays, DELAY_MS)) return [];
+function busyProcess({ name, report }: MemberView): readonly Finding[] {
+  if (!isSlow(report?.loopDelays, DELAY_MS)) return [];
   return [
     {
-      level: look.loopDelays.p99Ms > ELECTION_MS ? 'critical' : 'warning',
+      level: report.loopDelays.p99Ms > ELECTION_MS ? 'critical' : 'warning',
       code: 'busy-process',
-      what: `the process of ${name} is blocked again and again: of the waits in the last minute, ${timesText(look.loopDelays)}`,
-      effect: 'heartbeats are late, and the others may elect another leader',
-      advice: 'give it more CPU. Where it runs inside a program, find what blocks the event loop there',
+      what: `the event loop of ${name} is repeatedly blocked: delay in the last minute: ${timesText(report.loopDelays)}`,
+      effect: 'heartbeats are delayed, which can trigger a leader election',
+      advice: 'give the member more CPU. If it is embedded in an application, find the code that blocks the event loop',
     },
   ];
 }
 
 function slowLinks(members: readonly MemberView[]): readonly Finding[] {
   const leader = leaderOf(members);
-  return (leader?.look?.peers ?? []).flatMap(({ name, roundTrips }): readonly Finding[] => {
+  return (leader?.report?.peers ?? []).flatMap(({ name, roundTrips }): readonly Finding[] => {
     if (!isSlow(roundTrips, DELAY_MS)) return [];
     return [
       {
         level: 'warning',
         code: 'slow-link',
-        what: `messages between ${leader?.name} and ${name} are slow: of those in the last minute, ${timesText(roundTrips)}`,
-        effect: 'each write waits for the fastest majority; beyond the election timeout leaders change',
-        advice: 'look at the network, or give members far apart a longer --heartbeat-interval and --election-timeout',
+        what: `the link between ${leader?.name} and ${name} is slow: round trips in the last minute: ${timesText(roundTrips)}`,
+        effect: 'every write waits for a quorum; delays above the election timeout trigger leader elections',
+        advice: 'check the network, or raise --heartbeat-interval and --election-timeout for distant members',
       },
     ];
   });
 }
 
 function lagging(members: readonly MemberView[]): readonly Finding[] {
-  const { look } = leaderOf(members) ?? {};
-  return (look?.peers ?? []).flatMap(({ name, matchIndex, takesSnapshot, isConnected }): readonly Finding[] => {
-    const behind = (look?.lastIndex ?? 0) - matchIndex;
+  const { report } = leaderOf(members) ?? {};
+  return (report?.peers ?? []).flatMap(({ name, matchIndex, takesSnapshot, isConnected }): readonly Finding[] => {
+    const behind = (report?.lastIndex ?? 0) - matchIndex;
     if (!isConnected || (!takesSnapshot && behind <= LAG_MAX)) return [];
-    const how = takesSnapshot ? 'so far behind that it is sent the whole state' : `${behind} entries behind`;
+    const how = takesSnapshot ? 'so far behind that it is receiving a snapshot' : `${behind} entries behind`;
     return [
       {
         level: 'warning',
         code: 'follower-behind',
         what: `${name} is ${how}`,
-        effect: 'until it has caught up, the cluster has one member less to rely on',
-        advice: 'wait. If it does not catch up, look at its disk and its link to the leader',
+        effect: 'fault tolerance is reduced until the member has caught up',
+        advice: 'wait. If the member does not catch up, check its disk and its link to the leader',
       },
     ];
   });
 }
 
 /** Reports frequent leader loss, using the event log of the member that saw the most losses in the last hour. */
-function elections(members: readonly MemberView[], takenAt: number): readonly Finding[] {
-  const recent = members.map(({ events }) => events.filter(({ wallTimeMs }) => wallTimeMs > takenAt - HOUR_MS));
+function elections(members: readonly MemberView[], collectedAt: number): readonly Finding[] {
+  const recent = members.map(({ events }) => events.filter(({ wallTimeMs }) => wallTimeMs > collectedAt - HOUR_MS));
   const lost = recent.map((events) => events.filter(({ kind }) => kind === 'leader-lost'));
   const most = lost.toSorted((a, b) => b.length - a.length)[0] ?? [];
   const last = most.at(-1);
@@ -113,22 +116,22 @@ function elections(members: readonly MemberView[], takenAt: number): readonly Fi
     {
       level: 'warning',
       code: 'many-elections',
-      what: `the leader was lost ${counted(most.length, 'time')} in the last hour. The last time: ${last.text}`,
-      effect: 'each time, writes wait for a second or two',
-      advice: 'slow disks, busy processes and bad links are the causes: the other findings name them',
+      what: `the leader was lost ${pluralize(most.length, 'time')} in the last hour. Most recently: ${last.text}`,
+      effect: 'each election blocks writes for a second or two',
+      advice: 'check the other findings for slow disks, blocked event loops and network problems',
     },
   ];
 }
 
-function watchersBehind({ name, look }: MemberView): readonly Finding[] {
-  if (look === undefined || look.watchersBehind === 0) return [];
+function watchersBehind({ name, report }: MemberView): readonly Finding[] {
+  if (report === undefined || report.watchersBehind === 0) return [];
   return [
     {
       level: 'hint',
       code: 'watchers-behind',
-      what: `${counted(look.watchersBehind, 'watcher')} of ${name} have not been told everything yet`,
-      effect: 'their programs see old news',
-      advice: 'if it stays so, these programs read too slowly',
+      what: `${name} has ${pluralize(report.watchersBehind, 'lagging watcher')}`,
+      effect: 'these clients receive events late',
+      advice: 'if this persists, the clients are consuming events too slowly',
     },
   ];
 }

@@ -1,24 +1,24 @@
 /** Lock checks: deadlocks, holders that stopped renewing their lease, and locks that are held for a long time. */
-import { circleText } from '../cluster/deadlocks.js';
-import { whoIs } from '../cluster/grants.js';
-import { shownDuration } from '../core/duration.js';
-import { counted, shellWord } from '../output/text.js';
+import { deadlockText } from '../cluster/deadlocks.js';
+import { describeClient } from '../cluster/grants.js';
+import { formatDuration } from '../core/duration.js';
+import { pluralize, shellWord } from '../output/text.js';
 import type { Finding } from './finding.js';
-import type { HeldLease, Picture } from './cluster-view.js';
+import type { HeldLease, ClusterView } from './cluster-view.js';
 
 const HOUR_MS = 3_600_000;
 /** A lease with less than this fraction of its TTL left is overdue, because clients renew after a third of the TTL. */
 const OVERDUE_SHARE = 0.5;
 
-export function lockFindings({ queues = [], circles, leases }: Picture): readonly Finding[] {
+export function lockFindings({ queues = [], deadlocks, leases }: ClusterView): readonly Finding[] {
   return [
-    ...circles.map(
-      (circle): Finding => ({
+    ...deadlocks.map(
+      (deadlock): Finding => ({
         level: 'warning',
         code: 'waiting-circle',
-        what: `a circle of locks: ${circleText(circle)}`,
-        effect: 'unless one of them gives up, they wait for ever',
-        advice: `take one of these locks away with ${circle.map(forceText).join(' or ')}, and let the programs take all their locks at once`,
+        what: `possible deadlock: ${deadlockText(deadlock)}`,
+        effect: 'these clients wait forever, unless one of them times out or releases its lock',
+        advice: `release one of the locks with ${deadlock.map(forceText).join(' or ')}, and make the programs acquire their locks together with multiLock`,
       }),
     ),
     ...leases.filter(isOverdue).map(stuckHolder),
@@ -30,9 +30,9 @@ export function lockFindings({ queues = [], circles, leases }: Picture): readonl
         ({ kind, name, waitingCount, granted: [holder] }): Finding => ({
           level: 'warning',
           code: 'long-hold',
-          what: `${kind} ${name} has been held for ${shownDuration(holder?.ageMs ?? 0)} by ${holder && whoIs(holder)}, and ${counted(waitingCount, 'waits', 'wait')}`,
-          effect: 'whoever waits does not get on',
-          advice: `ask the holder; \`quoratectl locks show ${shellWord(name)}\` says more`,
+          what: `${kind} ${name} has been held for ${formatDuration(holder?.ageMs ?? 0)} by ${holder && describeClient(holder)}, and has ${pluralize(waitingCount, 'waiter')}`,
+          effect: 'the waiters are blocked',
+          advice: `check the holder; \`quoratectl locks show ${shellWord(name)}\` shows details`,
         }),
       ),
   ];
@@ -56,8 +56,8 @@ function stuckHolder({ queue, who, remainingMs, grantedMs, caller }: HeldLease):
   return {
     level: 'warning',
     code: 'holder-stuck',
-    what: `the holder of ${kind} ${name}, ${who}${client} has not renewed its lease for ${shownDuration(grantedMs - remainingMs)}: it is stopped, busy or cut off`,
-    effect: `${counted(waitingCount, 'waits', 'wait')}; the lock is free in ${shownDuration(remainingMs)}, unless it comes back`,
-    advice: `look at that process, or end its hold with ${ending}`,
+    what: `the holder of ${kind} ${name}, ${who}${client} has not renewed its lease for ${formatDuration(grantedMs - remainingMs)}: it is stopped, overloaded or disconnected`,
+    effect: `${pluralize(waitingCount, 'waiter')} blocked; the lock is released in ${formatDuration(remainingMs)}, unless the holder recovers`,
+    advice: `check that process, or release the lock with ${ending}`,
   };
 }

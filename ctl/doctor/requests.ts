@@ -25,8 +25,8 @@ export interface SharedRequests extends Requests {
 export function requestsBetween(before: MemberReport | undefined, now: MemberReport | undefined): readonly Requests[] {
   if (before === undefined || now === undefined) return [];
   // The counters start at zero when the member restarts.
-  const counted = now.upMs < before.upMs ? [] : before.requests;
-  const earlier = new Map(counted.map((totals) => [totals.name, totals]));
+  const baseline = now.upMs < before.upMs ? [] : before.requests;
+  const earlier = new Map(baseline.map((totals) => [totals.name, totals]));
   return now.requests
     .map((totals) => difference(earlier.get(totals.name), totals))
     .filter(({ count }) => count > 0)

@@ -2,10 +2,10 @@
  * Resource and configuration checks: space, alarms, certificates, clocks, versions, voters and the members' own
  * warnings.
  */
-import { shownDuration } from '../core/duration.js';
-import { shownSize } from '../output/text.js';
-import { type Finding, RENEWAL } from './finding.js';
-import { answers, type MemberView, type Picture, votersOf } from './cluster-view.js';
+import { formatDuration } from '../core/duration.js';
+import { pluralize, formatSize } from '../output/text.js';
+import { type Finding, CERTIFICATE_ADVICE } from './finding.js';
+import { isReachable, type MemberView, type ClusterView, votersOf } from './cluster-view.js';
 
 const FULL_SHARE = 0.75;
 const MINUTE_MS = 60_000;
@@ -15,17 +15,17 @@ const CLOCKS_MS = 500;
 /** How long a member's removal is reported. */
 const REMOVED_MS = 3_600_000;
 
-export function resourceFindings({ members, takenAt }: Picture): readonly Finding[] {
+export function resourceFindings({ members, collectedAt }: ClusterView): readonly Finding[] {
   const found = alarms(members);
   return [
     ...found.map(({ finding }) => finding),
     // Members with a NOSPACE alarm are skipped, because the alarm's finding includes their space details.
     ...members.filter(({ id }) => !found.some((alarm) => alarm.isSpace && alarm.id === id)).flatMap(space),
-    ...members.flatMap((member) => certificate(member, takenAt)),
+    ...members.flatMap((member) => certificate(member, collectedAt)),
     ...clocks(members),
     ...versions(members),
     ...votes(members),
-    ...removals(members, takenAt),
+    ...removals(members, collectedAt),
     ...ownWarnings(members),
   ];
 }
@@ -54,11 +54,11 @@ function alarms(members: readonly MemberView[]): readonly Alarm[] {
         ...(isSpace && { headline: noSpace }),
         what: isSpace ? [noSpace, ...details].join('; ') : `there is an alarm: ${error.trim()}`,
         effect: isSpace
-          ? 'the cluster refuses puts; reads, deletes, leases and locks go on'
+          ? 'the cluster refuses puts; reads, deletes, leases and locks still work'
           : 'the cluster may refuse writes',
         advice: isSpace
-          ? 'delete keys and compact, or give it more space; the alarm ends by itself'
-          : 'look at the log of that member',
+          ? 'delete keys and compact, or add space; the alarm clears automatically'
+          : 'check the log of the member that raised the alarm',
       };
       return { finding, isSpace, id: member?.id };
     });
@@ -68,40 +68,40 @@ function alarms(members: readonly MemberView[]): readonly Alarm[] {
  * Match a member's warnings about memory and disk space, whose limits only the member knows. The server must keep this
  * wording.
  */
-const OWN_MEMORY = /^(\d+) bytes of memory are taken, the limit is (\d+)/;
-const OWN_DISK = /^the disk (?:has (\d+) bytes left, and at (\d+)|takes only (\d+) more files)/;
+const MEMORY_WARNING = /^(\d+) bytes of memory are taken, the limit is (\d+)/;
+const DISK_WARNING = /^the disk (?:has (\d+) bytes left, and at (\d+)|takes only (\d+) more files)/;
 
-function space({ name, look }: MemberView): readonly Finding[] {
-  if (look === undefined) return [];
-  const { diskBytes, diskFreeBytes, quotaBytes, quotaUsedBytes } = look;
+function space({ name, report }: MemberView): readonly Finding[] {
+  if (report === undefined) return [];
+  const { diskBytes, diskFreeBytes, quotaBytes, quotaUsedBytes } = report;
   const disk = share(diskBytes - diskFreeBytes, diskBytes);
   const quota = share(quotaUsedBytes, quotaBytes);
-  const told = look.warnings.flatMap((words) => [...memoryTold(name, words), ...diskTold(name, words)]);
-  const isDiskTold = look.warnings.some((words) => OWN_DISK.test(words));
+  const reported = report.warnings.flatMap((words) => [...memoryWarning(name, words), ...diskWarning(name, words)]);
+  const hasDiskWarning = report.warnings.some((words) => DISK_WARNING.test(words));
   return [
-    ...told,
-    ...(disk <= FULL_SHARE || isDiskTold
+    ...reported,
+    ...(disk <= FULL_SHARE || hasDiskWarning
       ? []
-      : [full(`the disk of ${name}`, disk, `${shownSize(diskFreeBytes)} are free`)]),
+      : [full(`the disk of ${name}`, disk, `${formatSize(diskFreeBytes)} are free`)]),
     ...(quota <= FULL_SHARE
       ? []
-      : [full(`the quota of ${name}`, quota, `${shownSize(quotaUsedBytes)} of ${shownSize(quotaBytes)}`)]),
+      : [full(`the quota of ${name}`, quota, `${formatSize(quotaUsedBytes)} of ${formatSize(quotaBytes)}`)]),
   ];
 }
 
-function memoryTold(name: string, words: string): readonly Finding[] {
-  const [, taken, limit] = OWN_MEMORY.exec(words) ?? [];
+function memoryWarning(name: string, words: string): readonly Finding[] {
+  const [, taken, limit] = MEMORY_WARNING.exec(words) ?? [];
   if (taken === undefined || limit === undefined) return [];
-  const detail = `${shownSize(Number(taken))} of ${shownSize(Number(limit))}, which --max-old-space-size of Node.js sets. At 80 % the cluster refuses puts`;
+  const detail = `${formatSize(Number(taken))} of ${formatSize(Number(limit))}, the limit set by the Node.js flag --max-old-space-size. At 80 % the cluster refuses puts`;
   return [full(`the memory of ${name}`, share(Number(taken), Number(limit)), detail)];
 }
 
-function diskTold(name: string, words: string): readonly Finding[] {
-  const [, free, needed, files] = OWN_DISK.exec(words) ?? [];
-  if (files !== undefined) return [little(`the disk of ${name} takes only ${files} more files`)];
+function diskWarning(name: string, words: string): readonly Finding[] {
+  const [, free, needed, files] = DISK_WARNING.exec(words) ?? [];
+  if (files !== undefined) return [lowSpace(`the disk of ${name} has only ${files} free inodes`)];
   if (free === undefined || needed === undefined) return [];
-  const [left, least] = [free, needed].map((bytes) => shownSize(Number(bytes)));
-  return [little(`the disk of ${name} has ${left} left, and at ${least} the cluster refuses puts`)];
+  const [left, least] = [free, needed].map((bytes) => formatSize(Number(bytes)));
+  return [lowSpace(`the disk of ${name} has ${left} left, and at ${least} the cluster refuses puts`)];
 }
 
 function share(part: number, whole: number): number {
@@ -109,22 +109,22 @@ function share(part: number, whole: number): number {
 }
 
 function full(what: string, used: number, detail: string): Finding {
-  return little(`${what} is ${Math.floor(used * 100)} % full: ${detail}`);
+  return lowSpace(`${what} is ${Math.floor(used * 100)} % full: ${detail}`);
 }
 
-function little(what: string): Finding {
+function lowSpace(what: string): Finding {
   return {
     level: 'warning',
     code: 'little-space',
     what,
     effect: 'when it is full, the cluster refuses puts',
-    advice: 'delete keys and compact, or give it more space',
+    advice: 'delete keys and compact, or add space',
   };
 }
 
-function certificate({ name, look }: MemberView, takenAt: number): readonly Finding[] {
-  if (look === undefined || look.certificateEndsMs === 0) return [];
-  const leftMs = look.certificateEndsMs - takenAt;
+function certificate({ name, report }: MemberView, collectedAt: number): readonly Finding[] {
+  if (report === undefined || report.certificateEndsMs === 0) return [];
+  const leftMs = report.certificateEndsMs - collectedAt;
   if (leftMs > CERTIFICATE_DAYS * DAY_MS) return [];
   const isOver = leftMs <= 0;
   return [
@@ -132,10 +132,10 @@ function certificate({ name, look }: MemberView, takenAt: number): readonly Find
       level: isOver ? 'critical' : 'warning',
       code: isOver ? 'certificate-expired' : 'certificate-ends',
       what: isOver
-        ? `the certificate of ${name} expired ${shownDuration(-leftMs)} ago`
-        : `the certificate of ${name} ends in ${shownDuration(leftMs)}`,
-      effect: isOver ? 'clients or members refuse to connect to it' : 'then clients or members refuse to connect to it',
-      advice: RENEWAL,
+        ? `the certificate of ${name} expired ${formatDuration(-leftMs)} ago`
+        : `the certificate of ${name} expires in ${formatDuration(leftMs)}`,
+      effect: `clients or peers ${isOver ? '' : 'will then '}refuse to connect to this member`,
+      advice: CERTIFICATE_ADVICE,
     },
   ];
 }
@@ -151,17 +151,17 @@ function clocks(members: readonly MemberView[]): readonly Finding[] {
     {
       level: 'warning',
       code: 'clocks-apart',
-      what: `the clock of ${last.name} is at least ${shownDuration(apartMs)} ahead of that of ${first.name}`,
-      effect: 'schedules may run late; locks and leases do not depend on it',
-      advice: 'let both follow a time server',
+      what: `the clock of ${last.name} is at least ${formatDuration(apartMs)} ahead of the clock of ${first.name}`,
+      effect: 'schedules may run late; locks and leases are not affected',
+      advice: 'synchronize both clocks with NTP',
     },
   ];
 }
 
 function versions(members: readonly MemberView[]): readonly Finding[] {
   const found = new Map<string, string[]>();
-  for (const { name, look } of members) {
-    if (look !== undefined) found.set(look.version, [...(found.get(look.version) ?? []), name]);
+  for (const { name, report } of members) {
+    if (report !== undefined) found.set(report.version, [...(found.get(report.version) ?? []), name]);
   }
   if (found.size < 2) return [];
   const shown = [...found].map(([version, names]) => `${version} (${names.join(', ')})`);
@@ -169,22 +169,22 @@ function versions(members: readonly MemberView[]): readonly Finding[] {
     {
       level: 'hint',
       code: 'mixed-releases',
-      what: `the members run several releases: ${shown.join(', ')}`,
-      effect: 'features of the newest one wait until all members run it',
-      advice: 'finish the update',
+      what: `the members run different versions: ${shown.join(', ')}`,
+      effect: 'new features stay disabled until all members are upgraded',
+      advice: 'finish the upgrade',
     },
   ];
 }
 
 function votes(members: readonly MemberView[]): readonly Finding[] {
   const count = votersOf(members).length;
-  if (count % 2 === 1 || !members.every(answers)) return [];
+  if (count % 2 === 1 || !members.every(isReachable)) return [];
   return [
     {
       level: 'hint',
       code: 'even-voters',
       what: `the cluster has ${count} voters`,
-      effect: `it can lose ${count / 2 - 1}, as one with ${count - 1} voters can, and each write waits for more members`,
+      effect: `it tolerates no more failures (${count / 2 - 1}) than a cluster of ${count - 1}, and every write needs a larger quorum`,
       advice: `add a member, or remove one`,
     },
   ];
@@ -193,37 +193,38 @@ function votes(members: readonly MemberView[]): readonly Finding[] {
 /**
  * Reports recently removed members, because the operator may not know of the removal or that a replacement is missing.
  */
-function removals(members: readonly MemberView[], takenAt: number): readonly Finding[] {
+function removals(members: readonly MemberView[], collectedAt: number): readonly Finding[] {
   const changes = members.flatMap(({ events }) => events.filter(({ kind }) => kind === 'member-changed'));
   const joinedAt = Math.max(
     0,
     ...changes.filter(({ text }) => text.includes(' has joined the cluster')).map(({ wallTimeMs }) => wallTimeMs),
   );
-  const told = changes
+  const reported = changes
     .filter(({ text }) => text.endsWith(' was removed from the cluster'))
-    .filter(({ wallTimeMs }) => takenAt - wallTimeMs < REMOVED_MS);
-  const latest = new Map(told.map(({ text, wallTimeMs }) => [text, wallTimeMs]));
+    .filter(({ wallTimeMs }) => collectedAt - wallTimeMs < REMOVED_MS);
+  const latest = new Map(reported.map(({ text, wallTimeMs }) => [text, wallTimeMs]));
   const voters = votersOf(members).length;
   return [...latest].map(([text, at]) => ({
     level: 'hint',
     code: 'member-removed',
-    what: `${text} ${agoText(takenAt - at)}`,
-    effect: `${voters === 1 ? '1 voter is' : `${voters} voters are`} left: the cluster can lose ${Math.floor((voters - 1) / 2)}`,
-    advice: joinedAt >= at ? '' : 'if another one is to take its place: `quoratectl members add URL`',
+    what: `${text} ${agoText(collectedAt - at)}`,
+    effect: `${voters === 1 ? '1 voter is' : `${voters} voters are`} left: the cluster tolerates ${pluralize(Math.floor((voters - 1) / 2), 'failure')}`,
+    advice: joinedAt >= at ? '' : 'to add a replacement: `quoratectl members add URL`',
   }));
 }
 
 function agoText(ms: number): string {
-  return ms < MINUTE_MS ? 'just now' : `${shownDuration(ms - (ms % MINUTE_MS))} ago`;
+  return ms < MINUTE_MS ? 'just now' : `${formatDuration(ms - (ms % MINUTE_MS))} ago`;
 }
 
 /** Member warnings that are not repeated, because other checks report the same problem in more detail. */
-const COVERED = [/^there has been no leader|certificate|^keys and history take/, OWN_MEMORY, OWN_DISK];
+const COVERED = [/^there has been no leader|certificate|^keys and history take/, MEMORY_WARNING, DISK_WARNING];
 
 function ownWarnings(members: readonly MemberView[]): readonly Finding[] {
   const byText = new Map<string, string[]>();
-  for (const { name, look, status } of members) {
-    for (const text of look?.warnings ?? status?.warnings ?? []) byText.set(text, [...(byText.get(text) ?? []), name]);
+  for (const { name, report, status } of members) {
+    for (const text of report?.warnings ?? status?.warnings ?? [])
+      byText.set(text, [...(byText.get(text) ?? []), name]);
   }
   return [...byText]
     .filter(([text]) => !COVERED.some((words) => words.test(text)))

@@ -28,12 +28,12 @@ function lineOf(cells: readonly string[], widths: readonly number[]): string {
 
 const WIDE =
   /[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6]|\p{Emoji_Presentation}/u;
-const NARROWEST = /\p{Mn}|\p{Me}|\p{Cf}/u;
+const ZERO_WIDTH = /\p{Mn}|\p{Me}|\p{Cf}/u;
 
 /** Returns the width in terminal cells: two for ideographs and emoji, zero for combining marks. */
 function widthOf(text: string): number {
   if (/^[ -~]*$/.test(text)) return text.length;
   let width = 0;
-  for (const character of text) width += NARROWEST.test(character) ? 0 : WIDE.test(character) ? 2 : 1;
+  for (const character of text) width += ZERO_WIDTH.test(character) ? 0 : WIDE.test(character) ? 2 : 1;
   return width;
 }

@@ -12,10 +12,10 @@ export class Output {
   readonly paint: Paint;
   readonly #host: Host;
 
-  constructor(host: Host, format: Format, hasColours: boolean) {
+  constructor(host: Host, format: Format, hasColors: boolean) {
     this.#host = host;
     this.format = format;
-    this.paint = new Paint(hasColours && format === 'table');
+    this.paint = new Paint(hasColors && format === 'table');
   }
 
   /** Prints a command's complete result. */

@@ -8,8 +8,8 @@ export class Paint {
     this.#isOn = isOn;
   }
 
-  with(colour: keyof typeof codes, text: string): string {
-    const [on, off] = codes[colour];
+  with(color: keyof typeof codes, text: string): string {
+    const [on, off] = codes[color];
     return this.#isOn ? `\x1b[${on}m${text}\x1b[${off}m` : text;
   }
 }

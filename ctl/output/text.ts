@@ -3,7 +3,7 @@
 const shortNames: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
 
 /** Control characters and bidirectional formatting characters. */
-const UNSEEN = /[\p{Cc}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu;
+const CONTROL_CHARACTERS = /[\p{Cc}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu;
 
 function escaped(character: string): string {
   const code = character.codePointAt(0) ?? 0;
@@ -14,12 +14,12 @@ function escaped(character: string): string {
 
 /** Escapes all control characters, including line breaks. */
 export function oneLine(text: string): string {
-  return text.replace(UNSEEN, escaped);
+  return text.replace(CONTROL_CHARACTERS, escaped);
 }
 
 /** Escapes control characters, but keeps line breaks and tabs. */
-export function manyLines(text: string): string {
-  return text.replace(UNSEEN, (found, at: number) => {
+export function escapeMultiline(text: string): string {
+  return text.replace(CONTROL_CHARACTERS, (found, at: number) => {
     const isKept = found === '\n' || found === '\t' || (found === '\r' && text[at + 1] === '\n');
     return isKept ? found : escaped(found);
   });
@@ -27,7 +27,7 @@ export function manyLines(text: string): string {
 
 /** Returns JSON that also escapes C1 controls and bidirectional characters, which `JSON.stringify` leaves raw. */
 export function jsonText(value: unknown, indent?: number): string {
-  return JSON.stringify(value, undefined, indent).replace(UNSEEN, (found) =>
+  return JSON.stringify(value, undefined, indent).replace(CONTROL_CHARACTERS, (found) =>
     found === '\n' ? found : `\\u${found.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
 }
@@ -49,7 +49,7 @@ export function textOf(bytes: Uint8Array): string | undefined {
 }
 
 /** Formats bytes as text. If they are not valid UTF-8, all but printable ASCII is escaped as `\xNN`. */
-export function shownBytes(bytes: Uint8Array): string {
+export function formatBytes(bytes: Uint8Array): string {
   return (
     textOf(bytes) ??
     Buffer.from(bytes)
@@ -65,12 +65,12 @@ export function jsonBytes(bytes: Uint8Array): string | { readonly base64: string
 
 const sizes = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
 
-export function shownSize(bytes: number): string {
+export function formatSize(bytes: number): string {
   const power = Math.min(sizes.length - 1, bytes < 1 ? 0 : Math.floor(Math.log2(bytes) / 10));
   const value = bytes / 1_024 ** power;
   return `${power === 0 || value >= 100 ? Math.round(value) : value.toFixed(1)} ${sizes[power]}`;
 }
 
-export function counted(count: number, one: string, many = `${one}s`): string {
+export function pluralize(count: number, one: string, many = `${one}s`): string {
   return `${count} ${count === 1 ? one : many}`;
 }

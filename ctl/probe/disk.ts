@@ -14,8 +14,8 @@ export interface DiskResult extends Times {
 }
 
 /** Measures for up to `ms`, using a temporary file in `directory`. */
-export async function probeDisk(folder: string, ms: number, signal: AbortSignal): Promise<DiskResult> {
-  const path = join(folder, `.quorate-check-${process.pid}`);
+export async function probeDisk(directory: string, ms: number, signal: AbortSignal): Promise<DiskResult> {
+  const path = join(directory, `.quorate-check-${process.pid}`);
   const file = await open(path, 'wx');
   try {
     // The file is filled first, like a preallocated log, so that the measured syncs do not extend it.

@@ -1,5 +1,5 @@
 /** Latency percentiles. */
-import { shownDuration } from '../core/duration.js';
+import { formatDuration } from '../core/duration.js';
 
 export interface Times {
   readonly p50Ms: number;
@@ -14,5 +14,5 @@ export function timesOf(took: readonly number[]): Times {
 }
 
 export function timesText({ p50Ms, p99Ms, maxMs }: Times): string {
-  return `half take ${shownDuration(p50Ms)} or less, one in a hundred ${shownDuration(p99Ms)}, the longest took ${shownDuration(maxMs)}`;
+  return `p50 ${formatDuration(p50Ms)}, p99 ${formatDuration(p99Ms)}, max ${formatDuration(maxMs)}`;
 }

@@ -5,7 +5,7 @@
 import { chmod, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { Failure, misuse } from '../core/failure.js';
+import { Failure, usageError } from '../core/failure.js';
 
 /** The settings that a context can hold, by their names in the file. */
 export const contextFields = ['endpoints', 'user', 'passwordFile', 'caFile', 'certFile', 'keyFile', 'timeout'] as const;
@@ -30,7 +30,9 @@ export function contextsFile(environment: Environment): string {
 
 export function checkContextName(name: string): void {
   if (NAME.test(name)) return;
-  throw misuse(`a context has a name of 1 to 64 letters, digits, "-", "_", "." and "@", not ${JSON.stringify(name)}`);
+  throw usageError(
+    `a context name must have 1 to 64 letters, digits, "-", "_", "." and "@", not ${JSON.stringify(name)}`,
+  );
 }
 
 export async function readContexts(file: string): Promise<Contexts> {
@@ -72,7 +74,7 @@ function contextsFrom(document: unknown): Contexts {
   const { version, current, contexts } = recordFrom(document, 'the file');
   if (version !== VERSION) {
     throw new Error(
-      `it has version ${JSON.stringify(version)}, and this release of quoratectl knows version ${VERSION}`,
+      `it has version ${JSON.stringify(version)}, and this release of quoratectl supports version ${VERSION}`,
     );
   }
   const named = Object.entries(recordFrom(contexts ?? {}, 'contexts'));
@@ -84,8 +86,8 @@ function contextsFrom(document: unknown): Contexts {
 function contextFrom(name: string, value: unknown): Context {
   const entries = Object.entries(recordFrom(value, name));
   for (const [field, text] of entries) {
-    if (!contextFields.some((known) => known === field)) throw new Error(`${name}.${field} is not known`);
-    if (typeof text !== 'string') throw new Error(`${name}.${field} must be text`);
+    if (!contextFields.some((known) => known === field)) throw new Error(`${name}.${field} is not a known setting`);
+    if (typeof text !== 'string') throw new Error(`${name}.${field} must be a string`);
   }
   return Object.fromEntries(entries);
 }

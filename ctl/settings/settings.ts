@@ -4,8 +4,8 @@
  * explicitly.
  */
 import { durationOf } from '../core/options.js';
-import { Failure, misuse } from '../core/failure.js';
-import type { Given } from '../core/options.js';
+import { Failure, usageError } from '../core/failure.js';
+import type { ParsedOptions } from '../core/options.js';
 import { type Context, type ContextField, type Contexts, contextFields } from './contexts.js';
 
 export interface Setting {
@@ -43,8 +43,8 @@ const variables: Readonly<Record<SettingName, string>> = {
 };
 
 /** Credentials, which must not be sent to a cluster other than the one that they were configured for. */
-const logins: readonly SettingName[] = ['user', 'password', 'passwordFile', 'certFile', 'keyFile'];
-const places: readonly SettingName[] = ['endpoints', 'caFile', ...logins];
+const credentialSettings: readonly SettingName[] = ['user', 'password', 'passwordFile', 'certFile', 'keyFile'];
+const connectionSettings: readonly SettingName[] = ['endpoints', 'caFile', ...credentialSettings];
 
 const defaults: Readonly<Partial<Record<SettingName, string>>> = {
   endpoints: '127.0.0.1:2379',
@@ -53,7 +53,7 @@ const defaults: Readonly<Partial<Record<SettingName, string>>> = {
 };
 
 export interface SettingSources {
-  readonly given: Given;
+  readonly opts: ParsedOptions;
   readonly environment: Environment;
   readonly contexts: Contexts;
   /** True for the `context` commands, which may name a context that does not exist yet. */
@@ -61,28 +61,28 @@ export interface SettingSources {
 }
 
 /** Merges flags, environment, context and defaults. Throws Failure for an unknown context. */
-export function settingsFrom({ given, environment, contexts, makesContexts = false }: SettingSources): Settings {
-  if (given.text('endpoints') === '' && !makesContexts) {
-    throw misuse('--endpoints is empty', 'omit the option to use the environment or the current context');
+export function settingsFrom({ opts, environment, contexts, makesContexts = false }: SettingSources): Settings {
+  if (opts.text('endpoints') === '' && !makesContexts) {
+    throw usageError('--endpoints is empty', 'omit the option to use the environment or the current context');
   }
-  const named = given.text('context');
+  const named = opts.text('context');
   const name = named ?? isSet(environment['QUORATE_CONTEXT']) ?? contexts.current;
   const context = name === undefined ? undefined : contexts.byName.get(name);
   if (name !== undefined && context === undefined && !makesContexts) {
     const known = [...contexts.byName.keys()].join(', ') || 'none';
     throw new Failure('notFound', `there is no context ${JSON.stringify(name)}`, {
-      hint: `those that there are: ${known}`,
+      hint: `contexts: ${known}`,
     });
   }
   const settings = new Map<SettingName, Setting>();
   const add = (key: SettingName, value: string | undefined, from: string): void => {
     if (value !== undefined && value !== '' && !settings.has(key)) settings.set(key, { value, from });
   };
-  for (const field of contextFields) add(field, given.text(flagOf[field]), `--${flagOf[field]}`);
-  add('output', given.text('output'), '--output');
+  for (const field of contextFields) add(field, opts.text(flagOf[field]), `--${flagOf[field]}`);
+  add('output', opts.text('output'), '--output');
   if (named !== undefined && context !== undefined) addContext(settings, add, named, context);
   for (const [key, variable, value] of fromEnvironment(environment)) {
-    if (named === undefined || !places.includes(key)) add(key, value, variable);
+    if (named === undefined || !connectionSettings.includes(key)) add(key, value, variable);
   }
   if (named === undefined && name !== undefined && context !== undefined) addContext(settings, add, name, context);
   for (const [key, value] of Object.entries(defaults)) add(key as SettingName, value, 'default');
@@ -96,7 +96,7 @@ function addContext(settings: Settings, add: Add, name: string, context: Context
   const isElsewhere = settings.has('endpoints') && context.endpoints !== undefined;
   const hasLogin = settings.has('user');
   for (const field of contextFields) {
-    const isLogin = logins.includes(field);
+    const isLogin = credentialSettings.includes(field);
     if (isLogin && (isElsewhere || (hasLogin && field === 'passwordFile'))) continue;
     add(field, context[field], `context ${name}`);
   }
@@ -109,8 +109,8 @@ function addContext(settings: Settings, add: Add, name: string, context: Context
 function fromEnvironment(environment: Environment): readonly (readonly [SettingName, string, string])[] {
   const valueOf = (prefix: string, key: SettingName): string | undefined =>
     isSet(environment[`${prefix}_${variables[key]}`]);
-  const isOwn = places.some((key) => valueOf('QUORATE', key) !== undefined);
-  const prefixOf = (key: SettingName): string => (places.includes(key) && !isOwn ? 'ETCDCTL' : 'QUORATE');
+  const isOwn = connectionSettings.some((key) => valueOf('QUORATE', key) !== undefined);
+  const prefixOf = (key: SettingName): string => (connectionSettings.includes(key) && !isOwn ? 'ETCDCTL' : 'QUORATE');
   return (Object.keys(variables) as SettingName[]).flatMap((key) => {
     const value = valueOf(prefixOf(key), key);
     return value === undefined ? [] : [[key, `${prefixOf(key)}_${variables[key]}`, value] as const];
@@ -136,14 +136,14 @@ export interface Login {
 
 /** Returns the login, or undefined if no user is set. As in etcdctl, the user may be `name:password`. */
 export function loginOf(settings: Settings): Login | undefined {
-  const said = settings.get('user')?.value;
+  const text = settings.get('user')?.value;
   const passwordFile = settings.get('passwordFile')?.value;
-  if (said === undefined) {
+  if (text === undefined) {
     const source = settings.get('passwordFile') ?? settings.get('password');
     if (source === undefined) return undefined;
-    throw misuse(`${source.from} gives a password, and nothing says whose it is`, 'add --user NAME');
+    throw usageError(`${source.from} sets a password, but no user is set`, 'add --user NAME');
   }
-  const colon = said.indexOf(':');
-  if (colon !== -1) return { user: said.slice(0, colon), password: said.slice(colon + 1), passwordFile: undefined };
-  return { user: said, password: settings.get('password')?.value, passwordFile };
+  const colon = text.indexOf(':');
+  if (colon !== -1) return { user: text.slice(0, colon), password: text.slice(colon + 1), passwordFile: undefined };
+  return { user: text, password: settings.get('password')?.value, passwordFile };
 }

@@ -1,30 +1,27 @@
 /** The specs of the `auth`, `user` and `role` commands, which have the same names as in etcdctl. */
 import type { CommandSpec, OptionSpec } from './spec.js';
 
-const prefix: OptionSpec = { name: 'prefix', summary: 'all keys that begin with KEY' };
-const fromKey: OptionSpec = { name: 'from-key', summary: 'all keys from KEY on' };
-const PASSWORD = 'The password is asked for, or read from stdin.';
+const prefix: OptionSpec = { name: 'prefix', summary: 'select all keys that start with KEY' };
+const fromKey: OptionSpec = { name: 'from-key', summary: 'select all keys greater than or equal to KEY' };
+const PASSWORD = 'The password is read from the terminal, or from stdin.';
 
 export const accessCommands: readonly CommandSpec[] = [
   {
     name: 'auth status',
     args: '',
-    summary: 'say whether users count',
-    options: [],
+    summary: 'show whether authentication is enabled',
     load: async () => (await import('../commands/access.js')).authStatus,
   },
   {
     name: 'auth enable',
     args: '',
-    summary: 'let users count: every call needs a login then',
-    options: [],
+    summary: 'enable authentication',
     load: async () => (await import('../commands/access.js')).authEnable,
   },
   {
     name: 'auth disable',
     args: '',
-    summary: 'serve everybody',
-    options: [],
+    summary: 'disable authentication',
     load: async () => (await import('../commands/access.js')).authDisable,
   },
   {
@@ -32,14 +29,13 @@ export const accessCommands: readonly CommandSpec[] = [
     args: 'USER',
     summary: 'add a user',
     details: PASSWORD,
-    options: [{ name: 'no-password', summary: 'a user that proves itself by its certificate alone' }],
+    options: [{ name: 'no-password', summary: 'create a user that can log in only by client certificate' }],
     load: async () => (await import('../commands/access.js')).userAdd,
   },
   {
     name: 'user get',
     args: 'USER',
     summary: 'show the roles of a user',
-    options: [],
     load: async () => (await import('../commands/access.js')).userGet,
   },
   {
@@ -47,14 +43,12 @@ export const accessCommands: readonly CommandSpec[] = [
     aliases: ['user ls'],
     args: '',
     summary: 'list the users',
-    options: [],
     load: async () => (await import('../commands/access.js')).userList,
   },
   {
     name: 'user delete',
     args: 'USER',
     summary: 'delete a user',
-    options: [],
     load: async () => (await import('../commands/access.js')).userDelete,
   },
   {
@@ -62,35 +56,30 @@ export const accessCommands: readonly CommandSpec[] = [
     args: 'USER',
     summary: 'change the password of a user',
     details: PASSWORD,
-    options: [],
     load: async () => (await import('../commands/access.js')).userPasswd,
   },
   {
     name: 'user grant-role',
     args: 'USER ROLE',
-    summary: 'give a user a role',
-    options: [],
+    summary: 'grant a role to a user',
     load: async () => (await import('../commands/access.js')).userGrantRole,
   },
   {
     name: 'user revoke-role',
     args: 'USER ROLE',
-    summary: 'take a role from a user',
-    options: [],
+    summary: 'revoke a role from a user',
     load: async () => (await import('../commands/access.js')).userRevokeRole,
   },
   {
     name: 'role add',
     args: 'ROLE',
     summary: 'add a role',
-    options: [],
     load: async () => (await import('../commands/access.js')).roleAdd,
   },
   {
     name: 'role get',
     args: 'ROLE',
-    summary: 'show what a role permits',
-    options: [],
+    summary: 'show the permissions of a role',
     load: async () => (await import('../commands/access.js')).roleGet,
   },
   {
@@ -98,20 +87,18 @@ export const accessCommands: readonly CommandSpec[] = [
     aliases: ['role ls'],
     args: '',
     summary: 'list the roles',
-    options: [],
     load: async () => (await import('../commands/access.js')).roleList,
   },
   {
     name: 'role delete',
     args: 'ROLE',
     summary: 'delete a role',
-    options: [],
     load: async () => (await import('../commands/access.js')).roleDelete,
   },
   {
     name: 'role grant-permission',
     args: 'ROLE read|write|readwrite KEY [END]',
-    summary: 'let a role read or write keys',
+    summary: 'grant a role access to a key or range',
     options: [prefix, fromKey],
     isNamespaced: true,
     load: async () => (await import('../commands/access.js')).roleGrantPermission,
@@ -119,7 +106,7 @@ export const accessCommands: readonly CommandSpec[] = [
   {
     name: 'role revoke-permission',
     args: 'ROLE KEY [END]',
-    summary: 'take back what was granted for exactly these keys',
+    summary: 'revoke the permission for exactly this key or range',
     options: [prefix, fromKey],
     isNamespaced: true,
     load: async () => (await import('../commands/access.js')).roleRevokePermission,

@@ -3,7 +3,7 @@ import { accessCommands } from './access.js';
 import { backupCommands, healthCommands, memberCommands, scheduleCommands } from './cluster.js';
 import { keyCommands } from './keys.js';
 import { lockCommands } from './locks.js';
-import { ownCommands } from './meta.js';
+import { metaCommands } from './meta.js';
 import type { CommandSpec } from './spec.js';
 
 export interface Group {
@@ -17,14 +17,14 @@ function namespaced(specs: readonly CommandSpec[]): readonly CommandSpec[] {
 }
 
 export const groups: readonly Group[] = [
-  { title: 'The cluster', commands: healthCommands },
+  { title: 'Cluster health and maintenance', commands: healthCommands },
   { title: 'Locks, elections, leases', commands: namespaced(lockCommands) },
   { title: 'Keys', commands: namespaced(keyCommands) },
   { title: 'Schedules', commands: namespaced(scheduleCommands) },
   { title: 'Members', commands: memberCommands },
   { title: 'Backups', commands: backupCommands },
   { title: 'Users and roles', commands: accessCommands },
-  { title: 'This command', commands: ownCommands },
+  { title: 'Contexts and shell integration', commands: metaCommands },
 ];
 
 export const commands: readonly CommandSpec[] = groups.flatMap((group) => group.commands);

@@ -2,33 +2,33 @@
 import type { OptionSpec } from './spec.js';
 
 export const globalOptions: readonly OptionSpec[] = [
-  { name: 'endpoints', value: 'LIST', summary: 'members, as host:port or URL; one is enough to find the others' },
-  { name: 'context', value: 'CONTEXT', summary: 'a cluster of the contexts file' },
-  { name: 'user', value: 'NAME', summary: 'who asks' },
-  { name: 'password-file', value: 'FILE', summary: 'the password of that user' },
-  { name: 'cacert', value: 'FILE', summary: 'who vouches for the members, in PEM' },
-  { name: 'cert', value: 'FILE', summary: 'the certificate of this client, in PEM' },
-  { name: 'key', value: 'FILE', summary: 'its key, in PEM' },
+  { name: 'endpoints', value: 'LIST', summary: 'comma-separated members, as host:port or URL; default 127.0.0.1:2379' },
+  { name: 'context', value: 'CONTEXT', summary: 'use the settings of this context' },
+  { name: 'user', value: 'NAME', summary: 'user name for authentication' },
+  { name: 'password-file', value: 'FILE', summary: 'file that contains the password' },
+  { name: 'cacert', value: 'FILE', summary: 'CA certificate that verifies the members (PEM)' },
+  { name: 'cert', value: 'FILE', summary: 'client certificate (PEM)' },
+  { name: 'key', value: 'FILE', summary: 'private key of the client certificate (PEM)' },
   {
     name: 'timeout',
     value: 'TIME',
-    summary: 'how long the cluster may take to answer; default 5s',
+    summary: 'request timeout; default 5s',
     aliases: ['command-timeout'],
   },
   {
     name: 'output',
     value: 'table|json|jsonl|raw',
-    summary: 'default: table',
+    summary: 'output format; default table',
     aliases: ['o', 'write-out', 'w'],
   },
-  { name: 'no-color', summary: 'no colours on a terminal; so does the variable NO_COLOR' },
-  { name: 'help', summary: 'explain the command', aliases: ['h'] },
+  { name: 'no-color', summary: 'disable colors, as the variable NO_COLOR does' },
+  { name: 'help', summary: 'show help for the command', aliases: ['h'] },
 ];
 
 export const watchOption: OptionSpec = {
   name: 'watch',
   value: 'TIME',
-  summary: 'do it again and again, with so much time between',
+  summary: 'repeat the command at this interval',
 };
 
 export const namespaceOption: OptionSpec = {

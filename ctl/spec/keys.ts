@@ -1,33 +1,37 @@
 /** The specs of the key commands. */
 import { type CommandSpec, localOption, type OptionSpec } from './spec.js';
 
-const prefix: OptionSpec = { name: 'prefix', summary: 'all keys that begin with KEY' };
-const fromKey: OptionSpec = { name: 'from-key', summary: 'all keys from KEY on' };
-const prevKv: OptionSpec = { name: 'prev-kv', summary: 'show also what was there before' };
+const prefix: OptionSpec = { name: 'prefix', summary: 'select all keys that start with KEY' };
+const fromKey: OptionSpec = { name: 'from-key', summary: 'select all keys greater than or equal to KEY' };
+const prevKv: OptionSpec = { name: 'prev-kv', summary: 'also show the previous value' };
 const ifRev: OptionSpec = {
   name: 'if-rev',
   value: 'REVISION',
-  summary: 'only if this is still the mod revision of the key; else exit code 7',
+  summary: 'require this mod revision of the key; otherwise exit with 7',
 };
-const consistency: OptionSpec = { name: 'consistency', value: 'l|s', summary: 'as in etcdctl; s is --local' };
+const consistency: OptionSpec = {
+  name: 'consistency',
+  value: 'l|s',
+  summary: 'linearizable or serializable, as in etcdctl; s means --local',
+};
 
 export const keyCommands: readonly CommandSpec[] = [
   {
     name: 'get',
     args: 'KEY [END]',
     summary: 'show the value of a key, or the keys of a range',
-    details: `The value is printed as text. Characters that would steer a terminal are escaped: -o raw gives the
-bytes as they are, without a line end.`,
+    details: `The value is printed as text. Control characters are escaped. -o raw prints the exact
+bytes, without a trailing newline.`,
     options: [
       prefix,
       fromKey,
-      { name: 'rev', value: 'REVISION', summary: 'as it was then' },
-      { name: 'limit', value: 'COUNT', summary: 'at most so many keys' },
-      { name: 'keys-only', summary: 'leave the values out' },
-      { name: 'count-only', summary: 'only say how many keys there are' },
-      { name: 'print-value-only', summary: 'leave the keys out' },
-      { name: 'order', value: 'ascend|descend', summary: 'of a range' },
-      { name: 'sort-by', value: 'key|version|create|modify|value', summary: 'of a range' },
+      { name: 'rev', value: 'REVISION', summary: 'read at this revision' },
+      { name: 'limit', value: 'COUNT', summary: 'maximum number of keys' },
+      { name: 'keys-only', summary: 'omit the values' },
+      { name: 'count-only', summary: 'print only the number of keys' },
+      { name: 'print-value-only', summary: 'omit the keys' },
+      { name: 'order', value: 'ascend|descend', summary: 'sort order' },
+      { name: 'sort-by', value: 'key|version|create|modify|value', summary: 'field to sort by' },
       localOption,
       consistency,
     ],
@@ -37,13 +41,13 @@ bytes as they are, without a line end.`,
   {
     name: 'put',
     args: 'KEY [VALUE]',
-    summary: 'write a key; without VALUE, stdin is the value',
-    details: 'Write `--` before words that begin with a dash: quoratectl put -- KEY -5',
+    summary: 'write a key; without VALUE, read the value from stdin',
+    details: 'Put `--` before arguments that start with a dash: quoratectl put -- KEY -5',
     options: [
-      { name: 'if-absent', summary: 'only if there is no such key; else exit code 7' },
+      { name: 'if-absent', summary: 'require that the key does not exist; otherwise exit with 7' },
       ifRev,
-      { name: 'lease', value: 'LEASE', summary: 'delete the key when this lease ends' },
-      { name: 'keep-lease', summary: 'the key keeps its lease', aliases: ['ignore-lease'] },
+      { name: 'lease', value: 'LEASE', summary: 'attach the key to this lease' },
+      { name: 'keep-lease', summary: 'keep the current lease of the key', aliases: ['ignore-lease'] },
       prevKv,
     ],
     load: async () => (await import('../commands/keys.js')).put,
@@ -57,32 +61,32 @@ bytes as they are, without a line end.`,
   },
   {
     name: 'ls',
-    args: '[FOLDER]',
-    summary: 'list keys and folders; `/` divides names',
+    args: '[DIR]',
+    summary: 'list keys as a directory, with `/` as the separator',
     options: [localOption, consistency],
     isRepeatable: true,
-    load: async () => (await import('../commands/folders.js')).ls,
+    load: async () => (await import('../commands/key-tree.js')).ls,
   },
   {
     name: 'tree',
-    args: '[FOLDER]',
+    args: '[DIR]',
     summary: 'show keys as a tree',
-    options: [{ name: 'depth', value: 'COUNT', summary: 'only so many levels' }, localOption, consistency],
+    options: [{ name: 'depth', value: 'COUNT', summary: 'maximum number of levels' }, localOption, consistency],
     isRepeatable: true,
-    load: async () => (await import('../commands/folders.js')).tree,
+    load: async () => (await import('../commands/key-tree.js')).tree,
   },
   {
     name: 'watch',
     args: 'KEY [END]',
-    summary: 'show what happens to a key, or to the keys of a range',
-    details: 'It goes on through every outage. In JSON each event has a line of its own.',
+    summary: 'print the changes of a key or range as they happen',
+    details: 'The watch resumes after outages. JSON output has one line per event.',
     options: [
       prefix,
       fromKey,
-      { name: 'rev', value: 'REVISION', summary: 'from this revision on' },
+      { name: 'rev', value: 'REVISION', summary: 'start at this revision' },
       { name: 'allow-future', summary: 'wait for a --rev that the cluster has not reached yet' },
-      { name: 'initial', summary: 'begin with the keys as they are' },
-      { name: 'events', value: 'COUNT', summary: 'end after so many' },
+      { name: 'initial', summary: 'print the current keys first' },
+      { name: 'events', value: 'COUNT', summary: 'exit after this many events' },
       prevKv,
     ],
     refusesProgram: true,
@@ -91,16 +95,15 @@ bytes as they are, without a line end.`,
   {
     name: 'history',
     args: 'KEY',
-    summary: 'show all that a key was, deletions included',
-    details: 'History goes back to the last compaction. Members of etcd tell it as well.',
-    options: [],
+    summary: 'show the past values and deletions of a key',
+    details: 'History goes back to the last compaction. The command also works with etcd.',
     load: async () => (await import('../commands/changes.js')).history,
   },
   {
     name: 'txn',
     args: '',
-    summary: 'run the transaction that stdin describes, in one step',
-    details: `Three parts, divided by empty lines: conditions, what happens when all hold, and what happens
+    summary: 'run a transaction that is read from stdin',
+    details: `Empty lines separate three parts: conditions, requests to run if all hold, and requests to run
 otherwise.
 
   value("stock") = "3"
@@ -109,12 +112,12 @@ otherwise.
 
   get stock
 
-Conditions compare value, version, create, mod or lease by =, !=, < or >. Exit code 7: some
+Conditions compare value, version, create, mod or lease by =, !=, < or >. Exit code 7 means that a
 condition did not hold.
 
 Requests are put, get and del, with the flags of etcdctl. Double quotes take Go's escapes, such as
 \\n and \\xff. If a line is invalid, the error names it and nothing changes.`,
-    options: [{ name: 'interactive', summary: 'as in etcdctl; changes nothing', aliases: ['i'] }],
+    options: [{ name: 'interactive', summary: 'accepted for etcdctl compatibility; has no effect', aliases: ['i'] }],
     load: async () => (await import('../commands/txn.js')).txn,
   },
 ];

@@ -2,39 +2,35 @@
 import { hangupOption, SIGNAL_DETAILS } from './run-signals.js';
 import { type CommandSpec, localOption, type OptionSpec } from './spec.js';
 
-const events: OptionSpec = { name: 'events', value: 'COUNT', summary: 'end after so many' };
-const reason: OptionSpec = { name: 'reason', value: 'TEXT', summary: 'why, for the log of the members' };
+const events: OptionSpec = { name: 'events', value: 'COUNT', summary: 'exit after this many events' };
+const reason: OptionSpec = { name: 'reason', value: 'TEXT', summary: 'reason to record in the log of the members' };
 
-const RUN_DETAILS = `The command starts once the lock is held, and gets QUORATE_LOCK, QUORATE_TOKEN and QUORATE_LEASE in
-its environment. Its words go to it as they are, without a shell. HUP, INT, TERM and QUIT are passed
-on.
-
+const RUN_DETAILS = `The command starts once the lock is held, with QUORATE_LOCK, QUORATE_TOKEN and QUORATE_LEASE in its
+environment. It is run without a shell. HUP, INT, TERM and QUIT are forwarded to it.
 ${SIGNAL_DETAILS}
 
-When the lock is lost, or cannot be renewed, the command is asked to end (TERM) and killed before
-anybody else can have the lock; so is everything that it has started and that is in its session.
-That also holds when this process is stopped or killed.
+If the lock is lost or cannot be renewed, every process in the command's session gets TERM, and then
+KILL before another client can acquire the lock. This also holds if quoratectl is stopped or killed.
 
-No process can promise more: a command may go on for a moment after the machine has slept or a
-virtual one was paused, a process that has left the session (a daemon) is not ended, and \`locks
-force\` gives the lock away at once. So a command that writes elsewhere must send its token along,
-and the other side must refuse a token below the highest that it has seen.
+Limits: the command may run briefly after the machine resumes from a suspend or VM pause, a daemon
+that leaves the session is not terminated, and \`locks force\` passes the lock on immediately. A
+command that writes to another system must therefore send its fencing token, and that system must
+reject tokens lower than the highest it has seen.
 
-What the command leaves running when it ends has 5 s to end, and is then killed; after that the lock
-is released.
+Processes that remain after the command exits are killed after 5 s. Then the lock is released.
 
-Exit codes: that of the command; 123 the lock was lost; 124 somebody else kept it; 125 quoratectl
-itself failed; 126 and 127 the command cannot be run.`;
+Exit codes: the command's own; 123 the lock was lost; 124 the lock was not acquired; 125 quoratectl
+failed; 126 the command cannot be run; 127 the command was not found.`;
 
 export const lockCommands: readonly CommandSpec[] = [
   {
     name: 'locks ls',
     aliases: ['locks list'],
     args: '[PREFIX]',
-    summary: 'list locks and semaphores: who holds them, since when, and how many wait',
+    summary: 'list locks and semaphores with their holders and waiters',
     options: [
-      { name: 'waiting', summary: 'only those that somebody waits for' },
-      { name: 'older', value: 'TIME', summary: 'only those that are held for longer' },
+      { name: 'waiting', summary: 'list only locks that have waiters' },
+      { name: 'older', value: 'TIME', summary: 'list only locks that have been held at least this long' },
       localOption,
     ],
     isRepeatable: true,
@@ -43,8 +39,8 @@ export const lockCommands: readonly CommandSpec[] = [
   {
     name: 'locks show',
     args: 'LOCK',
-    summary: 'show the holder of a lock, who waits, and whether they wait in a circle',
-    details: `LOCK is the name that programs give to client.mutex(), rwLock() or semaphore(). Locks of etcd's own
+    summary: 'show the holder and waiters of a lock, and any deadlock',
+    details: `LOCK is the name that programs pass to client.mutex(), rwLock() or semaphore(). Locks of etcd's own
 API are found as well.`,
     options: [localOption],
     isRepeatable: true,
@@ -53,14 +49,18 @@ API are found as well.`,
   {
     name: 'locks run',
     args: 'LOCK -- COMMAND [ARGUMENT...]',
-    summary: 'run a command while a lock is held, and never longer',
+    summary: 'run a command under a lock, and stop it if the lock is lost',
     details: RUN_DETAILS,
     options: [
-      { name: 'wait', value: 'TIME', summary: 'wait no longer for the lock; default: for ever' },
+      { name: 'wait', value: 'TIME', summary: 'maximum time to wait for the lock; default: no limit' },
       { name: 'no-wait', summary: 'do not wait for the lock' },
-      { name: 'if-held', value: 'fail|skip', summary: 'what to do when it is not got: exit with 124, or with 0' },
-      { name: 'ttl', value: 'TIME', summary: 'how long the lock outlives its holder; default 15s' },
-      { name: 'lock-delay', value: 'TIME', summary: 'after a loss, nobody else gets the lock for so long' },
+      {
+        name: 'if-held',
+        value: 'fail|skip',
+        summary: 'if the lock is not acquired, exit with 124 (fail, default) or 0 (skip)',
+      },
+      { name: 'ttl', value: 'TIME', summary: 'TTL of the lease that holds the lock; default 15s' },
+      { name: 'lock-delay', value: 'TIME', summary: 'keep the lock unavailable for this long after it is lost' },
       hangupOption,
     ],
     takesSignals: true,
@@ -69,10 +69,13 @@ API are found as well.`,
   {
     name: 'locks force',
     args: 'LOCK',
-    summary: 'take a lock away from its holder',
-    details: `The next one in the queue gets the lock at once, or after the lock-delay of its former holder, who
-may go on until it hears of it. So ask first what it does.`,
-    options: [{ name: 'token', value: 'NUMBER', summary: 'of the holder that is meant: `locks show` says it' }, reason],
+    summary: 'forcibly release a lock',
+    details: `The next waiter gets the lock immediately, or after the former holder's lock-delay. The former holder
+may keep running until it is notified, so check first what it is doing.`,
+    options: [
+      { name: 'token', value: 'NUMBER', summary: 'fencing token of the holder, from `locks show`; required' },
+      reason,
+    ],
     load: async () => (await import('../commands/locks.js')).force,
   },
   {
@@ -95,27 +98,23 @@ may go on until it hears of it. So ask first what it does.`,
   {
     name: 'elections observe',
     args: 'ELECTION',
-    summary: 'tell who leads, now and after each change',
+    summary: 'print the leader of an election, and every change',
     options: [events],
     load: async () => (await import('../commands/elections.js')).observe,
   },
   {
     name: 'elections resign',
     args: 'ELECTION',
-    summary: 'end the term of a leader',
-    details: 'The next candidate leads at once. The former leader may go on until it hears of it.',
-    options: [
-      { name: 'token', value: 'NUMBER', summary: 'only if this is the term; default: whichever it is' },
-      reason,
-    ],
+    summary: 'force the leader of an election to resign',
+    details: 'The next candidate leads immediately. The former leader may keep running until it is notified.',
+    options: [{ name: 'token', value: 'NUMBER', summary: 'end only this term; default: the current term' }, reason],
     load: async () => (await import('../commands/elections.js')).resign,
   },
   {
     name: 'leases ls',
     aliases: ['leases list', 'lease list'],
     args: '',
-    summary: 'list leases, and how much time is left',
-    options: [],
+    summary: 'list leases with their remaining TTL',
     isRepeatable: true,
     load: async () => (await import('../commands/leases.js')).ls,
   },
@@ -123,8 +122,8 @@ may go on until it hears of it. So ask first what it does.`,
     name: 'leases show',
     aliases: ['lease timetolive'],
     args: 'LEASE',
-    summary: 'show what hangs on a lease, and who renews it',
-    options: [{ name: 'keys', summary: 'as in etcdctl; keys are always shown' }],
+    summary: 'show the keys and locks of a lease, and the client that renews it',
+    options: [{ name: 'keys', summary: 'accepted for etcdctl compatibility; keys are always shown' }],
     isRepeatable: true,
     load: async () => (await import('../commands/leases.js')).show,
   },
@@ -132,24 +131,22 @@ may go on until it hears of it. So ask first what it does.`,
     name: 'leases grant',
     aliases: ['lease grant'],
     args: 'SECONDS',
-    summary: 'make a lease, which ends by itself',
-    options: [],
+    summary: 'create a lease with a TTL',
     load: async () => (await import('../commands/leases.js')).grant,
   },
   {
     name: 'leases keep-alive',
     aliases: ['lease keep-alive'],
     args: 'LEASE',
-    summary: 'renew a lease until it is lost, or this command ends',
-    options: [{ name: 'once', summary: 'renew it once' }],
+    summary: 'renew a lease until it is lost or the command is interrupted',
+    options: [{ name: 'once', summary: 'renew the lease once and exit' }],
     load: async () => (await import('../commands/leases.js')).keepAlive,
   },
   {
     name: 'leases revoke',
     aliases: ['lease revoke'],
     args: 'LEASE',
-    summary: 'end a lease, with its keys and locks',
-    options: [],
+    summary: 'revoke a lease, deleting its keys and releasing its locks',
     load: async () => (await import('../commands/leases.js')).revoke,
   },
 ];

@@ -23,7 +23,7 @@ export interface CommandSpec {
   readonly summary: string;
   /** Further help text, in lines of at most 100 characters. */
   readonly details?: string;
-  readonly options: readonly OptionSpec[];
+  readonly options?: readonly OptionSpec[];
   /** The command accepts `--watch`, which repeats it. */
   readonly isRepeatable?: boolean;
   /** The command accepts `--namespace`. */
@@ -39,5 +39,5 @@ export interface CommandSpec {
 
 export const localOption: OptionSpec = {
   name: 'local',
-  summary: 'read what one member knows, also without a leader',
+  summary: 'read the local state of one member; works without a leader but may be stale',
 };

@@ -10,7 +10,7 @@ export interface Instant {
   readonly bootMs: number;
 }
 
-export interface Until {
+export interface Deadlines {
   /** When the command gets SIGTERM. */
   readonly term: Instant;
   /** When the command gets SIGKILL. */
@@ -40,7 +40,7 @@ const TERM_SHARE = 0.4;
  * Computes the deadlines. `begin` must be read before `remainingMs`, so that a pause in between only makes them
  * earlier.
  */
-export function untilOf(begin: Instant, remainingMs: number, ttlMs: number): Until {
+export function deadlinesOf(begin: Instant, remainingMs: number, ttlMs: number): Deadlines {
   const killLeft = Math.max(KILL_MS_MIN, ttlMs * KILL_SHARE);
   const termLeft = Math.max(1.5 * KILL_MS_MIN, ttlMs * TERM_SHARE);
   return { term: later(begin, remainingMs - termLeft), kill: later(begin, remainingMs - killLeft) };

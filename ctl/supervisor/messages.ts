@@ -1,17 +1,17 @@
 /** The IPC messages between the lock holder and the watchdog process that runs its command. */
-import type { Instant, Until } from './deadlines.js';
+import type { Instant, Deadlines } from './deadlines.js';
 
-export type ToWarden =
+export type ToWatchdog =
   | {
       readonly kind: 'start';
       readonly command: string;
       readonly args: readonly string[];
       /** Variables that are added to the watchdog's own environment. */
       readonly environment: Readonly<Record<string, string>>;
-      readonly until: Until;
+      readonly deadlines: Deadlines;
     }
   /** The lease was renewed, which extends the deadlines. */
-  | { readonly kind: 'hold'; readonly until: Until }
+  | { readonly kind: 'hold'; readonly deadlines: Deadlines }
   | { readonly kind: 'signal'; readonly name: NodeJS.Signals }
   /** The lock was lost, so the command must be terminated. */
   | { readonly kind: 'end' };
@@ -24,10 +24,10 @@ export interface Ended {
   /** When the last process of the command's session had exited. */
   readonly at: Instant;
   /** True if the watchdog terminated the command because the lock was lost or about to expire. */
-  readonly isCutShort: boolean;
+  readonly wasTerminated: boolean;
 }
 
-export type FromWarden =
+export type FromWatchdog =
   /** The watchdog has started up, which may take long on a busy machine, and is waiting for `start`. */
   | { readonly kind: 'ready' }
   /** The command has started. Its `pid` is also its process group ID and session ID. */

@@ -11,7 +11,7 @@ interface Found {
   readonly group: number;
 }
 
-const LOOK_MS = 25;
+const POLL_MS = 25;
 
 /**
  * Signals every process of a session. `id` is the PID of the command, which leads the session and its process group.
@@ -34,7 +34,7 @@ export async function endSession(id: number, killAt: () => Instant): Promise<voi
 export async function awaitSession(id: number, killAt: () => Instant): Promise<void> {
   while (isAlive(id)) {
     if (isPast(killAt())) signalSession(id, 'SIGKILL');
-    await delay(LOOK_MS);
+    await delay(POLL_MS);
   }
 }
 

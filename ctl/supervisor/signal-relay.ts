@@ -2,10 +2,10 @@
  * Forwards each signal to the command once. A signal that reaches both the lock holder and the watchdog was sent to
  * every process, as systemd does, so the command has received it already.
  */
-type Receiver = 'holder' | 'warden';
+type Receiver = 'holder' | 'watchdog';
 
 /** How long a signal waits for its duplicate. The holder's copy arrives by IPC, so the watchdog's copy waits longer. */
-export const DUPLICATE_WAIT_MS = { holder: 250, warden: 1_000 } as const;
+export const DUPLICATE_WAIT_MS = { holder: 250, watchdog: 1_000 } as const;
 
 export class SignalRelay {
   readonly #forward: (name: NodeJS.Signals) => void;

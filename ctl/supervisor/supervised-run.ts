@@ -4,60 +4,60 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
-import type { Ended, FromWarden, ToWarden } from './messages.js';
+import type { Ended, FromWatchdog, ToWatchdog } from './messages.js';
 import { endSession, sessionsWith, signalSession } from './process-session.js';
-import { type Instant, instant, isPast, later, type Until, untilOf } from './deadlines.js';
+import { type Instant, instant, isPast, later, type Deadlines, deadlinesOf } from './deadlines.js';
 
 /** The state of a held lock, as provided by the SDK's `Grant` and `CronRun`. */
-export interface Holding {
+export interface HeldLock {
   readonly remainingMs: number;
   /** Aborted when the lock is lost. */
   readonly signal: AbortSignal;
 }
 
-export interface GuardedCommand {
+export interface SupervisedCommand {
   readonly command: string;
   readonly args: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
   readonly ttlMs: number;
 }
 
-export type GuardedEnd =
+export type SupervisedEnd =
   | (Pick<Ended, 'code' | 'signal'> & { readonly kind: 'ended' })
   | { readonly kind: 'lost' }
   /** The watchdog died, so the holder terminated the command. */
-  | { readonly kind: 'unguarded' }
+  | { readonly kind: 'watchdogDied' }
   | { readonly kind: 'notStarted'; readonly code: string; readonly message: string };
 
-type LastWord = Extract<FromWarden, { readonly kind: 'ended' | 'notStarted' }>;
+type FinalMessage = Extract<FromWatchdog, { readonly kind: 'ended' | 'notStarted' }>;
 
-const LOOK_MS = 100;
+const POLL_MS = 100;
 /** If the watchdog misses the kill deadline by this much, the holder kills the command itself. */
 const LATE_MS = 100;
 /** Grace period between SIGTERM and SIGKILL after the watchdog has died. */
-const ALONE_MS = 2_000;
+const NO_WATCHDOG_GRACE_MS = 2_000;
 
-export class GuardedRun {
-  readonly #holding: Holding;
-  readonly #command: GuardedCommand;
-  readonly #warden: ChildProcess;
+export class SupervisedRun {
+  readonly #holding: HeldLock;
+  readonly #command: SupervisedCommand;
+  readonly #watchdog: ChildProcess;
   /** Marks the environment of the watchdog and the command, so that their processes can be found without a PID. */
   readonly #id = randomUUID();
-  #until: Until;
+  #deadlines: Deadlines;
   #pid: number | undefined;
   /** True if the lock was lost before its lease could have expired, for example by `locks force`. */
   #wasTaken = false;
   #hasBegun = false;
   /** A signal that arrived before the command started, and cancels it. */
-  #calledOff: NodeJS.Signals | undefined;
+  #canceledBy: NodeJS.Signals | undefined;
 
   /** Spawns the watchdog process. */
-  constructor(holding: Holding, command: GuardedCommand) {
+  constructor(holding: HeldLock, command: SupervisedCommand) {
     this.#holding = holding;
     this.#command = command;
-    this.#until = this.#untilNow();
+    this.#deadlines = this.#currentDeadlines();
     // `detached` gives the watchdog its own session, so that terminal signals such as Ctrl-C do not reach it.
-    this.#warden = fork(join(import.meta.dirname, 'watchdog.js'), {
+    this.#watchdog = fork(join(import.meta.dirname, 'watchdog.js'), {
       detached: true,
       stdio: ['inherit', 'inherit', 'inherit', 'ipc'],
       env: { ...process.env, _QUORATE_RUN: this.#id },
@@ -66,42 +66,42 @@ export class GuardedRun {
 
   /** Forwards a signal to the command. If the command has not started yet, it never starts. */
   signal(name: NodeJS.Signals): void {
-    if (this.#hasBegun) this.#tell({ kind: 'signal', name });
-    else this.#calledOff ??= name;
+    if (this.#hasBegun) this.#send({ kind: 'signal', name });
+    else this.#canceledBy ??= name;
   }
 
   /** Resolves when all of the command's processes have exited. Rejects if the watchdog cannot be spawned. */
-  async end(): Promise<GuardedEnd> {
-    const looking = setInterval(() => this.#look(), LOOK_MS);
+  async end(): Promise<SupervisedEnd> {
+    const poller = setInterval(() => this.#poll(), POLL_MS);
     const onLost = (): void => {
-      this.#wasTaken = !isPast(this.#until.kill);
-      this.#tell({ kind: 'end' });
+      this.#wasTaken = !isPast(this.#deadlines.kill);
+      this.#send({ kind: 'end' });
     };
     this.#holding.signal.addEventListener('abort', onLost, { once: true });
     try {
       if (this.#holding.signal.aborted) onLost();
-      const end = await this.#lastWord();
-      if (end === undefined) return await this.#alone();
+      const end = await this.#finalMessage();
+      if (end === undefined) return await this.#endWithoutWatchdog();
       if (end.kind === 'notStarted') return end;
-      const isLost = end.isCutShort || this.#wasTaken || isPast(this.#until.kill, end.at);
+      const isLost = end.wasTerminated || this.#wasTaken || isPast(this.#deadlines.kill, end.at);
       return isLost ? { kind: 'lost' } : { kind: 'ended', code: end.code, signal: end.signal };
     } finally {
-      clearInterval(looking);
+      clearInterval(poller);
       this.#holding.signal.removeEventListener('abort', onLost);
     }
   }
 
   /** Resolves with the watchdog's final message, or with undefined if the watchdog died before sending it. */
-  #lastWord(): Promise<LastWord | undefined> {
+  #finalMessage(): Promise<FinalMessage | undefined> {
     return new Promise((resolve, reject) => {
-      this.#warden.on('message', (message: FromWarden) => {
+      this.#watchdog.on('message', (message: FromWatchdog) => {
         if (message.kind === 'ready') this.#begin(resolve);
         else if (message.kind === 'started') this.#pid = message.pid;
         else resolve(message);
       });
-      this.#warden.once('error', (error) => (this.#warden.pid === undefined ? reject(error) : undefined));
+      this.#watchdog.once('error', (error) => (this.#watchdog.pid === undefined ? reject(error) : undefined));
       // `close` fires after all messages of the watchdog have been delivered.
-      this.#warden.once('close', () => resolve(undefined));
+      this.#watchdog.once('close', () => resolve(undefined));
     });
   }
 
@@ -109,47 +109,47 @@ export class GuardedRun {
    * Starts the command when the watchdog is ready. The deadlines are recomputed, because its startup may have been
    * slow.
    */
-  #begin(resolve: (end: LastWord) => void): void {
-    const signal = this.#calledOff ?? null;
-    this.#until = this.#untilNow();
+  #begin(resolve: (end: FinalMessage) => void): void {
+    const signal = this.#canceledBy ?? null;
+    this.#deadlines = this.#currentDeadlines();
     if (signal !== null || this.#holding.signal.aborted) {
-      this.#warden.disconnect();
-      return resolve({ kind: 'ended', code: null, signal, at: instant(), isCutShort: signal === null });
+      this.#watchdog.disconnect();
+      return resolve({ kind: 'ended', code: null, signal, at: instant(), wasTerminated: signal === null });
     }
     this.#hasBegun = true;
     const { command, args, environment } = this.#command;
-    this.#tell({ kind: 'start', command, args, environment, until: this.#until });
+    this.#send({ kind: 'start', command, args, environment, deadlines: this.#deadlines });
   }
 
-  #look(): void {
-    const until = this.#untilNow();
-    if (until.kill.awakeMs > this.#until.kill.awakeMs) {
-      this.#until = until;
-      this.#tell({ kind: 'hold', until });
+  #poll(): void {
+    const deadlines = this.#currentDeadlines();
+    if (deadlines.kill.awakeMs > this.#deadlines.kill.awakeMs) {
+      this.#deadlines = deadlines;
+      this.#send({ kind: 'hold', deadlines });
     }
-    if (this.#pid !== undefined && isPast(later(this.#until.kill, LATE_MS))) signalSession(this.#pid, 'SIGKILL');
+    if (this.#pid !== undefined && isPast(later(this.#deadlines.kill, LATE_MS))) signalSession(this.#pid, 'SIGKILL');
   }
 
-  async #alone(): Promise<GuardedEnd> {
-    const soon = later(instant(), ALONE_MS);
-    const killAt = (): Instant => (this.#until.kill.awakeMs < soon.awakeMs ? this.#until.kill : soon);
+  async #endWithoutWatchdog(): Promise<SupervisedEnd> {
+    const soon = later(instant(), NO_WATCHDOG_GRACE_MS);
+    const killAt = (): Instant => (this.#deadlines.kill.awakeMs < soon.awakeMs ? this.#deadlines.kill : soon);
     if (this.#pid !== undefined) await endSession(this.#pid, killAt);
     else {
       // The watchdog may have started the command and died before reporting its PID.
       const left = (): readonly number[] => sessionsWith(`_QUORATE_RUN=${this.#id}`);
       for (let ids = left(); ids.length > 0; ids = left()) await Promise.all(ids.map((id) => endSession(id, killAt)));
     }
-    return { kind: 'unguarded' };
+    return { kind: 'watchdogDied' };
   }
 
   /** Reads the clocks before the remaining TTL, so that a pause of this process can only make the deadlines earlier. */
-  #untilNow(): Until {
+  #currentDeadlines(): Deadlines {
     const now = instant();
-    return untilOf(now, this.#holding.remainingMs, this.#command.ttlMs);
+    return deadlinesOf(now, this.#holding.remainingMs, this.#command.ttlMs);
   }
 
   /** Sends a message to the watchdog, unless it has exited. */
-  #tell(message: ToWarden): void {
-    if (this.#warden.connected) this.#warden.send(message, () => undefined);
+  #send(message: ToWatchdog): void {
+    if (this.#watchdog.connected) this.#watchdog.send(message, () => undefined);
   }
 }

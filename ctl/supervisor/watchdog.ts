@@ -3,13 +3,13 @@
  * It is a separate process, so the deadlines hold even if the holder is stopped or killed. See server/adr/0026.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import type { FromWarden, ToWarden } from './messages.js';
+import type { FromWatchdog, ToWatchdog } from './messages.js';
 import { awaitSession, endSession, isAlive, signalSession } from './process-session.js';
 import { DUPLICATE_WAIT_MS, SignalRelay } from './signal-relay.js';
-import { type Instant, instant, isPast, later, type Until } from './deadlines.js';
+import { type Instant, instant, isPast, later, type Deadlines } from './deadlines.js';
 
 /** The deadline is polled at this interval, because a timer would not account for a suspend of the machine. */
-const LOOK_MS = 50;
+const POLL_MS = 50;
 /**
  * Grace period before SIGKILL after the lock is lost. It is short, because another client may hold the lock already.
  */
@@ -17,28 +17,28 @@ const LOST_MS = 1_000;
 /** Grace period for the processes that remain when the command exits. */
 const LEFT_BEHIND_MS = 5_000;
 
-class Warden {
-  #until: Until;
+class Watchdog {
+  #deadlines: Deadlines;
   #killAt: Instant | undefined;
   #child: ChildProcess | undefined;
-  #isCutShort = false;
+  #wasTerminated = false;
   /** Until this instant, processes that the command leaves behind get no extra SIGTERM, because one was just sent. */
   #termCountsUntil = instant();
   readonly #relay = new SignalRelay((name) => {
     if (this.#child?.pid !== undefined) signalSession(this.#child.pid, name);
   });
 
-  constructor(until: Until) {
-    this.#until = until;
+  constructor(deadlines: Deadlines) {
+    this.#deadlines = deadlines;
   }
 
-  start({ command, args, environment }: Extract<ToWarden, { kind: 'start' }>): void {
+  start({ command, args, environment }: Extract<ToWatchdog, { kind: 'start' }>): void {
     // The holder may have been paused after it computed the deadlines.
-    if (isPast(this.#until.term))
-      return this.#say({ kind: 'ended', code: null, signal: null, at: instant(), isCutShort: true });
+    if (isPast(this.#deadlines.term))
+      return this.#finish({ kind: 'ended', code: null, signal: null, at: instant(), wasTerminated: true });
     const env = { ...process.env, ...environment };
     const notStarted = ({ code = '', message }: NodeJS.ErrnoException): void =>
-      this.#say({ kind: 'notStarted', code, message });
+      this.#finish({ kind: 'notStarted', code, message });
     let child: ChildProcess;
     try {
       child = spawn(command, args, { stdio: ['inherit', 'inherit', 'inherit'], detached: true, env });
@@ -53,12 +53,12 @@ class Warden {
     const { pid } = child;
     if (pid === undefined) return;
     // A send error is ignored: if the holder has died, the `disconnect` event handles that.
-    process.send?.({ kind: 'started', pid } satisfies FromWarden, () => undefined);
-    const looking = setInterval(() => {
-      if (isPast(this.#until.term)) this.cutShort(this.#until.kill);
-    }, LOOK_MS);
+    process.send?.({ kind: 'started', pid } satisfies FromWatchdog, () => undefined);
+    const poller = setInterval(() => {
+      if (isPast(this.#deadlines.term)) this.terminate(this.#deadlines.kill);
+    }, POLL_MS);
     child.once('exit', (code, signal) => {
-      clearInterval(looking);
+      clearInterval(poller);
       void this.#ended(pid, code, signal);
     });
   }
@@ -67,18 +67,18 @@ class Warden {
    * Extends the deadlines. Earlier deadlines are ignored, because they reflect clock uncertainty and not a shorter
    * lease.
    */
-  hold(until: Until): void {
-    if (until.kill.awakeMs > this.#until.kill.awakeMs) this.#until = until;
+  hold(deadlines: Deadlines): void {
+    if (deadlines.kill.awakeMs > this.#deadlines.kill.awakeMs) this.#deadlines = deadlines;
   }
 
-  signal(name: NodeJS.Signals, receiver: 'holder' | 'warden'): void {
+  signal(name: NodeJS.Signals, receiver: 'holder' | 'watchdog'): void {
     if (name === 'SIGTERM') this.#termCountsUntil = later(instant(), LEFT_BEHIND_MS);
     this.#relay.receive(name, receiver);
   }
 
   /** Terminates the command because the lock is lost or about to be. */
   lost(): void {
-    this.cutShort(later(instant(), LOST_MS));
+    this.terminate(later(instant(), LOST_MS));
   }
 
   /**
@@ -87,16 +87,16 @@ class Warden {
    */
   orphaned(): void {
     if (this.#child === undefined) process.exit();
-    this.cutShort(this.#until.kill);
+    this.terminate(this.#deadlines.kill);
   }
 
-  cutShort(killAt: Instant): void {
-    const { kill } = this.#until;
+  terminate(killAt: Instant): void {
+    const { kill } = this.#deadlines;
     const soonest = killAt.awakeMs < kill.awakeMs ? killAt : kill;
     if (this.#killAt !== undefined && this.#killAt.awakeMs <= soonest.awakeMs) return;
     const isFirst = this.#killAt === undefined;
     this.#killAt = soonest;
-    this.#isCutShort = true;
+    this.#wasTerminated = true;
     const pid = this.#child?.pid;
     if (isFirst && pid !== undefined) void endSession(pid, () => this.#killAt ?? soonest);
   }
@@ -106,47 +106,47 @@ class Warden {
     if (isAlive(pid)) {
       // Waits first: if a TERM to every process ended the command, the remaining processes have received it too.
       const term = setTimeout(() => {
-        if (!this.#isCutShort && isPast(this.#termCountsUntil)) signalSession(pid, 'SIGTERM');
+        if (!this.#wasTerminated && isPast(this.#termCountsUntil)) signalSession(pid, 'SIGTERM');
         signalSession(pid, 'SIGCONT');
       }, DUPLICATE_WAIT_MS.holder);
       await awaitSession(pid, () => {
-        const killAt = this.#killAt ?? this.#until.kill;
+        const killAt = this.#killAt ?? this.#deadlines.kill;
         return killAt.awakeMs < leftBehindUntil.awakeMs ? killAt : leftBehindUntil;
       });
       clearTimeout(term);
     }
-    this.#say({ kind: 'ended', code, signal, at: instant(), isCutShort: this.#isCutShort });
+    this.#finish({ kind: 'ended', code, signal, at: instant(), wasTerminated: this.#wasTerminated });
   }
 
   /** Sends the final message to the holder, and exits. */
-  #say(message: FromWarden): void {
+  #finish(message: FromWatchdog): void {
     if (!process.connected) process.exit();
     process.send?.(message, () => process.exit());
   }
 }
 
 // A signal by name to `node` or `quoratectl` must miss the watchdog, or it would look like a signal to every process.
-process.title = 'lock-warden';
+process.title = 'lock-watchdog';
 
-let warden: Warden | undefined;
+let watchdog: Watchdog | undefined;
 
-process.on('message', (message: ToWarden) => {
+process.on('message', (message: ToWatchdog) => {
   switch (message.kind) {
     case 'start':
-      warden = new Warden(message.until);
-      return warden.start(message);
+      watchdog = new Watchdog(message.deadlines);
+      return watchdog.start(message);
     case 'hold':
-      return warden?.hold(message.until);
+      return watchdog?.hold(message.deadlines);
     case 'signal':
-      return warden?.signal(message.name, 'holder');
+      return watchdog?.signal(message.name, 'holder');
     case 'end':
-      return warden?.lost();
+      return watchdog?.lost();
   }
 });
-process.on('disconnect', () => (warden === undefined ? process.exit() : warden.orphaned()));
+process.on('disconnect', () => (watchdog === undefined ? process.exit() : watchdog.orphaned()));
 // A bug in the watchdog must not leave the command running unsupervised.
-process.on('uncaughtException', () => warden?.orphaned());
+process.on('uncaughtException', () => watchdog?.orphaned());
 // Signals that are sent to the watchdog are forwarded to the command.
 for (const name of ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT'] as const)
-  process.on(name, () => warden?.signal(name, 'warden'));
-process.send?.({ kind: 'ready' } satisfies FromWarden, () => undefined);
+  process.on(name, () => watchdog?.signal(name, 'watchdog'));
+process.send?.({ kind: 'ready' } satisfies FromWatchdog, () => undefined);

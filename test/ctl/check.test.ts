@@ -57,7 +57,7 @@ describe('check load', () => {
   it('says how long most took', () => {
     const times = timesOf(Array.from({ length: 200 }, (_, place) => 200 - place));
     expect(times).toEqual({ p50Ms: 100, p99Ms: 198, maxMs: 200 });
-    expect(timesText(times)).toBe('half take 100ms or less, one in a hundred 198ms, the longest took 200ms');
+    expect(timesText(times)).toBe('p50 100ms, p99 198ms, max 200ms');
   });
 });
 

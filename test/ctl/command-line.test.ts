@@ -12,3 +12,7 @@ it.each([
   const line = readCommandLine(['get', 'a', option], commands);
   expect(() => checkCommandLine(line, commands)).toThrow(expect.objectContaining({ hint }));
 });
+
+it.each(['--key-prefix', '--folder'])('check load takes its key prefix from %s', (option) => {
+  expect(readCommandLine(['check', 'load', option, '/probe'], commands).values.get('key-prefix')).toBe('/probe');
+});

@@ -90,7 +90,7 @@ describe('top', () => {
     members = await FakeMembers.start(three(looks));
     const environment = { QUORATE_ENDPOINTS: members.addresses[0] ?? '' };
     const { output } = await runCtl(['top', '--times', '1', '--interval', '100ms'], { environment });
-    const [, shown = ''] = output.split('Busiest folders of the last minute:\n');
+    const [, shown = ''] = output.split('Busiest key prefixes of the last minute:\n');
     expect(
       shown
         .trimEnd()
@@ -99,7 +99,7 @@ describe('top', () => {
     ).toEqual([
       'FOLDER | READS/S | WRITES/S | BY MEMBER',
       '/app/ | 1.0 | 2.0 | b 2.0, a 1.0',
-      'keys in no folder, and rare ones | 0.1 | 0.0 | a 0.1',
+      '(other keys) | 0.1 | 0.0 | a 0.1',
       '/\\x1b[2J/ | 0.1 | 0.0 | b 0.1',
     ]);
   });
@@ -306,12 +306,12 @@ it('a learner answers, though it does not list the members', async () => {
   members = await FakeMembers.start(three({ c: { isLearner: true } }));
   const [a = '', , c = ''] = members.addresses;
   const { output, code } = await runCtl(['status'], { environment: { QUORATE_ENDPOINTS: a } });
-  expect(output).toContain('3 of 3 members answer');
+  expect(output).toContain('3 of 3 members reachable');
   expect(output).toMatch(/^c +learner /m);
   expect(output).not.toContain('warning');
   expect(code).toBe(0);
   const alone = await runCtl(['status'], { environment: { QUORATE_ENDPOINTS: c } });
-  expect(alone.errors).toContain(`${c}: a learner, which does not tell the members`);
+  expect(alone.errors).toContain(`${c}: a learner, which does not serve the member list`);
   expect(alone.errors).toContain('--endpoints');
 });
 
@@ -391,7 +391,7 @@ it('tells times by one clock, whatever those of the members say', async () => {
   );
   const environment = { QUORATE_ENDPOINTS: members.addresses[0] ?? '' };
   const { output } = await runCtl(['doctor'], { environment });
-  expect(output).toMatch(/a has led for 2\dm/);
+  expect(output).toMatch(/a has been the leader for 2\dm/);
   expect(output).toContain('the leader was lost 3 times in the last hour');
   expect(output.trimEnd()).toMatch(/this member leads in term 3$/);
   const top = await runCtl(['top', '--times', '1', '--interval', '100ms'], { environment });
@@ -409,5 +409,5 @@ it('a write that gets no answer does not claim that nobody is there', async () =
   silent.close();
   expect(code).toBe(4);
   expect(errors).not.toContain('can be reached');
-  expect(errors).toContain('`quoratectl doctor` says why');
+  expect(errors).toContain('run `quoratectl doctor`');
 });

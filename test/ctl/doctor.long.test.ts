@@ -85,7 +85,7 @@ describe.skipIf(!requirePeer('quorate'))('doctor', () => {
       await delay(100);
     }
     await expect.poll(() => findings()).toContainEqual(expect.stringMatching(/busy-process$/));
-    expect(await says()).toContain('the process of m3 is blocked again and again');
+    expect(await says()).toContain('the event loop of m3 is repeatedly blocked');
   });
 
   it('names a member that the others do not reach, although it answers', async () => {
@@ -107,12 +107,12 @@ describe.skipIf(!requirePeer('quorate'))('doctor', () => {
     at(1).process.signal('SIGKILL');
     await at(1).process.exited;
     await expect.poll(() => findings()).toContain('warning member-silent');
-    expect(await says()).toMatch(/m2 does not answer: connection refused/);
+    expect(await says()).toMatch(/m2 is unreachable: connection refused/);
     at(2).process.signal('SIGKILL');
     await at(2).process.exited;
     await expect.poll(() => findings()).toContain('critical no-leader');
     const { output, code } = await runCtl(['status'], asked(0));
-    expect(output).toMatch(/1 of 3 voters answers, and an election needs 2\. Missing: m2 \(.*\); m3 \(/);
+    expect(output).toMatch(/1 of 3 voters reachable, and an election needs 2\. Missing: m2 \(.*\); m3 \(/);
     expect(code).toBe(1);
     for (const place of [1, 2]) members[place] = await start(at(place).spec);
     await expect.poll(() => findings()).not.toContain('critical no-leader');
@@ -142,11 +142,11 @@ describe.skipIf(!requirePeer('quorate'))('doctor, with certificates', () => {
     };
     const doctor = () => runCtl(['doctor'], { environment });
     try {
-      await expect.poll(async () => (await doctor()).output).toMatch(/the certificate of m1 ends in 4d/);
+      await expect.poll(async () => (await doctor()).output).toMatch(/the certificate of m1 expires in 4d/);
       // The member reads its files again by itself, but takes none that has expired already.
       authority.issue('member', { fromDays: -3, toDays: 20 / 86_400 });
       await expect.poll(async () => (await doctor()).errors).toMatch(/certificate has expired/);
-      expect((await doctor()).errors).toContain('renew the certificate or its authority');
+      expect((await doctor()).errors).toContain('renew the certificate or its CA');
     } finally {
       await member.stop();
       await rm(folder, { recursive: true, force: true });

@@ -2,7 +2,7 @@
 import type { Host } from '../../ctl/core/host.js';
 import { run } from '../../ctl/run.js';
 
-export interface Surroundings {
+export interface HostOptions {
   readonly environment?: Readonly<Record<string, string>>;
   readonly input?: string;
   readonly isTerminal?: boolean;
@@ -16,8 +16,8 @@ export interface Outcome {
   readonly code: number;
 }
 
-export async function runCtl(args: readonly string[], surroundings: Surroundings = {}): Promise<Outcome> {
-  const { environment = {}, input = '', isTerminal = false } = surroundings;
+export async function runCtl(args: readonly string[], hostOptions: HostOptions = {}): Promise<Outcome> {
+  const { environment = {}, input = '', isTerminal = false } = hostOptions;
   const pieces: Buffer[] = [];
   let errors = '';
   const host: Host = {

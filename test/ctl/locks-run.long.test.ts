@@ -17,7 +17,7 @@ import { isExploring, runs } from '../harness/seed.js';
 import { childrenOf, type CommandEnd, RunningCommand } from './running-command.js';
 
 /** Each in turn. */
-const faults = ['stopped', 'killed', 'cut off', 'without its warden', 'left by its child'] as const;
+const faults = ['stopped', 'killed', 'cut off', 'without its watchdog', 'left by its child'] as const;
 type Fault = (typeof faults)[number];
 
 const TRIALS = runs({ always: faults.length, exploring: 200 });
@@ -81,9 +81,9 @@ describe.skipIf(!requirePeer('quorate'))('locks run', () => {
     }
   });
 
-  it('ends a command whose warden dies before it can say that it has started it', async () => {
+  it('ends a command whose watchdog dies before it can say that it has started it', async () => {
     const file = join(folder, 'unannounced');
-    // So many at once that some wardens do not get their turn in time.
+    // So many at once that some watchdogs do not get their turn in time.
     const holders = Array.from({ length: 16 }, (_, place) => {
       const script = `kill -9 $PPID; while :; do echo ${place} >> '${file}'; sleep 0.01; done`;
       return run(endpoint, `unannounced ${place}`, '--', 'bash', '-c', script);
@@ -150,8 +150,8 @@ describe.skipIf(!requirePeer('quorate'))('locks run', () => {
       console.log('ready');`;
     const holder = run(endpoint, 'unit', '--', process.execPath, '-e', program);
     await expect.poll(() => holder.output).toBe('ready\n');
-    const [warden = NaN] = holder.children();
-    for (const pid of [...childrenOf(warden), warden, holder.pid]) process.kill(pid, 'SIGTERM');
+    const [watchdog = NaN] = holder.children();
+    for (const pid of [...childrenOf(watchdog), watchdog, holder.pid]) process.kill(pid, 'SIGTERM');
     expect(await holder.ended).toEqual({ code: 1, signal: null });
   });
 
@@ -170,7 +170,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', () => {
     const silent = createServer().listen(0, '127.0.0.1');
     await once(silent, 'listening');
     const waiting = run(`127.0.0.1:${(silent.address() as AddressInfo).port}`, 'any', '--', 'true');
-    await expect.poll(() => waiting.errors).toContain('waits for the lock');
+    await expect.poll(() => waiting.errors).toContain('waiting for the lock');
     const askedAt = performance.now();
     waiting.signal('SIGINT');
     expect(await waiting.ended).toEqual({ code: 130, signal: null });
@@ -205,7 +205,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', () => {
     expect(await codeOf('held', '--no-wait', '--if-held', 'skip', '--', 'false')).toBe(0);
     const waiting = run(endpoint, 'held', '--', 'true');
     await expect.poll(() => isWaitedFor('held')).toBe(true);
-    await expect.poll(() => waiting.errors).toContain('quoratectl: waits for the lock "held"\n');
+    await expect.poll(() => waiting.errors).toContain('quoratectl: waiting for the lock "held"\n');
     waiting.signal('SIGINT');
     expect(await waiting.ended).toEqual({ code: 130, signal: null });
     await holding.release();
@@ -236,7 +236,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', () => {
 });
 
 async function happens(fault: Fault, holder: RunningCommand, proxy: CuttingProxy): Promise<void> {
-  const [warden = 0] = holder.children();
+  const [watchdog = 0] = holder.children();
   switch (fault) {
     case 'stopped':
       return holder.signal('SIGSTOP');
@@ -244,12 +244,12 @@ async function happens(fault: Fault, holder: RunningCommand, proxy: CuttingProxy
       return holder.signal('SIGKILL');
     case 'cut off':
       return proxy.refuse();
-    case 'without its warden':
-      process.kill(warden, 'SIGKILL');
+    case 'without its watchdog':
+      process.kill(watchdog, 'SIGKILL');
       return;
     case 'left by its child':
       // The shell ends, its grandchild goes on.
-      for (const shell of childrenOf(warden)) process.kill(shell, 'SIGKILL');
+      for (const shell of childrenOf(watchdog)) process.kill(shell, 'SIGKILL');
   }
 }
 
@@ -260,7 +260,7 @@ function endOf(fault: Fault): CommandEnd {
       return { code: 123, signal: null };
     case 'killed':
       return { code: null, signal: 'SIGKILL' };
-    case 'without its warden':
+    case 'without its watchdog':
       return { code: 125, signal: null };
     case 'left by its child':
       return { code: 137, signal: null };

@@ -14,7 +14,7 @@ it('replaces the member through which it was asked', async () => {
   const environment = { QUORATE_ENDPOINTS: members.addresses[0] ?? '', QUORATE_TIMEOUT: '5s' };
   const { output, errors } = await runCtl(['members', 'replace', 'a', 'http://127.0.0.1:11000'], { environment });
   expect(errors).toBe('');
-  expect(output).toMatch(/^member a \(0{15}a\) is removed for good\.\nmember 0{14}dd is added\./);
+  expect(output).toMatch(/^removed member a \(0{15}a\)\.\nadded member 0{14}dd\./);
 });
 
 it('says who does not vote yet', async () => {

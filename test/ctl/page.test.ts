@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { commandHelp, overview } from '../../ctl/arguments/help.js';
 import { exitCodes } from '../../ctl/core/exit.js';
-import { guardCodes } from '../../ctl/supervisor/exit-code.js';
+import { runExitCodes } from '../../ctl/supervisor/exit-code.js';
 import { commands, groups } from '../../ctl/spec/commands.js';
 import { globalOptions, watchOption } from '../../ctl/spec/global-options.js';
 import { withReference } from '../../scripts/command-reference.js';
@@ -21,13 +21,13 @@ describe('the page about quoratectl', () => {
   it('explains every exit code', () => {
     const explained = [...page.matchAll(/^\| (\d+(?:, \d+)*) +\| \S/gm)].flatMap(([, codes = '']) => codes.split(', '));
     expect(new Set(explained.map(Number))).toEqual(
-      new Set([...Object.values(exitCodes), ...Object.values(guardCodes)]),
+      new Set([...Object.values(exitCodes), ...Object.values(runExitCodes)]),
     );
   });
 });
 
 describe('the command table', () => {
-  const options = [...globalOptions, watchOption, ...commands.flatMap((command) => command.options)];
+  const options = [...globalOptions, watchOption, ...commands.flatMap((command) => command.options ?? [])];
 
   it('gives each name to one command', () => {
     const names = commands.flatMap(({ name, aliases = [] }) => [name, ...aliases]);

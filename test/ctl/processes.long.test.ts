@@ -48,11 +48,11 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl in a shell', () => {
   });
 
   it('does not mind a reader that has read enough', async () => {
-    expect(await shell('set -o pipefail; quoratectl help | head -1')).toMatch(/^quoratectl looks into/);
+    expect(await shell('set -o pipefail; quoratectl help | head -1')).toMatch(/^quoratectl inspects/);
   });
 
   it('says that its output has no room, and fails', async () => {
-    const failed = { code: 1, stderr: expect.stringMatching(/^quoratectl: stdout takes no more: ENOSPC.*\n$/) };
+    const failed = { code: 1, stderr: expect.stringMatching(/^quoratectl: cannot write to stdout: ENOSPC.*\n$/) };
     await expect(shell('quoratectl help > /dev/full')).rejects.toMatchObject(failed);
     await expect(shell('quoratectl put k v -o json > /dev/full')).rejects.toMatchObject({
       code: 1,
@@ -143,7 +143,7 @@ describe.skipIf(!requirePeer('quorate', 'etcd', 'etcdctl'))('quoratectl with mem
   });
 
   it('finds all members from one endpoint, and what is wrong', async () => {
-    expect(await ctl('status')).toMatch(/^Healthy: 3 of 3 members answer, m\d leads\n/);
+    expect(await ctl('status')).toMatch(/^Healthy: 3 of 3 members reachable, m\d is the leader\n/);
     expect((await ctl('members', 'ls', '-o', 'raw')).split('\n')).toHaveLength(4);
     expect(await ctl('health', '--cluster', '-o', 'raw')).toMatch(/^(\S+ true\n){3}$/);
   });
@@ -156,7 +156,7 @@ describe.skipIf(!requirePeer('quorate', 'etcd', 'etcdctl'))('quoratectl with mem
     });
     await new Promise((held) => holder.stdout.once('data', held));
     expect(await ctl('locks', 'show', 'printer')).toMatch(
-      /^lock printer of etcd's API\nheld by: lease [0-9a-f]{16}\nnobody waits\n$/,
+      /^lock printer of etcd's API\nheld by: lease [0-9a-f]{16}\nno waiters\n$/,
     );
     holder.kill('SIGINT');
     expect(await ctl('locks', 'ls')).toContain('exit code 1');

@@ -1,7 +1,7 @@
 /** Records commands and their output, normalized for snapshot comparison. */
 import { expect } from 'vitest';
 import { resolve } from 'node:path';
-import { type Outcome, runCtl, type Surroundings } from './fake-host.js';
+import { type Outcome, runCtl, type HostOptions } from './fake-host.js';
 
 export const formats = ['table', 'json', 'raw'] as const;
 
@@ -9,7 +9,7 @@ export const formats = ['table', 'json', 'raw'] as const;
 export const typed: string[] = [];
 
 export class Transcript {
-  readonly #surroundings: Surroundings;
+  readonly #hostOptions: HostOptions;
   readonly #ids = new Map<string, string>();
   readonly #known: readonly (readonly [string, string])[];
   readonly #isMeasured: boolean;
@@ -20,10 +20,10 @@ export class Transcript {
    * padding.
    */
   constructor(
-    surroundings: Surroundings,
+    hostOptions: HostOptions,
     { known = [], isMeasured = false }: { known?: readonly (readonly [string, string])[]; isMeasured?: boolean } = {},
   ) {
-    this.#surroundings = surroundings;
+    this.#hostOptions = hostOptions;
     this.#known = known;
     this.#isMeasured = isMeasured;
   }
@@ -39,11 +39,11 @@ export class Transcript {
   async one(command: string, input?: string): Promise<Outcome> {
     typed.push(command);
     const args = (command.match(/'[^']*'|\S+/g) ?? []).map((word) => word.replace(/^'(.*)'$/s, '$1'));
-    const outcome = await runCtl(args, { ...this.#surroundings, ...(input !== undefined && { input }) });
+    const outcome = await runCtl(args, { ...this.#hostOptions, ...(input !== undefined && { input }) });
     const said = outcome.errors === '' ? '' : `stderr:\n${outcome.errors}`;
     const code = outcome.code === 0 ? '' : `exit code ${outcome.code}\n`;
     const end = outcome.output === '' || outcome.output.endsWith('\n') ? '' : '⏎\n';
-    this.#text += `$ quoratectl ${this.#steady(command)}\n${this.#steady(outcome.output)}${end}${this.#steady(said)}${code}\n`;
+    this.#text += `$ quoratectl ${this.#normalize(command)}\n${this.#normalize(outcome.output)}${end}${this.#normalize(said)}${code}\n`;
     return outcome;
   }
 
@@ -51,11 +51,11 @@ export class Transcript {
     await expect(this.#text).toMatchFileSnapshot(resolve(import.meta.dirname, `../testdata/ctl/${name}.txt`));
   }
 
-  #steady(text: string): string {
+  #normalize(text: string): string {
     let steady = text;
     for (const [found, instead] of this.#known) steady = steady.replaceAll(found, instead);
-    steady = steady.replace(/\b[0-9a-f]{32}\b/g, 'ATTEMPT').replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, recentAsWord);
-    if (this.#isMeasured) steady = withoutMeasures(steady);
+    steady = steady.replace(/\b[0-9a-f]{32}\b/g, 'ATTEMPT').replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, maskRecentTimestamp);
+    if (this.#isMeasured) steady = maskMeasurements(steady);
     // Server messages print IDs without leading zeros.
     return steady.replace(/\b[0-9a-f]{13,16}\b/g, (found) => {
       const id = found.padStart(16, '0');
@@ -68,12 +68,12 @@ export class Transcript {
 }
 
 /** Masks timestamps within a day of now. Fixed timestamps that a test chose are kept. */
-function recentAsWord(instant: string): string {
+function maskRecentTimestamp(instant: string): string {
   return Math.abs(Date.parse(instant) - Date.now()) < 86_400_000 ? 'INSTANT' : instant;
 }
 
 // Hashes are masked before durations, because a hash such as `1234567d` also matches the duration pattern.
-function withoutMeasures(text: string): string {
+function maskMeasurements(text: string): string {
   return text
     .replace(/("\w+": )-?\d+(\.\d+)?/g, '$1N')
     .replace(/^\d+$/gm, 'N')

@@ -311,9 +311,9 @@ it('completion, for each shell', async () => {
 });
 
 it('a tree of a key that is nothing but slashes', async () => {
-  const surroundings = { environment: { QUORATE_ENDPOINTS: endpoint } };
+  const hostOptions = { environment: { QUORATE_ENDPOINTS: endpoint } };
   await client.kv.put(`deep${'/x'.repeat(50_000)}`, '');
-  const { output, code } = await runCtl(['tree', 'deep'], surroundings);
+  const { output, code } = await runCtl(['tree', 'deep'], hostOptions);
   expect(code).toBe(0);
   expect(output.trimEnd().split('\n')).toHaveLength(101);
   expect(output).toContain('x/ (1 key)');
@@ -341,7 +341,7 @@ it('says who holds a lock that was taken away, and that nobody does while its lo
     (await runCtl(['locks', 'show', 'delayed'], { environment })).output.includes('beta');
   await expect.poll(isWaiting).toBe(true);
   const { output } = await runCtl(['locks', 'force', 'delayed', '--token', `${held.token}`], { environment });
-  expect(output).toMatch(/\n1 waits, and nobody holds it yet\.\n$/);
+  expect(output).toMatch(/\n1 waiter; the lock has no new holder yet\.\n$/);
   giveUp.abort();
   await waiting.catch(() => 0);
 });

@@ -1,6 +1,7 @@
 /** Failover, retries, login and argument checks of the admin API, against scripted members on a simulated clock. */
 import { AuthenticateResponse } from '@quorate/proto/etcd/auth.js';
-import { SnapshotResponse } from '@quorate/proto/etcd/maintenance.js';
+import { MemberListResponse } from '@quorate/proto/etcd/cluster.js';
+import { SnapshotResponse, StatusResponse } from '@quorate/proto/etcd/maintenance.js';
 import { expect, it } from 'vitest';
 import {
   type AdminClient,
@@ -123,6 +124,17 @@ it('a call with an endpoint goes to that member only, once', async () => {
   const { admin, sent } = scripted(() => REFUSED);
   await expect(admin.maintenance.status({ endpoint: 'http://c:2' })).rejects.toMatchObject({ member: 'c:2' });
   expect(members(sent)).toEqual(['c:2']);
+});
+
+it('moveLeader calls the leader at its advertised address', async () => {
+  const list = MemberListResponse.fromPartial({ members: [{ ID: 0xcn, clientURLs: ['http://c:2'] }] });
+  const replies: Record<string, Reply> = {
+    Status: StatusResponse.encode(StatusResponse.fromPartial({ leader: 0xcn })).finish(),
+    MemberList: MemberListResponse.encode(list).finish(),
+  };
+  const { admin, sent } = scripted(({ method }) => replies[method] ?? EMPTY);
+  expect(await admin.members.moveLeader('a')).toBe(true);
+  expect(sent.at(-1)).toMatchObject({ method: 'MoveLeader', member: 'c:2' });
 });
 
 it('logs in at a reachable member, and again when the token has expired', async () => {

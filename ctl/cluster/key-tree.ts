@@ -20,13 +20,9 @@ export interface Listing {
 const PAGE = 1_000;
 
 /** Lists the direct children of `dir` at one revision. `dir` is empty or ends with a slash. */
-export async function listFolder(
-  { admin, namespace }: Cluster,
-  folder: Buffer,
-  serializable: boolean,
-): Promise<Listing> {
+export async function listDir({ admin, namespace }: Cluster, dir: Buffer, serializable: boolean): Promise<Listing> {
   const options = { serializable, namespace, keysOnly: true };
-  const whole = prefixRange(folder);
+  const whole = prefixRange(dir);
   const children: Child[] = [];
   let { key } = whole;
   let revision = 0n;
@@ -35,7 +31,7 @@ export async function listFolder(
     if (revision === 0n) revision = BigInt(page.revision);
     const found = childrenOf(
       page.entries.map((entry) => entry.key),
-      folder.length,
+      dir.length,
     );
     const last = found.at(-1);
     if (!page.more || last === undefined) {
@@ -54,11 +50,11 @@ export async function listFolder(
 }
 
 /** Groups sorted keys into the children of a directory whose prefix is `dirBytes` long. */
-export function childrenOf(keys: readonly Buffer[], folderBytes: number): readonly Child[] {
+export function childrenOf(keys: readonly Buffer[], dirBytes: number): readonly Child[] {
   const children: { path: Buffer; keys: number | undefined }[] = [];
   for (const key of keys) {
     // A leading slash does not start a subdirectory.
-    const slash = key.indexOf('/', folderBytes + 1);
+    const slash = key.indexOf('/', dirBytes + 1);
     const last = children.at(-1);
     if (slash === -1) children.push({ path: key, keys: undefined });
     else if (last?.keys !== undefined && key.subarray(0, slash + 1).equals(last.path)) last.keys += 1;

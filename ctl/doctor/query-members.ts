@@ -8,16 +8,16 @@ import {
   type MemberStatus,
 } from '@quorate/client';
 import type { Cluster } from '../cluster/cluster.js';
-import { addressesOf, withoutVote } from '../cluster/members.js';
+import { addressesOf, nonVoterIds } from '../cluster/members.js';
 import { Failure, failureOf } from '../core/failure.js';
-import { RENEWAL } from './finding.js';
+import { CERTIFICATE_ADVICE } from './finding.js';
 import type { MemberView } from './cluster-view.js';
 
 const EVENTS_MAX = 500;
 
 interface Reply {
   readonly address: string;
-  readonly look: MemberReport | undefined;
+  readonly report: MemberReport | undefined;
   readonly status: MemberStatus;
   readonly events: readonly ClusterEvent[];
   /** Empty if the reply is from a learner, which does not serve the member list. */
@@ -25,55 +25,55 @@ interface Reply {
   readonly clock: MemberView['clock'];
 }
 
-type Asked = Reply | { readonly address: string; readonly problem: string; readonly isDenied: boolean };
+type QueryResult = Reply | { readonly address: string; readonly problem: string; readonly isDenied: boolean };
 
 export interface Members {
   readonly members: readonly MemberView[];
-  readonly strangers: readonly string[];
+  readonly foreignEndpoints: readonly string[];
 }
 
 /** Returns the state of each member. Throws Failure if no endpoint returns the member list. */
-export async function askMembers({ admin, target }: Cluster): Promise<Members> {
-  const askOne = (address: string): Promise<Asked> => ask(admin, address, target.lookMs);
-  const first = await Promise.all(admin.endpoints.map(askOne));
+export async function queryMembers({ admin, target }: Cluster): Promise<Members> {
+  const query = (address: string): Promise<QueryResult> => queryMember(admin, address, target.memberTimeoutMs);
+  const first = await Promise.all(admin.endpoints.map(query));
   const newest = first
     .filter(isReply)
     .filter((reply) => reply.members.length > 0)
     .toSorted((a, b) => progressOf(b) - progressOf(a))[0];
-  if (newest === undefined) throw nobody(first);
+  if (newest === undefined) throw noMemberFailure(first);
   const clusterId = clusterOf(newest);
   const others = newest.members
-    .filter((facts) => !first.some((one) => isReply(one) && isAtHome(one, facts)))
+    .filter((facts) => !first.some((one) => isReply(one) && isDirectReply(one, facts)))
     .flatMap(({ clientUrls }) => addressesOf(clientUrls))
     .filter((address) => !admin.endpoints.includes(address));
-  const asked = [...first, ...(await Promise.all(others.map(askOne)))];
-  const replies = asked.filter(isReply);
-  const voteless = withoutVote(newest.look);
-  const members = newest.members.map((facts) => ({ ...facts, isLearner: facts.isLearner || voteless.has(facts.id) }));
+  const results = [...first, ...(await Promise.all(others.map(query)))];
+  const replies = results.filter(isReply);
+  const nonVoters = nonVoterIds(newest.report);
+  const members = newest.members.map((facts) => ({ ...facts, isLearner: facts.isLearner || nonVoters.has(facts.id) }));
   return {
-    members: members.map((facts) => viewOf(facts, asked)),
-    strangers: replies.filter((reply) => clusterOf(reply) !== clusterId).map(({ address }) => address),
+    members: members.map((facts) => viewOf(facts, results)),
+    foreignEndpoints: replies.filter((reply) => clusterOf(reply) !== clusterId).map(({ address }) => address),
   };
 }
 
-async function ask(admin: Admin, address: string, timeoutMs: number): Promise<Asked> {
+async function queryMember(admin: Admin, address: string, timeoutMs: number): Promise<QueryResult> {
   const options = { endpoint: address, timeout: timeoutMs };
   const sentAt = Date.now();
-  const looked = admin.diagnosis.inspect(options).then((answer) => {
+  const inspected = admin.diagnosis.inspect(options).then((answer) => {
     const tookMs = Date.now() - sentAt;
     const clock = { aheadMs: answer.wallTimeMs - sentAt - tookMs / 2, errorMs: tookMs / 2 };
-    const slowRequests = answer.slowRequests.map((request) => inOwnTime(request, clock));
-    return { look: { ...answer, slowRequests }, clock };
-  }, unlessUnknown);
+    const slowRequests = answer.slowRequests.map((request) => toLocalTime(request, clock));
+    return { report: { ...answer, slowRequests }, clock };
+  }, ignoreUnimplemented);
   try {
     const [own, happened = [], stated, members] = await Promise.all([
-      looked,
-      admin.diagnosis.events({ ...options, limit: EVENTS_MAX }).catch(unlessUnknown),
+      inspected,
+      admin.diagnosis.events({ ...options, limit: EVENTS_MAX }).catch(ignoreUnimplemented),
       admin.maintenance.status(options),
-      admin.members.list(options).catch(noneOfLearner),
+      admin.members.list(options).catch(emptyIfLearner),
     ]);
-    const events = happened.map((event) => inOwnTime(event, own?.clock));
-    return { address, look: own?.look, clock: own?.clock, status: stated, events, members };
+    const events = happened.map((event) => toLocalTime(event, own?.clock));
+    return { address, report: own?.report, clock: own?.clock, status: stated, events, members };
   } catch (error) {
     const { exit } = failureOf(error);
     return { address, problem: problemOf(error), isDenied: exit === 'denied' };
@@ -84,20 +84,20 @@ async function ask(admin: Admin, address: string, timeoutMs: number): Promise<As
  * Converts a member's timestamp to this machine's clock, so that events of different members sort correctly. Only the
  * part of the clock offset that exceeds the measurement error is removed.
  */
-function inOwnTime<T extends { wallTimeMs: number }>(told: T, clock: MemberView['clock']): T {
-  if (clock === undefined) return told;
+function toLocalTime<T extends { wallTimeMs: number }>(item: T, clock: MemberView['clock']): T {
+  if (clock === undefined) return item;
   const { aheadMs, errorMs } = clock;
   const surelyMs = Math.sign(aheadMs) * Math.max(0, Math.abs(aheadMs) - errorMs);
-  return { ...told, wallTimeMs: told.wallTimeMs - Math.round(surelyMs) };
+  return { ...item, wallTimeMs: item.wallTimeMs - Math.round(surelyMs) };
 }
 
 /** A `catch` handler for etcd and older releases, which lack the Diagnosis service. */
-function unlessUnknown(error: unknown): undefined {
+function ignoreUnimplemented(error: unknown): undefined {
   if (isQuorateError(error, 'UNIMPLEMENTED')) return undefined;
   throw error;
 }
 
-function noneOfLearner(error: unknown): [] {
+function emptyIfLearner(error: unknown): [] {
   if (isQuorateError(error, 'NOT_ON_LEARNER')) return [];
   throw error;
 }
@@ -107,53 +107,53 @@ function problemOf(error: unknown): string {
   return error.detail === '' ? failureOf(error).message : error.detail;
 }
 
-function isReply(asked: Asked): asked is Reply {
-  return 'members' in asked;
+function isReply(results: QueryResult): results is Reply {
+  return 'members' in results;
 }
 
 const idOf = ({ status }: Reply): string => status.header.memberId;
 /** Whether the reply came from the member's advertised address. Any other address may be a load balancer. */
-const isAtHome = (reply: Reply, { id, clientUrls }: Member): boolean =>
+const isDirectReply = (reply: Reply, { id, clientUrls }: Member): boolean =>
   idOf(reply) === id && addressesOf(clientUrls).includes(reply.address);
 const clusterOf = ({ status }: Reply): string => status.header.clusterId;
 const progressOf = ({ status }: Reply): number => status.raftAppliedIndex;
 
-function nobody(asked: readonly Asked[]): Failure {
-  const problems = asked.map((one) =>
-    isReply(one) ? { ...one, problem: 'a learner, which does not tell the members', isDenied: false } : one,
+function noMemberFailure(results: readonly QueryResult[]): Failure {
+  const problems = results.map((one) =>
+    isReply(one) ? { ...one, problem: 'a learner, which does not serve the member list', isDenied: false } : one,
   );
   const detail = problems.map(({ address, problem }) => `${address}: ${problem}`).join('; ');
   if (problems.some(({ isDenied }) => isDenied)) {
     return new Failure('denied', detail, { hint: 'log in with --user NAME and --password-file FILE' });
   }
   const isExpired = problems.some(({ problem }) => /expired/i.test(problem));
-  return new Failure('unavailable', `no member answers: ${detail}`, {
+  return new Failure('unavailable', `no member is reachable: ${detail}`, {
     hint: isExpired
-      ? RENEWAL
-      : 'start the members, or name others with --endpoints; one that runs already says in its log what it waits for',
+      ? CERTIFICATE_ADVICE
+      : 'start the members, or correct --endpoints; if a member is running, check its log for what it is waiting for',
   });
 }
 
-function viewOf(facts: Member, asked: readonly Asked[]): MemberView {
+function viewOf(facts: Member, results: readonly QueryResult[]): MemberView {
   const { id, name, isLearner, clientUrls } = facts;
   const addresses = addressesOf(clientUrls);
-  const replies = asked.filter(isReply).filter((one) => idOf(one) === id);
-  const reply = replies.find((one) => isAtHome(one, facts)) ?? replies[0];
-  const tried = asked.find((one) => !isReply(one) && addresses.includes(one.address));
+  const replies = results.filter(isReply).filter((one) => idOf(one) === id);
+  const reply = replies.find((one) => isDirectReply(one, facts)) ?? replies[0];
+  const tried = results.find((one) => !isReply(one) && addresses.includes(one.address));
   const [address = ''] = addresses;
   const shown = name === '' ? (address === '' ? id : address) : name;
   if (reply !== undefined) {
-    const { look, status, events, clock } = reply;
-    return { id, name: shown, address: reply.address, isLearner, look, status, events, clock, problem: undefined };
+    const { report, status, events, clock } = reply;
+    return { id, name: shown, address: reply.address, isLearner, report, status, events, clock, problem: undefined };
   }
   const problem =
-    tried !== undefined && 'problem' in tried ? tried.problem : 'it has not started yet, or advertises no address';
+    tried !== undefined && 'problem' in tried ? tried.problem : 'not started yet, or no client URL advertised';
   return {
     id,
     name: shown,
     address,
     isLearner,
-    look: undefined,
+    report: undefined,
     status: undefined,
     events: [],
     clock: undefined,

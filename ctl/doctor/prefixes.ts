@@ -1,8 +1,8 @@
 /** Sums the members' request rates of the last minute by key prefix. */
-import { shownBytes } from '../output/text.js';
-import { type MemberView, answers } from './cluster-view.js';
+import { formatBytes } from '../output/text.js';
+import { type MemberView, isReachable } from './cluster-view.js';
 
-export interface BusyFolder {
+export interface BusyPrefix {
   /** The key prefix, including its trailing slash. The empty prefix collects all remaining keys. */
   readonly folder: string;
   /** Reads per second. */
@@ -15,12 +15,12 @@ export interface BusyFolder {
 const MINUTE_MS = 60_000;
 
 /** Returns the prefixes, busiest first. */
-export function busyFolders(members: readonly MemberView[]): readonly BusyFolder[] {
-  const folders = new Map<string, BusyFolder>();
-  for (const { name: member, look } of members.filter(answers)) {
-    const seconds = Math.max(1, Math.min(look?.upMs ?? 0, MINUTE_MS) / 1_000);
-    for (const load of look?.folders ?? []) {
-      const folder = shownBytes(load.folder);
+export function busyPrefixes(members: readonly MemberView[]): readonly BusyPrefix[] {
+  const folders = new Map<string, BusyPrefix>();
+  for (const { name: member, report } of members.filter(isReachable)) {
+    const seconds = Math.max(1, Math.min(report?.upMs ?? 0, MINUTE_MS) / 1_000);
+    for (const load of report?.folders ?? []) {
+      const folder = formatBytes(load.folder);
       const [reads, writes] = [load.reads / seconds, load.writes / seconds];
       const known = folders.get(folder) ?? { folder, reads: 0, writes: 0, by: [] };
       folders.set(folder, {
