@@ -182,7 +182,7 @@ export class NodeGrantMember implements GrantMember {
       const { grants } = this.#node.machine;
       if (!this.#isFresh(change)) return undefined;
       const entry = grants.find(attempt);
-      if (entry === undefined) throw new QuorateError('GRANT_NOT_FOUND', `attempt ${attempt} is lost or was given up`);
+      if (entry === undefined) throw new QuorateError('GRANT_NOT_FOUND', `attempt ${attempt} was lost or released`);
       if (entry.token === 0) holder = this.blockingHolder(attempt, options);
       if (entry.token === 0 || until === 'lost') return undefined;
       const now = answer(entry);

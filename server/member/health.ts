@@ -94,8 +94,8 @@ export class MemberHealth implements Health {
     const now = this.#clock.now();
     if (now - freshAt <= FRESH_MS || now - confirmedAt > FRESH_MS) return undefined;
     const diskMs = this.#diskCallMs();
-    const why = diskMs < DISK_SLOW_MS ? '' : `: its disk has not answered for ${durationText(diskMs)}`;
-    return `this member lacks what was committed in the last ${durationText(now - freshAt)}${why}`;
+    const why = diskMs < DISK_SLOW_MS ? '' : `: its disk has not responded for ${durationText(diskMs)}`;
+    return `this member has not applied what was committed in the last ${durationText(now - freshAt)}${why}`;
   }
 
   #quorumProblem(): string | undefined {
@@ -104,7 +104,7 @@ export class MemberHealth implements Health {
     const age = this.#clock.now() - confirmedAt;
     if (age <= FRESH_MS) return undefined;
     const since =
-      confirmedAt === -Infinity ? 'no majority has answered yet' : `no majority for ${Math.round(age / 1000)} s`;
+      confirmedAt === -Infinity ? 'no majority has responded yet' : `no majority for ${Math.round(age / 1000)} s`;
     return leader === 0n ? `${since}, and no leader is known` : since;
   }
 

@@ -110,7 +110,7 @@ export class RangeReader {
     }
     const keysMax = Math.floor((this.#heap?.()?.limitBytes ?? HEAP_BYTES_USUAL) / HEAP_BYTES_PER_KEY);
     if (this.#keys <= keysMax || this.#inProgress === 1) return;
-    const detail = `reads that are under way have ${this.#keys} keys, at most ${keysMax}: use a limit`;
+    const detail = `concurrent reads have selected ${this.#keys} keys, at most ${keysMax}: use a limit`;
     throw new QuorateError('TOO_MANY_REQUESTS', detail);
   }
 

@@ -106,7 +106,7 @@ export class Requests {
     if (keys <= LIMITS.comparedKeysMax) return;
     throw new QuorateError(
       'TOO_MANY_OPS',
-      `its compares look at about ${keys} keys, at most ${LIMITS.comparedKeysMax}`,
+      `the compares would examine about ${keys} keys, at most ${LIMITS.comparedKeysMax}`,
     );
   }
 
@@ -187,11 +187,12 @@ export class Requests {
     return new Promise<T>((resolve, reject) => {
       const refuse = (detail: string, cause?: unknown): void => reject(new QuorateError(late, detail, { cause }));
       const wait = Math.max(0, deadline - this.#clock.now());
-      const timer = this.#clock.setTimer(() => refuse('not answered in time'), wait);
+      const timer = this.#clock.setTimer(() => refuse('the response was not ready in time'), wait);
       const failed = (error: unknown): void => {
         // This is neither a request error nor a store closed by shutdown. Pass the bug or disk failure through.
         if (!(error instanceof QuorateError) && this.#node.isServing) reject(error);
-        else if (late === 'OUTCOME_UNKNOWN') refuse('done, but the answer cannot be told', error);
+        else if (late === 'OUTCOME_UNKNOWN')
+          refuse('the write was applied, but its response could not be built', error);
         else reject(error instanceof QuorateError ? error : new QuorateError('STOPPED', '', { cause: error }));
       };
       void answer.then(resolve, failed).then(() => timer.cancel());
@@ -238,7 +239,7 @@ export function resultOf<K extends CommandResult['kind']>(
 ): Extract<CommandResult, { kind: K }> {
   const { outcome } = applied;
   if (outcome.ok && isKind(outcome.result, kind)) return outcome.result;
-  throw new InvariantError('a result of another kind than the command', { kind });
+  throw new InvariantError('the result kind does not match the command', { kind });
 }
 
 function isKind<K extends CommandResult['kind']>(
@@ -251,7 +252,9 @@ function isKind<K extends CommandResult['kind']>(
 /** Converts a timeout during authorization to DEADLINE_EXCEEDED, which tells the client that nothing was proposed. */
 function asOfWrite(error: unknown): never {
   const isLate = error instanceof QuorateError && error.code === 'TIMEOUT';
-  throw isLate ? new QuorateError('DEADLINE_EXCEEDED', 'no leader confirmed in time what the caller may do') : error;
+  throw isLate
+    ? new QuorateError('DEADLINE_EXCEEDED', 'no leader confirmed the permissions of the caller in time')
+    : error;
 }
 
 /**
@@ -270,7 +273,7 @@ function settle<T>(
       reject(error);
       return;
     }
-    reject(new QuorateError('OUTCOME_UNKNOWN', 'the member stops'));
+    reject(new QuorateError('OUTCOME_UNKNOWN', 'the member is stopping'));
     throw error;
   }
 }

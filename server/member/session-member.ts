@@ -169,7 +169,7 @@ export class NodeSessionMember implements SessionMember {
   #answer(applied: Applied): Maybe<WriteReply> {
     const { outcome, revision } = applied;
     if (!outcome.ok) throw errorOf(outcome);
-    assert(isSessionOutcome(outcome), 'a write of a session has the result of another command');
+    assert(isSessionOutcome(outcome), 'a session write has the result of a non-session command');
     const { result } = outcome;
     switch (result.kind) {
       case 'put':

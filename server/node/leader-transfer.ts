@@ -20,7 +20,7 @@ export async function handOver(
   await until(() => successorOf(raft) !== undefined, 2 * options.heartbeatMs);
   const to = successorOf(raft);
   if (to === undefined) return;
-  logger.info('handing leadership over', { to });
+  logger.info('transferring leadership', { to });
   transfer(to);
   await until(() => raft.role !== 'leader' && raft.leader !== 0n, options.electionMs);
 }

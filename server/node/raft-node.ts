@@ -329,7 +329,7 @@ export class RaftNode implements PeerReceiver {
     // A new snapshot would overwrite the staged one that is being installed.
     if (this.#isReloading) throw new QuorateError('TOO_MANY_REQUESTS', 'another snapshot is being installed');
     const { meta, writer, isLatest } = await this.#snapshots.receive(incoming);
-    if (!isLatest()) throw new QuorateError('TOO_MANY_REQUESTS', 'another snapshot came after it');
+    if (!isLatest()) throw new QuorateError('TOO_MANY_REQUESTS', 'a newer snapshot replaced this one');
     const { from, term } = incoming;
     this.#guard(() => {
       this.#raft.step({ type: 'installSnapshot', from, to: this.#raft.id, term, meta });

@@ -38,7 +38,7 @@ export class LoginLimits {
   #checkOne(key: string, max: number): void {
     if ((this.#failures.get(key) ?? 0) < max) return;
     const seconds = Math.ceil((this.#endsAt - this.#clock.now()) / 1_000);
-    throw new QuorateError('TOO_MANY_REQUESTS', `${max} logins have failed: the next one in ${seconds} s`);
+    throw new QuorateError('TOO_MANY_REQUESTS', `${max} logins have failed: retry in ${seconds} s`);
   }
 
   #begin(): void {

@@ -121,7 +121,7 @@ export class Logins {
   async run<T>(work: () => Promise<T>): Promise<T> {
     if (this.#running >= CONCURRENT_MAX) {
       if (this.#waiting.length >= WAITING_MAX) {
-        throw new QuorateError('TOO_MANY_REQUESTS', `${WAITING_MAX} passwords wait to be checked`);
+        throw new QuorateError('TOO_MANY_REQUESTS', `${WAITING_MAX} password checks are already queued`);
       }
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
     }

@@ -70,7 +70,8 @@ export class Elections {
 
   sent(to: NodeId, message: Message): void {
     if (message.type === 'heartbeat') this.#parts.contacts.requestSent(to);
-    else if (message.type === 'timeoutNow') this.#transfer = `it hands over to ${this.#parts.nameOf(to)}`;
+    else if (message.type === 'timeoutNow')
+      this.#transfer = `it is transferring leadership to ${this.#parts.nameOf(to)}`;
     else if (message.type === 'voteRequest') {
       // Record the leader loss first, to keep events in order. The node reports it only at the end of the iteration.
       this.#lose();
@@ -82,9 +83,9 @@ export class Elections {
   received(from: NodeId, message: Message): void {
     // Keep our own timestamp: a removed member's stats are dropped, and it may be the leader until then.
     if (from === this.#leader) this.#lastHeardAt = this.#parts.clock.now();
-    if (message.type === 'timeoutNow') this.#transfer = 'it hands over to this member';
+    if (message.type === 'timeoutNow') this.#transfer = 'it is transferring leadership to this member';
     else if (message.type === 'voteRequest' && message.transfer) {
-      this.#transfer = `it hands over to ${this.#parts.nameOf(from)}`;
+      this.#transfer = `it is transferring leadership to ${this.#parts.nameOf(from)}`;
     } else if (message.type === 'voteResponse') {
       const { isPre, votes } = this.#round ?? {};
       if (isPre === message.pre && votes?.has(from) === true) {
@@ -104,16 +105,17 @@ export class Elections {
   #obstacle(): string {
     const { node, nameOf } = this.#parts;
     const { voters } = node.core.conf;
-    if (voters.length === 0) return 'this member has not heard from its cluster yet';
+    if (voters.length === 0) return 'this member has had no contact with its cluster yet';
     const missing = voters.flatMap((id) => this.#absenceOf(id) ?? []);
     const needed = Math.floor(voters.length / 2) + 1;
     if (voters.length - missing.length < needed) {
       return `an election needs ${needed} of ${voters.length} votes, and ${missing.join(', ')}`;
     }
-    if (!isVoter(node.core.conf, node.id)) return 'this member has no vote, and the others elect nobody';
+    if (!isVoter(node.core.conf, node.id))
+      return 'this member is not a voter, and the voters have not elected a leader';
     const refusing = [...(this.#round?.votes ?? [])].flatMap(([id, vote]) => (vote === 'refused' ? id : []));
     if (refusing.length === 0) return 'an election is under way';
-    return `${refusing.map(nameOf).join(' and ')} refused: whoever hears a leader does, and whoever has newer entries`;
+    return `${refusing.map(nameOf).join(' and ')} refused to vote, which a member does if it still has a leader or has a newer log`;
   }
 
   /** Describes why a voter is unreachable, or returns undefined if it is reachable. */
@@ -133,7 +135,7 @@ export class Elections {
     const reason = this.#transfer ?? this.#lossOf(former);
     this.#lastHeardAt = former === node.id ? clock.now() : (contacts.heardAt(former) ?? this.#lastHeardAt);
     this.#leader = 0n;
-    this.#loss = `${former === node.id ? 'this member' : nameOf(former)} leads no more: ${reason}`;
+    this.#loss = `${former === node.id ? 'this member' : nameOf(former)} is no longer the leader: ${reason}`;
     events.add('leader-lost', this.#loss);
   }
 
@@ -147,10 +149,10 @@ export class Elections {
       const silenceMs = clock.now() - (contacts.heardAt(former) ?? this.#lastHeardAt);
       return `it has been silent for ${durationText(silenceMs)}${problem === undefined ? '' : ` (${problem})`}`;
     }
-    if (diskCallMs() >= electionMs) return `its disk has not answered for ${durationText(diskCallMs())}`;
-    if (!isVoter(conf, node.id)) return 'it votes no more';
+    if (diskCallMs() >= electionMs) return `its disk has not responded for ${durationText(diskCallMs())}`;
+    if (!isVoter(conf, node.id)) return 'it is no longer a voter';
     if (term > this.#term) return `there is an election in term ${term}`;
-    return `no majority has answered it for ${durationText(electionMs)}`;
+    return `no majority has responded to it for ${durationText(electionMs)}`;
   }
 
   /** Returns the round that a vote request belongs to. A second request to the same peer starts a new round. */
@@ -159,7 +161,7 @@ export class Elections {
     if (known?.isPre === isPre && known.term === term && !known.votes.has(to)) return known;
     const isNext = known?.isPre === true && !isPre && known.term === term;
     if (known === undefined) {
-      this.#parts.events.add('election-begun', `this member asks for votes, because ${this.#loss}`);
+      this.#parts.events.add('election-begun', `this member started an election, because ${this.#loss}`);
     } else if (!isNext) this.#failed(known);
     const round: Round = { isPre, term, votes: new Map() };
     this.#round = round;
@@ -174,7 +176,7 @@ export class Elections {
     const named = (wanted: string): string =>
       [...votes].flatMap(([id, vote]) => (vote === wanted ? nameOf(id) : [])).join(' and ');
     const [silent, refusing] = [named('none'), named('refused')];
-    const causes = [silent && `${silent} did not answer`, refusing && `${refusing} refused`].filter(
+    const causes = [silent && `${silent} did not respond`, refusing && `${refusing} refused`].filter(
       (one) => one !== '',
     );
     const text = `this member got no majority: ${causes.join(', ') || 'the votes came too late'}`;

@@ -33,27 +33,27 @@ const CHECK_INTERVAL_MS = 500;
 const FAILURE_MS = 60_000;
 
 const ALARMS: Readonly<Record<AlarmType, Readonly<Record<'raise' | 'clear', string>>>> = {
-  noSpace: { raise: 'has no space left: the cluster stores nothing more', clear: 'has space again' },
+  noSpace: { raise: 'is out of space: the cluster rejects writes that add data', clear: 'has space again' },
   corrupt: {
-    raise: 'has damaged data: the cluster changes nothing more',
-    clear: 'is no longer said to have damaged data',
+    raise: 'has corrupt data: the cluster rejects changes',
+    clear: 'is no longer marked as corrupt',
   },
 };
 
 const RECORDED_COMMANDS = ['grantForce', 'changeAuth', 'changeAlarm', 'leaseExpire'] as const;
 
 const AUTH_CHANGES: Readonly<Record<AuthChange['kind'], string>> = {
-  enable: 'clients have to log in from now on',
-  disable: 'clients need not log in any more',
+  enable: 'authentication was enabled',
+  disable: 'authentication was disabled',
   addUser: 'a user was added',
-  setPassword: 'a user has another password',
+  setPassword: 'the password of a user was changed',
   deleteUser: 'a user was deleted',
   addRole: 'a role was added',
   deleteRole: 'a role was deleted',
-  grantRole: 'a user was given a role',
-  revokeRole: 'a role was taken from a user',
-  grantPermission: 'a role may do more',
-  revokePermission: 'a role may do less',
+  grantRole: 'a role was granted to a user',
+  revokeRole: 'a role was revoked from a user',
+  grantPermission: 'a permission was granted to a role',
+  revokePermission: 'a permission was revoked from a role',
 };
 
 export class EventRecorder {
@@ -79,11 +79,7 @@ export class EventRecorder {
     node.onLeadershipChange((leadership) => this.#membersChanged(leadership));
     node.onEvents(
       () => undefined,
-      () =>
-        events.add(
-          'snapshot-installed',
-          `the state of another member became this one's, at revision ${node.machine.revision}`,
-        ),
+      () => events.add('snapshot-installed', `this member installed a snapshot at revision ${node.machine.revision}`),
     );
     node.stateListeners.onApplied(RECORDED_COMMANDS, (command, applied, caller) =>
       this.#applied(command, applied, caller),
@@ -100,14 +96,14 @@ export class EventRecorder {
 
   snapshotSent(to: NodeId, index: LogIndex): void {
     const { events, nameOf } = this.#parts;
-    events.add('snapshot-sent', `${nameOf(to)} was far behind and has taken the whole state, up to entry ${index}`);
+    events.add('snapshot-sent', `${nameOf(to)} was far behind and received a snapshot at index ${index}`);
   }
 
   snapshotFailed(to: NodeId, error: unknown): void {
     const name = this.#parts.nameOf(to);
     if (!this.#failures.isDue(name)) return;
     const reason = error instanceof Error ? error.message : String(error);
-    this.#parts.events.add('snapshot-failed', `${name} is far behind and could not take the whole state: ${reason}`);
+    this.#parts.events.add('snapshot-failed', `${name} is far behind, and sending it a snapshot failed: ${reason}`);
   }
 
   #check(): void {
@@ -115,7 +111,10 @@ export class EventRecorder {
     for (const { id } of this.#members) if (id !== node.id) this.#checkPeer(id);
     const expired = this.#expiry.take();
     if (expired !== undefined) {
-      events.add('leases-expired', `${expired} leases ended within seconds, because their clients did not renew them`);
+      events.add(
+        'leases-expired',
+        `${expired} leases expired within seconds, because their clients did not renew them`,
+      );
     }
     this.#checkWarnings();
     this.start();
@@ -132,7 +131,7 @@ export class EventRecorder {
       events.add('peer-lost', `${nameOf(id)} ${absenceText(contact)}`);
     } else {
       this.#lost.delete(id);
-      events.add('peer-found', `${nameOf(id)} is there again`);
+      events.add('peer-found', `${nameOf(id)} is reachable again`);
     }
   }
 
@@ -171,7 +170,7 @@ export class EventRecorder {
     if (!outcome.ok) return;
     if (command.kind === 'grantForce') {
       const names = `${JSON.stringify(bytesFrom(command.name).toString())}, token ${command.token}${this.#by(caller)}`;
-      events.add('grant-forced', 'an operator took a grant from its holder', names);
+      events.add('grant-forced', 'an operator forcibly released a grant', names);
     } else if (command.kind === 'changeAuth') {
       events.add('users-changed', AUTH_CHANGES[command.change.kind], `${namesIn(command.change)}${this.#by(caller)}`);
     } else if (command.kind === 'changeAlarm' && writes.length > 0) {
@@ -190,7 +189,7 @@ export class EventRecorder {
 function absenceText({ isConnected, silenceMs, problem }: Contact): string {
   const why = problem === undefined ? '' : `: ${problem}`;
   if (silenceMs === undefined) return `was not reached since this member started${why}`;
-  return `has not ${isConnected ? 'answered' : 'been connected'} for ${durationText(silenceMs)}${why}`;
+  return `has not ${isConnected ? 'responded' : 'been connected'} for ${durationText(silenceMs)}${why}`;
 }
 
 function changeOf(
@@ -200,9 +199,11 @@ function changeOf(
   now: ConfState,
 ): string | undefined {
   const learns = isLearner(now, member.id);
-  if (former === undefined) return `has joined the cluster${learns ? ', without a vote' : ''}`;
-  if (isLearner(before, member.id) && !learns) return 'has a vote from now on';
-  return former.peerUrls.join() === member.peerUrls.join() ? undefined : `is reached at ${member.peerUrls.join(', ')}`;
+  if (former === undefined) return `has joined the cluster${learns ? ' as a learner' : ''}`;
+  if (isLearner(before, member.id) && !learns) return 'was promoted to a voter';
+  return former.peerUrls.join() === member.peerUrls.join()
+    ? undefined
+    : `has new peer URLs: ${member.peerUrls.join(', ')}`;
 }
 
 /** Returns the user and role names in a change, JSON-quoted so that special characters are escaped. */

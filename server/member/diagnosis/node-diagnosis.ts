@@ -76,12 +76,12 @@ export class NodeDiagnosis implements Diagnosis {
 
   /** Must be created before the node starts. */
   constructor(parts: NodeDiagnosisParts) {
-    const { node, transport, stats: measures, clock, clusterId, electionMs, diskCallMs, warnings } = parts;
+    const { node, transport, stats, clock, clusterId, electionMs, diskCallMs, warnings } = parts;
     this.#parts = parts;
     this.#requests = new Requests(node, clock, clusterId);
     this.#startedAt = clock.now();
     this.#events = new ClusterEvents(clock);
-    this.#contacts = new Contacts({ ...parts, peerStats: measures.peers });
+    this.#contacts = new Contacts({ ...parts, peerStats: stats.peers });
     const shared = { node, contacts: this.#contacts, events: this.#events, clock, electionMs };
     const nameOf = (id: NodeId): string => nameIn(node.machine.members(), id);
     const elections = new Elections({ ...shared, nameOf, diskCallMs });
@@ -92,16 +92,16 @@ export class NodeDiagnosis implements Diagnosis {
     this.#slowLog = new SlowLog(parts);
     this.#leaderlessLog = new LeaderlessLog({ ...parts, leaderlessReason: () => elections.leaderlessReason() });
     this.#slow = new SlowRequests({
-      calls: measures.calls,
+      calls: stats.calls,
       causes,
       log: this.#slowLog,
       clock,
       diskCallMs,
-      lateMs: () => measures.loopDelays.lateMs,
+      lateMs: () => stats.loopDelays.lateMs,
       hasOthers: () => node.core.conf.voters.length > 1,
     });
-    measures.syncs.onLong(LONG_MS, (ms) => causes.lasted('disk', ms));
-    measures.loopDelays.timings.onLong(LONG_MS, (ms) => causes.lasted('process', ms));
+    stats.syncs.onLong(LONG_MS, (ms) => causes.lasted('disk', ms));
+    stats.loopDelays.timings.onLong(LONG_MS, (ms) => causes.lasted('process', ms));
     node.onLeadershipChange(({ leader, term }) => {
       causes.leaderChanged(leader !== 0n);
       elections.leadershipChanged(leader, term);
@@ -117,7 +117,7 @@ export class NodeDiagnosis implements Diagnosis {
 
   start(): void {
     const { name, version } = this.#parts.facts;
-    this.#events.add('member-started', `${name === '' ? 'this member' : name} has started, with release ${version}`);
+    this.#events.add('member-started', `${name === '' ? 'this member' : name} has started with version ${version}`);
     this.#recorder.start();
     this.#leaderlessLog.start();
   }
@@ -129,7 +129,7 @@ export class NodeDiagnosis implements Diagnosis {
   }
 
   async report(caller: Caller): Promise<MemberReport> {
-    const { node, clock, stats: measures, facts, quotaBytes } = this.#parts;
+    const { node, clock, stats, facts, quotaBytes } = this.#parts;
     const dataBytes = await this.#stored();
     const { machine } = node;
     const { role, vote, leader, lastIndex, lastTerm, commitIndex, appliedIndex, conf } = node.status();
@@ -148,8 +148,8 @@ export class NodeDiagnosis implements Diagnosis {
       commitIndex,
       appliedIndex,
       peers: this.#peers(),
-      syncs: measures.syncs.lastMinute(),
-      loopDelays: measures.loopDelays.timings.lastMinute(),
+      syncs: stats.syncs.lastMinute(),
+      loopDelays: stats.loopDelays.timings.lastMinute(),
       slowRequests: this.#slow.slowest().map((request) => (isRoot ? request : { ...request, caller: '' })),
       dataBytes,
       disk: this.#parts.disk(),
@@ -160,7 +160,7 @@ export class NodeDiagnosis implements Diagnosis {
       watchersBehind: this.#parts.watchersBehind(),
       warnings: this.warnings(),
       compactRevision: machine.compactedRevision,
-      requests: measures.calls.totals(),
+      requests: stats.calls.totals(),
       folders: isRoot ? this.#parts.hotPrefixes() : [],
     };
   }
@@ -198,7 +198,7 @@ export class NodeDiagnosis implements Diagnosis {
   }
 
   #peers(): readonly PeerView[] {
-    const { node, stats: measures } = this.#parts;
+    const { node, stats } = this.#parts;
     const { conf, leader, peers } = node.status();
     return node.machine
       .members()
@@ -212,7 +212,7 @@ export class NodeDiagnosis implements Diagnosis {
           isConnected,
           silenceMs,
           problem,
-          roundTrips: measures.peers.all().get(id)?.roundTrips.lastMinute() ?? NONE,
+          roundTrips: stats.peers.all().get(id)?.roundTrips.lastMinute() ?? NONE,
           matchIndex: progress?.match ?? 0,
           isLearner: isLearner(conf, id),
           takesSnapshot: progress?.mode === 'snapshot',

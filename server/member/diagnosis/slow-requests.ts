@@ -50,7 +50,7 @@ const REASONS: Readonly<Record<SlowCause, string>> = {
 };
 /** Methods that are slow because of their own work rather than consensus, with the reason to report. */
 const OWN_WORK: ReadonlyMap<string, string> = new Map([
-  ['/etcdserverpb.Maintenance/Status', 'asked the disk how much it stores'],
+  ['/etcdserverpb.Maintenance/Status', 'queried the size of the store'],
   ['/etcdserverpb.Maintenance/Hash', 'read all data'],
   ['/etcdserverpb.Maintenance/HashKV', 'read all data'],
   ['/etcdserverpb.Auth/Authenticate', 'checked a password'],
@@ -100,7 +100,7 @@ export class SlowRequests {
     if (main !== undefined && shares[main] >= SHARE_MIN * ms) return REASONS[main];
     const own = OWN_WORK.get(name);
     if (own !== undefined) return own;
-    if (answerBytes >= LARGE_BYTES) return 'made a large answer';
-    return hasOthers() ? 'waited for a majority of the members' : 'its cause is not known';
+    if (answerBytes >= LARGE_BYTES) return 'built a large response';
+    return hasOthers() ? 'waited for a majority of the members' : 'the cause is unknown';
   }
 }

@@ -51,7 +51,7 @@ export class AutoDefrag {
     try {
       await this.#defragmentIfNeeded();
     } catch (error) {
-      logger.warn('cannot free space in the files of the data', { error });
+      logger.warn('automatic defragmentation failed', { error });
     }
     if (this.#timer !== undefined) this.start();
   }
@@ -65,6 +65,6 @@ export class AutoDefrag {
     if (usedBytes / allocatedBytes >= USED_SHARE_MIN || !hasChanged) return;
     await member.defragment();
     this.#leftBytes = await store.allocatedBytes();
-    logger.info('space freed in the files of the data', { usedBytes, allocatedBytes, leftBytes: this.#leftBytes });
+    logger.info('automatic defragmentation finished', { usedBytes, allocatedBytes, leftBytes: this.#leftBytes });
   }
 }

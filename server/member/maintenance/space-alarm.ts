@@ -161,11 +161,11 @@ export class SpaceAlarm {
     const fields = { member: memberName(alarm.member), ...this.#space.describe() };
     try {
       await member.changeAlarm({ change, alarm }, AS_MEMBER);
-      if (change === 'raise') logger.error('no space left: the cluster refuses to store more', fields);
-      else logger.info('the cluster stores data again', fields);
+      if (change === 'raise') logger.error('out of space: NOSPACE alarm raised', fields);
+      else logger.info('NOSPACE alarm cleared', fields);
     } catch (error) {
       // The next check retries.
-      if (this.#failures.isDue(change)) logger.warn(`the alarm about space: cannot ${change} it`, { ...fields, error });
+      if (this.#failures.isDue(change)) logger.warn(`cannot ${change} the NOSPACE alarm`, { ...fields, error });
     }
   }
 
@@ -182,7 +182,7 @@ export class SpaceAlarm {
     this.#hasWarnedOfHistory = this.#hasMuchHistory;
     const share = WARNED_SHARES.find((one) => this.#usedShare >= one) ?? 0;
     if (share > this.#warnedShare) {
-      this.#parts.logger.warn('space runs out: delete keys and compact', this.#space.describe());
+      this.#parts.logger.warn('running out of space: delete keys and compact', this.#space.describe());
     }
     if (share > this.#warnedShare || this.#usedShare < this.#warnedShare * FORGOTTEN_SHARE) this.#warnedShare = share;
   }

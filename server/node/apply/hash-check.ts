@@ -182,7 +182,7 @@ export class HashCheck {
       const check: StateCheck = { kind: 'stateCheck', purpose: 'refute', index, sum: divergedHash };
       if (id === raft.id) this.#stopAsDiverged(check);
       else {
-        logger.error('the state of a member differs', { member: memberName(id), index, equalAt: this.#equalAt });
+        logger.error('state hash of a member differs', { member: memberName(id), index, equalAt: this.#equalAt });
         transport.send(id, check);
       }
     }
@@ -205,7 +205,9 @@ export class HashCheck {
     if (this.#hasDiverged || own === undefined || !isEqual(own, sum)) return;
     this.#hasDiverged = true;
     const where = `at index ${index}, revision ${store.sums.revisionAt(index)}`;
-    const error = new Error(`other members have another state ${where}; at index ${this.#equalAt} it was the same`);
+    const error = new Error(
+      `the state hash differs from that of other members ${where}; it last matched at index ${this.#equalAt}`,
+    );
     store.refute(index).then(
       () => stop({ cause: 'stateDiffers', error }),
       (failure: unknown) => stop(diskFailure(failure)),

@@ -55,7 +55,7 @@ export function decodeCommand(bytes: Uint8Array): LoggedCommand {
     return readPut(bytes) ?? loggedFromWire(wire.LogCommand.decode(bytes));
   } catch (error) {
     if (error instanceof InvariantError || error instanceof NewerReleaseError) throw error;
-    throw new InvariantError('a log entry that is no command', { bytes: bytes.length, error: String(error) });
+    throw new InvariantError('malformed command in a log entry', { bytes: bytes.length, error: String(error) });
   }
 }
 
@@ -214,7 +214,7 @@ function fromWire(command: WireCommand): Command {
       return { kind: 'changeAuth', change: authChangeFromWire(command.value.change) };
     case 'changeAlarm': {
       const { alarm, raise } = command.value;
-      if (alarm === undefined) throw new InvariantError('a change of no alarm in the log');
+      if (alarm === undefined) throw new InvariantError('alarm command without an alarm in the log');
       return { kind: 'changeAlarm', change: raise ? 'raise' : 'clear', alarm: alarmFromWire(alarm) };
     }
     default:
@@ -227,7 +227,7 @@ function memberChangeFrom(change: wire.MemberChange): ChangeMemberCommand['chang
   const known = (Object.keys(MEMBER_CHANGES) as ChangeMemberCommand['change'][]).find(
     (name) => MEMBER_CHANGES[name] === change,
   );
-  if (known === undefined) throw new NewerReleaseError(`a change of the members of kind ${change}`);
+  if (known === undefined) throw new NewerReleaseError(`an unknown membership change of kind ${change}`);
   return known;
 }
 

@@ -50,6 +50,7 @@ export function commandsIn(data: Uint8Array): readonly Uint8Array[] {
   const commands: Uint8Array[] = [];
   const reader = new WireReader(data);
   while (reader.has(COMMAND_TAG)) commands.push(reader.bytes());
-  if (!reader.isAt(data.length)) throw new InvariantError('a log entry that is no batch', { bytes: data.length });
+  if (!reader.isAt(data.length))
+    throw new InvariantError('malformed command batch in a log entry', { bytes: data.length });
   return commands;
 }

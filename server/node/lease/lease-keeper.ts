@@ -289,7 +289,7 @@ export class LeaseKeeper {
   /** Identifies a lease by id and grant index, because the id may be reused before a command about it is applied. */
   #granted(id: bigint): LeaseGranted {
     const lease = this.#parts.leases.get(id);
-    assert(lease !== undefined, 'a lease is timed and not there', { id });
+    assert(lease !== undefined, 'deadline of a lease that does not exist', { id });
     return { id, grantedIndex: lease.grantedIndex };
   }
 

@@ -48,7 +48,7 @@ export class LeaseRequests {
   /** Queues a request. Throws TOO_MANY_REQUESTS if the queue is full. */
   add({ id, renew, caller }: Omit<LeaseRequest, 'number'>, deadline: number, waiter: LeaseWaiter): void {
     if (this.#byNumber.size >= LIMITS.leaseRequestsMax) {
-      throw new QuorateError('TOO_MANY_REQUESTS', `${LIMITS.leaseRequestsMax} questions about leases wait already`);
+      throw new QuorateError('TOO_MANY_REQUESTS', `${LIMITS.leaseRequestsMax} lease requests are already pending`);
     }
     this.#lastNumber += 1;
     // Copy field by field: an object spread costs more than the rest of a renewal.
@@ -125,7 +125,7 @@ export class LeaseRequests {
         continue;
       }
       this.#remove(pending);
-      pending.waiter.failed(new QuorateError(isLeaderKnown ? 'TIMEOUT' : 'NO_LEADER', 'the leader did not answer'));
+      pending.waiter.failed(new QuorateError(isLeaderKnown ? 'TIMEOUT' : 'NO_LEADER', 'the leader did not respond'));
     }
   }
 

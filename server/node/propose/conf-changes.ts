@@ -116,7 +116,7 @@ export class ConfChanges {
     const isNew = change === 'add' || change === 'addLearner';
     // A delayed request can arrive after its member was added and removed again.
     if ((isNew || change === 'replace') && records.some((record) => record.id === id && record.isRemoved === true)) {
-      return refuse('MEMBER_NOT_FOUND', `${memberName(id)} was removed, and its id never comes back`);
+      return refuse('MEMBER_NOT_FOUND', `${memberName(id)} was removed, and its id cannot be reused`);
     }
     const concerned = change === 'replace' ? replaces : id;
     const isKnown = members.some((member) => member.id === concerned);
@@ -139,7 +139,8 @@ export class ConfChanges {
         return this.#checkPromotion(members, id);
       case 'replace':
         // Never replace a connected member: it may be the real one, and its replacement a mistake.
-        if (this.#isConnected(replaces)) return refuse('UNHEALTHY_CLUSTER', `${memberName(replaces)} is there`);
+        if (this.#isConnected(replaces))
+          return refuse('UNHEALTHY_CLUSTER', `${memberName(replaces)} is still connected`);
         return isLearner(conf, replaces) ? undefined : this.#checkRemoveVoter(members, replaces);
       case 'remove':
         return isLearner(conf, id) ? undefined : this.#checkRemoveVoter(members, id);
@@ -150,7 +151,7 @@ export class ConfChanges {
     const { raft } = this.#parts;
     if (isVoter(raft.conf, id)) return refuse('MEMBER_NOT_LEARNER', memberName(id));
     // Until it has started, any process with its URL and an empty disk can take its id, and could vote twice.
-    if (!isStarted(members, id)) return refuse('LEARNER_NOT_READY', `${memberName(id)} has not told its name`);
+    if (!isStarted(members, id)) return refuse('LEARNER_NOT_READY', `${memberName(id)} has not started yet`);
     const { peers, lastIndex } = raft.status();
     const match = peers.find((peer) => peer.id === id)?.match ?? 0;
     if (match >= lastIndex * IN_SYNC_SHARE) return undefined;

@@ -93,10 +93,10 @@ export class Proposals {
 
   assertRoom(bytes: number): void {
     if (this.#bySeq.size >= LIMITS.proposalsMax) {
-      throw new QuorateError('TOO_MANY_REQUESTS', `${LIMITS.proposalsMax} proposals wait already`);
+      throw new QuorateError('TOO_MANY_REQUESTS', `${LIMITS.proposalsMax} proposals are already pending`);
     }
     if (this.#bytes + bytes > LIMITS.proposalBytesMax) {
-      throw new QuorateError('TOO_MANY_REQUESTS', `${LIMITS.proposalBytesMax} bytes of proposals wait already`);
+      throw new QuorateError('TOO_MANY_REQUESTS', `${LIMITS.proposalBytesMax} bytes of proposals are already pending`);
     }
   }
 
@@ -188,7 +188,10 @@ export class Proposals {
     for (const proposal of [...this.#bySeq.values()]) {
       const { place } = proposal;
       if (place.kind === 'forwarded' || (place.kind === 'placed' && place.index <= index)) {
-        this.#fail(proposal, new QuorateError('OUTCOME_UNKNOWN', 'a snapshot replaced the log it stood in'));
+        this.#fail(
+          proposal,
+          new QuorateError('OUTCOME_UNKNOWN', 'a snapshot replaced the log before the result was known'),
+        );
       }
     }
   }
@@ -226,7 +229,7 @@ export class Proposals {
       const { place } = proposal;
       if (place.kind === 'waiting' || place.term >= term) continue;
       if (place.kind === 'placed') {
-        this.#fail(proposal, new QuorateError('PROPOSAL_DROPPED', 'another leader took its place in the log'));
+        this.#fail(proposal, new QuorateError('PROPOSAL_DROPPED', 'a new leader overwrote the log entry'));
       } else {
         this.#byAttempt.delete(place.attempt);
         this.putBack(proposal);
@@ -261,6 +264,6 @@ export class Proposals {
 
 function timeoutOf(proposal: Proposal): QuorateError {
   return proposal.place.kind === 'waiting'
-    ? new QuorateError('DEADLINE_EXCEEDED', 'no leader took it in time')
-    : new QuorateError('OUTCOME_UNKNOWN', 'not decided in time');
+    ? new QuorateError('DEADLINE_EXCEEDED', 'no leader accepted the proposal in time')
+    : new QuorateError('OUTCOME_UNKNOWN', 'the proposal was not applied in time');
 }

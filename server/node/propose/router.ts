@@ -180,7 +180,7 @@ export class ProposalRouter {
 const errorsOfRefusals: Readonly<Record<ForwardRefusal, (() => QuorateError) | undefined>> = {
   retry: undefined,
   tooManyRequests: tooManyUncommitted,
-  oldMembers: () => oldMembers('the leader says that a member is not connected, or runs an older release'),
+  oldMembers: () => oldMembers('the leader reports that a member is not connected, or runs an older release'),
   refused: undefined,
 };
 
@@ -189,9 +189,9 @@ function errorOf({ code, detail }: Refusal): QuorateError {
 }
 
 function oldMembers(why: string): QuorateError {
-  return new QuorateError('UNIMPLEMENTED', `every member must know this request, but ${why}`);
+  return new QuorateError('UNIMPLEMENTED', `every member must support this request, but ${why}`);
 }
 
 function tooManyUncommitted(): QuorateError {
-  return new QuorateError('TOO_MANY_REQUESTS', 'too many bytes wait to be committed');
+  return new QuorateError('TOO_MANY_REQUESTS', 'too many uncommitted bytes in the log');
 }

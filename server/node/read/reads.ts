@@ -78,7 +78,7 @@ export class Reads implements Freshness {
    */
   add(waiter: ReadWaiter, revision?: number): void {
     if (this.size >= LIMITS.readsMax) {
-      throw new QuorateError('TOO_MANY_REQUESTS', `${LIMITS.readsMax} reads wait already`);
+      throw new QuorateError('TOO_MANY_REQUESTS', `${LIMITS.readsMax} reads are already pending`);
     }
     if (revision !== undefined) this.#forRevisions.add(revision, waiter);
     else {
@@ -165,7 +165,7 @@ export class Reads implements Freshness {
     this.#earliestDeadline = this.#forRevisions.expire(now);
     this.#filter((waiter) => {
       if (waiter.deadline <= now) {
-        waiter.failed(new QuorateError('TIMEOUT', 'not confirmed in time'));
+        waiter.failed(new QuorateError('TIMEOUT', 'the read was not confirmed in time'));
         return false;
       }
       this.#earliestDeadline = Math.min(this.#earliestDeadline, waiter.deadline);

@@ -39,7 +39,7 @@ export class RevisionWaits {
 
   /** Fails the reads whose deadline has passed, and returns the earliest remaining deadline. */
   expire(now: number): number {
-    const late = new QuorateError('TIMEOUT', 'this member has not come so far in time');
+    const late = new QuorateError('TIMEOUT', 'this member did not reach the requested revision in time');
     this.#fail(({ deadline }) => deadline <= now, late);
     return this.#waiting.reduce((earliest, { waiter }) => Math.min(earliest, waiter.deadline), Infinity);
   }

@@ -1,4 +1,4 @@
-/** What members say of themselves and of each other, on a virtual clock. */
+/** Tests what members report about themselves and their peers, on a virtual clock. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { createDeferred } from '../../../server/lib/deferred.js';
 import { ClusterEvents, EVENTS_MAX } from '../../../server/member/diagnosis/cluster-events.js';
@@ -22,7 +22,7 @@ async function start(members: number, options: ClusterOptions = {}): Promise<Run
 
 const look = ({ diagnosis }: RunningMember): Promise<MemberReport> => cluster.run(diagnosis.report(NOBODY));
 const events = ({ diagnosis }: RunningMember): readonly ClusterEvent[] => diagnosis.events(0, EVENTS_MAX, NOBODY);
-const told = (member: RunningMember, kind: string): readonly string[] =>
+const eventTexts = (member: RunningMember, kind: string): readonly string[] =>
   events(member).flatMap((event) => (event.kind === kind ? event.text : []));
 
 function follower(): RunningMember {
@@ -55,7 +55,7 @@ describe('a member of a healthy cluster', () => {
     await cluster.clock.advance(30_000);
     const one = follower();
     expect((await look(one)).peers.every(({ silenceMs }) => silenceMs <= 110)).toBe(true);
-    expect(cluster.running.flatMap((member) => told(member, 'peer-lost'))).toEqual([]);
+    expect(cluster.running.flatMap((member) => eventTexts(member, 'peer-lost'))).toEqual([]);
   });
 });
 
@@ -71,11 +71,11 @@ describe('a leader that stands still', () => {
     const silence = async (member: RunningMember): Promise<number> =>
       (await look(member)).peers.find(({ id }) => id === leader.node.id)?.silenceMs ?? 0;
     expect(await silence(next)).toBeGreaterThan(11_000);
-    expect(told(next, 'peer-lost')).toEqual([expect.stringMatching(`^${name} has not answered for \\d+ m?s$`)]);
-    expect(told(next, 'peer-found')).toEqual([]);
+    expect(eventTexts(next, 'peer-lost')).toEqual([expect.stringMatching(`^${name} has not responded for \\d+ m?s$`)]);
+    expect(eventTexts(next, 'peer-found')).toEqual([]);
     cluster.resume(leader.node.id);
     await cluster.clock.advance(5_000);
-    expect(told(next, 'peer-found')).toEqual([`${name} is there again`]);
+    expect(eventTexts(next, 'peer-found')).toEqual([`${name} is reachable again`]);
     for (const member of cluster.running) if (member !== leader) expect(await silence(member)).toBeLessThan(200);
   });
 });
@@ -97,15 +97,15 @@ describe('a member without a leader', () => {
     const missing = others.map((id) => `m${id} has been silent for 60 s (nobody listens at ${id})`).join(', ');
     expect(warnings).toEqual([`there has been no leader for 60 s: an election needs 2 of 3 votes, and ${missing}`]);
     const name = `m${leader.node.id}`;
-    expect(told(last, 'leader-lost')).toEqual([
-      expect.stringMatching(new RegExp(`^${name} leads no more: it has been silent for \\d+ m?s`)),
+    expect(eventTexts(last, 'leader-lost')).toEqual([
+      expect.stringMatching(new RegExp(`^${name} is no longer the leader: it has been silent for \\d+ m?s`)),
     ]);
-    expect(told(last, 'election-begun')).toHaveLength(1);
-    // However long it goes on.
-    expect(told(last, 'election-failed')).toEqual([
-      `this member got no majority: m${others[0]} and m${others[1]} did not answer`,
+    expect(eventTexts(last, 'election-begun')).toHaveLength(1);
+    // Only one event, however many rounds fail.
+    expect(eventTexts(last, 'election-failed')).toEqual([
+      `this member got no majority: m${others[0]} and m${others[1]} did not respond`,
     ]);
-    expect(told(last, 'peer-lost')).toHaveLength(2);
+    expect(eventTexts(last, 'peer-lost')).toHaveLength(2);
   });
 });
 
@@ -139,22 +139,30 @@ describe('the events of a cluster', () => {
     leader.node.transferLeadership(next.node.id);
     await cluster.until(() => next.node.core.role === 'leader');
     await cluster.quiet();
-    expect(told(leader, 'leader-lost')).toEqual([`this member leads no more: it hands over to ${name(next)}`]);
-    expect(told(next, 'leader-lost')).toEqual([`${name(leader)} leads no more: it hands over to this member`]);
-    expect(told(third, 'leader-lost')).toEqual([`${name(leader)} leads no more: it hands over to ${name(next)}`]);
-    expect(told(next, 'election-begun').at(-1)).toBe(
-      `this member asks for votes, because ${name(leader)} leads no more: it hands over to this member`,
+    expect(eventTexts(leader, 'leader-lost')).toEqual([
+      `this member is no longer the leader: it is transferring leadership to ${name(next)}`,
+    ]);
+    expect(eventTexts(next, 'leader-lost')).toEqual([
+      `${name(leader)} is no longer the leader: it is transferring leadership to this member`,
+    ]);
+    expect(eventTexts(third, 'leader-lost')).toEqual([
+      `${name(leader)} is no longer the leader: it is transferring leadership to ${name(next)}`,
+    ]);
+    expect(eventTexts(next, 'election-begun').at(-1)).toBe(
+      `this member started an election, because ${name(leader)} is no longer the leader: it is transferring leadership to this member`,
     );
-    expect(told(next, 'leader-known').at(-1)).toBe(`this member leads in term ${next.node.core.term}`);
-    expect(told(third, 'leader-known').at(-1)).toBe(`${name(next)} leads in term ${next.node.core.term}`);
-    expect(cluster.running.flatMap((member) => told(member, 'election-failed'))).toEqual([]);
+    expect(eventTexts(next, 'leader-known').at(-1)).toBe(`this member leads in term ${next.node.core.term}`);
+    expect(eventTexts(third, 'leader-known').at(-1)).toBe(`${name(next)} leads in term ${next.node.core.term}`);
+    expect(cluster.running.flatMap((member) => eventTexts(member, 'election-failed'))).toEqual([]);
   });
 
   it('say why a leader gave up: its disk, or that nobody answers', async () => {
     const leader = await start(3);
     cluster.isolate(leader.node.id);
     await cluster.until(() => leader.node.core.role !== 'leader');
-    expect(told(leader, 'leader-lost')).toEqual(['this member leads no more: no majority has answered it for 1000 ms']);
+    expect(eventTexts(leader, 'leader-lost')).toEqual([
+      'this member is no longer the leader: no majority has responded to it for 1000 ms',
+    ]);
     cluster.heal();
     await cluster.quiet();
     const second = await cluster.untilLeader();
@@ -168,7 +176,9 @@ describe('the events of a cluster', () => {
     };
     void second.kv.put(put('k', 'v')).catch(() => undefined);
     await cluster.until(() => second.node.core.role !== 'leader');
-    expect(told(second, 'leader-lost').at(-1)).toMatch(/^this member leads no more: its disk has not answered for \d/);
+    expect(eventTexts(second, 'leader-lost').at(-1)).toMatch(
+      /^this member is no longer the leader: its disk has not responded for \d/,
+    );
   });
 
   it('say who has come, and who is gone', async () => {
@@ -177,12 +187,12 @@ describe('the events of a cluster', () => {
     await cluster.run(leader.kv.admin.changeMember({ change: 'remove', id: gone, peerUrls: [] }));
     await cluster.run(leader.kv.admin.changeMember({ change: 'addLearner', id: 9n, peerUrls: ['http://m9:1'] }));
     await cluster.clock.advance(5_000);
-    expect(told(leader, 'member-changed')).toEqual([
+    expect(eventTexts(leader, 'member-changed')).toEqual([
       `m${gone} was removed from the cluster`,
-      'member 9 has joined the cluster, without a vote',
+      'member 9 has joined the cluster as a learner',
     ]);
-    // It was never there. The one that was removed is missed by nobody.
-    expect(told(leader, 'peer-lost')).toEqual(['member 9 was not reached since this member started']);
+    // Member 9 never started. The removed member is not reported as lost.
+    expect(eventTexts(leader, 'peer-lost')).toEqual(['member 9 was not reached since this member started']);
   });
 
   it('say that the leader was removed, not that it was silent since the election before', async () => {
@@ -191,14 +201,14 @@ describe('the events of a cluster', () => {
     await cluster.clock.advance(20_000);
     await cluster.run(leader.kv.admin.changeMember({ change: 'remove', id: leader.node.id, peerUrls: [] }));
     await cluster.until(() => others.every(({ node }) => node.machine.removedMembers.has(leader.node.id)));
-    // As the links to a removed member do.
-    for (const { stats: measures } of others) measures.peers.forget(leader.node.id);
+    // Drop the peer's stats, as the peer links do when a member is removed.
+    for (const { stats } of others) stats.peers.forget(leader.node.id);
     for (const member of others) expect((await look(member)).leaderSilenceMs).toBeLessThan(5_000);
     await cluster.until(() => others.some(({ node }) => node.core.role === 'leader'));
     await cluster.clock.advance(1_000);
     for (const member of others) {
-      expect(told(member, 'leader-lost')).toEqual([
-        `member ${leader.node.id} leads no more: it was removed from the cluster`,
+      expect(eventTexts(member, 'leader-lost')).toEqual([
+        `member ${leader.node.id} is no longer the leader: it was removed from the cluster`,
       ]);
     }
   });
@@ -224,7 +234,7 @@ describe('the events of a cluster', () => {
         ['users-changed', '"al\\"ice"'],
         ['leases-expired', ''],
       ]);
-      expect(told(member, 'leases-expired')).toEqual([expect.stringMatching(/^12 leases ended/)]);
+      expect(eventTexts(member, 'leases-expired')).toEqual([expect.stringMatching(/^12 leases ended/)]);
       expect(JSON.stringify(events(member))).not.toContain('secret');
     }
   });
@@ -233,15 +243,15 @@ describe('the events of a cluster', () => {
     const leader = await start(3, { snapshotCount: 10, snapshotCatchUpEntries: 0 });
     const behind = follower().node.id;
     cluster.crash(behind);
-    // Whoever answers keeps the log.
+    // The leader keeps the log for a recently active follower, so wait until it counts as inactive.
     await cluster.clock.advance(3_000);
     for (let count = 0; count < 40; count += 1) await cluster.run(leader.kv.put(put(`k${count}`, 'v')));
     const back = await cluster.start(behind);
     await cluster.quiet();
-    expect(told(leader, 'snapshot-sent')).toEqual([
-      expect.stringMatching(`^m${behind} was far behind and has taken the whole state, up to entry \\d+$`),
+    expect(eventTexts(leader, 'snapshot-sent')).toEqual([
+      expect.stringMatching(`^m${behind} was far behind and received a snapshot at index \\d+$`),
     ]);
-    expect(told(back, 'snapshot-installed')).toHaveLength(1);
+    expect(eventTexts(back, 'snapshot-installed')).toHaveLength(1);
   });
 
   it('are kept up to a limit, the newest, with their numbers', async () => {
@@ -281,8 +291,8 @@ describe('who renews leases', () => {
 describe('slow requests', () => {
   const PUT = '/etcdserverpb.KV/Put';
   const from = (port: number): { address(): string } => ({ address: () => `10.0.0.1:${port}` });
-  const ended = ({ stats: measures }: RunningMember, method: string, ms: number, bytes = 0, port = 1): void =>
-    measures.calls.method(method, 'unary').end(0, ms, false, bytes, from(port));
+  const ended = ({ stats }: RunningMember, method: string, ms: number, bytes = 0, port = 1): void =>
+    stats.calls.method(method, 'unary').end(0, ms, false, bytes, from(port));
   const reasons = async (member: RunningMember): Promise<readonly string[]> =>
     (await look(member)).slowRequests.map(({ reason }) => reason);
 
@@ -314,7 +324,7 @@ describe('slow requests', () => {
     ended(leader, PUT, 600);
     expect(await reasons(leader)).toEqual([
       'waited for a majority of the members',
-      'made a large answer',
+      'built a large response',
       'read all data',
       "waited for this member's disk",
       'waited because the process was busy',

@@ -1,4 +1,4 @@
-/** Grants on whole members in virtual time: who is told what, on which member, and when. */
+/** Tests grants on a cluster in virtual time: which responses each member gives, and when. */
 import { afterEach, describe, expect, it } from 'vitest';
 import type { QuorateError } from '../../../server/lib/quorate-error.js';
 import { type Consistency, LINEARIZABLE, SERIALIZABLE } from '../../../server/member/consistency.js';
@@ -173,7 +173,7 @@ describe('a grant', () => {
 });
 
 describe('a lock-delay', () => {
-  /** Long after the cluster's time was told, just before it would be told again. */
+  /** Covers both just after a cluster time update and just before the next one. */
   it.each([100, 9_900])('keeps others out for as long as it says, %i ms after the time was told', async (idleMs) => {
     const leader = await started(1);
     await lease(leader, 1n, 600);
@@ -270,7 +270,7 @@ describe('grants in the order of their age', () => {
     await lease(leader, 1n, 600);
     for (const name of ['c', 'b', 'a']) {
       await cluster.run(leader.grants.acquire({ ...acquire(name, 1n), names: [name] }));
-      // The cluster's time moves in steps.
+      // Cluster time advances in steps.
       await cluster.clock.advance(11_000);
     }
     const ranking = { order: 'oldest', range: EVERY_NAME } as const;

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { MemberHealth } from '../../../server/member/health.js';
 import { NodeCluster } from '../node/node-cluster.js';
 
-/** The names of the checks that fail. */
+/** Returns the names of the failing checks. */
 const failing = (health: MemberHealth): readonly string[] =>
   health.checks().flatMap(({ name, problem }) => (problem === undefined ? [] : [name]));
 
@@ -71,7 +71,7 @@ it('a follower whose disk hangs says so, and does not blame the others', async (
   );
   await cluster.clock.advance(9_000);
   expect(health.checks().filter(({ problem }) => problem !== undefined)).toEqual([
-    { name: 'state', problem: expect.stringMatching(/committed in the last 9 s: its disk has not answered for 9 s$/) },
+    { name: 'state', problem: expect.stringMatching(/committed in the last 9 s: its disk has not responded for 9 s$/) },
   ]);
   health.stop();
 });

@@ -18,7 +18,7 @@ async function writeSome(member: RunningMember, count: number): Promise<void> {
   for (let i = 0; i < count; i += 1) await cluster.run(member.kv.put(put(`k${i % 10}`, `v${i}`)));
 }
 
-/** The code of the refusal; undefined when it was answered. */
+/** Resolves with the error code of `work`, or undefined if it succeeds. */
 function codeOf(work: Promise<unknown>): Promise<string | undefined> {
   return work.then(
     () => undefined,
@@ -26,7 +26,7 @@ function codeOf(work: Promise<unknown>): Promise<string | undefined> {
   );
 }
 
-/** From now on the disk takes nothing, until the answer is called. */
+/** Stalls the member's disk until the returned function is called. */
 function stick(member: RunningMember): () => void {
   const held = createDeferred<void>();
   const probe = cluster.probe(member.node.id);
@@ -40,7 +40,7 @@ function stick(member: RunningMember): () => void {
 describe('a member answers', () => {
   it('what a transaction has read between its own put and its own delete of a key', async () => {
     const { kv } = await single();
-    // Only nested ones may write a key and delete it again.
+    // Only nested transactions may write a key and delete it again.
     const again = txn({ success: [getAll(), del('k')] });
     const { results } = await cluster.run(kv.txn(txn({ success: [txn({ success: [put('k', 'v')] }), again] })));
     expect(results[1]).toMatchObject({ results: [{ kvs: [{ key: 'k', value: 'v' }] }, { deleted: 1 }] });
@@ -135,7 +135,7 @@ describe('a member answers', () => {
     await cluster.startAll();
     const leader = await cluster.untilLeader();
     const release = stick(leader);
-    // Each too large to share an entry with another one.
+    // Each put is too large to share a log entry with another.
     const codes = Array.from({ length: 5 }, () => codeOf(leader.kv.put(put('k', 'v'.repeat(15_000)))));
     await cluster.clock.advance(50);
     release();
@@ -187,7 +187,7 @@ describe('a deadline', () => {
     await writeSome(leader, 12);
     const release = stick(leader);
     const { kv, node } = leader;
-    // Something is on its way to the disk, and the read has to wait for it.
+    // A write is pending on the disk, and the read has to wait for it.
     const write = codeOf(kv.put(put('x', 'y')));
     await cluster.clock.settle();
     const read = kv.range(get('k1', { revision: 4, serializable: true }), { deadline: cluster.clock.now() + 300 });
@@ -268,7 +268,7 @@ describe('a physical compaction', () => {
     cluster.probe(1n).beforeSync = () => new Promise((resolve) => cluster.clock.setTimer(resolve, 3));
     let isOver = false;
     const writes: Promise<unknown>[] = [];
-    // A write every millisecond, whatever becomes of the ones before: something always waits behind what is written.
+    // Start a write every millisecond, so that the save queue is never empty.
     const load = (): void => {
       if (isOver) return;
       writes.push(leader.kv.put(put('load', 'x')));
@@ -296,7 +296,7 @@ describe('a physical compaction', () => {
 });
 
 describe('while a snapshot becomes the state', () => {
-  /** A member cut off, then brought back by a snapshot of a compacted state; its rebuild waits for the answer. */
+  /** Makes a member catch up from a snapshot of compacted state. Its rebuild blocks until `finish` is called. */
   async function reloading(): Promise<{ leader: RunningMember; reloaded: RunningMember; finish: () => void }> {
     cluster = new NodeCluster(3, { snapshotCount: 20, snapshotCatchUpEntries: 5 });
     await cluster.startAll();
@@ -348,7 +348,7 @@ describe('while a snapshot becomes the state', () => {
     const told: boolean[] = [];
     reloaded.kv.onReadyChange((isReady) => told.push(isReady));
     expect(reloaded.kv.isReady).toBe(false);
-    // Its leader changes meanwhile: the last word must be the right one all the same.
+    // The leader changes meanwhile, and the last notification must still be correct.
     await cluster.stop(leader.node.id);
     await cluster.untilLeader();
     await cluster.clock.advance(200);

@@ -5,7 +5,7 @@ import type { RangeCursor } from '../../../server/state/mvcc/range-cursor.js';
 
 const KEYS = 1_000;
 
-/** A read of so many keys, in slices of a tenth. */
+/** Returns a cursor that selects `keys` keys in ten slices. */
 function cursorOf(keys: number): RangeCursor {
   let held = 0;
   const cursor = {

@@ -1,4 +1,4 @@
-/** Any command and any message that members can write: for tests that must not depend on what one thought of. */
+/** fast-check generators for the commands, log entries and Raft messages that members write. */
 import fc from 'fast-check';
 import type { ConfState, Entry, Message, SnapshotMeta } from '../../../server/raft/types.js';
 import type { Command, Compare, RangeQuery, Stamp, TxnCommand, TxnOp } from '../../../server/state/model/command.js';

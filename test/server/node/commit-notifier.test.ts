@@ -9,35 +9,35 @@ function build() {
   const clock = new VirtualClock();
   const raft = { commitIndex: 0, hasCommitUpdates: false };
   let turns = 0;
-  const news = new CommitNotifier({ raft, clock, schedule: () => void (turns += 1) });
+  const notifier = new CommitNotifier({ raft, clock, schedule: () => void (turns += 1) });
   const commit = (index: number): void => {
     Object.assign(raft, { commitIndex: index, hasCommitUpdates: true });
-    news.update();
+    notifier.update();
   };
-  return { clock, raft, news, commit, turns: () => turns };
+  return { clock, raft, notifier, commit, turns: () => turns };
 }
 
 describe('news of what is committed', () => {
   it('goes alone when no append has taken it along in time, once', async () => {
-    const { clock, news, commit, turns } = build();
+    const { clock, notifier, commit, turns } = build();
     commit(5);
-    expect([news.mayWait, turns()]).toEqual([true, 0]);
+    expect([notifier.mayWait, turns()]).toEqual([true, 0]);
     await clock.advance(LIMITS.commitNotifyMs);
-    expect([news.mayWait, turns()]).toEqual([false, 1]);
-    news.update();
-    expect(news.mayWait).toBe(true);
+    expect([notifier.mayWait, turns()]).toEqual([false, 1]);
+    notifier.update();
+    expect(notifier.mayWait).toBe(true);
   });
 
   it('costs nothing when an append took it along', async () => {
-    const { clock, raft, news, commit, turns } = build();
+    const { clock, raft, notifier, commit, turns } = build();
     commit(5);
     raft.hasCommitUpdates = false;
     await clock.advance(LIMITS.commitNotifyMs);
-    expect([news.mayWait, turns(), clock.pendingTimers]).toEqual([true, 0, 0]);
+    expect([notifier.mayWait, turns(), clock.pendingTimers]).toEqual([true, 0, 0]);
   });
 
   it('is looked after anew with every commit, and when a peer had no room for it', async () => {
-    const { clock, news, commit, turns } = build();
+    const { clock, notifier, commit, turns } = build();
     commit(5);
     await clock.advance(LIMITS.commitNotifyMs / 2);
     commit(6);
@@ -45,16 +45,16 @@ describe('news of what is committed', () => {
     expect(turns()).toBe(0);
     await clock.advance(LIMITS.commitNotifyMs / 2);
     expect(turns()).toBe(1);
-    // The turn came, and the news is still there.
-    news.update();
+    // The loop iteration ran, but the commit update is still unsent.
+    notifier.update();
     await clock.advance(LIMITS.commitNotifyMs);
     expect(turns()).toBe(2);
   });
 
   it('waits for nothing once the member has stopped', () => {
-    const { clock, news, commit } = build();
+    const { clock, notifier, commit } = build();
     commit(5);
-    news.stop();
+    notifier.stop();
     expect(clock.pendingTimers).toBe(0);
   });
 });
@@ -74,7 +74,7 @@ describe('followers of a leader that holds back what it can', () => {
     const { cluster, leader, follower } = await three();
     const { header } = await cluster.run(leader.kv.put(put('k', 'v')));
     expect(follower.node.machine.revision).toBe(header.revision - 1);
-    // The moment itself, and the way there.
+    // The notification delay, plus the network latency.
     await cluster.clock.advance(LIMITS.commitNotifyMs + 1);
     expect(follower.node.machine.revision).toBe(header.revision);
   });
@@ -83,7 +83,7 @@ describe('followers of a leader that holds back what it can', () => {
     const { cluster, follower } = await three();
     const startedAt = cluster.clock.now();
     await cluster.run(follower.kv.put(put('k', 'v')));
-    // To the leader; to a follower and back; here.
+    // One hop to the leader, a round trip to a follower, and one hop back.
     expect(cluster.clock.now() - startedAt).toBe(4);
   });
 });

@@ -1,6 +1,6 @@
 /**
- * Why a key was deleted: every watcher is told the same, whether it saw it happen, or heard of it from what is in
- * memory, from the disk after a restart, or from the history of a snapshot.
+ * Tests that every watcher sees the same cause for a deletion, whether the event is live or comes from memory, from
+ * disk after a restart, or from a snapshot.
  */
 import { afterEach, describe, expect, it } from 'vitest';
 import { spec } from '../watch/hub-kit.js';
@@ -13,7 +13,7 @@ afterEach(() => expect(cluster.fatals).toEqual([]));
 
 const everything = (startRevision: number) => spec('\0', { rangeEnd: '\0', startRevision, prevKv: true });
 
-/** Each after a put of its key; two of them by one transaction, which puts as well. */
+/** Each deletion follows a put of its key. Two of them are in one transaction, which also puts. */
 const deletions = [
   'deleted delete',
   'range/1 delete',
@@ -40,7 +40,7 @@ async function deleteInEveryWay({ kv, leases, node }: RunningMember): Promise<vo
   await cluster.run(leases.revoke(2n));
 }
 
-/** The deletions in the order told, each with its cause; and that no put has one. */
+/** Returns the received deletions in order, with their causes. Also asserts that no put has a cause. */
 function told(watching: Watching): readonly string[] {
   expect(watching.events().filter(({ type, cause }) => type === 'put' && cause !== undefined)).toEqual([]);
   const deleted = watching.events().filter(({ type }) => type === 'delete');
@@ -70,7 +70,7 @@ describe('the cause of a deletion', () => {
     for (const watching of live) expect(told(watching)).toEqual(deletions);
     for (const member of cluster.running) expect(told(await caughtUp(member))).toEqual(deletions);
     for (const id of cluster.ids) {
-      // Nothing is left to be applied again, which would put it into memory.
+      // Flush the state, because a replay after the restart would put the events back in memory.
       await cluster.run(cluster.member(id).node.written());
       await cluster.stop(id);
       const again = await cluster.start(id);
@@ -94,7 +94,7 @@ describe('the cause of a deletion', () => {
       installs += 1;
     };
     cluster.isolate(behind.node.id);
-    // Until the leader has noticed: for a follower that is on its way it keeps the log.
+    // Wait until the leader considers the follower inactive. It keeps the log for an active one.
     await cluster.clock.advance(2_500);
     await deleteInEveryWay(leader);
     for (let round = 0; round < 60; round += 1) await cluster.run(leader.kv.put(put('filler', 'v')));

@@ -5,7 +5,7 @@ import { get, put } from './requests.js';
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));
 
-/** A follower of a cluster whose members are far from each other, and still within the election timeout. */
+/** Returns a follower in a cluster with high latency that is still within the election timeout. */
 async function farFollower(): Promise<RunningMember> {
   cluster = new NodeCluster(3);
   cluster.network = () => [140];

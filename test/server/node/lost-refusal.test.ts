@@ -18,7 +18,7 @@ it('a write whose refusal was lost is tried again', async () => {
     lost += 1;
     return [];
   };
-  // Until the leader gives that up it takes no proposals.
+  // The leader accepts no proposals until it abandons the leadership transfer.
   cluster.isolate(away.node.id);
   leader.node.transferLeadership(away.node.id);
   await cluster.run(asking.kv.put(put('k', 'v')));

@@ -1,4 +1,4 @@
-/** Large deletions and compactions on a whole member. */
+/** Tests large deletions and compactions on a member. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { LIMITS } from '../../../server/node/limits.js';
 import type { Command, Stamp } from '../../../server/state/model/command.js';
@@ -52,22 +52,22 @@ it.each<[string, Command | undefined, Stamp | undefined, number]>([
   // The allocation of an event reads the key of its history once.
   const reads = vi.spyOn(KeyHistory.prototype, 'key', 'get');
   onTestFinished(() => reads.mockRestore());
-  const perTurn: number[] = [];
+  const perIteration: number[] = [];
   const defer = process.defer.bind(process);
   process.defer = (turn) =>
     defer(() => {
       reads.mockClear();
       turn();
-      perTurn.push(reads.mock.calls.length);
+      perIteration.push(reads.mock.calls.length);
     });
   let deletes = 0;
   node.onEvents((events) => (deletes += events.filter(({ type }) => type === 'delete').length));
   if (command !== undefined) await propose(command, { stamp });
   await cluster.until(() => deletes > 0);
   expect(deletes).toBe(deleted);
-  expect(perTurn.filter((count) => count > 0).length).toBeGreaterThan(15);
-  // The last turn also allocates the event of the key that the transaction creates.
-  expect(Math.max(...perTurn)).toBeLessThanOrEqual(SLICE_KEYS + 1);
+  expect(perIteration.filter((count) => count > 0).length).toBeGreaterThan(15);
+  // The last iteration also allocates the event of the key that the transaction creates.
+  expect(Math.max(...perIteration)).toBeLessThanOrEqual(SLICE_KEYS + 1);
 });
 
 it('answers reads while a large deletion is prepared, with all keys or none', async () => {

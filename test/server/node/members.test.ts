@@ -17,7 +17,7 @@ describe('the members of a running cluster', () => {
     const joiner = await cluster.start(2n);
     await cluster.clock.advance(5000);
     expect(joiner.node.status()).toMatchObject({ role: 'follower', term: 0, conf: { voters: [], learners: [] } });
-    // Somebody would take it for one of the cluster.
+    // An empty backup could be mistaken for a backup of the cluster.
     await expect(joiner.kv.admin.openBackup()).rejects.toMatchObject({ code: 'NO_LEADER' });
 
     expect(leader.node.proposeConfChange({ kind: 'addLearner', id: 2n })).toMatchObject({ ok: true });
@@ -65,7 +65,7 @@ describe('a change of the members', () => {
     await cluster.run(change(leader, { change: 'remove', id: 4n, peerUrls: [] }));
     await cluster.quiet();
     await cluster.run(change(leader, { change: 'addLearner', id: 5n, peerUrls }));
-    // The others have the entry, and have not heard that it is committed.
+    // The followers have the entry, but do not know that it is committed.
     cluster.isolate(leader.node.id);
     const [one, other] = cluster.followers();
     if (one === undefined || other === undefined) throw new Error('no followers');
@@ -80,7 +80,7 @@ describe('a change of the members', () => {
         ({ code }) => code,
       ),
     );
-    // Whichever comes first.
+    // Either request may win.
     expect(new Set(await cluster.run(Promise.all(told)))).toEqual(new Set([true, 'MEMBER_NOT_FOUND']));
   });
 });
@@ -94,7 +94,7 @@ describe('a member with nothing to do', () => {
     await cluster.clock.advance(1000);
     const ready = vi.spyOn(Raft.prototype, 'ready');
     await cluster.clock.advance(1000);
-    // In a second: ten heartbeats of the leader, ten turns for them at each follower, twenty for their answers.
+    // Per second: ten iterations for the leader's heartbeats, ten at each follower, and twenty for the responses.
     const turns = ready.mock.calls.length;
     ready.mockRestore();
     expect(turns).toBeGreaterThanOrEqual(40);

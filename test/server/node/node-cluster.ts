@@ -1,6 +1,6 @@
 /**
- * Whole members in one process: the real driver, state and store, over memory disks, a virtual clock and a network that
- * a test bends: it can lose, double, delay and cut, break the disks, pause processes and pull plugs.
+ * An in-process cluster for tests: the real node, state machine and store on in-memory disks, a virtual clock and a
+ * simulated network. Tests can drop, duplicate and delay messages, cut links, fail disks, and pause or crash members.
  */
 import { createDeferred, type Deferred } from '../../../server/lib/deferred.js';
 import { silentLogger } from '../../../server/lib/logger.js';
@@ -45,26 +45,26 @@ export interface RunningMember {
   readonly sessions: NodeSessionMember;
   readonly grants: NodeGrantMember;
   readonly auth: NodeAuthMember;
-  /** Starts to look around when a test says so. */
+  /** Its periodic checks run only after a test calls `start`. */
   readonly diagnosis: NodeDiagnosis;
   readonly stats: Stats;
   readonly store: MemberStore;
-  /** What its disk held when it started. */
+  /** What the member loaded from its disk at startup. */
   readonly loaded: LoadedMember;
-  /** The clock as its process sees it. */
+  /** The member's own view of the virtual clock, which can be paused. */
   readonly process: ClockProcess;
 }
 
-/** Stands beside one member's disk over all its lives; a test puts its own functions in. */
+/** Hooks on one member's disk that tests can replace. They persist across restarts. */
 export interface DiskProbe {
   beforeWrite: (sync: boolean) => Promise<void> | void;
   beforeSync: () => Promise<void> | void;
 }
 
 export interface ClusterOptions extends Partial<NodeOptions> {
-  /** The engine on a member's disk; default MemoryEngine. */
+  /** Creates the storage engine on a member's disk. Default: MemoryEngine. */
   readonly engineOn?: (disk: MemoryDisk, id: bigint) => Engine;
-  /** A member's disk; default an honest MemoryDisk. */
+  /** Creates a member's disk. Default: a MemoryDisk without faults. */
   readonly diskOf?: (hooks: MemoryDiskHooks) => MemoryDisk;
   readonly seed?: number;
 }
@@ -75,7 +75,7 @@ export interface Envelope {
   readonly message: PeerMessage;
 }
 
-/** A snapshot on its way: when its connection breaks, both ends hear of it. */
+/** A snapshot transfer in progress. Rejecting `broken` fails it at both ends. */
 interface Transfer {
   readonly from: bigint;
   readonly to: bigint;
@@ -85,29 +85,33 @@ interface Transfer {
 interface Receiver {
   readonly receiver: PeerReceiver;
   readonly process: ClockProcess;
-  /** The feature level that it knows. */
+  /** The highest feature level that the member supports. */
   readonly level: number;
   readonly stats: Stats;
 }
 
 const CLUSTER_ID = 77n;
 const LATENCY_MS = 1;
-const nothing = (): void => undefined;
+const noop = (): void => undefined;
 
 export class NodeCluster {
   readonly clock = new VirtualClock();
   readonly ids: readonly bigint[];
   readonly fatals: ({ readonly id: bigint } & Fatal)[] = [];
-  /** When copies of a message arrive, in ms from now: none loses it, two double it. */
+  /**
+   * Returns the delivery delay of each copy of a message, in ms. An empty list drops it, and two delays duplicate it.
+   */
   network: (envelope: Envelope) => readonly number[] = () => [LATENCY_MS];
-  /** Before each chunk of a snapshot reaches the receiver. */
-  onChunk: (from: bigint, to: bigint, sequence: number) => Promise<void> | void = nothing;
-  /** Before a member rebuilds its state from an installed snapshot. */
-  onRebuild: (id: bigint) => Promise<void> | void = nothing;
-  /** Why `from` does not reach `to`, and for how long a disk has not answered, as members are told. */
+  /** Called before each snapshot chunk reaches the receiver. */
+  onChunk: (from: bigint, to: bigint, sequence: number) => Promise<void> | void = noop;
+  /** Called before a member rebuilds its state from an installed snapshot. */
+  onRebuild: (id: bigint) => Promise<void> | void = noop;
+  /**
+   * Inputs for the diagnosis: why `from` cannot reach `to`, and how long a member's disk operation has been pending.
+   */
   problemOf: (from: bigint, to: bigint) => string | undefined = () => undefined;
   diskCallMsOf: (id: bigint) => number = () => 0;
-  /** The release that a member runs from its next start on. */
+  /** Returns the features of the release that a member runs after its next start. */
   releaseOf: (id: bigint) => Features = () => FEATURES;
   readonly #nodeOptions: NodeOptions;
   readonly #engineOn: (disk: MemoryDisk, id: bigint) => Engine;
@@ -116,10 +120,10 @@ export class NodeCluster {
   readonly #disks = new Map<bigint, MemoryDisk>();
   readonly #probes = new Map<bigint, DiskProbe>();
   readonly #identities = new Map<bigint, MemoryIdentityFile>();
-  readonly #lives = new Map<bigint, RunningMember>();
-  /** Who takes messages for an id, with the process it lives in. */
+  readonly #running = new Map<bigint, RunningMember>();
+  /** The message receiver of each running member. */
   readonly #receivers = new Map<bigint, Receiver>();
-  /** Directed links that lose everything, as "from>to". */
+  /** Directed links that drop all messages, as "from>to". */
   readonly #cut = new Set<string>();
   readonly #transfers = new Set<Transfer>();
 
@@ -131,7 +135,7 @@ export class NodeCluster {
     this.#seed = seed;
   }
 
-  /** Whoever is not of the first configuration waits for the cluster to add it. */
+  /** Starts or restarts a member. One that is not an initial member waits until the cluster adds it. */
   async start(id: bigint): Promise<RunningMember> {
     const process = this.clock.process();
     const features = this.releaseOf(id);
@@ -148,8 +152,8 @@ export class NodeCluster {
       knownLevel: features.known,
     });
     const loaded = await store.load();
-    const measures = new Stats(process);
-    const transport = new TransportTap(this.#transport(id, process, features.known, measures));
+    const stats = new Stats(process);
+    const transport = new TransportTap(this.#transport(id, process, features.known, stats));
     const node = new RaftNode({
       store,
       loaded,
@@ -179,51 +183,51 @@ export class NodeCluster {
       logger: silentLogger,
     });
     const diagnosis = plainDiagnosis({
-      ...{ node, store, kv, transport, stats: measures, electionMs, clock: process, clusterId: CLUSTER_ID },
+      ...{ node, store, kv, transport, stats, electionMs, clock: process, clusterId: CLUSTER_ID },
       problemOf: (peer) => this.problemOf(id, peer),
       diskCallMs: () => this.diskCallMsOf(id),
     });
-    const member = { node, kv, leases, sessions, grants, auth, diagnosis, stats: measures, store, loaded, process };
-    this.#lives.set(id, member);
+    const member = { node, kv, leases, sessions, grants, auth, diagnosis, stats, store, loaded, process };
+    this.#running.set(id, member);
     void node.fatal.then((fatal) => this.fatals.push({ id, ...fatal }));
     await node.start();
     return member;
   }
 
   async startAll(): Promise<void> {
-    for (const id of this.ids) if (!this.#lives.has(id)) await this.start(id);
+    for (const id of this.ids) if (!this.#running.has(id)) await this.start(id);
   }
 
-  /** A power cut of one member: what was not synced is gone, except the first `keepUnsynced` batches. */
+  /** Simulates a power failure of one member. Unsynced batches are lost, except the first `keepUnsynced`. */
   crash(id: bigint, keepUnsynced = 0): void {
-    this.#lives.get(id)?.process.end();
-    this.#lives.delete(id);
+    this.#running.get(id)?.process.end();
+    this.#running.delete(id);
     this.#receivers.delete(id);
     this.#breakTransfers(({ from, to }) => from === id || to === id);
     this.#disks.set(id, this.disk(id).crash({ keepUnsynced }));
   }
 
-  /** Asks a member to stop and waits until it has. */
+  /** Stops a member gracefully and waits until it has stopped. */
   async stop(id: bigint): Promise<void> {
     await this.run(this.member(id).node.stop());
     this.remove(id);
   }
 
-  /** A member that has stopped is gone. */
+  /** Removes a stopped member from `running`. */
   remove(id: bigint): void {
-    this.#lives.get(id)?.process.end();
-    this.#lives.delete(id);
+    this.#running.get(id)?.process.end();
+    this.#running.delete(id);
   }
 
   async stopAll(): Promise<void> {
-    for (const id of [...this.#lives.keys()]) await this.stop(id);
+    for (const id of [...this.#running.keys()]) await this.stop(id);
   }
 
   pause(id: bigint): void {
-    this.#lives.get(id)?.process.pause();
+    this.#running.get(id)?.process.pause();
   }
   resume(id: bigint): void {
-    this.#lives.get(id)?.process.resume();
+    this.#running.get(id)?.process.resume();
   }
 
   disk(id: bigint): MemoryDisk {
@@ -239,22 +243,21 @@ export class NodeCluster {
   }
 
   probe(id: bigint): DiskProbe {
-    const probe = this.#probes.get(id) ?? { beforeWrite: nothing, beforeSync: nothing };
+    const probe = this.#probes.get(id) ?? { beforeWrite: noop, beforeSync: noop };
     this.#probes.set(id, probe);
     return probe;
   }
 
   member(id: bigint): RunningMember {
-    const member = this.#lives.get(id);
+    const member = this.#running.get(id);
     if (member === undefined) throw new Error(`member ${id} does not run`);
     return member;
   }
 
   get running(): readonly RunningMember[] {
-    return [...this.#lives.values()];
+    return [...this.#running.values()];
   }
 
-  /** One direction only. */
   cutOneWay(from: bigint, to: bigint): void {
     this.#cut.add(`${from}>${to}`);
     this.#breakTransfers((transfer) => transfer.from === from && transfer.to === to);
@@ -270,7 +273,7 @@ export class NodeCluster {
     for (const other of this.ids) if (other !== id) this.cut(id, other);
   }
 
-  /** The leader of the highest term, if any member leads. */
+  /** Returns the leader with the highest term, if there is one. */
   leader(): RunningMember | undefined {
     return this.running
       .filter(({ node }) => node.status().role === 'leader')
@@ -297,20 +300,20 @@ export class NodeCluster {
     throw new Error(`does not hold after ${maxMs} virtual ms: ${holds.toString()}`);
   }
 
-  /** Advances time until `work` is settled. */
+  /** Advances virtual time until `work` settles. */
   async run<T>(work: Promise<T>, maxMs = 30_000): Promise<T> {
     let isDone = false;
     const done = work.finally(() => {
       isDone = true;
     });
-    done.catch(nothing);
+    done.catch(noop);
     await this.clock.settle();
     for (let waited = 0; !isDone && waited < maxMs; waited += 1) await this.clock.advance(1);
     if (!isDone) throw new Error(`not settled in ${maxMs} virtual ms`);
     return done;
   }
 
-  /** Until all running members stand at the same applied index and nothing is under way. */
+  /** Advances time until all running members know a leader and have applied the same complete log. */
   async quiet(maxMs = 20_000): Promise<void> {
     await this.until(() => {
       const points = this.running.map(({ node }) => node.status());
@@ -322,10 +325,10 @@ export class NodeCluster {
     }, maxMs);
   }
 
-  #transport(from: bigint, process: ClockProcess, level: number, measures: Stats): PeerTransport {
+  #transport(from: bigint, process: ClockProcess, level: number, stats: Stats): PeerTransport {
     return {
       start: async (receiver) => {
-        this.#receivers.set(from, { receiver, process, level, stats: measures });
+        this.#receivers.set(from, { receiver, process, level, stats });
       },
       send: (to, message) => {
         if (process.isEnded || this.#cut.has(`${from}>${to}`)) return;
@@ -352,13 +355,13 @@ export class NodeCluster {
     });
   }
 
-  /** Fails as a broken connection would: at both ends, and also when only the answer is lost. */
+  /** Transfers a snapshot. A broken link fails it at both ends, even if only the response is lost. */
   async #sendSnapshot(from: bigint, to: bigint, snapshot: OutgoingSnapshot): Promise<number> {
     const target = this.#receivers.get(to);
     if (target === undefined || this.#cut.has(`${from}>${to}`)) throw new Error('unreachable');
     const transfer = { from, to, broken: createDeferred<never>() };
     const { promise: broken } = transfer.broken;
-    broken.catch(nothing);
+    broken.catch(noop);
     this.#transfers.add(transfer);
     const onChunk = (sequence: number): Promise<void> | void => this.onChunk(from, to, sequence);
     async function* chunks(): AsyncGenerator<Buffer> {

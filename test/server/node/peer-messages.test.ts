@@ -51,7 +51,7 @@ describe('messages from peers', () => {
       return [];
     };
     cluster.heal();
-    // The first batch fills the lane; the second collects both the old leader's entry and the new one's.
+    // The first batch occupies the save queue, so the second collects both the old leader's entry and the new one's.
     append(leader, term, lastIndex + 1);
     await cluster.clock.settle();
     append(leader, term, lastIndex + 1);
@@ -102,7 +102,7 @@ describe('messages from peers', () => {
   it('that are lost, doubled, delayed and out of order lose no write and double none', async () => {
     const { leader } = await three();
     let turn = 0;
-    // Fixed and ugly: one in seven lost, one in five doubled, delays from 1 to 40 ms that overtake each other.
+    // A deterministic bad network: drops 1 in 7, duplicates 1 in 5, and reorders with delays of 1 to 40 ms.
     cluster.network = () => {
       turn += 1;
       const delay = 1 + ((turn * 17) % 40);

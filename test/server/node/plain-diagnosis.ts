@@ -1,4 +1,4 @@
-/** The diagnosis of a member without a disk, certificates or a configuration that it could be warned of. */
+/** Creates a NodeDiagnosis for tests, with no disk, certificates or configuration warnings. */
 import type { KvMember } from '../../../server/member/kv-member.js';
 import { silentLogger } from '../../../server/lib/logger.js';
 import { NodeDiagnosis, type NodeDiagnosisParts } from '../../../server/member/diagnosis/node-diagnosis.js';

@@ -1,4 +1,4 @@
-/** Secrets that are none, so that tests need no slow hashes and come out the same each time. */
+/** An insecure Secrets implementation that is fast and deterministic, for tests. */
 import { createHash } from 'node:crypto';
 import type { Secrets } from '../../../server/member/auth/secrets.js';
 
@@ -10,7 +10,7 @@ export const plainSecrets: Secrets = {
   newKey: () => 'key',
 };
 
-/** As long as a real one, and as different for different texts. */
+/** Returns a deterministic signature of the same length as a real one. */
 function sign(key: string, text: string): string {
   return createHash('sha256').update(`${key} ${text}`).digest('base64url');
 }

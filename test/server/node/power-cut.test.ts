@@ -14,7 +14,7 @@ import {
 const alone: PowerCutOptions = { members: 1, script: aloneScript };
 const together: PowerCutOptions = { members: 3, script: togetherScript };
 
-/** The problems of the runs that had any, by the point at which the power went. */
+/** Runs with a power failure at each of `points`, and returns the problems found. */
 async function problemsAt(options: PowerCutOptions, points: readonly CutPoint[]): Promise<readonly string[]> {
   const problems: string[] = [];
   for (const point of points) {
@@ -42,7 +42,7 @@ describe('a member that loses power', () => {
   it('among three, or with the other two, keeps what was acknowledged (a sample of the points)', async () => {
     const whole = await powerCutRun(together);
     expect(whole).toMatchObject({ problems: [], acknowledged: 54, installed: 2 });
-    // The same requests give the same history, alone or together, with a snapshot on the way or without.
+    // The same requests give the same history, whatever the cluster size and whether or not snapshots are sent.
     expect(whole.hash).toBe((await powerCutRun(alone)).hash);
     const points = [...every(11, cutPoints(whole, 'one')), ...every(17, cutPoints(whole, 'all'))];
     console.info(`three members: ${points.length} points`);
@@ -51,7 +51,7 @@ describe('a member that loses power', () => {
   });
 });
 
-/** Says that it synced, and from some moment on does not. */
+/** A disk that, after some point, acknowledges syncs without performing them. */
 class LyingDisk extends MemoryDisk {
   #syncs = 0;
   override write(...[batches, sync]: Parameters<MemoryDisk['write']>): Promise<void> {
@@ -60,7 +60,7 @@ class LyingDisk extends MemoryDisk {
   }
 }
 
-/** What a store would be that forgets to ask for a sync. */
+/** An engine that never syncs, to imitate a store that forgets to request it. */
 class SyncSkippingEngine extends MemoryEngine {
   override write(...[ops]: Parameters<Engine['write']>): Promise<void> {
     return super.write(ops, { sync: false });
@@ -93,7 +93,7 @@ describe('this suite can fail:', () => {
   });
 });
 
-/** Writes the applied point before the state it stands for, as etcd 3.5.0 did. */
+/** An engine that writes the applied point before the state it describes, as etcd 3.5.0 did. */
 class TearingEngine extends MemoryEngine {
   override async write(...[ops, options]: Parameters<Engine['write']>): Promise<void> {
     const isApplied = ({ key }: (typeof ops)[number]): boolean => key[0] === 0x73 && key[5] === 1;

@@ -1,7 +1,7 @@
 /**
- * One scripted run of a cluster, over and over, with the power cut at another moment each time: before a batch takes
- * effect, after it did and before it is durable, with any prefix of the unsynced batches kept. Whoever lost power starts
- * again, the script goes on, and in the end every member must hold what was acknowledged, in order, each once.
+ * Runs a scripted workload on a cluster with a power failure at a chosen point: before a batch is written or before it
+ * is synced, keeping any prefix of the unsynced batches. The crashed members restart and the script continues. At the
+ * end, every member must hold each acknowledged write exactly once and in order.
  */
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import type { KvMember } from '../../../server/member/kv-member.js';
@@ -13,25 +13,25 @@ import { NodeCluster, type RunningMember } from './node-cluster.js';
 import { compact, del, get, getAll, put, txn } from './requests.js';
 
 export type Step =
-  /** Requests made at once, so that they share entries, saves and syncs. */
+  /** Concurrent requests, so that they share log entries, batches and syncs. */
   | { readonly kind: 'requests'; readonly commands: readonly Command[] }
-  /** A follower hears nothing until it needs a snapshot. */
+  /** Isolates a follower, so that it later needs a snapshot. */
   | { readonly kind: 'cutOff' }
   | { readonly kind: 'heal' };
 
 export interface CutPoint {
-  /** Counted over the disks of all members: each write and each sync is a moment. */
+  /** The number of the disk operation at which power fails, counting the writes and syncs of all members. */
   readonly moment: number;
-  /** How many of the unsynced batches the disk keeps. */
+  /** How many of the unsynced batches survive. */
   readonly keep: number;
-  /** Who loses power: the member whose disk it is, or everybody. */
+  /** Whether only the member that performs the disk operation loses power, or all members. */
   readonly scope: 'one' | 'all';
 }
 
 export interface RunResult {
-  /** Empty when every promise was kept. */
+  /** The violations found. Empty if the run was correct. */
   readonly problems: readonly string[];
-  /** How many unsynced batches a cut could take back, by moment. */
+  /** For each disk operation, the number of unsynced batches that a power failure there could lose. */
   readonly unsynced: readonly number[];
   readonly trims: number;
   readonly installed: number;
@@ -48,7 +48,7 @@ export interface PowerCutOptions {
 
 const burst = (...commands: readonly Command[]): Step => ({ kind: 'requests', commands });
 
-/** Whether a write happened twice shows in versions; whether one was skipped, in what later ones compare. */
+/** Returns a conditional increment of a key's version, which exposes both duplicated and skipped writes. */
 function counted(key: string, expected: number): Command {
   return txn({
     compares: [{ key, rangeEnd: '', result: 'equal', target: 'version', operand: expected }],
@@ -60,13 +60,13 @@ function counted(key: string, expected: number): Command {
 const opening: readonly Step[] = [
   burst(put('a', '1'), put('b', '1')),
   burst(counted('n', 0), counted('n', 1), counted('n', 2)),
-  // Refused by every member alike: nothing changes but the applied index.
+  // Every member rejects the first two puts, which change nothing but the applied index.
   burst(put('', 'no key'), put('c', '1', { lease: 99n }), put('a', '2')),
   burst(del('b')),
   burst(put('b', '2'), del('\0', 'b'), put('a', '3')),
 ];
 
-/** Revisions are those of the script alone: the state machine's answers do not depend on when the power goes. */
+/** Returns a round of writes and compactions. Its revisions depend only on the script, not on when power fails. */
 function busy(round: string, revision: number): readonly Step[] {
   return [
     burst(counted(round, 0), put(`d${round}`, 'x'.repeat(200)), counted(round, 1)),
@@ -78,9 +78,9 @@ function busy(round: string, revision: number): readonly Step[] {
 
 const ending: readonly Step[] = [burst(compact(15), counted('n', 3)), burst(del('k0', 'k4')), burst(counted('n', 4))];
 
-/** Puts, transactions, deletes, refusals, compactions and trims of the log. */
+/** The script for one member: puts, transactions, deletes, rejected writes, compactions and log trims. */
 export const aloneScript: readonly Step[] = [...opening, ...busy('x', 6), ...ending, ...busy('y', 30)];
-/** And twice a member that gets a snapshot while the others go on. */
+/** The script for several members. It also makes a follower catch up by snapshot twice. */
 export const togetherScript: readonly Step[] = [
   ...opening,
   { kind: 'cutOff' },
@@ -92,7 +92,7 @@ export const togetherScript: readonly Step[] = [
   { kind: 'heal' },
 ];
 
-/** Codes of proposals that surely are not in the log. Other refusals are answers of the state machine. */
+/** Error codes that guarantee that a proposal is not in the log. Other definite errors come from the state machine. */
 const NOT_PROPOSED = new Set(['PROPOSAL_DROPPED', 'DEADLINE_EXCEEDED', 'STOPPED', 'TOO_MANY_REQUESTS']);
 
 interface Request {
@@ -104,7 +104,7 @@ export async function powerCutRun(options: PowerCutOptions, cut?: CutPoint): Pro
   return new PowerCutRun(options, cut).run();
 }
 
-/** Every point at which the power can go out in this run, with every outcome that the disk allows. */
+/** Returns every point at which power can fail in a run, with every possible number of surviving batches. */
 export function cutPoints({ unsynced }: RunResult, scope: CutPoint['scope']): readonly CutPoint[] {
   return unsynced.flatMap((batches, moment) =>
     Array.from({ length: batches + 1 }, (_, keep) => ({ moment, keep, scope })),
@@ -141,7 +141,7 @@ class PowerCutRun {
       for (const step of this.#script) await this.#step(step);
       this.#cluster.heal();
       await this.#untilLeader();
-      // What the last requests left behind: compaction slices, the applied point of a follower.
+      // Let background work finish: compaction slices, and the followers' delayed state writes.
       await this.#cluster.quiet();
       await this.#cluster.clock.advance(500);
       await this.#startMissing();
@@ -174,7 +174,7 @@ class PowerCutRun {
     const { keep, scope } = this.#cut;
     for (const member of this.#cluster.ids) {
       if (member === id) this.#cluster.crash(member, keep);
-      // The others lose all that they can or nothing, by turns.
+      // The other members alternate between losing all of their unsynced batches and none.
       else if (scope === 'all') this.#cluster.crash(member, moment % 2 === 0 ? 0 : Infinity);
     }
     return new Promise<never>(() => undefined);
@@ -214,13 +214,13 @@ class PowerCutRun {
     const isOver = (): boolean =>
       requests.every(({ outcome }) => outcome !== 'open') || !this.#cluster.running.includes(leader);
     await this.#cluster.until(isOver);
-    // The answers that left before the power went are promises too.
+    // Responses sent just before the power failure count as acknowledged too.
     await this.#cluster.clock.settle();
     for (const request of requests) if (request.outcome === 'open') request.outcome = 'unknown';
     this.#trims = Math.max(this.#trims, leader.node.status().startIndex);
   }
 
-  /** The power may also go while there is none. */
+  /** Waits for a leader, restarting any member that loses power meanwhile. */
   async #untilLeader(): Promise<RunningMember> {
     for (let waited = 0; waited < 20_000; waited += 5) {
       await this.#startMissing();
@@ -236,7 +236,7 @@ class PowerCutRun {
     for (;;) {
       const missing = cluster.ids.find((id) => !cluster.running.some(({ node }) => node.id === id));
       if (missing === undefined) return;
-      // The power may go while it starts: then that start never ends, and the next one is tried.
+      // If power fails during startup, that start never completes, and the loop starts the member again.
       const started = cluster.start(missing).then(async (member) => {
         await this.#checkStart(member);
         return true;
@@ -258,7 +258,7 @@ class PowerCutRun {
     }
   }
 
-  /** What a member starts with is the state after some of the requests, all of them before the last one of it. */
+  /** Checks that a restarted member's state is the result of some prefix of the requests. */
   async #checkStart(member: RunningMember): Promise<void> {
     const dump = await dumpOf(member);
     const known = prefixes(this.#requests).map(dumpAfter);
@@ -312,13 +312,13 @@ function submit(kv: KvMember, command: Command): Promise<unknown> {
   }
 }
 
-/** The first so many commands of all that were ever made, for every number of them. */
+/** Returns every prefix of the commands that may have been proposed. */
 function prefixes(requests: readonly Request[]): readonly (readonly Command[])[] {
   const commands = requests.filter(({ outcome }) => outcome !== 'notProposed').map(({ command }) => command);
   return Array.from({ length: commands.length + 1 }, (_, count) => commands.slice(0, count));
 }
 
-/** Everything acknowledged, and of the requests nobody heard of again (one burst, in log order) the first so many. */
+/** Returns the valid final histories: all acknowledged commands, plus any prefix of those with an unknown outcome. */
 function outcomes(requests: readonly Request[]): readonly (readonly Command[])[] {
   const unknown = requests.filter(({ outcome }) => outcome === 'unknown');
   return Array.from({ length: unknown.length + 1 }, (_, count) => {
@@ -329,7 +329,7 @@ function outcomes(requests: readonly Request[]): readonly (readonly Command[])[]
   });
 }
 
-/** The model: the pure state machine, which no disk and no crash has ever touched. */
+/** Returns the expected state after `commands`, from a state machine without a disk or crashes. */
 function dumpAfter(commands: readonly Command[]): string {
   const machine = StateMachine.create({ members: [] });
   for (const command of commands) machine.apply(command);

@@ -37,7 +37,7 @@ async function versionOf(member: RunningMember, key: string): Promise<number> {
   return kvs[0]?.version ?? 0;
 }
 
-/** How often a waiter was told, and what: each must be told exactly once. */
+/** Proposes a put and records every outcome, so that tests can check that there is exactly one. */
 function proposeCounted(member: RunningMember, key: string): { readonly answers: readonly string[] } {
   const answers: string[] = [];
   member.node.propose(put(key, 'v'), cluster.clock.now() + 7000, {
@@ -132,7 +132,7 @@ describe('a cluster of members', () => {
       await cluster.start(1n);
       leader = await cluster.untilLeader();
       await cluster.quiet();
-      // The entry that the new leader begins with, and nothing else.
+      // Only the new leader's no-op entry was added.
       expect(leader.node.status().appliedIndex).toBe(appliedIndex + 1);
       expect(await versionOf(leader, 'k')).toBe(life);
       expect(leader.node.machine.revision).toBe(life + 1);
@@ -203,7 +203,7 @@ describe('requests under way when the leader changes', () => {
 
   it('in the log of a leader that others have are applied, and answered so by the one that proposed them', async () => {
     const { leader, one } = await three();
-    // Its followers get everything and their answers are lost: nothing is committed.
+    // The followers receive everything, but their responses are lost, so nothing commits.
     for (const { node } of cluster.followers()) cluster.cutOneWay(node.id, leader.node.id);
     const kept = Array.from({ length: 10 }, (_, i) => proposeCounted(leader, `kept${i}`));
     await cluster.until(() => cluster.leader() !== leader && cluster.leader() !== undefined);
@@ -231,7 +231,7 @@ describe('requests under way when the leader changes', () => {
   it('forwarded to a leader that dies right after it appended them are applied once', async () => {
     const { leader, one } = await three();
     const forwarded = Array.from({ length: 10 }, (_, i) => proposeCounted(one, `f${i}`));
-    // The forward has arrived and its entries are on their way; whatever the leader would say of it is lost.
+    // The forward arrives and is replicated, but the leader's response to it is lost.
     cluster.network = ({ from, message }) => (from === leader.node.id && message.kind === 'forwardResult' ? [] : [1]);
     await cluster.clock.advance(2);
     cluster.crash(leader.node.id);
@@ -258,7 +258,7 @@ describe('requests under way when the leader changes', () => {
 
   it('forwarded, doubled and delayed over several leaders are applied once', async () => {
     const { one } = await three();
-    // Each forward comes three times: at once, a little later and long after its term is over.
+    // Each forward arrives three times: at once, a little later, and long after its term has ended.
     cluster.network = ({ message }) => (message.kind === 'forward' ? [1, 30, 4000] : [1]);
     const forwarded = Array.from({ length: 30 }, (_, i) => ({ key: `f${i}` }));
     for (const [i, { key }] of forwarded.entries()) {
@@ -281,7 +281,7 @@ describe('requests under way when the leader changes', () => {
     await cluster.clock.advance(7100);
     expect([placed.answers, waiting.answers]).toEqual([['OUTCOME_UNKNOWN'], ['DEADLINE_EXCEEDED']]);
     expect(await read).toBe('TIMEOUT');
-    // What does not need the others is still there.
+    // Serializable reads need no quorum and still work.
     expect(await cluster.run(codeOf(leader.kv.range(getAll({ serializable: true }))))).toBeUndefined();
     expect(leader.node.queues()).toEqual({ proposals: 0, reads: 0, leases: 0, writes: 0 });
   });
@@ -338,7 +338,7 @@ describe('a linearizable read', () => {
     expect(answers).toEqual([]);
     cluster.heal();
     await cluster.clock.advance(1500);
-    // Those that had time left are answered by asking the new leader.
+    // The new leader confirms the reads whose deadline had not passed.
     expect(answers.length).toBeGreaterThan(20);
     expect(new Set(answers)).toEqual(new Set(['new']));
   });
@@ -346,7 +346,7 @@ describe('a linearizable read', () => {
   it('is never answered by a leader that was paused while another one took over', async () => {
     const { leader, one } = await three();
     await cluster.run(leader.kv.put(put('k', 'old')));
-    // The question is asked and its answers wait at the door when the process stands still.
+    // The process pauses after it starts the ReadIndex round, with the responses still queued.
     const read = leader.kv.range(get('k'));
     cluster.pause(leader.node.id);
     await cluster.until(() => cluster.leader() !== leader && cluster.leader() !== undefined);
@@ -354,7 +354,7 @@ describe('a linearizable read', () => {
     cluster.resume(leader.node.id);
     const late = leader.kv.range(get('k'));
     const [first, second] = await cluster.run(Promise.all([read, late]));
-    // The first was asked before the new value was written: either answer is right. The second was not.
+    // The first read began before the new value was written, so either value is correct. The second began after.
     expect(['old', 'new']).toContain(first?.kvs[0]?.value);
     expect(second?.kvs[0]?.value).toBe('new');
   });

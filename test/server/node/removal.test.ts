@@ -7,7 +7,7 @@ async function startThree() {
   await cluster.startAll();
   const leader = await cluster.untilLeader();
   const { id } = leader.node;
-  // Every member has to know the feature first.
+  // Raise the feature level first, which needs all members.
   await cluster.run(leader.kv.admin.changeMember({ change: 'update', id, peerUrls: ['http://x'] }, AS_MEMBER));
   await cluster.quiet();
   return { cluster, leader };

@@ -1,4 +1,4 @@
-/** Requests as the doors would make them, with everything left at its default that a test does not name. */
+/** Builders for KV commands and queries, with defaults for the fields that a test does not set. */
 import type {
   CompactCommand,
   DeleteRangeCommand,
@@ -16,7 +16,7 @@ export function get(key: string, options: Partial<RangeQuery> = {}): RangeQuery 
   return { ...keyQuery(key), ...options };
 }
 
-/** Every key that there is. */
+/** Returns a query for all keys. */
 export function getAll(options: Partial<RangeQuery> = {}): RangeQuery {
   return get('\0', { rangeEnd: '\0', ...options });
 }

@@ -1,4 +1,6 @@
-/** Sessions on whole members: once over leader changes, restarts and snapshots; fresh enough on any member; expiry. */
+/**
+ * Tests sessions on a cluster: exactly-once writes across leader changes, restarts and snapshots; fresh reads; expiry.
+ */
 import { afterEach, describe, expect, it } from 'vitest';
 import { createDeferred } from '../../../server/lib/deferred.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
@@ -41,7 +43,7 @@ function codeOf(work: Promise<unknown>): Promise<string | undefined> {
   );
 }
 
-/** Without what tells of the member that answers. */
+/** Serializes a reply without the fields that identify the responding member. */
 function content(answer: WriteReply): string {
   return JSON.stringify(answer, (key, value: unknown) => {
     if (key === 'memberId' || key === 'raftTerm') return undefined;
@@ -201,7 +203,7 @@ describe('a write of a session', () => {
     expect(await write(leader, { ...grant, id: 8n }, 1)).toMatchObject({ answer: { id: 7n, ttl: 5n } });
     await cluster.until(() => leader.node.machine.leases.size === 0);
     expect(cluster.clock.now() - granted).toBeLessThan(5200);
-    // Nothing is counted for the lease that was never granted.
+    // No deadline is tracked for the lease that was never granted.
     await cluster.clock.advance(10_000);
   });
 });
@@ -280,7 +282,7 @@ describe('frames of many connections', () => {
     const waiter = { applied: () => undefined, failed: () => undefined };
     for (let sequence = 1; sequence <= 50; sequence += 1) {
       node.propose(put(`k${sequence}`, 'v'), 10_000, waiter, { stamp: { session: 1, sequence, settled: 0 } });
-      // As Node.js does after each socket that it has read from.
+      // Run microtasks, as Node.js does after each socket read.
       await Promise.resolve();
     }
     busy.resolve();
@@ -290,7 +292,7 @@ describe('frames of many connections', () => {
 });
 
 describe('a read', () => {
-  /** A follower that hears nothing, after it has read linearizably. */
+  /** Returns a follower that was isolated just after a linearizable read. */
   async function cutOff(): Promise<{ leader: RunningMember; follower: RunningMember }> {
     const leader = await start(3);
     await cluster.run(leader.kv.put(put('a', '1')));
@@ -334,7 +336,7 @@ describe('a read', () => {
     await cluster.clock.advance(200);
     cluster.heal();
     expect((await cluster.run(strict)).kvs[0]?.value).toBe('2');
-    // That has refreshed it: the next one asks nobody.
+    // That read refreshed the follower, so the next one needs no leader.
     cluster.isolate(follower.node.id);
     expect((await cluster.run(read(300))).kvs[0]?.value).toBe('2');
   });

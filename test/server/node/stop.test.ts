@@ -36,7 +36,7 @@ describe('a leader that is asked to stop', () => {
     );
     const before = cluster.clock.now();
     const stopped = leader.node.stop();
-    // From here on it takes nothing new.
+    // From now on the member accepts no new requests.
     expect(await codeOf(leader.kv.put(put('late', 'v')))).toBe('STOPPED');
     expect(await codeOf(leader.kv.range(get('late')))).toBe('STOPPED');
     await cluster.run(stopped);
@@ -50,7 +50,7 @@ describe('a leader that is asked to stop', () => {
   it('finds somebody to hand over to at any moment, also right after it counted who is there', async () => {
     for (let offset = 0; offset < 120; offset += 10) {
       const leader = await three();
-      // The moment at which a leader forgets who is active comes once per election timeout.
+      // The leader clears its peers' `recentActive` flags once per election timeout.
       await cluster.until(() => leader.node.status().peers.every(({ recentActive }) => !recentActive));
       await cluster.clock.advance(offset);
       const before = cluster.clock.now();
@@ -116,7 +116,7 @@ describe('a member that is asked to stop', () => {
     cluster.crash(other.node.id);
     const code = codeOf(one.kv.put(put('k', 'v')));
     await cluster.run(one.node.stop());
-    // Answered, so it was on both disks; and there it is after the power was cut everywhere.
+    // The write was acknowledged, so it was on both disks and survives a power failure of all members.
     expect(await code).toBeUndefined();
     cluster.crash(leader.node.id);
     cluster.crash(one.node.id);
@@ -170,7 +170,7 @@ describe('a member whose disk fails', () => {
       expect(next).not.toBe(leader);
       await cluster.run(next.kv.put(put('after', 'v')));
       expect(sent).toEqual([]);
-      // What ends the process comes next, and must come to an end.
+      // The process calls `stop` next, which must complete.
       await cluster.run(leader.node.stop(), 1000);
       cluster.crash(id);
       await cluster.start(id);
@@ -212,7 +212,7 @@ describe('a leader whose disk is stuck', () => {
     expect(next).not.toBe(leader);
     await cluster.run(next.kv.put(put('after', 'v')));
     held.resolve();
-    // Its followers had them, so the next leader committed them.
+    // The followers had the entries, so the next leader committed them.
     expect(new Set(await cluster.run(Promise.all(codes)))).toEqual(new Set([undefined]));
     await cluster.quiet();
   });

@@ -1,11 +1,11 @@
-/** A reader of a member's watch stream that writes down what it is told, watcher by watcher, for the watch checker. */
+/** A watch stream reader that records each watcher's output for the watch checker. */
 import type { StreamReader, WatchOutput, WatchSource, WatchSpec, WatchStream } from '../../../server/member/member.js';
 import type { Event } from '../../../server/state/model/result.js';
 import type { WatchRecord, WatchSaid } from '../../checkers/watch-record.js';
 
 export class Watching implements StreamReader {
   readonly stream: WatchStream;
-  /** While false nothing is read. */
+  /** Set to false to simulate a client that stops reading. */
   isReading = true;
   isEnded = false;
   readonly outputs: WatchOutput[] = [];
@@ -35,11 +35,11 @@ export class Watching implements StreamReader {
       const output = this.stream.take();
       if (output === undefined) return;
       this.outputs.push(output);
-      this.#hear(output);
+      this.#record(output);
     }
   }
 
-  /** All events of one watcher. */
+  /** Returns all events that one watcher has received. */
   events(id = 0n): readonly Event[] {
     const said = this.#said.get(id)?.said ?? [];
     return said.flatMap((one) => (one.kind === 'events' ? one.events : []));
@@ -53,11 +53,11 @@ export class Watching implements StreamReader {
     return [...this.#said].map(([id, { spec, said }]) => ({ name: `w${id}`, spec, said, demandedUpTo }));
   }
 
-  #hear(output: WatchOutput): void {
+  #record(output: WatchOutput): void {
     if (output.kind === 'refused') throw new Error(`refused: ${output.reason}`);
     if (output.kind === 'created') {
       const spec = this.#specs.shift();
-      if (spec === undefined) throw new Error('created, and nobody asked');
+      if (spec === undefined) throw new Error('a watcher was created without a request');
       this.#said.set(output.watchId, { spec, said: [] });
     }
     const concerned = output.watchId === -1n ? [...this.#said.values()] : [this.#said.get(output.watchId)];

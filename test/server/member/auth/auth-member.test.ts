@@ -1,4 +1,4 @@
-/** Users on a whole cluster: who may do what on every member, and for how long a login counts. */
+/** Tests authentication on a cluster: permissions on every member, and how long a login stays valid. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import type { Credentials } from '../../../../server/member/auth/auth-member.js';
@@ -27,7 +27,7 @@ async function login(member: RunningMember, name: string, password = `${name}'s`
   return member.auth.callerOf(withToken(token));
 }
 
-/** Root, and alice, who reads and writes what begins with `a`. */
+/** Starts a cluster with the users root and alice. Alice may read and write keys with the prefix `a`. */
 async function started(size = 3): Promise<{ leader: RunningMember; follower: RunningMember; root: Caller }> {
   cluster = new NodeCluster(size);
   await cluster.startAll();
@@ -67,7 +67,7 @@ describe('a user', () => {
     expect(await codeOf(follower.kv.put(put('a1', 'v'), bob))).toBe('PERMISSION_DENIED');
     const granted = leader.auth.change({ kind: 'grantRole', user: 'bob', role: 'as' }, { caller: root });
     await cluster.run(granted);
-    // Whoever was told that it is done asks elsewhere at once.
+    // A client that has seen the change acknowledged uses it on another member at once.
     expect(await codeOf(follower.kv.put(put('a1', 'v'), bob))).toBe('done');
   });
 
@@ -75,7 +75,7 @@ describe('a user', () => {
     const { leader, root } = await started();
     const alice = { caller: await login(leader, 'alice') };
     const revoked = leader.auth.change({ kind: 'revokeRole', user: 'alice', role: 'as' }, { caller: root });
-    // In the log it stands behind the change, though it was allowed when it came.
+    // The write is allowed when it arrives, but follows the permission change in the log.
     const writing = codeOf(leader.kv.put(put('a1', 'v'), alice));
     await cluster.run(revoked);
     expect(await writing).toBe('PERMISSION_DENIED');
@@ -211,7 +211,7 @@ describe('wrong passwords', () => {
     );
     const codes = await Promise.all(guesses.map(codeOf));
     const looks = codes.filter((code) => code === 'AUTHENTICATION_FAILED').length;
-    // Two are checked at a time.
+    // Two passwords are checked concurrently, so one extra check can slip past the limit.
     expect([looks === 20 || looks === 21, new Set(codes).size]).toEqual([true, 2]);
   });
 
@@ -222,7 +222,7 @@ describe('wrong passwords', () => {
       const guess = { name: nameOf(tries), password: 'guess', address: 'h:1' };
       expect(await codeOf(leader.auth.authenticate(guess))).toBe('AUTHENTICATION_FAILED');
     }
-    // So they are counted as one.
+    // These names share one failure counter.
     const last = { name: nameOf(20), password: 'guess', address: 'h:1' };
     expect(await codeOf(leader.auth.authenticate(last))).toBe('TOO_MANY_REQUESTS');
   });
@@ -246,7 +246,7 @@ describe('without a leader', () => {
     const later = await login(follower, 'root');
     expect(await may(later, ADMINISTER)).toBe('done');
     expect(cluster.clock.now() - from).toBeLessThan(50);
-    // Somebody may have another password by now: only a leader can say that a login is wrong.
+    // The password may have changed, so rejecting a login needs a leader.
     const wrong = { name: 'root', password: 'wrong', address: 'h:1' };
     expect(await codeOf(follower.auth.authenticate(wrong))).toBe('TIMEOUT');
   });

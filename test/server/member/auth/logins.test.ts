@@ -72,7 +72,7 @@ describe('a password that many say at the same time, as all clients of a service
     const clients = Array.from({ length: 1_500 }, (_, client) => `h:${client}`);
     expect(new Set(await say('right', clients))).toEqual(new Set(['let in']));
     expect(checks).toBe(1);
-    // Nor does a former one count as so many guesses, which would keep out the right one.
+    // Retries of an old password count as one guess. Otherwise they would lock out the valid password.
     expect(new Set(await say('former', clients))).toEqual(new Set(['AUTHENTICATION_FAILED']));
     expect(checks).toBe(2);
   });

@@ -1,4 +1,4 @@
-/** Elections made of keys and leases, on whole members. */
+/** Tests etcd's election service on a cluster. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { Election, type Leadership } from '../../../../server/member/concurrency/election.js';
@@ -29,7 +29,7 @@ const codeOf = (work: Promise<unknown>): Promise<string> =>
 const leads = (member: RunningMember, lease: bigint, value: string): Promise<Leadership> =>
   cluster.run(electionOn(member).campaign('e', lease, value, {}));
 
-/** Writes down what an observer is told: the value, and the revision at which that was so. */
+/** Records each value that an observer receives, with its revision. */
 function observing(member: RunningMember): { readonly seen: string[]; readonly aborter: AbortController } {
   const aborter = new AbortController();
   const seen: string[] = [];
@@ -61,7 +61,7 @@ describe('an election', () => {
     await cluster.clock.advance(100);
     await cluster.run(election.resign(first, {}));
     expect(await second).toMatchObject({ key: 'e/2' });
-    // The first leadership is over: it neither speaks nor resigns for the second.
+    // The first leadership has ended, so it can neither proclaim nor resign for the second.
     expect(await codeOf(election.proclaim(first, 'd', {}))).toBe('NOT_ELECTED');
     await cluster.run(election.resign({ ...first, key: 'e/2' }, {}));
     expect((await cluster.run(election.leader('e', {}))).kv.value).toBe('c');

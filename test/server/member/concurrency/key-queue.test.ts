@@ -1,4 +1,4 @@
-/** Locks made of keys and leases, on whole members: one holder at a time, first come first served, no dead waiters. */
+/** Tests etcd's lock recipe on a cluster: one holder at a time, FIFO order, and no waiters with dead keys. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import type { Member } from '../../../../server/member/member.js';
@@ -20,7 +20,7 @@ async function start(members: number): Promise<RunningMember> {
 
 const lineOf = ({ kv }: RunningMember): KeyQueue => new KeyQueue({ kv, watches: kv }, 'lock');
 
-/** What became of a call so far. */
+/** The outcome of a call so far. */
 interface Watched {
   outcome: Ownership | string | undefined;
 }
@@ -75,7 +75,7 @@ describe('a waiting line', () => {
     expect(turnOf(second)).toMatchObject({ key: 'lock/1', createRevision: 3, acquiredHeader: { revision: 5 } });
     expect(third.outcome).toBeUndefined();
 
-    // The end of its lease ends a turn as well.
+    // Revoking the holder's lease also releases the lock.
     await cluster.run(leader.leases.revoke(1n));
     await cluster.clock.advance(100);
     expect(turnOf(third)).toMatchObject({ createRevision: 4 });
@@ -114,7 +114,7 @@ describe('a waiting line', () => {
     expect((await enter(leader, 99n)).outcome).toBe('LEASE_NOT_FOUND');
   });
 
-  // etcd#19597: there it waits on, and then holds a lock with a dead key.
+  // etcd#19597: in etcd the waiter keeps waiting, and then holds the lock with a deleted key.
   it('tells a waiter at once that its own lease has ended', async () => {
     const leader = await start(3);
     await enter(leader, 1n);
@@ -145,7 +145,7 @@ describe('a waiting line', () => {
     await cluster.clock.advance(100);
     expect(second.outcome).toBe('CANCELED');
     expect(await keysOf(leader)).toEqual(['lock/1', 'lock/3']);
-    // A second call under the same lease that is given up does not take the place of the first one with it.
+    // Canceling a second call with the same lease does not delete the first call's key.
     const double = new AbortController();
     await enter(leader, 3n, double.signal);
     double.abort();
@@ -155,8 +155,8 @@ describe('a waiting line', () => {
     expect(turnOf(third).key).toBe('lock/3');
   });
 
-  // A client that gives up at one member and goes on at another is answered for the place that it had: what the first
-  // member does to give that back comes late, and must not take the turn away from whoever has been told of it.
+  // A client that cancels on one member and retries on another reuses its key. The first member's late cleanup must not
+  // delete the key after the client has been given the lock.
   it('gives no place back that another call under the same lease was answered for', async () => {
     const leader = await start(3);
     await enter(leader, 1n);

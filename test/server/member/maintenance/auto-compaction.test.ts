@@ -11,7 +11,7 @@ import { callOn } from '../../rpc/call-on.js';
 
 const MINUTE = 60_000;
 
-/** A store that gets a revision each second. Answers what was compacted when. */
+/** Runs auto-compaction on a store that gains a revision per second. Returns the compactions and their times. */
 async function compactions(
   kept: Partial<Retention>,
   minutes: number,

@@ -6,7 +6,7 @@ import { VirtualClock } from '../../node/virtual-clock.js';
 
 const MIB = 1024 * 1024;
 
-/** `freed`: what the engine gives back when it is asked. */
+/** `freed` is the space that a defragmentation reclaims. */
 function setup(used: number, allocated: number, freed: number) {
   const clock = new VirtualClock();
   const files = { used: used * MIB, allocated: allocated * MIB, asked: 0 };

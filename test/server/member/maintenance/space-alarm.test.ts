@@ -1,4 +1,4 @@
-/** Whole clusters that run out of space, and get out of it by themselves. */
+/** Tests clusters that run out of space and recover automatically. */
 import { afterEach, expect, it } from 'vitest';
 import { connect } from '../../../../client/index.js';
 import { createConfig, startServer } from '../../../../server/index.js';
@@ -40,7 +40,7 @@ function codeOf(work: Promise<unknown>): Promise<string> {
   );
 }
 
-/** Until one is refused. Answers how many were taken. */
+/** Writes until a put is rejected, and returns the number of successful puts. */
 async function fill({ kv }: RunningMember, pauseMs = 0): Promise<number> {
   for (let taken = 0; taken < 1_000; taken += 1) {
     const code = await codeOf(kv.put(put(`key ${taken}`, 'x'.repeat(200))));
@@ -153,7 +153,7 @@ it('is part of a snapshot', async () => {
   );
   await cluster.quiet();
   cluster.isolate(id);
-  // Until the leader has noticed: for a follower that is on its way it keeps the log.
+  // Wait until the leader considers the follower inactive. It keeps the log for an active one.
   await cluster.clock.advance(2.5 * SECOND);
   await cluster.run(
     leader.kv.admin.changeAlarm({ change: 'raise', alarm: { member: 8n, type: 'noSpace', isOwn: false } }),
@@ -203,14 +203,14 @@ it('warns before it is too late, once', async () => {
   expect(space.warnings()).toEqual([]);
   await fill(leader, SECOND);
   expect(said).toEqual([
-    'space runs out: delete keys and compact',
-    'space runs out: delete keys and compact',
-    'no space left: the cluster refuses to store more',
+    'running out of space: delete keys and compact',
+    'running out of space: delete keys and compact',
+    'out of space: NOSPACE alarm raised',
   ]);
   expect(space.warnings()).toEqual([expect.stringMatching(/^keys and history take 1\d\d % of 10000 bytes$/)]);
   await makeRoom(leader);
   await cluster.clock.advance(SECOND);
-  expect(said.slice(3)).toEqual(['the cluster stores data again']);
+  expect(said.slice(3)).toEqual(['NOSPACE alarm cleared']);
   expect(space.warnings()).toEqual([]);
   expect((await cluster.run(leader.kv.range(getAll()))).kvs).toEqual([]);
 });
@@ -239,7 +239,7 @@ it('comes before the disk is full, and only when nothing is left to free', async
   for (let time = 0; time < 100; time += 1) await cluster.run(kv.put(put(`key ${time}`, 'x'.repeat(1_000))));
   await cluster.clock.advance(SECOND);
   expect([await codeOf(kv.put(put('k', 'v'))), space.warnings(), reclaims]).toEqual(['ok', [], 0]);
-  // An engine may have to write anew all of the data and the log: the log need not be that long.
+  // The engine needs room to rewrite the data and the log, so trimming the log helps.
   disk.free = 150_000;
   await cluster.clock.advance(SECOND);
   expect([await codeOf(kv.put(put('k', 'v'))), reclaims]).toEqual(['ok', 1]);
@@ -254,7 +254,7 @@ it('comes before the disk is full, and only when nothing is left to free', async
   expect([await codeOf(kv.put(put('k', 'v'))), reclaims]).toEqual(['ok', 1]);
 });
 
-/** `reclaim`: answers what is free then. Default: the engine has nothing to free. */
+/** `reclaim` returns the free space after a reclaim. By default the engine frees nothing. */
 function onDisk(
   { node, kv, process: clock }: RunningMember,
   { free, reclaim }: { free: number; reclaim?: () => Promise<number> },
@@ -294,11 +294,11 @@ it('stays when a member starts again whose disk is full', async () => {
   const former = begin();
   await cluster.clock.advance(SECOND);
   former.stop();
-  const raised = 'no space left: the cluster refuses to store more';
+  const raised = 'out of space: NOSPACE alarm raised';
   expect(said.filter((text) => text === raised)).toHaveLength(1);
   begin();
   await cluster.clock.advance(SECOND);
-  expect(said).not.toContain('the cluster stores data again');
+  expect(said).not.toContain('NOSPACE alarm cleared');
 });
 
 it('ends although data was deleted while the engine freed space', async () => {

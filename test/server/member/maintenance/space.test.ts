@@ -3,7 +3,7 @@ import { Space } from '../../../../server/member/maintenance/space.js';
 
 const MIB = 1024 * 1024;
 
-/** `bytes` of data on a disk of 10,000 MiB. The engine gives back what was deleted only when it is asked. */
+/** Simulates `bytes` of data on a 10,000 MiB disk. The engine frees deleted data only on `reclaim`. */
 function spaceWith(bytes: number, quotaBytes = 0) {
   const disk = { free: 10_000 * MIB - bytes, size: 10_000 * MIB };
   const machine = { bytes, hasCompactionWork: false };
@@ -57,7 +57,7 @@ it('comes to the end of the memory before the process does, also between two mea
   machine.liveBytes += 300 * MIB;
   await space.check();
   expect([space.heapShare, space.hasEnough]).toEqual([1, false]);
-  // It was garbage for the most part.
+  // Most of the measured heap turns out to be garbage.
   heap = { ...heap, usedBytes: 700 * MIB };
   await space.check();
   expect([space.heapShare, space.hasEnough]).toEqual([0.875, true]);

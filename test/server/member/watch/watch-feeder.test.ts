@@ -19,14 +19,18 @@ async function single(): Promise<{ cluster: NodeCluster; member: RunningMember; 
   return { cluster, member, history };
 }
 
-/** Each in an entry of its own, as logs are trimmed by entries: bare puts that come together would share one. */
+/**
+ * Writes `count` keys, one log entry each, because logs are trimmed by entry count. Concurrent puts would be batched.
+ */
 async function putMany(cluster: NodeCluster, member: RunningMember, count: number, size = 10): Promise<void> {
   const value = 'x'.repeat(size);
   const putOne = (at: number) => member.kv.txn(txn({ success: [put(`k${at % 7}`, value)] }));
   await cluster.run(Promise.all(Array.from({ length: count }, (_, at) => putOne(at))));
 }
 
-/** A restart forgets the newest events, so that history comes from the disk; nothing is left to be applied again. */
+/**
+ * Restarts the member with nothing to replay, so that it has no recent events in memory and reads history from disk.
+ */
 async function restart(cluster: NodeCluster): Promise<RunningMember> {
   await cluster.run(cluster.member(1n).node.written());
   await cluster.stop(1n);
@@ -35,7 +39,7 @@ async function restart(cluster: NodeCluster): Promise<RunningMember> {
   return member;
 }
 
-/** Whatever reads history from here on waits until the returned function is called. */
+/** Blocks history scans until the returned function is called. */
 function holdScans({ store }: RunningMember): () => void {
   const gate = createDeferred<void>();
   const scan = store.scanRevisions.bind(store);
@@ -46,7 +50,7 @@ function holdScans({ store }: RunningMember): () => void {
   return () => gate.resolve();
 }
 
-/** Whatever reads what was before waits until the returned function is called. `held` tells how many do. */
+/** Blocks reads of previous values until `release` is called. `held` returns the number of blocked reads. */
 function holdReads({ store }: RunningMember): { readonly release: () => void; readonly held: () => number } {
   const gate = createDeferred<void>();
   let held = 0;
@@ -112,7 +116,7 @@ describe('a watcher on a member', () => {
     const { cluster, member, history } = await single();
     const keys = Array.from({ length: 200 }, (_, at) => `k${at}`);
     for (const key of keys) await cluster.run(member.kv.put(put(key, 'x'.repeat(20_000))));
-    // Three at a time, so that a read of earlier values may end within a revision.
+    // Three keys per revision, so that a read of previous values can end in the middle of a revision.
     for (let at = 0; at < keys.length; at += 3) {
       await cluster.run(member.kv.txn(txn({ success: keys.slice(at, at + 3).map((key) => del(key)) })));
     }
@@ -132,7 +136,7 @@ describe('a watcher on a member', () => {
     slow.create(everything());
     quick.create(everything());
     slow.isReading = false;
-    // More than is kept in memory of the newest events.
+    // Write more than the in-memory cache of recent events holds.
     for (let round = 0; round < 25; round += 1) {
       await putMany(cluster, member, 10, 100_000);
       expect(slow.stream.queued.bytes).toBeLessThan(3.2 * 1024 * 1024);
@@ -241,7 +245,7 @@ describe('a compaction', () => {
 });
 
 describe('a snapshot that becomes the state', () => {
-  /** A follower with watchers, and a leader that it can catch up with by a snapshot only. `installs` tells how often. */
+  /** Sets up a follower with watchers that can catch up only by snapshot. `installs` counts its snapshots. */
   async function laggard(): Promise<{
     cluster: NodeCluster;
     leader: RunningMember;
@@ -266,7 +270,7 @@ describe('a snapshot that becomes the state', () => {
 
   async function fallBehind(cluster: NodeCluster, leader: RunningMember, behind: RunningMember): Promise<void> {
     cluster.isolate(behind.node.id);
-    // Until the leader has noticed: for a follower that is on its way it keeps the log.
+    // Wait until the leader considers the follower inactive. It keeps the log for an active one.
     await cluster.clock.advance(2_500);
     for (let round = 0; round < 10; round += 1) await putMany(cluster, leader, 10);
   }
@@ -310,7 +314,7 @@ describe('a snapshot that becomes the state', () => {
   it('makes what was read of history around it worthless, where it is compacted further', async () => {
     const { cluster, leader, behind, history, installs } = await laggard();
     await putMany(cluster, leader, 30);
-    // Outlives the compaction, unlike what happened before it.
+    // This event survives the compaction, unlike the earlier ones.
     await cluster.run(leader.kv.put(put('lasting', '1')));
     await cluster.quiet();
     const id = behind.node.id;

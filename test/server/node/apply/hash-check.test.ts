@@ -1,4 +1,4 @@
-/** Members whose states differ are found, and do not serve on. */
+/** Tests that members with diverged state are detected and stop serving. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { compareBigints } from '../../../../server/lib/bytes.js';
 import { createDeferred } from '../../../../server/lib/deferred.js';
@@ -28,7 +28,7 @@ async function start(
   return { leader, followers: cluster.followers() };
 }
 
-/** From now on this member takes one value for another. */
+/** Makes the member apply a different value in place of `value`, so that its state diverges. */
 function misread({ node }: RunningMember, value = 'right'): void {
   const { machine } = node;
   const apply = machine.apply.bind(machine);
@@ -80,7 +80,7 @@ describe('a member that has applied something else', () => {
     expect(cluster.fatals).toMatchObject([{ id: wrong.node.id, cause: 'stateDiffers' }]);
     const { index } = leader.store.sums;
     expect(String(cluster.fatals[0]?.error)).toContain(
-      `another state at index ${index}, revision ${leader.node.machine.revision}; at index ${index - 1} it was the same`,
+      `other members at index ${index}, revision ${leader.node.machine.revision}; it last matched at index ${index - 1}`,
     );
     expect(wrong.node.isServing).toBe(false);
     await write(leader, 'after');

@@ -11,7 +11,7 @@ import { put, txn } from '../requests.js';
 
 const ID = { member: 3n, boot: 2, seq: 9 };
 
-/** What a member of another release, or none at all, would have written. */
+/** Encodes an arbitrary LogCommand, such as a malformed one or one from another release. */
 function written(parts: Partial<LogCommand>): Buffer {
   const id = { member: 3n, boot: 2n, seq: 9n };
   const whole: LogCommand = { version: 1, id, command: undefined, stamp: undefined, caller: 0n, ...parts };
@@ -24,7 +24,7 @@ describe('commands in the log', () => {
       fc.property(proposalId, command, (id, logged) => {
         const bytes = encodeCommand(id, logged);
         expect(decodeCommand(bytes)).toEqual({ id, command: logged, caller: 0 });
-        // The same command gives the same bytes: logs and snapshots of members are compared.
+        // Encoding must be deterministic, because the logs and snapshots of members are compared.
         expect(encodeCommand(id, logged).equals(bytes)).toBe(true);
       }),
       { numRuns: 1000 },

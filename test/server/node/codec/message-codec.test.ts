@@ -8,7 +8,7 @@ import { messageFromWire, messageToWire } from '../../../../server/node/codec/me
 import type { AppendRequest, Message } from '../../../../server/raft/types.js';
 import { entry, message } from '../arbitraries.js';
 
-/** Read by the generated code, also those that are written by hand. */
+/** Encodes a message, by hand where the server does, and decodes it with the generated codec. */
 function overTheWire(sent: Message): Message | undefined {
   const bytes =
     sent.type === 'appendRequest' ? encodeAppend(sent) : wire.RaftMessage.encode(messageToWire(sent)).finish();

@@ -1,4 +1,4 @@
-/** Puts by hand: the bytes are those of the generated code, and so is what is read from any bytes. */
+/** Tests that the hand-written put codec encodes and decodes exactly like the generated one. */
 import { LogCommand, type Stamp as WireStamp } from '@quorate/proto/quorate/internal/command.js';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -21,7 +21,7 @@ const put: fc.Arbitrary<PutCommand> = fc.record({
   ignoreLease: fc.boolean(),
 });
 
-/** Most commands have none. */
+/** Most commands have no caller. */
 const caller = fc.oneof(fc.constant(0), safeNumber);
 const anyStamp = fc.option(stamp, { nil: undefined });
 

@@ -26,7 +26,7 @@ describe('deadlines of leases', () => {
         const due = deadlines.takeDue(now, 1000, 1000);
         expect(new Set(due.map((timed) => timed.id))).toEqual(new Set(expected));
         for (const timed of due) {
-          // Some live on for a while.
+          // Requeue some of the expired leases instead of removing them.
           if (random.below(2) === 0) {
             model.set(timed.id, now + 5);
             timed.deadline = now + 5;
@@ -57,7 +57,7 @@ describe('deadlines of leases', () => {
       deadlines.add(id, 1e12);
       deadlines.remove(id);
     }
-    // What is left of them is looked at in a bounded number of steps.
+    // The remaining heap entries are drained in a bounded number of steps.
     expect(deadlines.takeDue(2e12, 1, 1_100)).toEqual([]);
     expect(deadlines.mayBeDue(2e12)).toBe(false);
   });

@@ -1,4 +1,4 @@
-/** The keeper by itself, over a table and a log that a test plays. */
+/** Tests LeaseKeeper alone, with a lease table and a log that the test controls. */
 import { describe, expect, it } from 'vitest';
 import { LeaseKeeper, type LeaseTime } from '../../../../server/node/lease/lease-keeper.js';
 import { LIMITS } from '../../../../server/node/limits.js';
@@ -38,7 +38,7 @@ class Scene {
     return this.keeper;
   }
 
-  /** Applies what was proposed, and what a client says. */
+  /** Applies the keeper's proposals and the given client commands. */
   apply(...commands: readonly Command[]): void {
     this.log.push(...commands);
     for (; this.#applied < this.log.length; this.#applied += 1) {
@@ -224,7 +224,7 @@ describe('the end of a lease', () => {
     const keeper = scene.takeOffice();
     scene.apply(grant(1n, 5000));
     await scene.clock.advance(5000);
-    // Both are in the log already, and not applied.
+    // Both commands are in the log, but not applied yet.
     scene.log.push(revoke(1n), grant(1n, 9000));
     scene.step();
     expect(scene.log.at(-1)?.kind).toBe('leaseExpire');
@@ -250,7 +250,7 @@ describe('the end of a lease', () => {
     const renewal = scene.ask(1n);
     scene.step();
     scene.confirm();
-    // The revoke was in the log before.
+    // The revoke precedes the expiry in the log.
     const expire = scene.log.pop();
     scene.apply(revoke(1n));
     expect(renewal).toEqual([gone]);

@@ -1,11 +1,11 @@
-/** Leases on whole members: the time they live, who counts it, and what leader changes and lost messages do to it. */
+/** Tests leases on a cluster: their lifetime, and the effect of leader changes and lost messages. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { LIMITS } from '../../../../server/node/limits.js';
 import { type ClusterOptions, NodeCluster, type RunningMember } from '../node-cluster.js';
 import { get, put } from '../requests.js';
 
-/** How late a lease may end when nothing is in the way. */
+/** How late a lease may expire in a healthy cluster. */
 const LATE_MS = 100;
 
 let cluster: NodeCluster;
@@ -32,7 +32,7 @@ function follower(): RunningMember {
   return member;
 }
 
-/** A lease with one key of the name 'k<id>'. */
+/** Grants a lease and attaches the key 'k<id>' to it. */
 async function granted(member: RunningMember, id: bigint, ttl: bigint): Promise<void> {
   await cluster.run(member.leases.grant({ id, ttl }));
   await cluster.run(member.kv.put(put(`k${id}`, '', { lease: id })));
@@ -42,7 +42,7 @@ function exists(member: RunningMember, id: bigint): boolean {
   return member.node.machine.leases.get(id) !== undefined;
 }
 
-/** The virtual time at which no running member has the lease any more. */
+/** Returns the virtual time at which the lease is gone from all running members. */
 async function endOf(id: bigint, maxMs = 60_000): Promise<number> {
   await cluster.until(() => cluster.running.every((member) => !exists(member, id)), maxMs);
   return cluster.clock.now();
@@ -229,7 +229,7 @@ describe('a renewal', () => {
     const leader = await start(3);
     await granted(leader, 1n, 3n);
     await cluster.clock.advance(2900);
-    // The expiry cannot be committed, and leadership can still be confirmed.
+    // The expiry cannot commit, but the leader can still confirm its leadership.
     cluster.network = ({ message }) => {
       const holdsBack = message.kind === 'raft' && message.message.type === 'appendRequest';
       return holdsBack && message.message.entries.length > 0 ? [] : [1];
@@ -271,7 +271,7 @@ describe('a leader change', () => {
     await granted(leader, 1n, 3n);
     await cluster.quiet();
     cluster.crash(leader.node.id);
-    // It is elected, and cannot commit anything.
+    // The new leader is elected but cannot commit anything.
     cluster.network = ({ message }) => {
       const holdsBack = message.kind === 'raft' && message.message.type === 'appendRequest';
       return holdsBack && message.message.entries.length > 0 ? [] : [1];
@@ -402,7 +402,7 @@ describe('many leases that end at once', () => {
     const { lastIndex } = leader.node.status();
     await cluster.until(() => leader.node.machine.leases.size === 0, 10_000);
     expect(Math.max(...deletes.values())).toBeLessThanOrEqual(2 * LIMITS.leasesPerExpiry);
-    // What is published together is one revision.
+    // Each published batch of events is exactly one revision.
     expect(revisions).toHaveLength(count);
     expect(revisions.every((mains) => new Set(mains).size === 1)).toBe(true);
     expect(leader.node.status()).toMatchObject({ term, role: 'leader' });

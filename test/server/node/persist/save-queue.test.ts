@@ -50,12 +50,12 @@ type Call =
   | { readonly kind: 'save'; readonly batch: SaveBatch; readonly sync: boolean }
   | { readonly kind: 'install'; readonly meta: SnapshotMeta; readonly hardState: HardState };
 
-/** Writes nothing: each call waits until the test lets it succeed or fail. */
+/** A fake store whose calls block until the test makes them succeed or fail. */
 class HeldStore {
   readonly calls: Call[] = [];
   readonly #held: Deferred<void>[] = [];
 
-  /** The two calls that a lane makes. */
+  /** The two store methods that SaveQueue calls. */
   get port(): Pick<MemberStore, 'save' | 'installSnapshot'> {
     return {
       save: (batch, { sync }) => this.#hold({ kind: 'save', batch, sync }),
@@ -329,7 +329,7 @@ describe('the save lane', () => {
     void saveQueue.drained().then(() => {
       isDrained = true;
     });
-    // Bounded by hand: a lane that waits for itself would never let a timer of the test run.
+    // Bound the loop: a queue that spins on microtasks would keep the test's timeout from firing.
     for (let i = 0; i < 100 && !isDrained; i += 1) await Promise.resolve();
     expect(isDrained).toBe(true);
   });

@@ -12,7 +12,7 @@ import { getAll, put } from '../requests.js';
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));
 
-/** Three members, one of them cut off and so far behind that only a snapshot helps. */
+/** Starts three members and isolates one until it is so far behind that it needs a snapshot. */
 async function withLaggard(
   valueBytes = 4,
   options: ClusterOptions = {},
@@ -23,11 +23,11 @@ async function withLaggard(
   const [laggard] = cluster.followers();
   if (laggard === undefined) throw new Error('no follower');
   cluster.isolate(laggard.node.id);
-  // Until the leader has noticed: for a follower that is on its way it keeps the log.
+  // Wait until the leader considers the follower inactive. It keeps the log for an active one.
   await cluster.clock.advance(2500);
   await writeSome(leader, 60, valueBytes);
   expect(leader.node.status().startIndex).toBeGreaterThan(laggard.node.status().lastIndex);
-  // Nothing unsynced is left: from here on every sync of its disk belongs to the snapshot.
+  // Sync now, so that every later sync on this disk belongs to the snapshot.
   await laggard.store.save({}, { sync: true });
   return { leader, laggard };
 }
@@ -50,7 +50,7 @@ async function* stream(chunks: readonly Buffer[]): AsyncGenerator<Buffer> {
   yield* chunks;
 }
 
-/** Hands a snapshot of `from` to `to` as a transport would. */
+/** Delivers a snapshot of `from` to `to`, as a transport would. */
 async function handOver(from: RunningMember, to: RunningMember): Promise<number> {
   const chunks = stream(await chunksOf(from));
   return to.node.receiveSnapshot({ from: from.node.id, term: from.node.core.term, chunks });
@@ -101,7 +101,7 @@ describe('receiving a snapshot', () => {
   it('outlives a second one that begins at any point of the first', async () => {
     const seen = new Set<string>();
     for (let at = 0; ; at += 1) {
-      // More than may wait to be written.
+      // More data than may be pending in the engine at once.
       const { leader, laggard } = await withLaggard(40_000);
       const held = createDeferred<void>();
       const reached = createDeferred<boolean>();
@@ -126,7 +126,7 @@ describe('receiving a snapshot', () => {
       cluster.heal();
       await expectEqualStates();
     }
-    // The first one gives way, or the second one is told to come again.
+    // Either the first transfer is aborted, or the second is rejected and must retry.
     expect([...seen].some((text) => text.includes('ABORTED') || text.includes('thrown away'))).toBe(true);
     expect([...seen].some((text) => text.includes('TOO_MANY_REQUESTS'))).toBe(true);
   });
@@ -135,7 +135,7 @@ describe('receiving a snapshot', () => {
     const { leader, laggard } = await withLaggard();
     const held = createDeferred<void>();
     const first = outcomeOf(handOver(leader, laggard));
-    // The batch that installs it is the one that hangs.
+    // Block the batch that installs the snapshot.
     cluster.probe(laggard.node.id).beforeWrite = (sync) => (sync ? held.promise : undefined);
     await cluster.clock.advance(5);
     await cluster.clock.advance(5);
@@ -176,7 +176,7 @@ describe('receiving a snapshot', () => {
     const term = laggard.node.core.term - 1;
     const before = laggard.node.status();
     const outcome = laggard.node.receiveSnapshot({ from: leader.node.id, term, chunks });
-    // An index would be an answer: its sender, which does not know yet, would send the next one at once, and so on.
+    // If it got an index, the deposed leader would keep sending snapshots.
     expect(await cluster.run(outcome.catch(String), 1000)).toContain('LEADER_CHANGED');
     expect(laggard.node.status().startIndex).toBe(before.startIndex);
     cluster.heal();
@@ -216,7 +216,7 @@ describe('a member whose disk fails while it receives a snapshot', () => {
     ['in a sync', ({ node }) => cluster.disk(node.id).failNextSync(new EngineError('IO', 'EIO'))],
   ];
   for (const [where, breakDisk] of failures) {
-    // It has nothing else to write: it would refuse snapshots for ever.
+    // The member has nothing else to write, so without stopping it would reject snapshots forever.
     it(`${where}: stops, and takes one after its next start`, async () => {
       const { leader, laggard } = await withLaggard();
       breakDisk(laggard);
@@ -308,7 +308,7 @@ describe('a member that cannot rebuild its state from a snapshot', () => {
       expect(await cluster.run(work)).toContain('STOPPED');
       expect(cluster.fatals.splice(0)).toMatchObject([{ id: laggard.node.id, cause }]);
       await cluster.stop(laggard.node.id);
-      // On its disk it has it.
+      // The snapshot is already installed on disk.
       cluster.onRebuild = () => undefined;
       await cluster.start(laggard.node.id);
       cluster.heal();
@@ -319,7 +319,7 @@ describe('a member that cannot rebuild its state from a snapshot', () => {
 
 describe('a member that loses power while it receives a snapshot', () => {
   it('has the old state or the new one, at every point', async () => {
-    // Counted by the receiver's disk: every write and every sync from the first chunk to the end of the rebuild.
+    // Count every write and sync on the receiver's disk, from the first chunk to the end of the rebuild.
     let points = 0;
     for (let at = 0; ; at += 1) {
       // Several chunks, each larger than what the engine leaves unsynced.

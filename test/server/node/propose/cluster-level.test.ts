@@ -1,4 +1,4 @@
-/** Members of several releases in one cluster. For them a compaction is a command that only the newer release knows. */
+/** Tests clusters of mixed releases. In these tests, compaction is a command that only the newer release supports. */
 import { describe, expect, it } from 'vitest';
 import type { Features } from '../../../../server/node/features.js';
 import { NodeCluster, type RunningMember } from '../node-cluster.js';
@@ -14,7 +14,7 @@ interface Mixed {
   readonly releases: Map<bigint, Features>;
 }
 
-/** `old`: members that run the older release. */
+/** Starts a cluster in which the members in `old` run the older release. */
 async function mixed(old: readonly bigint[], size = 3): Promise<Mixed> {
   const cluster = new NodeCluster(size, { snapshotCount: 10, snapshotCatchUpEntries: 1 });
   const releases = new Map(old.map((id) => [id, OLD]));
@@ -37,7 +37,7 @@ async function change({ cluster, releases }: Mixed, id: bigint, to: Features): P
   return cluster.start(id);
 }
 
-/** Writes, then compacts by `id`. What is written keeps revisions apart. */
+/** Writes a key to get a new revision, then compacts through member `id`. */
 async function use(cluster: NodeCluster, id: bigint): Promise<string> {
   const { kv } = cluster.member(id);
   const { header } = await cluster.run(kv.put(put('k', 'v')));
@@ -111,7 +111,7 @@ describe('a member that goes back to the older release', () => {
     const both = await mixed([]);
     await use(both.cluster, 1n);
     await both.cluster.quiet();
-    // Until the state is on the disk.
+    // Wait until the state is on disk.
     await both.cluster.clock.advance(1000);
     await expect(change(both, 2n, OLD)).rejects.toMatchObject({
       code: 'FORMAT_UNKNOWN',
@@ -126,14 +126,14 @@ describe('a member that goes back to the older release', () => {
     const both = await mixed([]);
     const { cluster, releases } = both;
     await lead(cluster, 1n);
-    // It is connected, and the entry gets lost on the way to it.
+    // The member is connected, but the entry is lost on its way there.
     cluster.network = ({ to, message }) =>
       to === 3n && message.kind === 'raft' && message.message.type === 'appendRequest' ? [] : [1];
     expect(await use(cluster, 1n)).toBe('done');
     cluster.crash(3n);
     cluster.network = () => [1];
     if (way === 'a snapshot') {
-      // The leader keeps its log for a member that it heard of lately.
+      // The leader keeps its log for a recently active member.
       await cluster.clock.advance(5000);
       for (let i = 0; i < 30; i += 1) await use(cluster, 1n);
     }

@@ -1,4 +1,7 @@
-/** Who lets the cluster's time pass, and how fast: by one leader's clock, a period at a time, never for what nobody led. */
+/**
+ * Tests that cluster time follows the leader's clock, advances at most one period at a time, and stops without a
+ * leader.
+ */
 import { describe, expect, it } from 'vitest';
 import { ClusterTime } from '../../../../server/node/propose/cluster-time.js';
 import type { ProposeResult } from '../../../../server/raft/raft.js';
@@ -34,7 +37,7 @@ class Rig {
     for (let now = from; now <= to; now += 100) this.time.tick(now);
   }
 
-  /** All that was proposed. */
+  /** Applies all proposed commands. */
   apply(): void {
     for (const command of this.#log.splice(0)) {
       this.applied = { index: this.applied.index + 1, term: this.raft.term };
@@ -67,7 +70,7 @@ describe("the cluster's time", () => {
     rig.apply();
     rig.tick(1_100 + 3 * PERIOD, 1_100 + 3 * PERIOD);
     rig.apply();
-    // What passed while the first one was on its way counts for a period at most.
+    // Time that passed while the first command was in flight counts for at most one period.
     expect(rig.timeMs).toBe(2 * PERIOD);
   });
 

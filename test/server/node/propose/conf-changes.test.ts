@@ -8,7 +8,7 @@ const LEVEL = 2;
 const ID = { member: 1n, boot: 1, seq: 1 };
 const member = (id: bigint) => ({ id, name: `m${id}`, peerUrls: [`http://m${id}`], clientUrls: [] });
 
-/** A leader of three that reaches the others. */
+/** Sets up the leader of three members, connected to both peers. */
 function changes() {
   const machine = StateMachine.create({ members: [1n, 2n, 3n, 4n].map(member) });
   machine.apply({ kind: 'changeMember', change: 'remove', id: 4n, peerUrls: [] }, 1, 1);
@@ -34,7 +34,7 @@ function changes() {
 describe('a change of the members that a leader is asked for', () => {
   it.each(['add', 'addLearner'] as const)('to %s is refused with the id of one that was removed', (change) => {
     const ask = changes();
-    const detail = 'member 4 was removed, and its id never comes back';
+    const detail = 'member 4 was removed, and its id cannot be reused';
     expect(ask({ change, id: 4n })).toMatchObject({ reason: 'refused', refusal: { code: 'MEMBER_NOT_FOUND', detail } });
     expect(ask({ change, id: 5n })).toMatchObject({ ok: true });
   });
@@ -46,7 +46,7 @@ describe('a change of the members that a leader is asked for', () => {
     }
   });
 
-  it('lets nobody vote who has not told its name: with an empty disk it would be let in again under the same id', () => {
+  it('does not promote a learner that has not started, since an empty disk could rejoin under its id', () => {
     const ask = changes();
     ask.machine.apply({ kind: 'changeMember', change: 'add', id: 5n, peerUrls: ['http://m5'] }, 1, 2);
     const promote = { change: 'promote', id: 5n } as const;

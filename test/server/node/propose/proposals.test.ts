@@ -8,7 +8,7 @@ import type { Applied } from '../../../../server/state/model/result.js';
 
 const APPLIED: Applied = { outcome: { ok: true, result: { kind: 'compact' } }, revision: 7, events: [], writes: [] };
 
-/** Keeps every answer it gets: a second one is as wrong as none. */
+/** Records every outcome, so that tests can check that there is exactly one. */
 class Waiter implements ProposalWaiter {
   readonly answers: (ErrorCode | { readonly term: number })[] = [];
   applied(_applied: Applied, term: number): void {
@@ -23,7 +23,7 @@ type PlaceKind = 'waiting' | 'forwarded' | 'placed';
 const TERM = 5;
 const INDEX = 20;
 
-/** One proposal in the place that a test is about, with two neighbours that must not be touched by what happens to it. */
+/** Sets up one proposal in the given state, and two others that must stay unaffected. */
 function proposed(kind: PlaceKind) {
   const proposals = new Proposals();
   const waiter = new Waiter();
@@ -116,7 +116,7 @@ describe('a proposal', () => {
         happen(parts);
         expect(parts.waiter.answers).toEqual(answers[kind]);
         expect(parts.proposals.size).toBe(answers[kind].length === 0 ? 1 : 0);
-        // Whatever comes afterwards, the answer that was given stays the only one; who has none gets one now.
+        // No later event gives a second outcome, and a proposal without one gets it now.
         for (const [, again] of HAPPENINGS) again(parts);
         parts.proposals.failAll();
         expect(parts.waiter.answers).toHaveLength(1);
@@ -147,7 +147,7 @@ describe('a proposal', () => {
     const { proposals, proposal, attempt, waiter } = proposed('forwarded');
     proposals.entryApplied(TERM + 1, undefined, undefined);
     expect(proposals.takeWaiting()).toEqual([proposal]);
-    // Late words about the first try mean nothing now.
+    // Late responses to the first attempt are ignored.
     proposals.forwardAccepted(TERM, attempt, INDEX);
     proposals.forwardRefused(TERM, attempt, new Refusal('TOO_MANY_REQUESTS'));
     expect(waiter.answers).toEqual([]);
@@ -328,7 +328,7 @@ describe('any history of proposals', () => {
         proposals.failAll();
         expect(all.map(({ waiter }) => waiter.answers.length)).toEqual(all.map(() => 1));
         expect(proposals.size).toBe(0);
-        // The window is empty again, in bytes too.
+        // The pending bytes are back to zero too.
         proposals.add(Buffer.alloc(LIMITS.proposalBytesMax), now + 1, new Waiter());
       }),
       { numRuns: 300 },

@@ -9,7 +9,7 @@ import type { ProposeResult } from '../../../../server/raft/raft.js';
 import type { Role } from '../../../../server/raft/types.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
 
-/** The few words of the core that placing needs. */
+/** The subset of the Raft core that ProposalRouter uses. */
 class FakeRaft {
   readonly id = 1n;
   readonly conf = { voters: [1n], learners: [] };
@@ -19,7 +19,7 @@ class FakeRaft {
   term: number;
   refusal: Extract<ProposeResult, { ok: false }>['reason'] | undefined;
   readonly log: string[] = [];
-  /** Who is to be told of which index at once. */
+  /** The recorded `awaitCommit` calls: which follower waits for which index. */
   readonly awaited: string[] = [];
 
   constructor(term: number) {
@@ -52,11 +52,11 @@ class FakeRaft {
   }
 }
 
-const BORN = 2;
+const STARTUP_TERM = 2;
 const SILENCE_MS = 500;
 
 function build(boot = 4) {
-  const raft = new FakeRaft(BORN);
+  const raft = new FakeRaft(STARTUP_TERM);
   const proposals = new Proposals();
   const sent: { readonly to: bigint; readonly message: PeerMessage }[] = [];
   const levels: { ofLeader: number | undefined; answer: LevelResult } = { ofLeader: 1, answer: 'reached' };
@@ -65,7 +65,7 @@ function build(boot = 4) {
     levelOf: () => levels.ofLeader,
   };
   const level = { reach: () => levels.answer };
-  const placement = new ProposalRouter({
+  const router = new ProposalRouter({
     raft,
     proposals,
     transport,
@@ -91,7 +91,7 @@ function build(boot = 4) {
     const message = sent.splice(0).at(-1)?.message;
     return message?.kind === 'forwardResult' ? message : undefined;
   };
-  return { raft, proposals, placement, levels, sent, answers, add, sentForward, lastResult };
+  return { raft, proposals, router, levels, sent, answers, add, sentForward, lastResult };
 }
 
 function forwarded(attempts: readonly number[], parts: Partial<Forward> = {}): Forward {
@@ -104,15 +104,15 @@ describe('commands that share an entry', () => {
     log.map((data) => commandsIn(Buffer.from(data)).map((command) => Buffer.from(command).toString()));
 
   it('those that come together are placed in one, between those that stand alone', () => {
-    const { placement, proposals, raft, add, answers } = build();
+    const { router, proposals, raft, add, answers } = build();
     raft.lead(5);
     for (const data of ['a', 'b']) add(data, true);
     add('alone');
     for (const data of ['c', 'd', 'e']) add(data, true);
-    placement.placeWaiting(0);
+    router.placeWaiting(0);
     expect(inEntries(raft.log)).toEqual([['a', 'b'], ['alone'], ['c', 'd', 'e']]);
     expect(proposals.hasWaiting).toBe(false);
-    // Each has its own answer: the first is applied, all others lose their place to a later leader.
+    // Each proposal gets its own outcome: the first is applied, and a later leader overwrites the others.
     proposals.entryApplied(5, 1, {
       outcome: { ok: true, result: { kind: 'void' } },
       revision: 1,
@@ -125,62 +125,62 @@ describe('commands that share an entry', () => {
   });
 
   it('are refused together, or wait together in their order', () => {
-    const { placement, raft, add, answers } = build();
+    const { router, raft, add, answers } = build();
     raft.lead(5);
     for (const data of ['a', 'b']) add(data, true);
     raft.refusal = 'transferring';
-    placement.placeWaiting(0);
+    router.placeWaiting(0);
     expect(answers).toEqual([]);
     raft.refusal = undefined;
-    placement.placeWaiting(0);
+    router.placeWaiting(0);
     expect(inEntries(raft.log)).toEqual([['a', 'b']]);
     for (const data of ['c', 'd']) add(data, true);
     raft.refusal = 'tooManyUncommitted';
-    placement.placeWaiting(0);
+    router.placeWaiting(0);
     expect(answers).toEqual(['c: TOO_MANY_REQUESTS', 'd: TOO_MANY_REQUESTS']);
   });
 });
 
 describe('placing what waits', () => {
   it('does nothing as long as nobody leads', () => {
-    const { placement, proposals, sent, add } = build();
+    const { router, proposals, sent, add } = build();
     add('a');
-    placement.placeWaiting(0);
+    router.placeWaiting(0);
     expect(sent).toEqual([]);
     expect(proposals.hasWaiting).toBe(true);
   });
 
   it('appends to the own log when this member leads, in the order of arrival', () => {
-    const { placement, proposals, raft, add } = build();
+    const { router, proposals, raft, add } = build();
     for (const data of ['a', 'b', 'c']) add(data);
     raft.lead(3);
-    placement.placeWaiting(0);
+    router.placeWaiting(0);
     expect(raft.log).toEqual(['a', 'b', 'c']);
     expect(proposals.hasWaiting).toBe(false);
   });
 
   it('refuses what a leader has no room for, and keeps what it may take later', () => {
-    const { placement, proposals, raft, add, answers } = build();
+    const { router, proposals, raft, add, answers } = build();
     raft.lead(3);
     raft.refusal = 'transferring';
     add('a');
-    placement.placeWaiting(0);
+    router.placeWaiting(0);
     expect(answers).toEqual([]);
     expect(proposals.hasWaiting).toBe(true);
     raft.refusal = 'tooManyUncommitted';
-    placement.placeWaiting(0);
+    router.placeWaiting(0);
     expect(answers).toEqual(['a: TOO_MANY_REQUESTS']);
     expect(proposals.size).toBe(0);
   });
 
   it('forwards to the leader of its own term, each try under a number of its own', () => {
-    const { placement, raft, sent, add, sentForward } = build(4);
+    const { router, raft, sent, add, sentForward } = build(4);
     raft.follow(3, 9n);
     add('a');
     add('b');
-    placement.placeWaiting(0);
+    router.placeWaiting(0);
     add('c');
-    placement.placeWaiting(0);
+    router.placeWaiting(0);
     expect(sent.map(({ to }) => to)).toEqual([9n, 9n]);
     expect([sentForward(0).term, sentForward(0).boot]).toEqual([3, 4]);
     expect(sentForward(0).proposals.map(({ attempt }) => attempt)).toEqual([1, 2]);
@@ -188,77 +188,77 @@ describe('placing what waits', () => {
   });
 
   it('splits what it forwards by bytes', () => {
-    const { placement, raft, sent, add, sentForward } = build();
+    const { router, raft, sent, add, sentForward } = build();
     raft.follow(3, 9n);
     const half = 'x'.repeat(LIMITS.forwardBytesMax / 2);
     for (let i = 0; i < 5; i += 1) add(half);
-    placement.placeWaiting(0);
+    router.placeWaiting(0);
     expect(sent.map((_, place) => sentForward(place).proposals.length)).toEqual([2, 2, 1]);
   });
 });
 
 describe('a command that needs a feature level', () => {
   it('waits until the leader can tell whether every member knows it', () => {
-    const { placement, raft, levels, add, answers } = build();
+    const { router, raft, levels, add, answers } = build();
     raft.lead(5);
     add('new', false, 1);
     levels.answer = 'later';
-    placement.placeWaiting(0);
+    router.placeWaiting(0);
     expect([raft.log, answers]).toEqual([[], []]);
     levels.answer = 'reached';
-    placement.placeWaiting(0);
+    router.placeWaiting(0);
     expect(raft.log).toEqual(['new']);
     levels.answer = { refusal: 'a member is old' };
     add('newer', false, 1);
-    placement.placeWaiting(0);
+    router.placeWaiting(0);
     expect(answers).toEqual(['newer: UNIMPLEMENTED']);
   });
 
   it('goes to a leader that knows levels alone, apart from other commands', () => {
-    const { placement, raft, levels, add, answers, sent, sentForward } = build();
+    const { router, raft, levels, add, answers, sent, sentForward } = build();
     raft.follow(5, 7n);
     levels.ofLeader = undefined;
     add('new', false, 1);
-    placement.placeWaiting(0);
+    router.placeWaiting(0);
     expect(sent).toEqual([]);
     levels.ofLeader = 1;
     add('old');
-    placement.placeWaiting(0);
+    router.placeWaiting(0);
     expect([sentForward(0).level, sentForward(1).level]).toEqual([1, 0]);
     levels.ofLeader = 0;
     add('lost', false, 1);
-    placement.placeWaiting(0);
+    router.placeWaiting(0);
     expect(answers).toEqual(['lost: UNIMPLEMENTED']);
   });
 
   it('is refused to its sender by a leader whose members do not all know it', () => {
-    const { placement, raft, levels, lastResult } = build();
+    const { router, raft, levels, lastResult } = build();
     raft.lead(5);
     levels.answer = { refusal: 'a member is old' };
-    placement.take(9n, forwarded([1], { level: 1 }));
+    router.take(9n, forwarded([1], { level: 1 }));
     expect(lastResult()?.refused).toEqual([{ attempt: 1, reason: 'oldMembers' }]);
     levels.answer = 'later';
-    placement.take(9n, forwarded([2], { level: 1 }));
+    router.take(9n, forwarded([2], { level: 1 }));
     expect(lastResult()?.refused).toEqual([{ attempt: 2, reason: 'retry' }]);
-    placement.take(9n, forwarded([3]));
+    router.take(9n, forwarded([3]));
     expect(raft.log).toEqual(['p3']);
   });
 });
 
 describe('taking what others forward', () => {
   it('has its sender told at once when it is committed, as nobody waits elsewhere', () => {
-    const { placement, raft } = build();
+    const { router, raft } = build();
     raft.lead(5);
-    placement.take(2n, forwarded([1, 2]));
+    router.take(2n, forwarded([1, 2]));
     raft.refusal = 'transferring';
-    placement.take(3n, forwarded([1]));
+    router.take(3n, forwarded([1]));
     expect(raft.awaited).toEqual(['2: 1', '2: 2']);
   });
 
   it('says where each stands in the log', () => {
-    const { placement, raft, lastResult } = build();
+    const { router, raft, lastResult } = build();
     raft.lead(5);
-    placement.take(2n, forwarded([1, 2]));
+    router.take(2n, forwarded([1, 2]));
     expect(raft.log).toEqual(['p1', 'p2']);
     expect(lastResult()).toEqual({
       kind: 'forwardResult',
@@ -273,59 +273,59 @@ describe('taking what others forward', () => {
   });
 
   it('takes a doubled one once, and says nothing about it the second time', () => {
-    const { placement, raft, sent, lastResult } = build();
+    const { router, raft, sent, lastResult } = build();
     raft.lead(5);
-    placement.take(2n, forwarded([1, 2]));
+    router.take(2n, forwarded([1, 2]));
     lastResult();
-    placement.take(2n, forwarded([1, 2]));
-    placement.take(2n, forwarded([2]));
+    router.take(2n, forwarded([1, 2]));
+    router.take(2n, forwarded([2]));
     expect(raft.log).toEqual(['p1', 'p2']);
     expect(sent).toEqual([]);
-    placement.take(2n, forwarded([2, 3]));
+    router.take(2n, forwarded([2, 3]));
     expect(raft.log).toEqual(['p1', 'p2', 'p3']);
     expect(lastResult()?.accepted).toEqual([{ attempt: 3, index: 3 }]);
   });
 
   it('takes nothing that was meant for another term', () => {
-    const { placement, raft } = build();
+    const { router, raft } = build();
     raft.lead(6);
-    placement.take(2n, forwarded([1], { term: 5 }));
-    placement.take(2n, forwarded([2], { term: 7 }));
+    router.take(2n, forwarded([1], { term: 5 }));
+    router.take(2n, forwarded([2], { term: 7 }));
     expect(raft.log).toEqual([]);
   });
 
   it('refuses with leave to try again only what it surely never took', () => {
-    const { placement, raft, sent, lastResult } = build();
+    const { router, raft, sent, lastResult } = build();
     raft.lead(5);
-    placement.take(2n, forwarded([1]));
+    router.take(2n, forwarded([1]));
     lastResult();
     raft.follow(5, 3n);
-    placement.take(2n, forwarded([1, 2]));
+    router.take(2n, forwarded([1, 2]));
     expect(lastResult()).toMatchObject({ accepted: [], refused: [{ attempt: 2, reason: 'retry' }] });
-    placement.take(2n, forwarded([1]));
-    // An earlier life of this member may have led that term.
-    placement.take(2n, forwarded([9], { term: BORN }));
+    router.take(2n, forwarded([1]));
+    // This member may have led that term before it restarted.
+    router.take(2n, forwarded([9], { term: STARTUP_TERM }));
     expect(sent).toEqual([]);
   });
 
   it('a refused one that turns up again is still refused: its sender tries under another number', () => {
-    const { placement, raft, lastResult } = build();
+    const { router, raft, lastResult } = build();
     raft.lead(5);
     raft.refusal = 'transferring';
-    placement.take(2n, forwarded([1]));
+    router.take(2n, forwarded([1]));
     expect(lastResult()?.refused).toEqual([{ attempt: 1, reason: 'retry' }]);
     raft.refusal = undefined;
-    placement.take(2n, forwarded([1]));
+    router.take(2n, forwarded([1]));
     expect(raft.log).toEqual([]);
-    // The first answer may be lost.
+    // The rejection is repeated, because the first one may have been lost.
     expect(lastResult()?.refused).toEqual([{ attempt: 1, reason: 'retry' }]);
   });
 
   it('tells a full log from a leader on its way out', () => {
-    const { placement, raft, lastResult } = build();
+    const { router, raft, lastResult } = build();
     raft.lead(5);
     raft.refusal = 'tooManyUncommitted';
-    placement.take(2n, forwarded([1]));
+    router.take(2n, forwarded([1]));
     expect(lastResult()?.refused).toEqual([{ attempt: 1, reason: 'tooManyRequests' }]);
   });
 });
@@ -337,41 +337,41 @@ describe('what became of a forward', () => {
   const refused = (reason: 'retry' | 'tooManyRequests') => [{ attempt: 1, reason }];
 
   it('for another life of this member is none of its business', () => {
-    const { placement, proposals, raft, add, answers } = build(4);
+    const { router, proposals, raft, add, answers } = build(4);
     raft.follow(3, 9n);
     add('a');
-    placement.placeWaiting(0);
-    placement.takeResult(result({ boot: 3, refused: refused('retry') }));
-    placement.takeResult(result({ boot: 5, refused: refused('tooManyRequests') }));
-    placement.tick(20);
+    router.placeWaiting(0);
+    router.takeResult(result({ boot: 3, refused: refused('retry') }));
+    router.takeResult(result({ boot: 5, refused: refused('tooManyRequests') }));
+    router.tick(20);
     expect(proposals.hasWaiting).toBe(false);
     expect(answers).toEqual([]);
   });
 
   it('refused for good: the client is told', () => {
-    const { placement, raft, add, answers } = build(4);
+    const { router, raft, add, answers } = build(4);
     raft.follow(3, 9n);
     add('a');
-    placement.placeWaiting(0);
-    placement.takeResult(result({ refused: refused('tooManyRequests') }));
-    placement.takeResult(result({ refused: refused('tooManyRequests') }));
+    router.placeWaiting(0);
+    router.takeResult(result({ refused: refused('tooManyRequests') }));
+    router.takeResult(result({ refused: refused('tooManyRequests') }));
     expect(answers).toEqual(['a: TOO_MANY_REQUESTS']);
   });
 
   it('refused with leave to try again: goes to whoever leads then, under a new number', () => {
-    const { placement, proposals, raft, add, sentForward, answers } = build(4);
+    const { router, proposals, raft, add, sentForward, answers } = build(4);
     raft.follow(3, 9n);
     add('a');
-    placement.placeWaiting(0);
-    placement.takeResult(result({ refused: refused('retry') }));
-    placement.placeWaiting(0);
+    router.placeWaiting(0);
+    router.takeResult(result({ refused: refused('retry') }));
+    router.placeWaiting(0);
     raft.follow(4, 8n);
-    placement.tick(10);
-    placement.placeWaiting(10);
+    router.tick(10);
+    router.placeWaiting(10);
     expect(sentForward(1)).toMatchObject({ term: 4, proposals: [{ attempt: 2 }] });
-    // The first refusal, doubled by the network, must not free the second try.
-    placement.takeResult(result({ refused: refused('retry') }));
-    placement.tick(20);
+    // A duplicate of the first rejection must not trigger a retry of the second attempt.
+    router.takeResult(result({ refused: refused('retry') }));
+    router.tick(20);
     expect(proposals.hasWaiting).toBe(false);
     expect(answers).toEqual([]);
   });
@@ -382,36 +382,36 @@ describe('what became of a forward', () => {
     leader.raft.lead(3);
     follower.raft.follow(3, 9n);
     follower.add('a');
-    follower.placement.placeWaiting(0);
+    follower.router.placeWaiting(0);
     follower.add('b');
-    follower.placement.placeWaiting(300);
-    follower.placement.tick(SILENCE_MS - 1);
+    follower.router.placeWaiting(300);
+    follower.router.tick(SILENCE_MS - 1);
     expect(follower.sent).toHaveLength(2);
-    follower.placement.tick(SILENCE_MS);
+    follower.router.tick(SILENCE_MS);
     expect(follower.sentForward(2).proposals).toEqual(follower.sentForward(0).proposals);
-    follower.placement.tick(SILENCE_MS + 1);
+    follower.router.tick(SILENCE_MS + 1);
     expect(follower.sent).toHaveLength(3);
-    for (const place of [2, 0, 2]) leader.placement.take(2n, follower.sentForward(place));
+    for (const place of [2, 0, 2]) leader.router.take(2n, follower.sentForward(place));
     expect(leader.raft.log).toEqual(['a']);
-    // What was answered is not sent again; what was not, as often as it takes.
+    // Acknowledged forwards are not resent. Others are resent until they are acknowledged.
     const answer = leader.lastResult();
-    if (answer !== undefined) follower.placement.takeResult(answer);
-    follower.placement.tick(5000);
+    if (answer !== undefined) follower.router.takeResult(answer);
+    follower.router.tick(5000);
     expect(follower.sentForward(3).proposals).toEqual(follower.sentForward(1).proposals);
     expect(follower.answers).toEqual([]);
   });
 
   it('nothing, and then there is another leader: it is not sent to that one, who cannot know the number', () => {
-    const { placement, raft, add, sent } = build(4);
+    const { router, raft, add, sent } = build(4);
     raft.follow(3, 9n);
     add('a');
-    placement.placeWaiting(0);
+    router.placeWaiting(0);
     raft.follow(4, 8n);
-    placement.tick(5000);
+    router.tick(5000);
     raft.follow(5, 0n);
-    placement.tick(6000);
+    router.tick(6000);
     raft.lead(6);
-    placement.tick(7000);
+    router.tick(7000);
     expect(sent).toHaveLength(1);
   });
 });

@@ -6,7 +6,7 @@ import { Reads, type ReadPoints, type ReadWaiter } from '../../../../server/node
 
 const RETRY_MS = 500;
 
-/** Hands out tokens, or none as long as no leader is known. */
+/** A fake core that issues ReadIndex tokens, or none while no leader is known. */
 class Points implements ReadPoints {
   isLed = true;
   lastToken = 100;
@@ -112,7 +112,7 @@ describe("how old this member's state can be", () => {
       add();
       reads.startRound(place * 10);
       reads.confirmed({ token: 101 + place, index: 7 + place });
-      // Always one behind.
+      // The applied index always lags by one.
       reads.release(6 + place, 0);
     }
     expect(reads.freshAt).toBe(80);
