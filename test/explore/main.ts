@@ -1,9 +1,9 @@
 /**
  * npm run explore -- [--minutes 60] [--only PART]...
  *
- * Looks for faults where nobody has looked: new seeds, planted bugs, kills and long races of real processes, drills of a
- * StatefulSet, benches against etcd. Prints what was found and how to repeat it; the whole output of each step is kept
- * under .explore/. Leaves with 0, with 1 when anything was found, with 2 when the command line makes no sense.
+ * Searches for new bugs with fresh seeds: property tests, the simulator, mutants, real processes under faults,
+ * StatefulSet drills and benchmarks against etcd. Prints each finding with the command that reproduces it, and keeps
+ * each step's output in .explore/. Exits with 0 on success, 1 if there are findings and 2 for an invalid command line.
  */
 import { mkdir, rm } from 'node:fs/promises';
 import { parseArgs } from 'node:util';
@@ -38,7 +38,7 @@ for (const part of parts) {
   const steps = part.steps({ seed, minutes: (minutes * part.share) / shares });
   const results: StepResult[] = [];
   for (const step of steps) {
-    // The first step of a part always runs; the others as long as its time lasts.
+    // The first step of a part always runs. Later steps run only while the part has time left.
     if (results.length > 0 && performance.now() > endMs) break;
     console.error(`${part.name}: ${step.name}`);
     results.push(await runStep(step, { folder: FOLDER, file: `${part.name}-${results.length + 1}`, seed }));

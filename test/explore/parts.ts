@@ -1,4 +1,4 @@
-/** What `npm run explore` does, and how much of its time each part takes. */
+/** The parts of `npm run explore`, and each part's share of the time. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { DRILLS } from '../drills/drills.js';
@@ -8,12 +8,12 @@ import { benchStep, drillStep, plantedBugsStep, simulatorStep, type Step, testSt
 
 interface Part {
   readonly name: string;
-  /** Of the time, relative to the others. */
+  /** The part's weight when the total time is divided. */
   readonly share: number;
   readonly steps: (options: { readonly seed: number; readonly minutes: number }) => readonly Step[];
 }
 
-/** Runs below it leave out whatever the simulator learned last: see test/sim/plan/draw-plan.ts. */
+/** Lower seeds lack features that were added to the simulator later. See test/sim/plan/draw-plan.ts. */
 const ALL_KINDS_FROM_SEED = 3_000_000_000;
 
 export const PARTS: readonly Part[] = [
@@ -23,7 +23,7 @@ export const PARTS: readonly Part[] = [
     steps: ({ seed }) => [testStep(seed, 'unit', []), testStep(seed, 'integration', [])],
   },
   { name: 'simulator', share: 24, steps: ({ seed, minutes }) => [simulatorStep(ALL_KINDS_FROM_SEED + seed, minutes)] },
-  { name: 'planted-bugs', share: 8, steps: ({ seed }) => plantedBugSteps(seed) },
+  { name: 'mutants', share: 8, steps: ({ seed }) => plantedBugSteps(seed) },
   { name: 'processes', share: 16, steps: ({ seed }) => processSteps(seed) },
   {
     name: 'drills',
@@ -48,7 +48,7 @@ function plantedBugSteps(seed: number): readonly Step[] {
   );
 }
 
-/** Every suite of real processes, in another order each time. */
+/** Returns one step for each long test file outside the simulator, shuffled by the seed. */
 function processSteps(seed: number): readonly Step[] {
   const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.long.test.ts') && !file.startsWith('sim'))

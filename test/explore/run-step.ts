@@ -1,4 +1,4 @@
-/** Runs one step as a process of its own and reads what it found. A step that dies without a word is a finding, too. */
+/** Runs one step as a child process and parses its findings. A nonzero exit code without findings is a finding too. */
 import { spawn } from 'node:child_process';
 import { createWriteStream } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -14,7 +14,7 @@ export interface StepResult extends Reading {
 
 interface Place {
   readonly folder: string;
-  /** Of the files that hold the step's output. */
+  /** Base name of the step's log and report files. */
   readonly file: string;
   readonly seed: number;
 }
@@ -35,7 +35,7 @@ export async function runStep(step: Step, { folder, file, seed }: Place): Promis
   return { name: step.name, seconds, summary: reading.summary, findings: [...reading.findings, ...silent] };
 }
 
-/** A report may be missing after a crash; the exit code tells that. */
+/** Parses the step's results. The report may be missing after a crash, which the exit code then reveals. */
 function read(step: Step, output: string, report: string): Reading {
   try {
     return step.read(output, report);

@@ -1,17 +1,17 @@
-/** The commands that look for faults, and how each one's output says what was found. */
+/** The commands that `npm run explore` runs, each with a parser for its output. */
 import { readFileSync } from 'node:fs';
 
 export interface Finding {
   readonly what: string;
-  /** The command that shows it again. */
+  /** The command that reproduces the finding. */
   readonly repeat: string;
 }
 
 export interface Step {
   readonly name: string;
-  /** Of Node.js, from the root of the repository. `report` is where a JSON report goes. */
+  /** Returns the arguments for Node.js, run from the repository root. `report` is the path for a JSON report. */
   readonly args: (report: string) => readonly string[];
-  /** What the output says was found, and in a few words how much was looked at. */
+  /** Extracts the findings and a short summary from the step's output and report. */
   readonly read: (output: string, report: string) => Reading;
 }
 
@@ -38,7 +38,7 @@ export function simulatorStep(seed: number, minutes: number): Step {
   };
 }
 
-/** Each is tried with the seed that found it the last time, then with others. */
+/** Returns a step that tests these mutants, first with the seed that last caught each, then with other seeds. */
 export function plantedBugsStep(names: readonly string[]): Step {
   const hunt = ['--known', '--from', '100001', '--seeds', '200'];
   return {
@@ -49,7 +49,7 @@ export function plantedBugsStep(names: readonly string[]): Step {
       const missed = names.filter((name) => rows.some((row) => row.includes(name) && row.includes('none of')));
       return {
         findings: missed.map((name) => ({
-          what: `the simulator misses the planted bug "${name}"`,
+          what: `the simulator misses the mutant "${name}"`,
           repeat: `npm run sim:mutants -- ${hunt.join(' ')} --only "${name}"`,
         })),
         summary: `${names.length - missed.length} of ${names.length} found`,
@@ -58,7 +58,7 @@ export function plantedBugsStep(names: readonly string[]): Step {
   };
 }
 
-/** Test files with new seeds, and as large as they get. */
+/** Returns a step that runs test files with a new seed, at their larger exploratory sizes. */
 export function testStep(seed: number, project: 'unit' | 'integration' | 'long', files: readonly string[]): Step {
   return {
     name: files.length === 0 ? `all ${project} tests` : files.join(', '),
@@ -112,7 +112,7 @@ export function drillStep(name: string): Step {
   };
 }
 
-/** Ratios to etcd that fall short of what is asked of them. */
+/** Returns a step that runs a benchmark, and reports each ratio to etcd that misses its target. */
 export function benchStep(what: string, rounds: string): Step {
   return {
     name: `bench ${what}`,
@@ -127,7 +127,7 @@ export function benchStep(what: string, rounds: string): Step {
   };
 }
 
-/** Of the last report: a bench prints one after each part of its work. */
+/** Returns the figures whose final verdict is `verdict`. A benchmark prints a new report after each phase. */
 function verdictsIn(output: string, verdict: 'MISSED' | 'reached'): readonly string[] {
   const last = new Map<string, string>();
   for (const [, word = '', text = ''] of output.matchAll(/^(MISSED|reached) +(.*)$/gm)) {

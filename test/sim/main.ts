@@ -1,6 +1,6 @@
 /**
- * npm run sim -- [flags]: whole clusters in one process each, from seeds, under faults. USAGE in main-options.ts says
- * what there is. Leaves with 0, with 1 when anything was violated, with 2 when the command line makes no sense.
+ * Entry point of `npm run sim`. See USAGE in runner/main-options.ts for the flags. Exits with 0 on success, 1 after a
+ * violation and 2 for an invalid command line.
  */
 import { readFileSync } from 'node:fs';
 import { runOrFail } from './runner/failed-run.js';
@@ -25,7 +25,7 @@ import type { SeedResult } from './runner/seed-result.js';
 import { readSeeds, recordSeed } from './runner/seeds-file.js';
 import { UsageError } from './runner/usage-error.js';
 
-// A reader that has seen enough, such as head, is no error.
+// Exit quietly when the reader closes the pipe, as `head` does.
 process.stdout.on('error', () => process.exit());
 
 try {
@@ -36,7 +36,7 @@ try {
   process.exitCode = 2;
 }
 
-/** False when anything was violated. */
+/** Runs the command. Returns false if there was a violation. */
 async function act(options: MainOptions): Promise<boolean> {
   switch (options.action) {
     case 'help':
@@ -85,7 +85,7 @@ async function trace(plan: Plan): Promise<boolean> {
   return result.violation === undefined;
 }
 
-/** In worker processes: a plan on the way may well stand still. */
+/** Minimizes a plan and prints it. Candidates run in a worker process, because any of them may hang. */
 async function minimizeAndPrint(plan: Plan, source: PlanSource): Promise<boolean> {
   const runs = new SerialRuns();
   try {
@@ -101,7 +101,7 @@ async function minimizeBy(run: (plan: Plan) => Promise<SeedResult>, plan: Plan, 
   if (failed.violation === undefined) return true;
   const { plan: small, result, runs } = await minimize(failed, run, (line) => console.error(line));
   console.error(`${runs} runs: ${result.violation?.checker}: ${result.violation?.message}`);
-  console.error("its story: npm run sim -- --trace --plan - <<< '<the line below>'");
+  console.error("to trace it: npm run sim -- --trace --plan - <<< '<the line below>'");
   console.log(planText(small));
   return false;
 }

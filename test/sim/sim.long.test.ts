@@ -1,7 +1,6 @@
 /**
- * The simulator as it gates a change, the same on every run: the seeds that failed once, then a fixed range of seeds, then
- * whether a seed is the same run in every process, then whether planted bugs are found. `npm run explore` looks at new
- * seeds and at all planted bugs.
+ * The simulator's CI suite, with fixed seeds: the seeds that once failed, a range of seeds, a determinism check across
+ * processes, and a few mutants. `npm run explore` tries new seeds and more mutants.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -9,11 +8,11 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { FAULT_KINDS } from './plan/plan-types.js';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-/** From where on seeds have everything in them. */
+/** Seeds from here on can draw every kind of fault. */
 const FIRST_SEED = 2_000_000_001;
 const SEEDS = 80;
 const REPEATED_SEEDS = 4;
-/** One for each part of the product, all of which most seeds find. */
+/** One mutant per major component. Most seeds catch each of them. */
 const PLANTED_BUGS = [
   'vote answered before it is durable',
   'read answered before apply',
@@ -23,7 +22,7 @@ const PLANTED_BUGS = [
 ];
 const MINUTE_MS = 60_000;
 
-/** Without so many in 3,000 seeds a run would prove little. */
+/** FLOORS holds the minimum counter values per this many seeds. With less activity, passing would prove little. */
 const FLOORS_SEEDS = 3_000;
 const FLOORS = {
   elections: 8_000,
@@ -81,7 +80,7 @@ interface Output {
   readonly ms: number;
 }
 
-/** What it says on stderr is how it goes: shown as it comes. */
+/** Runs a script and captures its stdout. Its stderr, which shows progress, is passed through. */
 async function run(file: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<Output> {
   const startedAt = performance.now();
   const child = spawn(process.execPath, ['--conditions=quorate-source', '--import', 'tsx', file, ...args], {
@@ -101,13 +100,13 @@ async function run(file: string, args: readonly string[], env: NodeJS.ProcessEnv
 
 const simulate = (...args: string[]): Promise<Output> => run('test/sim/main.ts', args);
 
-/** The numbers of the tables that a run prints, by name. */
+/** Parses the fault and counter tables in the simulator's output into sums by name. */
 function sumsOf(stdout: string): ReadonlyMap<string, number> {
   const rows = stdout.matchAll(/^(\S.*?) {2,}(\d+) +\d+$/gm);
   return new Map([...rows].map(([, name = '', sum]) => [name, Number(sum)]));
 }
 
-/** What a run said of the seeds that failed, each with the command that repeats it. */
+/** Extracts the failing seeds and their reproduction commands from the simulator's output. */
 function failuresIn(stdout: string): string {
   return (stdout.match(/^seed \d+ FAILED .*(?:\n {2}again: .*)?$/gm) ?? []).join('\n');
 }
@@ -120,7 +119,7 @@ describe('the simulated cluster', () => {
     expect(code).toBe(0);
   });
 
-  it('passes a range of seeds in which everything happens', { timeout: 15 * MINUTE_MS }, async () => {
+  it('passes a range of seeds that covers every fault and workload', { timeout: 15 * MINUTE_MS }, async () => {
     const { code, stdout, ms } = await simulate('--seeds', String(SEEDS), '--from', String(FIRST_SEED));
     console.log(`${stdout}in ${Math.round(ms / 1000)} s`);
     expect(failuresIn(stdout)).toBe('');
@@ -133,7 +132,7 @@ describe('the simulated cluster', () => {
     expect(below.map(([name, floor]) => `${name}: ${sums.get(name)} of ${floor * share}`)).toEqual([]);
   });
 
-  it('is the same run in every process, whatever is around it', { timeout: 10 * MINUTE_MS }, async () => {
+  it('is deterministic across time zones, locales and heap sizes', { timeout: 10 * MINUTE_MS }, async () => {
     const args = ['--hashes', '--seeds', String(REPEATED_SEEDS), '--from', String(FIRST_SEED)];
     const one = await run('test/sim/main.ts', args, {
       TZ: 'Asia/Kathmandu',
@@ -150,10 +149,10 @@ describe('the simulated cluster', () => {
     expect(one.stdout).toBe(other.stdout);
   });
 
-  it('does not hide a bug that is planted', { timeout: 15 * MINUTE_MS }, async () => {
+  it('catches mutants', { timeout: 15 * MINUTE_MS }, async () => {
     const { code, stdout } = await run('test/sim/mutants/main.ts', [
       '--known',
-      // Where a change has made the known one miss its bug: seeds that have everything in them.
+      // Fallback seeds, in case a code change makes a known seed miss its mutant. They include SDK grant clients.
       ...['--from', '100001', '--seeds', '100'],
       ...PLANTED_BUGS.flatMap((name) => ['--only', name]),
     ]);

@@ -1,6 +1,6 @@
 /**
- * Answers: nobody is told what is not committed and durable on a quorum; a linearizable read is never older than what
- * was committed anywhere when it was asked, and neither is a write.
+ * Checks the revision of every response. A response never reveals a revision that is not committed. The response to a
+ * write or linearizable read is never older than what was committed when the request was sent.
  */
 import type { NodeId } from '../../../server/raft/types.js';
 import type { ReferenceState } from './reference-state.js';
@@ -15,21 +15,21 @@ export class AnswerChecks {
     this.#reference = reference;
   }
 
-  /** The revision that an answer to whoever asks now must at least show. */
+  /** The lowest revision that the response to a linearizable request sent now may have. */
   get floor(): number {
     return this.#reference.now.revision;
   }
 
-  /** An answer leaves. `floor`: undefined for a read that may be of the past. */
+  /** Checks a response as the member sends it. `floor` is undefined for reads that may be stale. */
   answered(id: NodeId, call: string, revision: number, floor: number | undefined): void {
     const { revision: committed } = this.#reference.now;
     if (revision > committed) {
-      this.#report('answer-durable', `m${id} answers ${call} at revision ${revision}, committed is ${committed}`);
+      this.#report('answer-durable', `m${id} answers ${call} at revision ${revision}, but only ${committed} is committed`);
     }
     if (floor !== undefined && revision < floor) {
       this.#report(
         'read-linearizable',
-        `m${id} answers ${call} at revision ${revision}, asked when ${floor} was committed`,
+        `m${id} answers ${call} at revision ${revision}, but ${floor} was committed before the request`,
       );
     }
   }

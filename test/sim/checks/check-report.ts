@@ -1,2 +1,2 @@
-/** How a check says that it was violated. It goes on afterwards: the world stops the run after the first report. */
+/** Reports a violation of the named check. It does not throw: the world keeps the first report and stops the run. */
 export type Report = (checker: string, message: string) => void;

@@ -1,5 +1,6 @@
 /**
- * Commits: whoever knows first that something is committed is counted again, on disks; and nobody ever knows otherwise.
+ * Checks commits. When a member first considers an entry committed, the entry must be durable on a majority of the
+ * disks, and no member may ever commit a different entry at that index.
  */
 import type { CoreView } from '../../../server/raft/raft.js';
 import type { ConfState, EntryId, LogIndex, NodeId } from '../../../server/raft/types.js';
@@ -18,7 +19,7 @@ export class CommitChecks {
     this.#images = images;
   }
 
-  /** A member's commit index went on from `from`. `before`: its configuration when that step began. */
+  /** Checks a member whose commit index has advanced from `from`. `before` is its configuration before the step. */
   advanced(id: NodeId, core: CoreView, from: LogIndex, before: ConfState): void {
     const to = core.commitIndex;
     const isNews = to > this.#committed.index;
@@ -33,14 +34,14 @@ export class CommitChecks {
       const term = core.termAt(index);
       const known = this.#committed.termAt(index);
       if (term === undefined) {
-        this.#report('commit-in-log', `m${id} says ${index} is committed and has no such entry`);
+        this.#report('commit-in-log', `m${id} considers ${index} committed but has no such entry`);
         return;
       }
       if (known === undefined) this.#committed.add(term, core.term);
       else if (known !== term) {
         this.#report(
           'state-machine-safety',
-          `at index ${index} term ${known} is committed; for m${id} term ${term} is`,
+          `m${id} commits term ${term} at index ${index}, where term ${known} is already committed`,
         );
         return;
       }
@@ -48,7 +49,7 @@ export class CommitChecks {
     if (isNews) this.#checkDurable(id, [core.conf, before], { index: to, term: core.termAt(to) ?? 0 });
   }
 
-  /** Of a leader, within its term: it has counted (Raft §5.4.2). */
+  /** Checks that a leader commits by counting replicas only for entries of its own term (Raft §5.4.2). */
   counted(id: NodeId, core: CoreView): void {
     const term = core.termAt(core.commitIndex);
     if (term === core.term) return;
@@ -58,7 +59,10 @@ export class CommitChecks {
     );
   }
 
-  /** Counted here, and not by what the members count with. A leader may commit, and then change the members in the same step. */
+  /**
+   * Counts the disks that hold the entry, independently of the members' quorum code. A majority in any of `confs` is
+   * enough, because a leader may commit and change the configuration in one step.
+   */
   #checkDurable(id: NodeId, confs: readonly ConfState[], entry: EntryId): void {
     const counts = confs.map(({ voters }) => {
       const holders = voters.filter((voter) => this.#images(voter)?.holds(entry) === true);
@@ -66,6 +70,6 @@ export class CommitChecks {
     });
     if (counts.some(({ voters, holders }) => 2 * holders.length > voters.length)) return;
     const texts = counts.map(({ voters, holders }) => `of ${voters.join(' ')} only ${holders.join(' ')} hold it`);
-    this.#report('commit-durable', `m${id} says ${entry.term}/${entry.index} is committed; ${texts.join('; ')}`);
+    this.#report('commit-durable', `m${id} considers ${entry.term}/${entry.index} committed; ${texts.join('; ')}`);
   }
 }

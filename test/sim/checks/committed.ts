@@ -1,16 +1,16 @@
-/** What is committed, as far as any member has ever known. It only grows, and it never changes. */
+/** The terms of all entries that any member has ever considered committed. The list is append-only. */
 import type { LogIndex, Term } from '../../../server/raft/types.js';
 
 export class Committed {
-  /** Place i holds the term of index i. */
+  /** The term of the entry at each index. */
   readonly #terms: Term[] = [0];
-  /** The term of whoever knew it first. */
+  /** For each index, the current term of the member that first considered it committed. */
   readonly #inTerms: Term[] = [0];
-  /** When that was, in true ms. */
+  /** For each index, when a member first considered it committed, in true ms. */
   readonly #atMs: number[] = [0];
   readonly #nowMs: () => number;
 
-  /** `first`: the index that the log of a new cluster begins after. */
+  /** The log of the new cluster starts after index `first`. */
   constructor(nowMs: () => number, first: LogIndex) {
     this.#nowMs = nowMs;
     while (this.index < first) this.add(0, 0);
@@ -32,7 +32,7 @@ export class Committed {
     return this.#atMs[index];
   }
 
-  /** The next index. */
+  /** Appends the next index. `term` is the entry's term, and `inTerm` is the term in which it was committed. */
   add(term: Term, inTerm: Term): void {
     this.#terms.push(term);
     this.#inTerms.push(inTerm);

@@ -1,10 +1,10 @@
-/** What the committed log holds of schedules. It is judged at the end: see ../checkers/cron-checker.ts. */
+/** Records the committed writes of cron keys. test/checkers/cron-checker.ts checks them at the end of the run. */
 import type { CronWrite } from '../../checkers/cron-record.js';
 import { WALL_START } from '../world/member-clock.js';
 import type { ReferenceEntry, ReferenceState } from './reference-state.js';
 import type { CronRecords } from '../world/workload-ports.js';
 
-/** Out of sight of those who read all keys, or sweep what stands behind their own: what they know of values is not so here. */
+/** Puts cron keys outside the ranges that other simulated clients read or delete, whose checks assume unique values. */
 export const CRON_NAMESPACE = '\0';
 const ROOT = `${CRON_NAMESPACE}cron/`;
 

@@ -1,6 +1,6 @@
 /**
- * What a disk surely holds, decoded: the promises of one member that a power cut cannot take back. Kept up to date from
- * the batches as they become durable, with the codecs that a start would read them by.
+ * The decoded durable contents of one member's disk: the hard state, log and applied index that survive any power cut.
+ * It is updated as batches become durable, with the same codecs that startup uses.
  */
 import type { ByteString } from '../../../server/lib/bytes.js';
 import { bytesFrom } from '../../../server/lib/bytes.js';
@@ -16,22 +16,22 @@ const LOG_PREFIX = 0x6c;
 const STATE_PREFIX = 0x73;
 const GENERATION_STEP = 2 ** 32;
 
-/** Entries by their stored bytes: members store the same one again and again, and decoding is dear. */
+/** Decodes stored log entries with a cache, because all members store the same entries and decoding is slow. */
 export interface EntryBook {
   entryOf(index: LogIndex, key: Buffer, record: Buffer): Entry;
 }
 
-/** A place in the log whose entry changed. */
+/** A log index whose entry was written or deleted. */
 export interface LogChange {
   readonly index: LogIndex;
-  /** What stood there; undefined: nothing. */
+  /** The term of the previous entry at this index, or undefined if there was none. */
   readonly before: Term | undefined;
 }
 
 export class DurableImage {
   readonly #book: EntryBook;
   #changes: LogChange[] = [];
-  /** By generation and index: what stands in the logs. */
+  /** The term of each stored entry, keyed by generation and index. */
   readonly #terms = new Map<number, Term>();
   #hardStateRecord: Buffer | undefined;
   #hardState: HardState | undefined;
@@ -44,7 +44,7 @@ export class DurableImage {
     this.#book = book;
   }
 
-  /** What the next start would find in `table`. */
+  /** Builds the image that a member would load from `table`. */
   static of(table: ReadonlyMap<ByteString, Buffer>, book: EntryBook): DurableImage {
     const image = new DurableImage(book);
     for (const [key, value] of table) image.#put(bytesFrom(key), value);
@@ -52,7 +52,7 @@ export class DurableImage {
     return image;
   }
 
-  /** False before the first boot: nothing was promised. */
+  /** False until the member's first startup has been written to the disk. */
   get isBooted(): boolean {
     return this.#hardStateRecord !== undefined && this.#activeRecord !== undefined;
   }
@@ -75,14 +75,14 @@ export class DurableImage {
     return this.#lastIndex;
   }
 
-  /** Undefined before the first boot. */
+  /** The stored applied index, revision and configuration. Undefined before the first startup. */
   get applied(): AppliedPoint | undefined {
     const record = this.#appliedRecords.get(this.generation);
     if (record === undefined) return undefined;
     return codec.decodeApplied(openRecord(appliedSubkey, record, 'the applied point'));
   }
 
-  /** Of an entry, or of the point before the first one. */
+  /** Returns the term of the entry at `index`. It also works for the index just before the first entry. */
   termAt(index: LogIndex): Term | undefined {
     const { logStart, generation } = this.#activePoint;
     if (index === logStart.index) return logStart.term;
@@ -90,12 +90,14 @@ export class DurableImage {
     return this.#terms.get(generation * GENERATION_STEP + index);
   }
 
-  /** The entry itself, or state that stands for it. */
+  /** Returns whether the disk has this entry, or a snapshot that covers its index. */
   holds({ index, term }: EntryId): boolean {
     return index <= this.logStart.index || this.termAt(index) === term;
   }
 
-  /** What changed in the logs since the last call, in order. Of all generations: only what is there now counts. */
+  /**
+   * Returns the log changes since the last call, in order. They span all generations, so use `termAt` for the result.
+   */
   takeChanges(): readonly LogChange[] {
     const changes = this.#changes;
     if (changes.length > 0) this.#changes = [];
@@ -109,7 +111,7 @@ export class DurableImage {
     }
   }
 
-  /** After the batches that became durable together: the end of the log that counts. */
+  /** Recomputes `lastIndex`. Call it after applying all batches of one sync. */
   settle(): void {
     const { generation, logStart } = this.#activePoint;
     const has = (index: LogIndex): boolean => this.#terms.has(generation * GENERATION_STEP + index);

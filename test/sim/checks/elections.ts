@@ -1,6 +1,6 @@
 /**
- * Elections: at most one leader in a term, voted for by a quorum; a new leader has everything that was committed before;
- * a vote, and a candidate's own, is durable before anybody hears of it and never changes within its term.
+ * Checks elections. Each term has at most one leader, elected by a quorum. A new leader has all previously committed
+ * entries. A vote, including a candidate's own, is durable before it is sent and never changes within its term.
  */
 import { describeMessage } from '../../../server/raft/describe.js';
 import type { Message, NodeId, Term, VoteRequest, VoteResponse } from '../../../server/raft/types.js';
@@ -20,7 +20,7 @@ export class ElectionChecks {
     this.#committed = committed;
   }
 
-  /** How many terms had a leader. */
+  /** The number of terms that had a leader. */
   get elections(): number {
     return this.#leaders.size;
   }
@@ -29,7 +29,7 @@ export class ElectionChecks {
     const { term } = core;
     if (!this.#claims(id, term)) return;
     this.#checkElected(id, core);
-    // What a term committed after this one's votes were given is none of this leader's.
+    // A leader need not have entries that were committed in its own or a later term.
     for (let index = startIndex; index <= this.#committed.index; index += 1) {
       if ((this.#committed.inTermAt(index) ?? 0) >= term) continue;
       if (core.termAt(index) === this.#committed.termAt(index)) continue;
@@ -38,7 +38,7 @@ export class ElectionChecks {
     }
   }
 
-  /** Its own vote is durable before it counts, which is for it to know; those of the others were told to it. */
+  /** Checks that a majority voted for the leader: its own vote plus the granted votes that were sent to it. */
   #checkElected(id: NodeId, { term, conf: { voters } }: CoreView): void {
     const granted = voters.filter((voter) => voter === id || this.#votes.get(`${voter}/${term}`) === id);
     if (2 * granted.length > voters.length) return;
@@ -53,7 +53,7 @@ export class ElectionChecks {
     }
   }
 
-  /** True when it is news. */
+  /** Records that `id` leads `term`. Returns false if that was already known. */
   #claims(id: NodeId, term: Term): boolean {
     const known = this.#leaders.get(term);
     if (known === id) return false;
@@ -72,6 +72,6 @@ export class ElectionChecks {
     this.#votes.set(key, to);
     const saved = image.hardState;
     if (saved.term > term || (saved.term === term && saved.vote === to)) return;
-    this.#report('vote-durable', `${describeMessage(message)} leaves before the vote is durable`);
+    this.#report('vote-durable', `${describeMessage(message)} is sent before the vote is durable`);
   }
 }

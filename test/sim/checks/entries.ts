@@ -1,6 +1,6 @@
 /**
- * Every entry that was ever durable anywhere, by term and index. Two entries under one id, or one entry behind two
- * different ones, would mean that two leaders made the same term's log.
+ * All entries that were ever durable on any member, by term and index. Checks Raft's Log Matching property: a term and
+ * index identify one entry, which always has the same predecessor.
  */
 import type { Entry, EntryId, LogIndex, Term } from '../../../server/raft/types.js';
 import { decodeStored } from '../../../server/storage/codec/codec.js';
@@ -13,10 +13,10 @@ const STEP = 2 ** 32;
 
 export class Entries implements EntryBook {
   readonly #report: Report;
-  /** By index and the record's own checksum. */
+  /** Decoding cache, keyed by index and record checksum. */
   readonly #byRecord = new Map<number, Entry>();
   readonly #byId = new Map<number, Entry>();
-  /** Of each entry, the term of the one before it. */
+  /** For each entry, the term of its predecessor. */
   readonly #before = new Map<number, Term>();
 
   constructor(report: Report) {
@@ -38,12 +38,12 @@ export class Entries implements EntryBook {
     return this.#byId.get(term * STEP + index);
   }
 
-  /** The term that stands before the entry wherever it stands. */
+  /** Returns the term of the entry's predecessor, which is the same in every log. */
   termBefore({ term, index }: EntryId): Term | undefined {
     return this.#before.get(term * STEP + index);
   }
 
-  /** A log in which an entry of `before` stands in front of the entry `id`. */
+  /** Records that entry `id` follows an entry of term `before` in some log, and checks that all other logs agree. */
   follows(id: EntryId, before: Term, where: string): void {
     const key = id.term * STEP + id.index;
     const known = this.#before.get(key);
@@ -62,7 +62,7 @@ export class Entries implements EntryBook {
       return entry;
     }
     if (known.kind !== entry.kind || !Buffer.from(known.data).equals(entry.data)) {
-      this.#report('entry-identity', `two entries are ${entry.term}/${entry.index}`);
+      this.#report('entry-identity', `two different entries have the ID ${entry.term}/${entry.index}`);
     }
     return known;
   }

@@ -1,6 +1,6 @@
 /**
- * The grants of a member, and whoever waits there for one: after every step all those are gone whom the member's own state has
- * something to tell.
+ * Wraps a member's grant API to detect lost wakeups. After every step, no waiter or observer may still be blocked on a
+ * condition that the member's own state already satisfies.
  */
 import type { Header, RequestOptions } from '../../../server/member/member.js';
 import type {
@@ -32,20 +32,20 @@ export interface GrantWaitsParts {
 
 export class GrantWaits implements GrantMember {
   readonly #parts: GrantWaitsParts;
-  /** Each says what it should have been told by now; undefined: nothing. */
+  /** One function per pending wait. It describes the missed wakeup, or returns undefined if the wait is justified. */
   readonly #open = new Set<() => string | undefined>();
 
   constructor(parts: GrantWaitsParts) {
     this.#parts = parts;
   }
 
-  /** Between two steps, when all that follows from one has happened. */
+  /** Checks all pending waits. Call it between steps, after the microtasks of the previous step have run. */
   check(): void {
     const { node, report } = this.#parts;
     if (this.#open.size === 0 || !node.isServing) return;
     for (const missed of this.#open) {
       const what = missed();
-      if (what !== undefined) report('grant-wakes', `m${node.id} keeps ${what}`);
+      if (what !== undefined) report('grant-wakes', `m${node.id} did not wake ${what}`);
     }
   }
 
@@ -83,10 +83,10 @@ export class GrantWaits implements GrantMember {
       const { grants } = this.#parts.node.machine;
       if (grants.clock.changes < change) return undefined;
       const entry = grants.find(attempt);
-      if (entry === undefined) return `${attempt} waiting, which is gone`;
+      if (entry === undefined) return `${attempt}, which is no longer queued`;
       if (entry.token === 0 || until === 'lost') return undefined;
-      if (until === 'granted') return `${attempt} waiting, which has token ${entry.token}`;
-      return grants.queue(name)?.waiting.length === 0 ? undefined : `${attempt} waiting, which others wait for`;
+      if (until === 'granted') return `${attempt}, which has token ${entry.token}`;
+      return grants.queue(name)?.waiting.length === 0 ? undefined : `${attempt}, which blocks other waiters`;
     });
   }
 
@@ -94,7 +94,7 @@ export class GrantWaits implements GrantMember {
     return this.#during(this.#parts.grants.next(name, change, options), () => {
       const { changes } = this.#parts.node.machine.grants.clock;
       const { change: last } = this.#parts.records.stateAt(name, changes);
-      return last > change ? `an observer of ${name} at change ${change}, and shows ${last}` : undefined;
+      return last > change ? `an observer of ${name} at change ${change}, although the state is at ${last}` : undefined;
     });
   }
 

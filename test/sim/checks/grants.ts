@@ -1,6 +1,6 @@
 /**
- * Grants: what the committed log makes of them, told to the specification entry by entry, and which writes that hang on a
- * token took effect. What clients were told is held against it at the end (../checkers/grant-checker.ts).
+ * Feeds each committed entry to the grant specification and compares the results. Also records which token-guarded
+ * writes took effect. test/checkers/grant-checker.ts compares the clients' responses with these records at the end.
  */
 import type { Command, TxnCommand } from '../../../server/state/model/command.js';
 import type { Applied } from '../../../server/state/model/result.js';
@@ -18,7 +18,7 @@ export class GrantChecks implements GrantRecords {
   readonly #revisions = new Set<number>();
   #refused = 0;
 
-  /** `sessions` follows the reference before this does. */
+  /** `sessions` must already follow `reference`, so that it sees each entry first. */
   constructor(report: Report, reference: ReferenceState, sessions: Pick<SessionChecks, 'takesEffect'>) {
     this.#report = report;
     this.#spec = new GrantSpec(reference.first.counted);
@@ -66,7 +66,7 @@ export class GrantChecks implements GrantRecords {
 
   #follow({ index, term, atMs, command, applied, machine }: ReferenceEntry): void {
     if (!this.#sessions.takesEffect) {
-      if (applied.grantNames !== undefined) this.#complain(term, index, command, 'changed grants, and had no effect');
+      if (applied.grantNames !== undefined) this.#complain(term, index, command, 'changed grants although it must have no effect');
       return;
     }
     const { grants, leases, sessions } = machine;
@@ -79,7 +79,7 @@ export class GrantChecks implements GrantRecords {
     }
   }
 
-  /** Those of the clients with grants: one condition, or one fence before one put. */
+  /** Checks a transaction of the grant workload, which has one put guarded by one token comparison or one fence. */
   #txn({ compares, success }: TxnCommand, { outcome, events, revision }: Applied): string | undefined {
     const guard = compares.find(({ target }) => target === 'grant');
     const fence = success.find(({ kind }) => kind === 'fence');
@@ -94,7 +94,7 @@ export class GrantChecks implements GrantRecords {
     const isCurrent = this.#spec.isCurrent(guard.key, guard.operand);
     return outcome.result.succeeded === isCurrent
       ? undefined
-      : `token ${guard.operand} of ${guard.key} is ${isCurrent ? '' : 'not '}current, and it was taken for the contrary`;
+      : `token ${guard.operand} of ${guard.key} is ${isCurrent ? '' : 'not '}current, but the comparison gave the opposite result`;
   }
 
   #complain(term: number, index: number, { kind }: Command, complaint: string): void {

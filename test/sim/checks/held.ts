@@ -1,8 +1,8 @@
 /**
- * What clients of the SDK believe to hold, against the committed log, at every moment of true time: as soon as the log has
- * ended a grant, `assertHeld` of whoever had it fails, whatever its clock, its process and its streams have been through.
- * An operator's word is the one exception, and the SDK says so. Besides: nothing is given back while its work goes on, a
- * token is that of the log, and what hangs on one took effect only under a current one.
+ * Compares what SDK clients believe they hold with the committed log, in true time. From the instant the log ends a
+ * grant, the holder's `assertHeld` must fail, despite any clock drift, pause or broken stream. Forced release is the
+ * one exception, which the SDK documents. Also checks that a grant is not released while its work runs, that tokens
+ * match the log, and that a guarded write takes effect only with a current token.
  */
 import type { Command, TxnCommand, TxnOp } from '../../../server/state/model/command.js';
 import type { GrantView } from '../../../server/state/grant/grant-table.js';
@@ -12,17 +12,17 @@ import type { Report } from './check-report.js';
 import type { ReferenceEntry, ReferenceState } from './reference-state.js';
 import type { GuardedTxn, HeldRecords, HeldEnd, Holding, Room } from '../world/workload-ports.js';
 
-/** As the SDK names what is its own. Schedules have a namespace. */
+/** Matches the name prefixes that the SDK's recipes use. Cron names are in their own namespace. */
 const KINDS = /^(?:mutex|rwLock|semaphore|election|\0cron)\//;
 
-/** What a name was like from a moment on. */
+/** The state of one name from time `atMs` until the next change. */
 interface Occupied {
   readonly atMs: number;
   readonly isExclusive: boolean;
-  /** Permits of those that share it. */
+  /** The total permits of the current holders. */
   readonly taken: number;
   readonly hasWaiters: boolean;
-  /** What observers are told. */
+  /** The token and value that observers receive. */
   readonly text: string;
 }
 
@@ -35,11 +35,11 @@ interface Ended {
 export class HeldChecks implements HeldRecords {
   readonly #report: Report;
   readonly #nowMs: () => number;
-  /** By attempt: those that have not been given up here. */
+  /** The holdings being tracked, by attempt. */
   readonly #holdings = new Map<string, Holding>();
-  /** By attempt: what it holds now. */
+  /** The names that each attempt currently holds. */
   readonly #granted = new Map<string, readonly string[]>();
-  /** By attempt: of those that ever held anything. */
+  /** The entry of every attempt that was ever granted. */
   readonly #entries = new Map<string, GrantEntry>();
   readonly #ends = new Map<string, Ended>();
   readonly #states = new Map<string, Occupied[]>();
@@ -58,7 +58,7 @@ export class HeldChecks implements HeldRecords {
     reference.follow((entry) => this.#follow(entry));
   }
 
-  // What the workload tells
+  // Reports from the workload
 
   hold(holding: Holding): void {
     const { who, names, grant } = holding;
@@ -107,10 +107,10 @@ export class HeldChecks implements HeldRecords {
       : remainingMs === 0 && state !== 'held';
     if (agrees) return;
     const words = `${state}, ${remainingMs} ms left, ${signal.aborted ? '' : 'not '}aborted`;
-    this.#report('held', `${who}: assertHeld ${isSure ? 'passes' : 'fails'}, and the grant is ${words}`);
+    this.#report('held', `${who}: assertHeld ${isSure ? 'passes' : 'fails'}, but the grant is ${words}`);
   }
 
-  // What the log says
+  // Queries about the committed log
 
   endOf(attempt: string): HeldEnd | undefined {
     return this.#ends.get(attempt)?.by;
@@ -138,7 +138,7 @@ export class HeldChecks implements HeldRecords {
     return !holding.isAsleep() && isSurelyHeld(holding);
   }
 
-  /** At the first place nobody holds anything. */
+  /** Position 0 is the initial state, in which the name has no holder. */
   placeOf(name: string, text: string, from: number): number | undefined {
     if (from === 0 && text === '') return 0;
     const states = this.#states.get(name) ?? [];
@@ -178,12 +178,12 @@ export class HeldChecks implements HeldRecords {
       if (command.kind !== 'grantRelease' || !holding.isBusy) continue;
       this.#report(
         'held-until-settled',
-        `${holding.who}: ${ended.entry} gives ${holding.names.join()} back, and its work goes on`,
+        `${holding.who}: ${ended.entry} releases ${holding.names.join()} while its work is running`,
       );
     }
   }
 
-  /** Attempts that were granted one of the names, and are not any more. */
+  /** Removes and returns the attempts that held one of the names and no longer do. */
   #over(names: readonly string[], grants: GrantView): readonly string[] {
     const over: string[] = [];
     for (const [attempt, granted] of this.#granted) {
@@ -216,7 +216,7 @@ export class HeldChecks implements HeldRecords {
     });
   }
 
-  /** Those of the SDK: grants that must be current, before anything else of the transaction is looked at. */
+  /** Checks an SDK transaction that requires grants: it must take effect exactly if all its tokens are current. */
   #guardedBy(
     { compares, success }: TxnCommand,
     { outcome, isReplay, events, revision }: Applied,
@@ -229,7 +229,7 @@ export class HeldChecks implements HeldRecords {
     const isCurrent = guards.every(({ key, operand }) => grants.isCurrent(key, operand));
     const puts = events.map(({ kv }) => ({ key: kv.key, value: kv.value }));
     const tokens = guards.map(({ key, operand }) => `${operand} of ${key}`).join();
-    if (this.#guarded.has(value)) this.#report('held-guard', `the write of ${value} under ${tokens} has come twice`);
+    if (this.#guarded.has(value)) this.#report('held-guard', `the write of ${value} under ${tokens} is in the log twice`);
     if (isCurrent !== puts.length > 0) {
       const was = `${puts.length > 0 ? 'took' : 'did not take'} effect`;
       this.#report('held-guard', `the write of ${value} under ${tokens} ${was}; current: ${isCurrent}`);
@@ -239,7 +239,10 @@ export class HeldChecks implements HeldRecords {
   }
 }
 
-/** Nothing of a process that stands still may be touched: what is left can be read without waking anybody. */
+/**
+ * Returns whether the SDK reports the grant as held. For a paused process it reads only `remainingMs`, which has no
+ * side effects.
+ */
 function isSurelyHeld({ grant, isPaused }: Holding): boolean {
   if (isPaused()) return grant.remainingMs > 0;
   try {
@@ -250,7 +253,9 @@ function isSurelyHeld({ grant, isPaused }: Holding): boolean {
   }
 }
 
-/** A client that closes asks a leader to end its work, and holds the term until it has. */
+/**
+ * Returns whether the signal was aborted by a closing client, which keeps the leadership until the leader's work ends.
+ */
 function isAskedToEnd({ reason }: AbortSignal): boolean {
   return String(reason).includes('the client is closing');
 }
@@ -266,7 +271,7 @@ function isTaken({ isExclusive, taken, hasWaiters }: Occupied, { mode, weight, c
   return capacity > 0 && taken + weight > capacity;
 }
 
-/** The value that a transaction puts, at whatever depth. */
+/** Returns the value of the first put, including in nested transactions. */
 function putIn(ops: readonly TxnOp[]): string | undefined {
   for (const op of ops) {
     if (op.kind === 'put') return op.value;

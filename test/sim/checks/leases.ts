@@ -1,6 +1,6 @@
 /**
- * Leases: what the committed log makes of them, told to the specification entry by entry, and how long each lives on
- * under leaders that have their quorum. What clients were told is judged at the end (../checkers/lease-checker.ts).
+ * Feeds each committed entry to the lease specification, and checks that leases expire on time under a leader that has
+ * a quorum. test/checkers/lease-checker.ts checks the clients' responses at the end.
  */
 import type { ByteString } from '../../../server/lib/bytes.js';
 import type { RaftNode } from '../../../server/node/raft-node.js';
@@ -24,16 +24,16 @@ export interface LeaseChecksParts extends LeaseChecksOptions {
 }
 
 export interface LeaseChecksOptions {
-  /** Of a member's clock, in thousandths of true time. */
+  /** Returns the rate of a member's clock, in thousandths of true time. */
   readonly clockRateOf: (id: NodeId) => number;
-  /** When the member's process last went on after a pause. */
+  /** Returns when the member's process last resumed after a pause. */
   readonly resumedAtMs: (id: NodeId) => number;
   readonly heartbeatMs: number;
   readonly electionMs: number;
   readonly checkpointMs: number;
 }
 
-/** What hangs on a lease by its own word. */
+/** Returns the lease ID stored with each key that has one. */
 function leasesOfKeys(machine: StateMachine): Map<ByteString, bigint> {
   const opened = machine.openRange(getAll({ keysOnly: true }), undefined, Number.MAX_SAFE_INTEGER);
   if (!opened.ok) throw new Error(`the current state cannot be read: ${opened.code}`);
@@ -41,14 +41,14 @@ function leasesOfKeys(machine: StateMachine): Map<ByteString, bigint> {
   return new Map(kvs.map(({ key, lease }) => [key, lease]));
 }
 
-/** What a leader's log held when it was last looked at. */
+/** The progress of one term's leader as of the last check. */
 interface Seat {
   readonly firstIndex: LogIndex;
   lastIndex: LogIndex;
   appliedIndex: LogIndex;
-  /** When it had applied an entry of its own term. */
+  /** When the leader first applied an entry of its own term. */
   appliedOwnMs: number | undefined;
-  /** And has had a turn since, with which it begins to count. */
+  /** True once the leader must have started its lease timers, one tick after `appliedOwnMs`. */
   isInOffice: boolean;
 }
 
@@ -59,7 +59,7 @@ export class LeaseChecks implements LeaseRecords {
   readonly #seats = new Map<Term, Seat>();
   readonly #leaders = new Map<Term, NodeId>();
   readonly #ends = new Set<number>();
-  /** By the index of the entry that granted them. */
+  /** The leases created through sessions, identified by the index of the granting entry. */
   readonly #ofSessions = new Set<LogIndex>();
 
   constructor(parts: LeaseChecksParts) {
@@ -95,17 +95,19 @@ export class LeaseChecks implements LeaseRecords {
     return leader === undefined ? undefined : this.#parts.clockRateOf(leader) / 1000;
   }
 
-  /** What the entry proves of the leader that proposed it; undefined: nothing. */
+  /** Returns what the commit of this entry proves about how long its proposer was a working leader, if anything. */
   proofOf(term: Term, index: LogIndex): OfficeProof | undefined {
     return this.#lateness.proofOf(term, index);
   }
 
-  /** A new life of a member. */
+  /** Records that a member has started or restarted. */
   starts(id: NodeId): void {
     this.#lateness.starts(String(id));
   }
 
-  /** After every step of a member that leads: entries come to a log without anything else to be seen. */
+  /**
+   * Records a leader's progress. Call it after each of its steps, because it can append entries with no other change.
+   */
   leads(node: RaftNode): void {
     const { id, core } = node;
     const { term, appliedIndex } = core;
@@ -114,12 +116,12 @@ export class LeaseChecks implements LeaseRecords {
     const seat = this.#seats.get(term) ?? this.#take(node);
     if (!seat.isInOffice && core.termAt(appliedIndex) === term) {
       const rate = this.#parts.clockRateOf(id) / 1000;
-      // That turn comes with the next tick at the latest, or when the process goes on after a pause.
+      // The leader starts its lease timers at the next tick at the latest, or when it resumes after a pause.
       seat.appliedOwnMs ??= atMs;
       seat.isInOffice = atMs > seat.appliedOwnMs + this.#parts.heartbeatMs / rate;
       this.#lateness.begins({ term, member: String(id), rate, firstIndex: seat.firstIndex, atMs });
     }
-    // Who hands over can propose no more than who stands still.
+    // A leader cannot propose during a leadership transfer, so treat the transfer like a pause.
     this.#lateness.resumed(term, core.transferee === 0n ? resumedAtMs(id) : atMs);
     for (; core.termAt(seat.lastIndex + 1) !== undefined; seat.lastIndex += 1) {
       this.#lateness.proposed(term, seat.lastIndex + 1, atMs);
@@ -129,36 +131,36 @@ export class LeaseChecks implements LeaseRecords {
     this.#lateness.applied(term, appliedIndex, atMs);
   }
 
-  /** Something new is committed. */
+  /** Processes newly committed entries. */
   advanced(): void {
     this.#parts.reference.catchUp();
   }
 
-  /** A member took a message. */
+  /** Records the keepalives that a member received from a peer. */
   received(id: NodeId, message: PeerMessage): void {
     if (message.kind !== 'leaseQuestions') return;
     const atMs = this.#parts.nowMs();
     for (const ask of message.asks) if (ask.renew) this.#lateness.asked(String(id), String(ask.id), atMs);
   }
 
-  /** A client's wish to renew is with a member: until the returned function is called. */
+  /** Records that a member is handling a client's keepalive, until the returned function is called. */
   renewing(id: NodeId, lease: bigint): () => void {
     this.#lateness.opened(String(id), String(lease));
     return () => this.#lateness.closed(String(id), String(lease), this.#parts.nowMs());
   }
 
-  /** Of a member: every key hangs on a lease that is there, and what hangs on a lease is there. */
+  /** Checks that a member's keys and its leases' key lists refer to each other consistently. */
   checkMember(id: NodeId, { machine }: RaftNode): void {
     const { report } = this.#parts;
     const leaseOf = leasesOfKeys(machine);
     for (const lease of machine.leases.all()) {
       for (const key of machine.leases.keysOf(lease.id)) {
         if (leaseOf.get(key) === lease.id) leaseOf.delete(key);
-        else report('lease-of-the-log', `m${id}: ${key} hangs on lease ${lease.id}, and does not say so`);
+        else report('lease-of-the-log', `m${id}: lease ${lease.id} lists ${key}, which is not attached to it`);
       }
     }
     for (const [key, lease] of leaseOf)
-      report('lease-of-the-log', `m${id}: ${key} has lease ${lease}, which does not know it`);
+      report('lease-of-the-log', `m${id}: ${key} has lease ${lease}, which does not list it`);
   }
 
   #follow(entry: ReferenceEntry): void {
@@ -180,7 +182,7 @@ export class LeaseChecks implements LeaseRecords {
     this.#lateness.committed(term, index, spec.live);
   }
 
-  /** Entries may stand in its log already. */
+  /** Starts tracking a new leader, whose log may already contain entries of its term. */
   #take({ id, core }: RaftNode): Seat {
     let lastIndex = core.commitIndex;
     while (core.termAt(lastIndex + 1) !== undefined) lastIndex += 1;

@@ -1,4 +1,4 @@
-/** Lock-delays, as the committed log shows them, in true time: see ../checkers/lock-delays.ts. */
+/** Checks in true time that lock-delays end neither early nor late. The rules are in test/checkers/lock-delays.ts. */
 import type { GrantEntry } from '../../../server/state/model/grant-entry.js';
 import type { GrantView } from '../../../server/state/grant/grant-table.js';
 import { LockDelays } from '../../checkers/lock-delays.js';
@@ -12,7 +12,7 @@ export class LockDelayChecks {
   readonly #delays = new LockDelays();
   #change = 0;
 
-  /** `leases` follow the reference before this does. */
+  /** `leases` must already follow `reference`, so that it sees each entry first. */
   constructor(report: Report, reference: ReferenceState, leases: Pick<LeaseChecks, 'proofOf'>) {
     this.#report = report;
     this.#leases = leases;
@@ -22,7 +22,7 @@ export class LockDelayChecks {
   #follow(entry: ReferenceEntry): void {
     const { term, index, command, machine } = entry;
     const { changes } = machine.grants.clock;
-    // Told before it is seen what came of it.
+    // Record the new cluster time before checking its effects.
     if (command.kind === 'clusterTime') this.#delays.told(entry);
     const early = changes === this.#change ? [] : this.#delays.changed(entry, entriesOf(machine.grants));
     this.#change = changes;
@@ -32,7 +32,7 @@ export class LockDelayChecks {
   }
 }
 
-/** Each once, also one of several names. */
+/** Returns all holders and waiters. A request for several names appears once. */
 function entriesOf(grants: GrantView): readonly GrantEntry[] {
   const entries = new Map<number, GrantEntry>();
   for (const name of grants.names()) {

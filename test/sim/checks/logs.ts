@@ -1,7 +1,7 @@
 /**
- * Logs on disks: they match wherever they hold the same entry, have no holes, never lose what is committed, and their
- * pointers are in order; the hard state never goes back; an append is durable before it is accepted. Each entry that
- * becomes durable is checked against the one before it, so whole logs match at every step by induction.
+ * Checks the logs on the disks. Logs match wherever they share an entry, have no holes and never lose a committed
+ * entry. The hard state never goes back, and an append is durable before it is acknowledged. Each newly durable entry
+ * is checked against its predecessor, so whole logs match by induction.
  */
 import type { RaftNode } from '../../../server/node/raft-node.js';
 import { describeMessage } from '../../../server/raft/describe.js';
@@ -13,7 +13,7 @@ import type { DurableImage, LogChange } from './durable-image.js';
 import type { Entries } from './entries.js';
 import type { Report } from './check-report.js';
 
-/** Pointers and votes of an image that were promised. */
+/** The durable term, vote and log pointers of a member as of the last check. */
 interface Promised {
   readonly term: number;
   readonly vote: NodeId;
@@ -26,7 +26,7 @@ export class LogChecks {
   readonly #committed: Committed;
   readonly #entries: Entries;
   readonly #promised = new Map<NodeId, Promised>();
-  /** By leader and peer: what the leader of that term took the peer to hold. */
+  /** The last seen match index and leader term, by leader and peer. */
   readonly #matches = new Map<string, { readonly term: Term; readonly match: LogIndex }>();
 
   constructor(report: Report, committed: Committed, entries: Entries) {
@@ -35,7 +35,7 @@ export class LogChecks {
     this.#entries = entries;
   }
 
-  /** More of it is durable now. */
+  /** Checks the log changes that a sync has made durable. */
   synced(id: NodeId, image: DurableImage, changes: readonly LogChange[]): void {
     for (const { index, before } of changes) {
       if (index <= image.logStart.index) continue;
@@ -46,7 +46,7 @@ export class LogChecks {
     this.#checkHardState(id, image);
   }
 
-  /** The power went and came again; `before` is what was durable by then. */
+  /** Checks a disk after a power cut. `before` is what was durable before the cut. */
   cut(id: NodeId, image: DurableImage, before: DurableImage): void {
     image.takeChanges();
     const { index: start } = image.logStart;
@@ -61,12 +61,12 @@ export class LogChecks {
   accepted(message: AppendResponse, image: DurableImage): void {
     const { index, term } = message;
     if (image.lastIndex >= index && image.hardState.term >= term) return;
-    this.#report('append-durable', `${describeMessage(message)} leaves before it is durable`);
+    this.#report('append-durable', `${describeMessage(message)} is sent before the append is durable`);
   }
 
   /**
-   * What a leader takes a peer to hold after its acknowledgement: raised by one of this term alone, and on that disk;
-   * unless the peer has gone on to another leader, who may have replaced it.
+   * Checks a leader's match index after an acknowledgment. Only an acknowledgment of the current term may raise it. The
+   * entry must be on the peer's disk, unless the peer is in a later term, whose leader may have replaced it.
    */
   matched({ id, core }: RaftNode, { id: peer, match }: PeerStatus, ack: AppendResponse, image: DurableImage): void {
     const key = `${id}/${peer}`;
@@ -74,18 +74,18 @@ export class LogChecks {
     const isRaised = known?.term !== core.term || known.match < match;
     this.#matches.set(key, { term: core.term, match });
     if (isRaised && match > 0 && ack.term < core.term) {
-      this.#report('match-of-the-term', `m${id} leads term ${core.term} and believes ${describeMessage(ack)}`);
+      this.#report('match-of-the-term', `m${id} leads term ${core.term} and accepts the stale ${describeMessage(ack)}`);
     }
     const term = core.termAt(match);
     if (term === undefined || image.hardState.term > core.term || image.holds({ index: match, term })) return;
     const { lastIndex } = image;
     this.#report(
       'match-durable',
-      `m${id} takes m${peer} to hold ${term}/${match}, which holds ${image.termAt(lastIndex)}/${lastIndex}`,
+      `m${id} assumes that m${peer} has ${term}/${match}, but its log ends at ${image.termAt(lastIndex)}/${lastIndex}`,
     );
   }
 
-  /** start <= applied <= last, and none of them goes back. */
+  /** Checks that start <= applied <= last, and that the start and applied indexes never decrease. */
   checkPointers(id: NodeId, image: DurableImage): void {
     if (!image.isBooted) return;
     const { logStart, lastIndex, applied } = image;
@@ -103,7 +103,7 @@ export class LogChecks {
     this.#promised.set(id, { term, vote, startIndex: logStart.index, appliedIndex });
   }
 
-  /** A member begins with all that is on its disk. */
+  /** Checks that a starting member has loaded exactly what is on its disk. */
   checkStart(id: NodeId, image: DurableImage, status: RaftStatus): void {
     const { hardState, logStart, lastIndex, applied } = image;
     const is = [status.term, status.vote, status.startIndex, status.lastIndex, status.appliedIndex];

@@ -1,6 +1,6 @@
 /**
- * Configurations: one member at a time, one change at a time, and none of a leader that has not committed an entry of
- * its own term yet; the configuration stored with the state is that of the log.
+ * Checks membership changes. Each change affects one member, at most one is uncommitted, and a leader proposes one only
+ * after it has committed an entry of its own term. The stored configuration must match the log.
  */
 import type { CoreView } from '../../../server/raft/raft.js';
 import { membersOf } from '../../../server/raft/membership.js';
@@ -25,7 +25,9 @@ export class MembershipChecks {
     this.#reference = reference;
   }
 
-  /** An entry is durable somewhere. Its leader appended it earlier, and has told its commits by now. */
+  /**
+   * Checks an entry that became durable on some member. By now, the leader's earlier commits are known to the checks.
+   */
   durable(id: EntryId): void {
     const entry = this.#entries.get(id);
     if (entry?.kind !== 'conf' || this.#isFirst(entry)) return;
@@ -46,14 +48,14 @@ export class MembershipChecks {
     }
   }
 
-  /** On a disk, at a start and now and then. */
+  /** Checks the configuration and revision stored on a disk against the reference. Runs at startup and periodically. */
   checkApplied(id: NodeId, { applied }: DurableImage): void {
     if (applied === undefined || applied.index > this.#committed.index) return;
     const { conf, revision } = this.#reference.at(applied.index);
-    // A member that waits to be added knows nobody before its first entry.
+    // A member that waits to be added has an empty configuration until its first entry.
     const isWaiting = applied.index === 0 && applied.conf.voters.length === 0;
     if (!isSame(conf, applied.conf) && !isWaiting) {
-      this.#report('conf-of-the-log', `m${id} stores another configuration at ${applied.index} than the log has`);
+      this.#report('conf-of-the-log', `m${id} stores a configuration at ${applied.index} that differs from the log's`);
     }
     if (revision !== applied.revision) {
       this.#report(
@@ -63,22 +65,24 @@ export class MembershipChecks {
     }
   }
 
-  /** What a member acts on is what its own log says last. */
+  /** Checks that a member uses the latest configuration in its own log. */
   checkMemory(id: NodeId, core: CoreView, lastIndex: LogIndex): void {
     const isWaiting = lastIndex === 0 && core.conf.voters.length === 0;
     if (core.commitIndex > this.#committed.index || isWaiting) return;
     let { conf } = this.#reference.at(core.commitIndex);
     for (let index = core.commitIndex + 1; index <= lastIndex; index += 1) {
       const entry = this.#entries.get({ index, term: core.termAt(index) ?? 0 });
-      // Of what was never durable anywhere nothing is known here.
+      // The checks know only entries that were durable on some member.
       if (entry === undefined) return;
       if (entry.kind === 'conf') conf = entry.conf;
     }
     if (isSame(conf, core.conf)) return;
-    this.#report('conf-of-the-log', `m${id} acts on another configuration than its log ends with`);
+    this.#report('conf-of-the-log', `m${id} uses a configuration other than the latest in its log`);
   }
 
-  /** The first entry of a log changes nothing: it tells newcomers with whom the cluster began. */
+  /**
+   * Returns whether this is the log's first entry, which only records the initial configuration for joining members.
+   */
   #isFirst({ index, conf }: Entry & { readonly kind: 'conf' }): boolean {
     return index === 1 && isSame(conf, this.#reference.at(0).conf);
   }
@@ -92,8 +96,9 @@ export class MembershipChecks {
   }
 
   /**
-   * The configuration in force before the entry; undefined when that is not committed. Another leader may have committed
-   * other entries at the same places by the time a slow disk has this one, so a place counts only with its term.
+   * Returns the configuration in effect before the entry, or undefined if that configuration is not committed. It
+   * compares terms as well as indexes, because another leader may have committed different entries before a slow disk
+   * syncs this one.
    */
   #confBefore(id: EntryId): ConfState | undefined {
     let index = id.index - 1;
@@ -110,10 +115,10 @@ export class MembershipChecks {
 function isOneStep(before: ConfState, after: ConfState): boolean {
   const left = membersOf(before).filter((id) => !membersOf(after).includes(id));
   const joined = membersOf(after).filter((id) => !membersOf(before).includes(id));
-  // A replacement: the newcomer does not vote yet.
+  // In a replacement, the new member must start as a learner.
   if (left.length === 1 && joined.length === 1) return after.learners.includes(joined[0] ?? 0n);
   if (left.length + joined.length > 0) return left.length + joined.length === 1;
-  // A learner became a voter.
+  // The member set is unchanged, so exactly one learner must have been promoted.
   return after.voters.filter((id) => !before.voters.includes(id)).length === 1;
 }
 

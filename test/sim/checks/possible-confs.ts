@@ -1,8 +1,10 @@
-/** Every configuration that may be in force, now or when all is sorted out. */
 import type { ConfState } from '../../../server/raft/types.js';
 import type { World } from '../world/world.js';
 
-/** The committed one, and those that stand behind it in anybody's log or are on their way into one. */
+/**
+ * Returns every configuration that is or may yet be in effect: the committed one, and the uncommitted ones in any log
+ * or in any message sent.
+ */
 export function possibleConfs({ checks, slots, running }: World): readonly ConfState[] {
   const confs = [checks.reference.now.conf, ...running.map(({ running: { node } }) => node.core.conf)];
   for (const { disk } of slots.values()) {

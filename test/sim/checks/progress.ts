@@ -1,8 +1,8 @@
-/** Where a run stands: one line that is rewritten every second on a terminal, now and then a line elsewhere. */
+/** Shows the progress of a batch of runs on stderr. On a terminal it rewrites one line; otherwise it appends lines. */
 import type { Totals } from '../runner/report-totals.js';
 
 const TERMINAL_MS = 1_000;
-/** In a log file. */
+/** Update interval when stderr is not a terminal. */
 const LOG_MS = 10_000;
 const CLEAR = '\r\u001B[K';
 
@@ -17,18 +17,18 @@ export class Progress {
     this.#timer = setInterval(() => this.#show(), this.#isTerminal ? TERMINAL_MS : LOG_MS);
   }
 
-  /** Since it was made. */
+  /** Real time since this object was created. */
   get realMs(): number {
     return performance.now() - this.#startedAt;
   }
 
-  /** A line on stdout that the progress does not run into. */
+  /** Clears the progress line and prints `line` to stdout. */
   print(line: string): void {
     this.#clear();
     console.log(line);
   }
 
-  /** The same, on stderr. */
+  /** Clears the progress line and prints `line` to stderr. */
   say(line: string): void {
     this.#clear();
     console.error(line);

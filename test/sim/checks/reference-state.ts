@@ -1,6 +1,6 @@
 /**
- * The state after each committed entry, from a state machine that no disk, no crash and no snapshot has ever touched:
- * every entry of the committed log, in order, each once. What any member shows at an index must equal it.
+ * The expected state after each committed entry. It comes from a separate state machine that applies the committed log
+ * once, in order, with no disk, crash or snapshot. Every member's state at an index must equal it.
  */
 import { decodeCommand } from '../../../server/node/codec/command-codec.js';
 import { commandsIn } from '../../../server/node/codec/entry-batch.js';
@@ -34,18 +34,18 @@ export interface StatePoint {
   readonly conf: ConfState;
 }
 
-/** A command of the committed log, and what an untouched state machine made of it. */
+/** A committed command and its result on the reference state machine. */
 export interface ReferenceEntry {
   readonly index: LogIndex;
   readonly term: Term;
-  /** When anybody first knew it to be committed, in true ms. */
+  /** When a member first considered the entry committed, in true ms. */
   readonly atMs: number;
   readonly command: Command;
-  /** Of a write of a session. */
+  /** The session ID and sequence number, if this is a session write. */
   readonly stamp: Stamp | undefined;
   readonly caller: Caller;
   readonly applied: Applied;
-  /** The state after it. */
+  /** The state after the command. */
   readonly machine: StateMachine;
 }
 
@@ -57,14 +57,14 @@ export function describeMembers(machine: StateMachine): string {
 }
 
 export class ReferenceState {
-  /** What the cluster begins with: its revision, and what other numbers an older cluster had come to. */
+  /** The cluster's initial revision, and the initial value of its other counters (nonzero after an older cluster). */
   readonly first: { readonly revision: number; readonly counted: number };
   readonly #committed: Committed;
   readonly #entries: Entries;
   readonly #report: Report;
   #machine: StateMachine;
   readonly #hash = new StateHash();
-  /** Place i: after index i. */
+  /** The state after each log index. */
   readonly #points: StatePoint[];
   readonly #events: Event[] = [];
   readonly #followers: ((entry: ReferenceEntry) => void)[] = [];
@@ -84,40 +84,40 @@ export class ReferenceState {
     this.#points.push(this.#point(conf));
   }
 
-  /** Is told of every command of the log, in order, each once. */
+  /** Registers a callback that receives every committed command once, in log order. */
   follow(follower: (entry: ReferenceEntry) => void): void {
     this.#followers.push(follower);
   }
 
-  /** Applies everything that is committed by now: its followers hear of it at once. */
+  /** Applies all entries committed so far, calling the followers synchronously. */
   catchUp(): void {
     this.at(this.#committed.index);
   }
 
-  /** Of everything committed up to now. */
+  /** The state after all entries committed so far. */
   get now(): StatePoint {
     return this.at(this.#committed.index);
   }
 
-  /** As a text: those that were removed as well. */
+  /** The current member records as text, including removed members. */
   get members(): string {
     this.catchUp();
     return describeMembers(this.#machine);
   }
 
-  /** As of everything committed up to now. */
+  /** The users and roles after all entries committed so far. */
   get auth(): AuthView {
     this.catchUp();
     return this.#machine.auth;
   }
 
-  /** Everything that has happened up to now. */
+  /** All events committed so far. */
   get history(): WatchHistory {
     const { compactedRevision } = this.now;
     return { events: this.#events, compactedRevision };
   }
 
-  /** Nothing beyond what is committed. */
+  /** Returns the state after `index`, or after the last committed entry if `index` is beyond it. */
   at(index: LogIndex): StatePoint {
     while (this.#points.length <= Math.min(index, this.#committed.index)) this.#applyNext();
     const point = this.#points[Math.min(index, this.#points.length - 1)];
@@ -165,7 +165,7 @@ export class ReferenceState {
   }
 }
 
-/** What a cluster begins with that counts on from an older one. */
+/** Returns the initial state of a cluster whose revisions, tokens and IDs continue from `number`. */
 function countedOn(number: number, members: readonly MemberInfo[]): StateMachine {
   const rebuild = new StateRebuild({ revision: number, compactedRevision: number, members, level: 0 });
   rebuild.addSessions([{ kind: 'sessionClock', clock: { timeMs: 0, lastId: number } }]);

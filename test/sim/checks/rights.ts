@@ -1,6 +1,7 @@
 /**
- * Rights: who was allowed what at each entry of the log, by a look at every permission that makes nothing of its own. An entry is refused
- * for want of rights exactly where this says so, and nobody is answered a read that it might not make at any moment of the call.
+ * Checks authorization against a naive, independent model of the permissions at each log entry. A write must be denied
+ * exactly when the model denies it. The workload uses `since` to check that a successful read was permitted at some
+ * time during the call.
  */
 import type { Caller } from '../../../server/state/model/caller.js';
 import { MEMBER } from '../../../server/state/model/caller.js';
@@ -11,13 +12,13 @@ import type { StateMachine } from '../../../server/state/state-machine.js';
 import type { Report } from './check-report.js';
 import type { ReferenceEntry, ReferenceState } from './reference-state.js';
 
-/** What a user may do, in the words of its roles. */
+/** The combined permissions of a user's roles. */
 interface Held {
   readonly isRoot: boolean;
   readonly permissions: readonly Permission[];
 }
 
-/** As things stood after one change of users. */
+/** The authorization state after one auth change. */
 interface Standing {
   readonly isEnabled: boolean;
   readonly users: ReadonlyMap<Caller, Held>;
@@ -34,7 +35,7 @@ export function isRightsRefusal(code: string): boolean {
 export class RightsChecks {
   readonly #report: Report;
   readonly #reference: ReferenceState;
-  /** After each change of users, in order. */
+  /** The initial authorization state, and the state after each auth change. */
   readonly #standings: Standing[] = [{ isEnabled: false, users: new Map() }];
   readonly #counts = { allowed: 0, refused: 0 };
 
@@ -53,13 +54,15 @@ export class RightsChecks {
     };
   }
 
-  /** How often users have changed by now. */
+  /** The number of auth changes so far. Pass it to `since` later. */
   get now(): number {
     this.#reference.catchUp();
     return this.#standings.length - 1;
   }
 
-  /** Whether the caller might do that at some moment since then, and whether it might not. */
+  /**
+   * Returns whether the request was permitted in any auth state since number `from`, and whether it was denied in any.
+   */
   since(from: number, caller: Caller, asked: Judged): { readonly allowed: boolean; readonly refused: boolean } {
     this.#reference.catchUp();
     const answers = this.#standings.slice(from).map((standing) => mayDo(standing, caller, asked));
@@ -123,7 +126,7 @@ function allows(permissions: readonly Permission[], asked: Judged): boolean {
   }
 }
 
-/** Wherever one permission ends within the range, another one has to go on. */
+/** Returns whether the permissions cover the range: its start and every permission end inside it must be covered. */
 function isCovered(range: KeyRange, permissions: readonly Permission[]): boolean {
   const end = endOf(range);
   const ends = permissions.map(endOf).filter((one) => one !== undefined && one > range.key && isBefore(one, end));
@@ -132,7 +135,7 @@ function isCovered(range: KeyRange, permissions: readonly Permission[]): boolean
   return !isOpen && [range.key, ...ends].every((key) => key !== undefined && holds(key));
 }
 
-/** Undefined: there is none. */
+/** Returns the exclusive end of the range, or undefined if it is unbounded. */
 function endOf({ key, rangeEnd }: KeyRange): string | undefined {
   if (rangeEnd === '\0') return undefined;
   return rangeEnd > key ? rangeEnd : `${key}\0`;
@@ -142,7 +145,10 @@ function isBefore(key: string, end: string | undefined): boolean {
   return end === undefined || key < end;
 }
 
-/** What hangs on a lease decides as well, and is nothing that this check knows. */
+/**
+ * Returns whether the request attaches a key to a lease. That also depends on the lease's other keys, which this check
+ * does not model.
+ */
 function hasLease(asked: Judged): boolean {
   if (asked.kind === 'put') return asked.lease !== 0n;
   return asked.kind === 'txn' && [...asked.success, ...asked.failure].some(hasLease);

@@ -1,6 +1,6 @@
 /**
- * The grants of a member through its coordination service: the real one, from the bytes of requests to those of answers. Who
- * waits for a grant waits in the service, and whoever observes a name does so on a stream, of which the first word is taken.
+ * Calls a member's real Coordination service, including protobuf encoding. An acquire waits inside the service. An
+ * observation opens an Observe stream and returns its first response.
  */
 import {
   CoordinationDefinition,
@@ -55,7 +55,7 @@ export interface ServedGrantsParts {
   readonly electionMs: number;
 }
 
-/** Called inside the process only. */
+/** All methods must be called inside the member's process. */
 export class ServedGrants {
   readonly #process: MemberProcess;
   readonly #longCalls = new LongCalls();
@@ -84,7 +84,7 @@ export class ServedGrants {
     serveCoordination(calls, { grants, streams, ends, logger }, LIMITS);
   }
 
-  /** Answers when it is granted, where it may wait. */
+  /** Acquires a grant. A request that may wait resolves only once it is granted. */
   async acquire(command: GrantAcquireCommand, options: RequestOptions): Promise<AcquireReply> {
     const { kind: _kind, mayWait, mode, names, metadata, value, ...rest } = command;
     const request = GrantAcquireRequest.encode({
@@ -116,20 +116,20 @@ export class ServedGrants {
     return { header: headerFrom(GrantForceResponse.decode(await this.#call('Force', request, options)).header) };
   }
 
-  /** Of all names. */
+  /** Describes the queues of all names, up to `limit`. */
   async describe(limit: number, options: RequestOptions): Promise<QueuesReply> {
     const request = GrantDescribeRequest.encode(GrantDescribeRequest.fromPartial({ limit })).finish();
     const { header, queues, more } = GrantDescribeResponse.decode(await this.#call('Describe', request, options));
     return { header: headerFrom(header), queues: queues.map(queueFrom), more, timeMs: 0 };
   }
 
-  /** The first word of a new stream. */
+  /** Opens an Observe stream, resolves with its first response and cancels it. */
   next(name: string, change: number, signal: AbortSignal | undefined): Promise<QueueReply> {
     const request = GrantObserveRequest.encode({ name: bytesFrom(name), change: BigInt(change) }).finish();
     return new Promise((resolve, reject) => {
       const call = new ObserverCall(
         ({ queue }) => {
-          if (queue === undefined) reject(new Error('an observer is told of no name'));
+          if (queue === undefined) reject(new Error('an Observe response has no queue'));
           else resolve(queueFrom(queue));
           call.cancel();
         },
@@ -143,14 +143,14 @@ export class ServedGrants {
     });
   }
 
-  /** The member stops: it says so to whoever waits. */
+  /** Fails all waiting calls because the member is shutting down. */
   stop(): void {
     this.#longCalls.stop();
   }
 
   #call(method: string, request: Uint8Array, { deadline, signal }: RequestOptions): Promise<Buffer> {
     const serve = this.#methods.unary.get(`/${CoordinationDefinition.fullName}/${method}`);
-    if (serve === undefined) throw new Error(`nobody serves ${method}`);
+    if (serve === undefined) throw new Error(`${method} is not registered`);
     return new Promise((resolve, reject) => {
       const call = new ServedCall(Buffer.from(request), deadline, resolve, (status) => reject(errorOf(status)));
       signal?.addEventListener('abort', () => call.close(), { once: true });
@@ -234,7 +234,7 @@ function queueFrom({ name, change, granted, waiting, grantedCount, waitingCount 
   };
 }
 
-/** What is not told is 0. */
+/** Converts a protobuf entry. Fields that the protocol does not transmit are zero. */
 function entryFrom(wire: WireEntry): GrantEntry {
   const { attempt, owner, lease, weight, capacity, priority, slots, isBar } = wire;
   return {
@@ -261,12 +261,12 @@ function entryFrom(wire: WireEntry): GrantEntry {
 }
 
 function headerFrom(wire: GrantAcquireResponse['header']): Header {
-  if (wire === undefined) throw new Error('an answer without a header');
+  if (wire === undefined) throw new Error('a response has no header');
   const { clusterId, memberId, revision, raftTerm } = wire;
   return { clusterId, memberId, revision: Number(revision), raftTerm: Number(raftTerm) };
 }
 
-/** By the code that programs read. */
+/** Converts a gRPC status to an error, keeping the Quorate error code if there is one. */
 function errorOf({ details, quorateCode }: GrpcStatus): Error {
   return quorateCode === undefined ? new Error(details) : new QuorateError(quorateCode, details);
 }

@@ -1,7 +1,6 @@
 /**
- * Sessions: what the committed log makes of their writes, told to the specification entry by entry, and how often each write
- * of a client has taken effect. What the clients were told of their writes is held against it at the end
- * (workload/told-outcomes.ts).
+ * Feeds each committed entry to the session specification, and counts how often each session write took effect. At the
+ * end, the workload compares the outcomes that the SDK reported with these counts.
  */
 import { SessionSpec } from '../../checkers/session-spec.js';
 import type { Report } from './check-report.js';
@@ -24,7 +23,7 @@ export class SessionChecks implements SessionRecords {
     reference.follow((entry) => this.#follow(entry));
   }
 
-  /** Whether the entry that is followed now may change anything: a write of a session that comes again does not. */
+  /** Whether the current entry may change the state. False for a duplicate of a session write, for example. */
   get takesEffect(): boolean {
     return this.#takesEffect;
   }
@@ -64,7 +63,7 @@ export class SessionChecks implements SessionRecords {
     const { applied, command, stamp } = entry;
     for (const { type, kv } of applied.events) if (type === 'put') add(this.#puts, kv.key);
     const mark = stamp === undefined ? undefined : markOf(command);
-    // By what it did, not by what it should have done.
+    // Count by the state machine's actual result, not by the specification's expectation.
     if (mark === undefined || !applied.outcome.ok || applied.isReplay === true) return;
     add(this.#effects, mark);
     if (command.kind !== 'put') return;

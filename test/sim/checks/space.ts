@@ -1,6 +1,6 @@
 /**
- * Space: while a member has an alarm, no entry of the log makes the data larger, and none is refused for want of space otherwise. It keeps
- * alarms by what the log says of them alone.
+ * Checks the storage quota. While any member has a space alarm, no put takes effect. Without an alarm, no entry fails
+ * with NO_SPACE. The check tracks alarms itself, from the committed log.
  */
 import type { TxnOp } from '../../../server/state/model/command.js';
 import type { Report } from './check-report.js';
@@ -8,7 +8,7 @@ import type { ReferenceEntry, ReferenceState } from './reference-state.js';
 
 export class SpaceChecks {
   readonly #report: Report;
-  /** Members with an alarm. */
+  /** The members that have a space alarm. */
   readonly #full = new Set<bigint>();
 
   constructor(report: Report, reference: ReferenceState) {
@@ -21,7 +21,7 @@ export class SpaceChecks {
     const isRefused = !outcome.ok && outcome.code === 'NO_SPACE';
     const isWrong = this.#full.size > 0 ? outcome.ok && isPut(command) : isRefused;
     if (isWrong && isReplay !== true) {
-      const alarms = [...this.#full].join(' ') || 'nobody';
+      const alarms = [...this.#full].join(' ') || 'no member';
       const text = `a ${command.kind} ${isRefused ? 'is refused' : 'takes effect'}, with an alarm of ${alarms}`;
       this.#report('space-of-the-log', `entry ${index}: ${text}`);
     }

@@ -1,6 +1,6 @@
 /**
- * The visible state of a store as two numbers that can be kept up to date: a sum over its keys, whatever their order. An
- * event takes the old version of its key out and puts the new one in.
+ * An incremental hash of a store's current keys: an order-independent sum over the key-value pairs. Each event
+ * subtracts the old version of its key and adds the new one.
  */
 import type { AlarmView } from '../../../server/state/alarms.js';
 import type { AuthView } from '../../../server/state/auth/auth-table.js';
@@ -44,7 +44,7 @@ export class StateHash {
   }
 }
 
-/** The leases of a state as one number, whatever their order. */
+/** Returns an order-independent hash of all leases and their keys. */
 export function hashOfLeases(leases: LeaseView): number {
   let sum = 0;
   for (const { id, ttlMs, remainingMs } of leases.all()) {
@@ -53,7 +53,7 @@ export function hashOfLeases(leases: LeaseView): number {
   return sum;
 }
 
-/** Sessions, their replies and their time as one number. What is told again must be told alike by every member. */
+/** Returns a hash of the sessions, their cached replies and cluster time. All members must replay the same replies. */
 export function hashOfSessions(sessions: SessionView): number {
   let sum = hashText(0x811c9dc5, `${sessions.timeMs}/${sessions.lastId}`);
   for (const { info, replies } of sessions.all()) {
@@ -67,7 +67,7 @@ export function hashOfSessions(sessions: SessionView): number {
   return sum;
 }
 
-/** All names, who holds them and who waits, and the counters. */
+/** Returns a hash of all grant queues, with their holders and waiters, and of the grant counters. */
 export function hashOfGrants(grants: GrantView): number {
   const { lastPlace, lastToken, changes } = grants.clock;
   let sum = hashText(0x811c9dc5, `${lastPlace}/${lastToken}/${changes}`);
@@ -85,7 +85,7 @@ export function hashOfGrants(grants: GrantView): number {
   return sum;
 }
 
-/** All of them, in their order. */
+/** Returns all alarms as text, in their stored order. */
 export function describeAlarms(alarms: AlarmView): string {
   return alarms
     .all()
@@ -93,7 +93,7 @@ export function describeAlarms(alarms: AlarmView): string {
     .join();
 }
 
-/** Users, roles and whether they count. */
+/** Returns a hash of the users, roles and auth settings. */
 export function hashOfAuth(auth: AuthView): number {
   const known = authHashes.get(auth.version);
   if (known !== undefined) return known;
@@ -109,10 +109,10 @@ export function hashOfAuth(auth: AuthView): number {
 
 const authHashes = new WeakMap<object, number>();
 
-/** Entries never change: another one takes their place. */
+/** Hash cache. It is safe because entries are immutable. */
 const entryHashes = new WeakMap<GrantEntry, number>();
 
-/** Looked at after every step. */
+/** Hashes a session's fields. It avoids JSON because it runs after every step. */
 function hashOfSession({ id, clientName, ttlMs, settled, applied, contactMs, user }: SessionInfo): number {
   let hash = hashText(0x811c9dc5, clientName);
   for (const number of [id, ttlMs, settled, applied, contactMs, user])
@@ -120,14 +120,14 @@ function hashOfSession({ id, clientName, ttlMs, settled, applied, contactMs, use
   return hash;
 }
 
-/** Replies never change, and are looked at after every step. */
+/** Hash cache. Replies are immutable and are hashed after every step. */
 const replyHashes = new WeakMap<KeptReply, number>();
 
 function hashOfReply({ outcome, revision }: KeptReply): number {
   return hashText(revision, JSON.stringify(outcome, canonical));
 }
 
-/** Whoever made an object: the same text for the same content. */
+/** A JSON replacer that sorts object keys, so that equal contents give equal text. */
 function canonical(_: string, value: unknown): unknown {
   if (typeof value === 'bigint') return String(value);
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
@@ -139,7 +139,7 @@ interface Parts {
   readonly low: number;
 }
 
-/** A version leaves the sum some time after it came. */
+/** Hash cache. Each version of a key is needed twice: to add it to the sum and later to subtract it. */
 const parts = new WeakMap<KeyValue, Parts>();
 
 function partsOf(kv: KeyValue): Parts {

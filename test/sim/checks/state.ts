@@ -1,7 +1,6 @@
 /**
- * The replicated state: what a member shows at an applied index is what the committed log makes of an untouched state
- * machine, in every life, after every restart and every snapshot. So entries are applied exactly once and in order,
- * those that are refused too, and members agree wherever they meet.
+ * Checks that a member's state at its applied index equals the reference state, also after restarts and snapshots. It
+ * follows that all entries, including rejected ones, are applied exactly once and in order, and that members agree.
  */
 import type { RaftNode } from '../../../server/node/raft-node.js';
 import type { LogIndex, NodeId } from '../../../server/raft/types.js';
@@ -11,7 +10,7 @@ import type { ReferenceState } from './reference-state.js';
 import type { Report } from './check-report.js';
 import { describeAlarms, hashOfAuth, hashOfGrants, hashOfLeases, hashOfSessions, StateHash } from './state-hash.js';
 
-/** One life of a member. */
+/** What the state check tracks for one process of a member. */
 export interface WatchedState {
   readonly id: NodeId;
   readonly node: RaftNode;
@@ -30,15 +29,15 @@ export class StateChecks {
     this.#reference = reference;
   }
 
-  /** A life begins. */
+  /** Starts tracking a newly started member. */
   watch(watched: WatchedState): void {
     watched.node.onEvents((events) => watched.hash.take(events));
   }
 
-  /** After every step that applied something. */
+  /** Checks the member's state. Call it after every step that applied entries. */
   applied(watched: WatchedState): void {
     const { node } = watched;
-    // The state follows when it is rebuilt.
+    // The member is rebuilding its state, which is checked once it serves again.
     if (!node.isServing) return;
     if (node.machine !== watched.machine) {
       watched.machine = node.machine;
@@ -47,7 +46,7 @@ export class StateChecks {
     this.#compare(watched, node.core.appliedIndex, watched.hash);
   }
 
-  /** Looks at the state itself, not at what its events said. */
+  /** Checks a hash computed from the member's actual keys, instead of the incremental hash from its events. */
   checkVisible(watched: WatchedState): void {
     if (watched.node.isServing)
       this.#compare(watched, watched.node.core.appliedIndex, StateHash.of(watched.node.machine));
@@ -55,7 +54,7 @@ export class StateChecks {
 
   #compare({ id, node }: WatchedState, index: LogIndex, hash: StateHash): void {
     if (index > this.#committed.index) {
-      this.#report('applied-committed', `m${id} has applied ${index}, committed is ${this.#committed.index}`);
+      this.#report('applied-committed', `m${id} has applied ${index}, but only ${this.#committed.index} is committed`);
       return;
     }
     const { revision, compactedRevision, level } = node.machine;
@@ -80,6 +79,6 @@ export class StateChecks {
     }
     const is = `revision ${revision}, compacted ${compactedRevision}, hash ${hash.value}, leases ${leases}, sessions ${sessions}, grants ${grants}, users ${auth}, alarms ${alarms}, level ${level}`;
     const should = `revision ${expected.revision}, compacted ${expected.compactedRevision}, hash ${expected.hash}, leases ${expected.leases}, sessions ${expected.sessions}, grants ${expected.grants}, users ${expected.auth}, alarms ${expected.alarms}, level ${expected.level}`;
-    this.#report('state-of-the-log', `m${id} at applied index ${index}: ${is}; the log says ${should}`);
+    this.#report('state-of-the-log', `m${id} at applied index ${index}: ${is}; expected ${should}`);
   }
 }

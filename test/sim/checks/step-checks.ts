@@ -1,52 +1,7 @@
 /**
- * Everything that must hold after every step of a member, on whole members: their memory, their disks as a power cut
- * would leave them, what they send and what they answer. Which hazard is met by which check:
- *
- *   two leaders in one term                                election-safety
- *   a vote forgotten, changed or told before it is durable  vote-durable, one-vote, term-never-falls
- *   a vote counted twice                                    elected, election-safety
- *   logs that differ below an equal entry                   log-matching, entry-identity, log-terms-rise
- *   a new leader without what was committed                 leader-completeness
- *   an entry of an old term committed by counting           commit-own-term, state-machine-safety, committed-kept
- *   a commit that a quorum does not hold durably,
- *     the leader's own disk and even sizes included         commit-durable
- *   a committed entry cut off or replaced                   committed-kept, log-without-holes
- *   an acknowledgement of what is not there any more        match-of-the-term, match-durable, append-durable
- *   success told for an entry that another one replaced     answer-durable, read-linearizable; the workload's checkers
- *   a change of members too early or two at once            conf-after-own-commit, one-conf-change, one-member-at-a-time
- *   a removed member that votes or serves                   commit-durable, read-linearizable
- *   a disk that forgot what it promised                     term-never-falls, committed-kept, pointers-never-fall
- *   a start that does not take up what is on the disk        starts-from-disk, state-of-the-log
- *   a read confirmed by an older round, by a new leader too
- *     early, or answered before it is applied               read-linearizable
- *   an answer before the sync                               answer-durable, commit-durable, append-durable
- *   a failed sync taken for a good one                      append-durable, vote-durable, commit-durable
- *   a member that lives on above a disk that has failed      failed-disk-stops, liveness (quiet-phase.ts)
- *   a torn or lost block taken for the end of the log       log-without-holes, committed-kept
- *   the applied index apart from its state; an entry
- *     skipped or applied twice                              state-of-the-log
- *   a snapshot of another index than it says, half
- *     installed, or older than the state                    state-of-the-log, pointers-never-fall, pointers-in-order
- *   a lease that ends by the word of an old leader; a key on
- *     a lease that is not there; half of a lease's keys       lease-of-the-log
- *   a lease that never ends, or begins anew with each leader  lease-late
- *   a write of a session that takes effect twice or out of
- *     its turn; a session that lives again                    session-once
- *   a reply that is another one when it is told again         session-reply
- *   a session that ends early, or on one member alone         session-expiry, state-of-the-log
- *   a token that does not rise, two that hold what one may, a
- *     grant on a dead lease, a turn that is not kept         grants-of-the-log
- *   a lock-delay that is cut short, or never over            lock-delay, lock-delay-late
- *   a waiter or an observer whom nobody wakes                grant-wakes
- *   a client that believes to hold what others may have; a
- *     grant given back while its work goes on                held, held-until-settled
- *   a put that is taken without space, or refused with it    space-of-the-log
- *   a member whose state differs, and nobody notices         sums-equal, sums-see-all
- *   a member that is refuted and is right                    state-refuted
- *   a command before every member knows it; a level that is
- *     raised without a member, or forgotten                  level-before-use, level-known, state-of-the-log
- *
- * The core's own invariants (server/raft/invariants.ts) run in every member besides; a broken one is reported by name.
+ * Runs all invariant checks after every step of a member, on its memory, its durable disk contents, its messages and
+ * its responses. ../README.md lists the checks. Each member also runs the Raft core's own assertions
+ * (server/raft/invariants.ts), whose failures are reported as `invariant`.
  */
 import type { RaftNode } from '../../../server/node/raft-node.js';
 import type { ConfState, LogIndex, Message, NodeId, Role, Term } from '../../../server/raft/types.js';
@@ -73,7 +28,7 @@ import { StateHash } from './state-hash.js';
 import { StateChecks, type WatchedState } from './state.js';
 import { SumChecks } from './sums.js';
 
-/** One life of a member, and how it stood when it was last looked at. */
+/** One process of a member, with its Raft state as of the last check. */
 export interface Watched extends WatchedState {
   role: Role;
   term: Term;
@@ -88,7 +43,7 @@ export class StepChecks {
   readonly entries: Entries;
   readonly reference: ReferenceState;
   readonly answers: AnswerChecks;
-  /** Undefined where nobody has leases. */
+  /** Undefined in runs without leases. */
   readonly leases: LeaseChecks | undefined;
   readonly sessions: SessionChecks;
   readonly grants: GrantChecks;
@@ -103,9 +58,9 @@ export class StepChecks {
   readonly #membership: MembershipChecks;
   readonly #report: Report;
   readonly #images: (id: NodeId) => DurableImage | undefined;
-  /** How many steps changed something, and were checked. */
+  /** The number of steps that changed a member's Raft state and were checked. */
   steps = 0;
-  /** Changes of members that ever left their leader. */
+  /** All configuration entries that a leader has ever sent. */
   readonly confsSent: { readonly index: LogIndex; readonly conf: ConfState }[] = [];
 
   constructor(
@@ -124,7 +79,7 @@ export class StepChecks {
     this.reference = new ReferenceState({ committed, entries, report }, bootstrap);
     this.answers = new AnswerChecks(report, this.reference);
     const { reference } = this;
-    // Before those of leases, which go by what it says of an entry.
+    // Must be created before the grant and lease checks, which read its `takesEffect` for each entry.
     this.sessions = new SessionChecks(report, reference);
     const { sessions } = this;
     this.grants = new GrantChecks(report, reference, sessions);
@@ -142,12 +97,12 @@ export class StepChecks {
     this.#membership = new MembershipChecks(report, committed, entries, this.reference);
   }
 
-  /** How many terms had a leader. */
+  /** The number of terms that had a leader. */
   get elections(): number {
     return this.#elections.elections;
   }
 
-  /** A member has read its disk and done nothing yet. */
+  /** Checks a member that has loaded its disk and has not yet started its node. */
   starting(id: NodeId, node: RaftNode): void {
     const image = this.#images(id);
     if (image === undefined) return;
@@ -177,7 +132,7 @@ export class StepChecks {
     return watched;
   }
 
-  /** After every step of a member, when all that follows from it has happened. */
+  /** Checks a member after a step, once the step's microtasks have run. */
   step(watched: Watched): void {
     const { id, node } = watched;
     const { core } = node;
@@ -214,7 +169,7 @@ export class StepChecks {
     watched.wasServing = isServing;
   }
 
-  /** Now and then, and at the end: what is too much for every step. */
+  /** Runs the checks that are too slow for every step. Called periodically and at the end. */
   thorough(running: readonly Watched[]): void {
     for (const watched of running) {
       const image = this.#images(watched.id);
@@ -263,7 +218,7 @@ export class StepChecks {
     this.#logs.cut(id, image, before);
   }
 
-  /** What is in memory beyond the commit index matches what others have on their disks. */
+  /** Checks the Log Matching property for the uncommitted entries in a member's memory. */
   #checkMemory({ id, node }: Watched): void {
     const { core } = node;
     const { lastIndex } = node.status();

@@ -1,26 +1,28 @@
 /**
- * The sums by which members compare their states: at one index all have the same, and every entry that writes anything changes them.
- * So no member is ever refuted here, and nothing that a member may do wrong is left out.
+ * Checks the state hashes that members use to detect divergence. All members must have the same hash at an index, so
+ * there are no false alarms. Every entry that writes must change the hash, so no write escapes the comparison.
  */
 import type { LogIndex, NodeId } from '../../../server/raft/types.js';
 import type { StateSums } from '../../../server/storage/state-hash.js';
 import type { Report } from './check-report.js';
 import type { ReferenceState } from './reference-state.js';
 
-/** One life of a member. */
+/** What the state hash check tracks for one process of a member. */
 export interface WatchedSums {
   readonly id: NodeId;
   readonly sums: StateSums;
-  /** Up to here they were looked at. */
+  /** The last index that was checked. */
   seenTo: LogIndex;
-  /** Up to here it had heard who the members are before it applied how they came: it may write less. */
+  /**
+   * The index of the member list that this member discovered when it joined. Up to there, its entries may write less.
+   */
   readonly heardTo: LogIndex;
 }
 
 export class SumChecks {
   readonly #report: Report;
   readonly #reference: ReferenceState;
-  /** By the origin of the count, and the index. */
+  /** The first hash seen for each hash origin and log index. */
   readonly #known = new Map<string, number>();
   readonly #writing = new Set<LogIndex>();
 
@@ -32,7 +34,7 @@ export class SumChecks {
     });
   }
 
-  /** After every step. */
+  /** Checks the hashes of all entries that the member has applied since the last call. */
   look(watched: WatchedSums): void {
     const { sums } = watched;
     if (watched.seenTo === sums.index) return;
@@ -43,7 +45,7 @@ export class SumChecks {
 
   #check({ id, sums, heardTo }: WatchedSums, index: LogIndex): void {
     const now = sums.at(index);
-    // Before a snapshot that it has taken.
+    // The member skipped this index by installing a snapshot.
     if (now === undefined) return;
     const key = `${now.origin} ${index}`;
     const known = this.#known.get(key) ?? now.sum;

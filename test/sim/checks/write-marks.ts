@@ -1,16 +1,16 @@
 /**
- * What a write can be told by, in a call as in a command of the log: no other write of a run has the same. Values are
- * unique in a run; who deletes a key says so in a range of its own.
+ * A mark identifies one write of a run, both in a client's call and in the log. A put is marked by its unique value,
+ * and a delete by a unique range end.
  */
 import type { Call } from '../../checkers/operation.js';
 import type { Command } from '../../../server/state/model/command.js';
 
-/** The end of a range that holds the key alone, and says who asked. */
+/** Returns a unique range end for deleting `key`. The range contains no other key of the workload. */
 export function markedEnd(key: string, token: string): string {
   return `${key}\0${token}`;
 }
 
-/** Undefined: it cannot be told from others. */
+/** Returns the mark of a write, or undefined if it has none. */
 export function markOf(write: Call | Command): string | undefined {
   switch (write.kind) {
     case 'put':

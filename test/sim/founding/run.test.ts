@@ -14,7 +14,7 @@ function isFound(text: string, options: FoundingOptions, from: number): boolean 
 
 const own = ({ memberId, disk }: Question): Founders => new Map([[memberId, disk]]);
 
-/** Hears the same twice, and does not ask what the others have heard. */
+/** A broken protocol: it waits for two equal rounds, but does not check which disks its peers have seen. */
 function disagreeing(question: Question): Rounds {
   let before: Founders = new Map();
   return {
@@ -29,8 +29,8 @@ function disagreeing(question: Question): Rounds {
   };
 }
 
-describe('founding in any order, while members die and lose their disks', () => {
-  it(`keeps every promise in ${SEEDS} seeds`, () => {
+describe('bootstrap in any order, while members crash and lose their disks', () => {
+  it(`has no violation in ${SEEDS} seeds`, () => {
     const counts = { withoutLoss: 0, afterLoss: 0, stranded: 0 };
     for (let seed = 1; seed <= SEEDS; seed += 1) {
       const { violation, disksLost, founded, members } = runFounding(seed);
@@ -45,7 +45,7 @@ describe('founding in any order, while members die and lose their disks', () => 
   it.each<[string, string, FoundingOptions['roundsOf'], number?]>([
     [
       'silence is taken for an empty disk',
-      'may have heard it vote',
+      'may have seen it vote',
       (question) => ({
         founders: own(question),
         evaluate: (answers) => {
@@ -56,7 +56,7 @@ describe('founding in any order, while members die and lose their disks', () => 
     ],
     [
       'a member votes with what it has forgotten',
-      'may have heard it vote',
+      'may have seen it vote',
       (question) => {
         const rounds = new BootstrapRounds(question);
         const founders = own(question);
@@ -71,10 +71,10 @@ describe('founding in any order, while members die and lose their disks', () => 
         };
       },
     ],
-    // One of 80,000 seeds meets it.
+    // Only about one seed in 80,000 catches this mutant, so the search starts near such a seed.
     [
       'one round of answers is enough',
-      'may have heard it vote',
+      'may have seen it vote',
       (question) => ({ founders: own(question), evaluate: (answers) => verdictOf(question, answers) }),
       25_000,
     ],

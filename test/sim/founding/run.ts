@@ -1,6 +1,6 @@
 /**
- * The start of a new cluster, one step of one member at a time, in an order that a seed decides: members start, ask each other, die and
- * lose their disks at any moment. What they conclude is the product's own code; disks and answers are played.
+ * A small separate simulator for cluster bootstrap. In an order drawn from the seed, members start, query each other,
+ * crash and lose their disks. The decisions come from the real bootstrap code; disks and responses are simulated.
  */
 import { type Answers, BootstrapRounds, type Question, type Verdict } from '../../../server/bootstrap/new-cluster.js';
 import { noPeerHasData } from '../../../server/bootstrap/join.js';
@@ -10,60 +10,60 @@ import type { Description } from '../../../server/storage/codec/description.js';
 import { datedDisk, firstNumberOf, type Founders, isDated } from '../../../server/storage/data-dir/bootstrap-disks.js';
 import { chance, pick, streamOf } from '../plan/draws.js';
 
-/** What a member makes of the answers. A planted bug has another one. */
+/** The bootstrap decision logic of one member. Tests substitute broken versions. */
 export interface Rounds {
-  /** What it tells of them. */
+  /** The initial members' disks that this member reports to its peers. */
   readonly founders: Founders;
   evaluate(answers: Answers): Verdict;
 }
 
 export interface FoundingOptions {
   readonly roundsOf?: ((question: Question) => Rounds) | undefined;
-  /** Called with each step, to read. */
+  /** Receives a line of text for each event. */
   readonly trace?: (line: string) => void;
 }
 
 export interface FoundingResult {
   readonly violation: string | undefined;
   readonly disksLost: number;
-  /** Members that belong to the new cluster in the end, of so many. */
+  /** How many of the `members` ended up voting in the new cluster. */
   readonly founded: number;
   readonly members: number;
 }
 
 interface Disk {
   readonly name: string;
-  /** Written before the member votes. */
+  /** The agreed disks of the initial members, persisted before the member votes. */
   decided: Founders | undefined;
-  /** The step at which it began to vote. */
+  /** The step at which the member started to vote with this disk. */
   votesFrom: number | undefined;
   lostAt: number | undefined;
 }
 
 interface Player {
   readonly id: NodeId;
-  /** Its disks do not tell when they were made, and it tells nothing but its own. */
+  /** The older release has no creation time in its disk IDs, and reports only its own disk. */
   readonly isOldRelease: boolean;
   readonly disks: Disk[];
-  /** While its process runs. */
+  /** Undefined while the member is down. */
   life: Life | undefined;
 }
 
 interface Life {
   readonly rounds: Rounds;
   answers: Map<string, Description | string>;
-  /** It answers others meanwhile. */
+  /** The step until which the member waits for a slow response. It keeps responding to its peers meanwhile. */
   waitsUntil: number;
   isLost: boolean;
 }
 
 const CLUSTER_ID = 1n;
 const FAULTY_STEPS = 200;
-/** A step takes a millisecond. */
+/** The wall-clock time of step 0. Each step takes 1 ms. */
 const FIRST_STEP_MS = Date.UTC(2027, 0);
-/** An answer may come that much later than it was given. */
+/** The longest delay of a response, in steps. */
 const SLOW_STEPS_MAX = 60;
-/** Rounds of all members, one after the other, until nothing is left to conclude. */
+/** Fault-free query rounds at the end of a run, enough for every member to reach a decision. */
 const QUIET_ROUNDS = 12;
 
 export function runFounding(seed: number, options: FoundingOptions = {}): FoundingResult {
@@ -114,12 +114,12 @@ class FoundingRun {
     const founded = this.#players.filter((player) => diskOf(player).votesFrom !== undefined).length;
     const isLost = (player: Player): boolean => founded > 0 && player.life?.isLost === true;
     const waiting = this.#players.filter((player) => diskOf(player).votesFrom === undefined && !isLost(player));
-    if (waiting.length > 0) this.#violation ??= `m${waiting[0]?.id} waits, although all answer`;
-    if (this.#disksLost === 0 && founded < this.#players.length) this.#violation ??= 'not all belong to the cluster';
+    if (waiting.length > 0) this.#violation ??= `m${waiting[0]?.id} is still waiting although all peers respond`;
+    if (this.#disksLost === 0 && founded < this.#players.length) this.#violation ??= 'not all members joined the cluster';
     return { violation: this.#violation, disksLost: this.#disksLost, founded, members: this.#players.length };
   }
 
-  /** The next thing that the member does by itself. */
+  /** Performs the member's next action: start, query one peer, decide or vote. */
   #advance(player: Player): void {
     if (player.life === undefined) {
       this.#start(player);
@@ -170,8 +170,9 @@ class FoundingRun {
   }
 
   /**
-   * It may have promised something with an older disk to whoever voted at the same time and is still there: then it must not vote again
-   * without knowing.
+   * Lets the member vote, and checks that this is safe. It is unsafe if the member voted with a disk that is now lost,
+   * and a peer that was voting at that time still has its disk: the member would have forgotten its promises to that
+   * peer.
    */
   #vote(player: Player, disk: Disk): void {
     disk.votesFrom = this.#step;
@@ -184,11 +185,11 @@ class FoundingRun {
         return theirs?.votesFrom !== undefined && theirs.lostAt === undefined && theirs.votesFrom <= lostAt;
       });
       if (witness === undefined) continue;
-      this.#violation = `m${player.id} votes with ${disk.name}, and m${witness.id} may have heard it vote with ${name}`;
+      this.#violation = `m${player.id} votes with ${disk.name}, and m${witness.id} may have seen it vote with ${name}`;
     }
   }
 
-  /** All that vote begin with the same number, and after all that was counted on disks that are lost. */
+  /** Checks that all voters start at the same first revision, and above anything that a lost disk may have reached. */
   #checkNumbers(player: Player, disk: Disk): void {
     const first = numberOf(disk);
     for (const { id, disks } of this.#players) {
@@ -232,7 +233,7 @@ function diskOf({ disks }: Player): Disk {
   return disk;
 }
 
-/** What the member answers at this moment. While it opens its store it answers nothing. */
+/** Returns the member's current response to a bootstrap query. It does not respond while it opens its store. */
 function describe(player: Player): Description | string {
   if (player.life === undefined) return 'no answer';
   const { name, decided, votesFrom } = diskOf(player);

@@ -1,4 +1,4 @@
-/** What came of the hunts: the table for the README, and the line at the end. */
+/** Formats the results of mutant runs: one line per mutant, a Markdown table and a summary. */
 import type { Hunt } from './hunt.js';
 
 export function hunted({ mutant, seeds, found }: Hunt): string {
@@ -13,10 +13,10 @@ export function huntTable(hunts: readonly Hunt[]): string {
     found === undefined ? `none of ${seeds}` : String(seeds),
     found?.violation.checker ?? '',
   ]);
-  return markdown([['planted bug', 'seeds', 'found by'], ...rows]);
+  return markdown([['mutant', 'seeds', 'found by'], ...rows]);
 }
 
-/** The median counts a bug that was not found as one that needs more seeds than were tried. */
+/** Returns the summary line. For the median, a mutant that was not caught counts as needing infinitely many seeds. */
 export function huntTotals(hunts: readonly Hunt[]): string {
   const needed = hunts.map(({ seeds, found }) => (found === undefined ? Infinity : seeds)).sort((a, b) => a - b);
   const found = needed.filter((seeds) => seeds < Infinity).length;

@@ -1,4 +1,4 @@
-/** Looks for one planted bug: runs the simulator over a copy that has it, seed by seed, until something is violated. */
+/** Tests one mutant: runs the simulator on a mutated copy of the sources, seed by seed, until a check fails. */
 import { join } from 'node:path';
 import type { Plan } from '../plan/plan-types.js';
 import { runMany } from '../runner/run-many.js';
@@ -8,7 +8,7 @@ import { copyWith, removeCopy } from './mutant-copy.js';
 
 export interface Hunt {
   readonly mutant: Mutant;
-  /** How many seeds were run, the one that found it included. */
+  /** The number of seeds run, including the one that caught the mutant. */
   readonly seeds: number;
   readonly found: Found | undefined;
 }
@@ -18,7 +18,7 @@ export interface Found {
   readonly violation: Violation;
 }
 
-/** `tell` hears of each seed that found nothing. */
+/** Runs `plans` until one catches the mutant. Calls `onMiss` for each seed that does not. */
 export async function hunt(mutant: Mutant, plans: Iterable<Plan>, tell: (seed: number) => void): Promise<Hunt> {
   const folder = await copyWith(mutant);
   let seeds = 0;
@@ -30,7 +30,7 @@ export async function hunt(mutant: Mutant, plans: Iterable<Plan>, tell: (seed: n
       program: { file: join(folder, 'test/sim/runner/run-many-worker.ts'), cwd: folder },
       onResult: ({ plan, violation }) => {
         seeds += 1;
-        // A run that is only slow proves nothing.
+        // A timeout does not count as catching the mutant, because the machine may just be slow.
         if (violation === undefined || violation.checker === 'time limit') tell(plan.seed);
         else found = { seed: plan.seed, violation };
         return found === undefined;

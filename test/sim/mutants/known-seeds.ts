@@ -1,4 +1,6 @@
-/** Which seed found a planted bug the last time. Only a hint where to look first: any change may make it find nothing. */
+/**
+ * The seed that last caught each mutant. It is only a hint for what to try first: any code change may invalidate it.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { Hunt } from './hunt.js';
 

@@ -1,7 +1,7 @@
 /**
- * npm run sim:mutants: plants one bug after the other in a copy of the sources and sees how many seeds it takes the
- * simulator to find it. Prints the table for the README. Leaves with 0, with 1 when a bug was not found, with 2 when the
- * command line makes no sense; a bug that does not fit the sources any more ends it at once, by name.
+ * Entry point of `npm run sim:mutants`. Applies each mutant to a copy of the sources, and prints how many seeds the
+ * simulator needs to catch it. Exits with 0 on success, 1 if a mutant survives and 2 for an invalid command line. A
+ * mutant that no longer matches the sources aborts the command with its name.
  */
 import type { Plan } from '../plan/plan-types.js';
 import { drawPlan } from '../plan/draw-plan.js';
@@ -27,7 +27,7 @@ try {
   process.exitCode = 2;
 }
 
-/** False when a bug was not found. */
+/** Tests all selected mutants and prints the table. Returns false if one survived. */
 async function huntAndPrint(options: MutantsOptions): Promise<boolean> {
   const hunts = await huntAll(options);
   console.log(`\n${huntTable(hunts)}\n\n${huntTotals(hunts)}`);

@@ -1,4 +1,4 @@
-/** A copy of the sources, in a folder of its own, into which a bug is put. Nothing here touches the real ones. */
+/** Creates temporary copies of the sources with a mutant applied. The real sources are never modified. */
 import { execFile } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { cp, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
@@ -11,7 +11,7 @@ export const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const COPIED = ['server', 'client', 'test', 'package.json', 'tsconfig.json', 'tsconfig.base.json'];
 const NOT_COPIED: ReadonlySet<string> = new Set(['dist', 'node_modules']);
 
-/** Like the real ones, but what a mutant leaves unused is no mistake. */
+/** The usual compiler options, except that a mutant may leave variables unused. */
 const TSCONFIG = {
   extends: './tsconfig.base.json',
   compilerOptions: {
@@ -28,12 +28,14 @@ const TSCONFIG = {
 
 const folders = new Set<string>();
 
-// Also when the hunt is called off.
+// Remove the copies even if the command is interrupted.
 process.on('exit', () => {
   for (const folder of folders) rmSync(folder, { recursive: true, force: true });
 });
 
-/** Answers the folder; remove it by removeCopy. Throws when the mutant does not fit or does not compile. */
+/**
+ * Returns the directory of a mutated copy; delete it with `removeCopy`. Throws if the mutant does not apply or compile.
+ */
 export async function copyWith(mutant: Mutant): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-mutant-'));
   folders.add(folder);
@@ -45,7 +47,7 @@ export async function copyWith(mutant: Mutant): Promise<string> {
       const file = join(folder, pathOf(replacement));
       await writeFile(file, applied(mutant, replacement, await readFile(file, 'utf8')));
     }
-    // The gate plants what compiled when it was written; to see that again takes half of its time.
+    // CI skips the type check, which would take half of the time. Mutants are type-checked when they are written.
     if (process.env['QUORATE_CI'] !== '1') await checkTypes(mutant, folder);
     return folder;
   } catch (error) {

@@ -1,28 +1,28 @@
-/** A bug that is planted to see whether the simulator finds it. */
+/** A deliberate bug, used to verify that the simulator catches it. */
 export interface Mutant {
   readonly name: string;
-  /** What goes wrong because of it, and where its own defences had to be taken away, too. */
+  /** One sentence on what the bug breaks, and on any other safeguards that the mutant must remove to expose it. */
   readonly hazard: string;
   readonly replacements: readonly Replacement[];
 }
 
 export interface Replacement {
-  /** Under server/, or with its folder where it is client/. */
+  /** A path relative to server/, or a path that starts with client/. */
   readonly file: string;
-  /** Stands in the file exactly once. */
+  /** The text to replace. It must occur exactly once in the file. */
   readonly find: string;
   readonly replace: string;
 }
 
-/** From the root of the sources. */
+/** Returns the file's path relative to the repository root. */
 export function pathOf({ file }: Replacement): string {
   return file.startsWith('client/') ? file : `server/${file}`;
 }
 
-/** The text of a file with the bug in it. Throws when what it replaces does not stand there exactly once. */
+/** Returns `text` with the replacement applied. Throws unless the text to replace occurs exactly once. */
 export function applied(mutant: Mutant, replacement: Replacement, text: string): string {
   const { find, replace } = replacement;
   const places = text.split(find).length - 1;
   if (places === 1) return text.replace(find, () => replace);
-  throw new Error(`mutant "${mutant.name}": its text stands ${places} times in ${pathOf(replacement)}:\n${find}`);
+  throw new Error(`mutant "${mutant.name}": its text occurs ${places} times in ${pathOf(replacement)}:\n${find}`);
 }

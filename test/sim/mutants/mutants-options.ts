@@ -1,4 +1,4 @@
-/** The command line of the hunt for planted bugs. */
+/** Parses and validates the command line of `npm run sim:mutants`. */
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { SEED_MAX } from '../runner/main-options.js';
@@ -8,31 +8,31 @@ import type { Mutant } from './mutant.js';
 export interface MutantsOptions {
   readonly mutants: readonly Mutant[];
   readonly from: number;
-  /** Tried for each mutant before it counts as not found. */
+  /** The number of seeds to try before a mutant counts as surviving. */
   readonly seeds: number;
-  /** Mutants at a time; one process each. */
+  /** The number of mutants tested in parallel, each in its own process. */
   readonly workers: number;
-  /** Only mutants that a seed is known for; it is tried before all others. */
+  /** Whether to test only mutants in known-seeds.json, trying the known seed first. */
   readonly known: boolean;
-  /** Writes down which seeds found what, for --known. */
+  /** Whether to save the seeds that caught mutants to known-seeds.json. */
   readonly record: boolean;
 }
 
 export const MUTANTS_USAGE = `npm run sim:mutants -- [flags]
 
-  --only TEXT    those whose names contain it; may be repeated
-  --seeds N      tried for each before it counts as not found (default: 2000)
-  --from N       the first of them (default: 1)
-  --workers N    how many at a time (default: one for each core)
-  --known        only those in known-seeds.json, each with its seed there before all others
-  --record       write known-seeds.json
-  --help         print this
+  --only TEXT    test only mutants whose name contains TEXT; may be repeated
+  --seeds N      seeds to try per mutant (default: 2000)
+  --from N       first seed (default: 1)
+  --workers N    mutants to test in parallel (default: one per core)
+  --known        test only mutants in known-seeds.json, trying the known seed first
+  --record       save the seeds that caught mutants to known-seeds.json
+  --help         print this help
 `;
 
 const SEEDS_DEFAULT = 2000;
 const WORKERS_MAX = 64;
 
-/** Throws UsageError with every problem found. */
+/** Parses `args` and selects mutants from `all`. Throws a UsageError that lists every problem. */
 export function parseMutantsOptions(args: readonly string[], all: readonly Mutant[]): MutantsOptions | 'help' {
   const values = valuesOf(args);
   if (values.help) return 'help';
@@ -57,7 +57,7 @@ export function parseMutantsOptions(args: readonly string[], all: readonly Mutan
     known: values.known,
     record: values.record,
   };
-  if (options.known && options.record) problems.push('--known and --record: say one of them');
+  if (options.known && options.record) problems.push('--known and --record: use only one of them');
   if (options.from + options.seeds - 1 > SEED_MAX) problems.push(`--seeds: the last seed would be beyond ${SEED_MAX}`);
   if (problems.length > 0) throw new UsageError(problems.join('\n'));
   return options;

@@ -22,8 +22,8 @@ const huntOf = (name: string, seeds: number, isFound = true): Hunt => ({
   found: isFound ? { seed: seeds, violation: { checker: 'check', message: 'wrong\nat all', atMs: 1 } } : undefined,
 });
 
-describe('the planted bugs', () => {
-  it.each([...MUTANTS, ...RIGHTS_MUTANTS])('fit the sources as they are: $name', (mutant) => {
+describe('the mutants', () => {
+  it.each([...MUTANTS, ...RIGHTS_MUTANTS])('apply to the current sources: $name', (mutant) => {
     expect(mutant.replacements.length).toBeGreaterThan(0);
     for (const replacement of mutant.replacements) {
       const text = readFileSync(join(ROOT, pathOf(replacement)), 'utf8');
@@ -31,18 +31,18 @@ describe('the planted bugs', () => {
     }
   });
 
-  it('have names of their own, and a hazard in words', () => {
+  it('have unique names and a hazard sentence', () => {
     expect(new Set(MUTANTS.map(({ name }) => name)).size).toBe(MUTANTS.length);
     for (const { hazard } of MUTANTS) expect(hazard).toMatch(/^[A-Z].{20,}\.$/);
   });
 
-  it('are refused by name when their text does not stand there exactly once', () => {
+  it('are refused by name when their text does not occur exactly once', () => {
     const mutant = mutantOf('a bug');
     const [replacement] = mutant.replacements;
     if (replacement === undefined) throw new Error('nothing to replace');
     expect(applied(mutant, replacement, 'all good.')).toBe('all bad $& $1.');
-    expect(() => applied(mutant, replacement, 'all fine')).toThrow('"a bug": its text stands 0 times in server/x.ts');
-    expect(() => applied(mutant, replacement, 'good good')).toThrow('"a bug": its text stands 2 times');
+    expect(() => applied(mutant, replacement, 'all fine')).toThrow('"a bug": its text occurs 0 times in server/x.ts');
+    expect(() => applied(mutant, replacement, 'good good')).toThrow('"a bug": its text occurs 2 times');
   });
 
   it('are the only ones with a known seed', () => {
@@ -51,16 +51,16 @@ describe('the planted bugs', () => {
   });
 });
 
-describe('the report of the hunt', () => {
+describe('the mutant report', () => {
   const hunts = [huntOf('a', 7), huntOf('b', 2000, false), huntOf('long name', 30)];
 
-  it('is a table for the README, and totals', () => {
+  it('has a table and totals', () => {
     expect(huntTable(hunts).split('\n')).toEqual([
-      '| planted bug | seeds        | found by |',
-      '| ----------- | ------------ | -------- |',
-      '| a           | 7            | check    |',
-      '| b           | none of 2000 |          |',
-      '| long name   | 30           | check    |',
+      '| mutant    | seeds        | found by |',
+      '| --------- | ------------ | -------- |',
+      '| a         | 7            | check    |',
+      '| b         | none of 2000 |          |',
+      '| long name | 30           | check    |',
     ]);
     expect(huntTotals(hunts)).toBe('found 2 of 3, median 30 seeds');
     expect(huntTotals([huntOf('b', 2000, false)])).toBe('found 0 of 1, median unknown seeds');
@@ -69,7 +69,7 @@ describe('the report of the hunt', () => {
     );
   });
 
-  it('tells of each one in a line', () => {
+  it('has one line per mutant', () => {
     expect(hunts.map(hunted)).toEqual([
       'found by seed 7: a: check: wrong',
       'NOT FOUND in 2000 seeds: b',
@@ -78,7 +78,7 @@ describe('the report of the hunt', () => {
   });
 });
 
-describe('the command line of the hunt', () => {
+describe('the command line of sim:mutants', () => {
   const all = [mutantOf('vote early'), mutantOf('read early'), mutantOf('read late')];
   const parse = (...args: string[]): MutantsOptions => {
     const options = parseMutantsOptions(args, all);
@@ -110,7 +110,7 @@ describe('the command line of the hunt', () => {
     [['--only', 'write'], '--only: no name contains "write"'],
     [['--seeds', '0'], '--seeds: "0" is not an integer from 1 to'],
     [['--workers', 'two'], '--workers: "two"'],
-    [['--known', '--record'], '--known and --record: say one of them'],
+    [['--known', '--record'], '--known and --record: use only one of them'],
     [['--nothing'], "Unknown option '--nothing'"],
   ])('refuses %j', (args, problem) => {
     expect(() => parse(...args)).toThrow(problem);

@@ -1,4 +1,4 @@
-/** Every planted bug, in the order of the table in ../README.md. */
+/** All mutants of the simulator, in the order in which they are reported. */
 import { CRON_MUTANTS } from './cron-mutants.js';
 import { GRANT_MUTANTS } from './grant-mutants.js';
 import { LEASE_MUTANTS } from './lease-mutants.js';

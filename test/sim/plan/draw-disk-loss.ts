@@ -1,12 +1,15 @@
-/** Whether disks are lost for good in a run. Such a run changes its members by the commands of the product, which one release knows. */
+/**
+ * Decides whether a run has permanent disk loss. Such runs change membership through the admin API, which the older
+ * simulated release lacks, so they never mix releases.
+ */
 import { between, streamOf } from './draws.js';
 import type { Plan } from './plan-types.js';
 
-/** Below it no seed has it: what was found before stays found. */
+/** Lower seeds have no disk loss, so that recorded seeds still reproduce. */
 const FROM_SEED = 2_000_000_000;
 /**
- * From here on every seed has it, and nobody is beside but writers: disks, members and quorums decide there, and such a
- * run takes a third of the time.
+ * From this seed on, every run has disk loss and only key-value clients. Such a run concentrates on disks, membership
+ * and quorums, and takes a third of the time.
  */
 const ONLY_WRITERS_FROM_SEED = 4_250_000_000;
 

@@ -1,9 +1,11 @@
-/** Where the numbers of a run's cluster begin: in half of the newest seeds it was founded anew after an older one. */
+/**
+ * Draws the cluster's first revision, token and ID. A number above 1 simulates a new bootstrap after an older cluster.
+ */
 import { streamOf } from './draws.js';
 
-/** Below it no seed has it: what was found before stays found. */
+/** Lower seeds always start at 1, so that recorded seeds still reproduce. */
 const FROM_SEED = 3_000_000_000;
-/** So many numbers stand for all that the older cluster can have counted. */
+/** Upper bound of the counters that the older cluster may have reached. */
 const COUNTED_MAX = 2 ** 52;
 
 export function drawFirstNumber(seed: number): number {

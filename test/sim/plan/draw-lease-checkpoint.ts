@@ -1,4 +1,4 @@
-/** How often leaders note what is left of long leases: mostly far more often than the product does. */
+/** Intervals at which the leader checkpoints the remaining TTL of long leases. Most are far below the default. */
 import { LEASE_CHECKPOINT_MS } from '../../../server/node/options.js';
 import { pick, streamOf } from './draws.js';
 

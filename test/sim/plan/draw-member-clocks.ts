@@ -1,16 +1,18 @@
-/** Whether the wall clocks of members are right, as machines that are looked after have them. Schedules go by them. */
+/** Decides whether the members' wall clocks are synchronized. Only cron schedules depend on them. */
 import { between, streamOf } from './draws.js';
 import type { Plan } from './plan-types.js';
 
-/** What is left between machines that ask for the time. */
+/** The largest error of a synchronized wall clock. */
 const APART_MS = 20;
 
-/** In most runs with schedules. Where there are none nobody looks at them, and they are as wrong as they can be. */
+/**
+ * Returns whether the members' wall clocks are synchronized: true in 7 of 8 runs with cron clients, and in no others.
+ */
 export function areMembersInTime({ seed, cronClients }: Plan): boolean {
   return cronClients > 0 && streamOf(seed, 'member wall clocks').below(8) > 0;
 }
 
-/** By how much the wall clock of a member is ahead; undefined: nobody keeps it in time. */
+/** Returns how far a member's wall clock is ahead of true time, or undefined if it is not synchronized. */
 export function drawMemberAheadMs(plan: Plan, id: bigint): number | undefined {
   return areMembersInTime(plan) ? between(streamOf(plan.seed, `wall clock ${id}`), -APART_MS, APART_MS) : undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * What one seed makes of everything. Swarm style: which faults exist at all comes first, so that each is also met alone
- * and none hides another for ever; then how strong they are, how large everything is and how it is timed.
+ * Derives a plan from a seed, in the style of swarm testing: each run enables a random subset of the fault kinds, so
+ * that no fault always masks another. Fault strengths, sizes and timeouts are random too.
  */
 import type { Random } from '../../../server/lib/random.js';
 import { drawQuotaBytes } from './draw-quota.js';
@@ -13,24 +13,22 @@ const CLIENTS = [2, 3, 4, 6, 8, 8] as const;
 const WATCH_CLIENTS = [0, 1, 1, 2, 3, 4] as const;
 const LEASE_CLIENTS = [0, 0, 0, 1, 2, 4] as const;
 const GRANT_CLIENTS = [0, 0, 0, 2, 3, 5] as const;
-/** Below it no seed has clients with grants: what was found with them before there were any stays found. */
+/**
+ * Lower seeds have no grant clients. Each feature starts at a seed like this, so that recorded seeds still reproduce.
+ */
 const GRANTS_FROM_SEED = 30_000;
 const SESSION_CLIENTS = [0, 0, 0, 1, 1, 2] as const;
 const SDK_GRANT_CLIENTS = [0, 0, 0, 2, 2, 3] as const;
-/** The same, for those of the SDK. */
 const SDK_GRANTS_FROM_SEED = 100_000;
 const CRON_CLIENTS = [0, 0, 0, 0, 2, 3] as const;
-/** The same, for processes with schedules. */
 const CRON_FROM_SEED = 1_000_000_000;
-/** The same, for users. */
 const USERS_FROM_SEED = 4_000_000_000;
 const USERS = [0, 2, 3, 4] as const;
-/** The same, for members of two releases. */
 const RELEASES_FROM_SEED = 1_000_000;
 const HEARTBEATS_PER_ELECTION = [5, 10, 20] as const;
-/** Member-seconds under faults: a larger cluster runs for a shorter time. */
+/** Length of the fault phase times the number of voters, so a larger cluster runs for a shorter time. */
 const MEMBER_SECONDS = { from: 50, to: 200 } as const;
-/** In hundredths: hardly ever, now and then, all the time. */
+/** Ranges of fault strength, in percent: rare, occasional and constant. */
 const STRENGTHS = [
   [5, 20],
   [20, 60],
@@ -38,7 +36,7 @@ const STRENGTHS = [
 ] as const;
 const FAULTY_MS = { from: 15_000, to: 100_000 } as const;
 
-/** Beside writers. */
+/** Plan fields of a run that has only key-value clients. */
 const NOBODY = {
   users: 0,
   watchClients: 0,
@@ -56,7 +54,8 @@ export function drawPlan(seed: number): Plan {
   const heartbeatMs = 50 + 10 * random.below(16);
   const memberMs = 1000 * between(random, MEMBER_SECONDS.from, MEMBER_SECONDS.to);
   const faultyMs = Math.round(Math.min(Math.max(memberMs / voters, FAULTY_MS.from), FAULTY_MS.to));
-  // Whose calls hang on writes that are refused for a long time says nothing of who may have what.
+  // Runs with a quota have no grant or cron clients: long periods of rejected writes would make their checks
+  // meaningless.
   const hasQuota = drawQuotaBytes(seed) > 0;
   const users = seed < USERS_FROM_SEED ? 0 : pick(streamOf(seed, 'users'), USERS);
   return {
@@ -65,7 +64,7 @@ export function drawPlan(seed: number): Plan {
     spares,
     clients: pick(random, CLIENTS),
     watchClients: pick(streamOf(seed, 'watch clients'), WATCH_CLIENTS),
-    // Of a stream of its own: whoever draws none has the run that he had before there were leases.
+    // Each later feature has its own random stream, so a seed that draws none of it keeps its original run.
     leaseClients: pick(streamOf(seed, 'lease clients'), LEASE_CLIENTS),
     grantClients: hasQuota || seed < GRANTS_FROM_SEED ? 0 : pick(streamOf(seed, 'grant clients'), GRANT_CLIENTS),
     sessionClients: pick(streamOf(seed, 'SDK'), SESSION_CLIENTS),
@@ -77,7 +76,7 @@ export function drawPlan(seed: number): Plan {
     faultyMs,
     heartbeatMs,
     electionMs: heartbeatMs * pick(random, HEARTBEATS_PER_ELECTION),
-    // No older release knows users.
+    // The older release does not support users, so runs with users never mix releases.
     faults: drawDiskLoss(seed, { ...drawFaults(random), ...(users === 0 ? drawReleases(seed) : {}) }),
     snapshotCount: Math.floor(longTail(random, 5, pick(random, [20, 100, 1000]))),
     snapshotCatchUpEntries: Math.floor(longTail(random, 0, pick(random, [5, 20, 100]))),
@@ -88,7 +87,7 @@ export function drawPlan(seed: number): Plan {
 }
 
 function drawFaults(random: Random): Plan['faults'] {
-  /** How likely each kind is to exist: few seeds have nearly all, few nearly none. */
+  /** The probability that each fault kind is enabled in this run. */
   const share = between(random, 0.05, 0.75);
   const faults: Partial<Record<FaultKind, number>> = {};
   for (const kind of FAULT_KINDS) {
@@ -100,10 +99,10 @@ function drawFaults(random: Random): Plan['faults'] {
   return faults;
 }
 
-/** Of a stream of its own: every other seed has the run that it had before. */
+/** Decides whether the run mixes two releases. It uses its own random stream, so other seeds keep their runs. */
 function drawReleases(seed: number): Plan['faults'] {
   const random = streamOf(seed, 'releases');
-  // One release alone knows the commands that replace members.
+  // Writer-only runs replace members, which the older release does not support.
   const isMixed = seed >= RELEASES_FROM_SEED && !hasOnlyWriters(seed) && random.below(4) === 0;
   return isMixed ? { releaseChange: between(random, 0.1, 1) } : {};
 }

@@ -1,11 +1,11 @@
-/** The quota of every member of a run. Half of the newest seeds have one that is met: then the cluster refuses puts until there is room. */
+/** Draws the storage quota of a run's members. It is small enough to be reached, so that the cluster rejects puts. */
 import { hasOnlyWriters } from './draw-disk-loss.js';
 import { longTail, streamOf } from './draws.js';
 
-/** Below it no seed has it: what was found before stays found. */
+/** Lower seeds have no quota, so that recorded seeds still reproduce. */
 const FROM_SEED = 4_200_000_000;
 
-/** 0: none. */
+/** Returns the quota in bytes, or 0 for no quota. */
 export function drawQuotaBytes(seed: number): number {
   const random = streamOf(seed, 'quota');
   const isDrawn = seed >= FROM_SEED && !hasOnlyWriters(seed) && random.below(2) === 0;

@@ -1,4 +1,4 @@
-/** How long a session lives without a write: mostly so short that it ends while its client is away. */
+/** Session TTLs. Most are so short that a session expires while its client is paused or disconnected. */
 import { pick, streamOf } from './draws.js';
 
 const SESSION_TTL_MS = [3000, 3000, 3000, 20_000, 300_000] as const;

@@ -1,8 +1,8 @@
-/** The limits of a run's watches: half of them are the product's own, which are hardly ever met, the others small. */
+/** Draws the watch limits of a run. Each limit is either the default, which is rarely reached, or a small value. */
 import { WATCH_LIMITS, type WatchLimits } from '../../../server/watch/watch-limits.js';
 import { longTail, streamOf } from './draws.js';
 
-/** The most that is drawn, where one is drawn. */
+/** Upper bounds of the small limits. */
 const SMALL = {
   streamBatchesMax: 20,
   streamBytesMax: 5_000,
@@ -15,7 +15,7 @@ const SMALL = {
   mergedBytesMax: 3_000,
 } as const satisfies Partial<WatchLimits>;
 
-/** A slice that ends early for its many visits was read for nothing beyond: where there are such, slices are short. */
+/** Caps the slice length when the visit limit is small, because history read beyond the visit limit is wasted. */
 const SLICE_REVISIONS_OF_FEW_VISITS = 8;
 
 export function drawWatchLimits(seed: number): WatchLimits {

@@ -1,7 +1,12 @@
-/** Random streams of one seed, and the shapes that are drawn from them. No floating-point function that could differ. */
+/**
+ * Seeded random streams and distributions. They avoid functions such as Math.log, whose results may vary by platform.
+ */
 import { type Random, seededRandom } from '../../../server/lib/random.js';
 
-/** A stream of its own for each label: leaving out what one of them decides does not change the others. */
+/**
+ * Returns an independent random stream for a seed and label, so that draws from one stream never affect another.
+ * Changing a label changes the run of every seed.
+ */
 export function streamOf(seed: number, label: string): Random {
   let hash = 0x811c9dc5;
   for (let place = 0; place < label.length; place += 1) hash = mix(hash, label.charCodeAt(place));
@@ -17,12 +22,12 @@ function mix(hash: number, value: number): number {
   return (mixed ^ (mixed >>> 13)) >>> 0;
 }
 
-/** Uniform, with a resolution of 1/1024. */
+/** Returns a uniform random number in [from, to), in 1024 steps. */
 export function between(random: Random, from: number, to: number): number {
   return from + ((to - from) * random.below(1024)) / 1024;
 }
 
-/** Mostly near `from`, now and then far out. */
+/** Returns a random number in [from, to) that is usually near `from` and occasionally much larger. */
 export function longTail(random: Random, from: number, to: number): number {
   let high = to;
   for (let halvings = 0; halvings < 8 && random.below(4) > 0; halvings += 1) high = from + (high - from) / 2;
@@ -39,7 +44,7 @@ export function pick<T>(random: Random, items: readonly T[]): T {
   return item;
 }
 
-/** A new array in random order. */
+/** Returns a shuffled copy of `items`. */
 export function shuffled<T>(random: Random, items: readonly T[]): T[] {
   const rest = [...items];
   const order: T[] = [];

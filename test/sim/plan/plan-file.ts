@@ -1,10 +1,10 @@
-/** A plan as JSON, as --minimize prints it and --plan reads it. */
+/** Converts a plan to and from JSON, for --minimize and --plan. */
 import { FAULT_KINDS, type FaultKind, type Plan } from './plan-types.js';
 import { UsageError } from '../runner/usage-error.js';
 
 type Sizes = Omit<Plan, 'faults'>;
 
-/** Least and most of every size. */
+/** The minimum and maximum of each numeric field. */
 const SIZES: Readonly<Record<keyof Sizes, readonly [number, number]>> = {
   seed: [0, 2 ** 32 - 1],
   voters: [1, 7],
@@ -31,7 +31,7 @@ export function planText(plan: Plan): string {
   return JSON.stringify(plan);
 }
 
-/** Throws UsageError with every problem found. */
+/** Parses and validates a plan. Throws a UsageError that lists every problem. */
 export function parsePlan(text: string): Plan {
   let value: unknown;
   try {
@@ -43,7 +43,7 @@ export function parsePlan(text: string): Plan {
   const plan = recordOf(value);
   const faults = recordOf(plan['faults']);
   for (const name of Object.keys(plan)) {
-    if (name !== 'faults' && !(name in SIZES)) problems.push(`there is no "${name}"`);
+    if (name !== 'faults' && !(name in SIZES)) problems.push(`unknown field "${name}"`);
   }
   for (const [name, [least, most]] of Object.entries(SIZES)) {
     const size = plan[name];
@@ -51,13 +51,13 @@ export function parsePlan(text: string): Plan {
     if (!isGood) problems.push(`${name}: ${JSON.stringify(size)} is not a number from ${least} to ${most}`);
   }
   for (const [kind, strength] of Object.entries(faults)) {
-    if (!isFaultKind(kind)) problems.push(`faults: there is no "${kind}"`);
+    if (!isFaultKind(kind)) problems.push(`faults: unknown kind "${kind}"`);
     else if (typeof strength !== 'number' || !(strength > 0 && strength <= 1)) {
       problems.push(`faults.${kind}: ${JSON.stringify(strength)} is not above 0 and at most 1`);
     }
   }
   if (problems.length > 0) throw new UsageError(problems.map((problem) => `--plan: ${problem}`).join('\n'));
-  // Every field was looked at above.
+  // Every field was validated above.
   return value as Plan;
 }
 

@@ -1,14 +1,16 @@
 /**
- * What one seed has drawn: which faults exist in its run at all, how strong they are, and how large everything is. A
- * plan is plain data, so a run can be repeated from it with a part taken out.
+ * A plan describes one run: the cluster size, the clients, the enabled faults and their strengths. It is plain data, so
+ * a run can be repeated with parts of the plan removed.
  */
 
-/** Everything that the simulated world can do to a cluster. */
+/**
+ * All faults that the simulator can inject. Their order determines the random draws, so reordering changes every run.
+ */
 export const FAULT_KINDS = [
   'messageLoss',
   'messageDuplication',
   'messageDelay',
-  /** An old message comes again, of any age, across terms. */
+  /** Redelivers an old message of any age, even from an earlier term. */
   'messageReplay',
   'partitionSymmetric',
   'partitionOneWay',
@@ -16,7 +18,7 @@ export const FAULT_KINDS = [
   'partitionFlapping',
   'slowLink',
   'snapshotCut',
-  /** Of one member, at an effect boundary: unsynced batches are lost, partly kept, or the last one is torn. */
+  /** Crashes one member at a crash point. Any of its unsynced writes may be lost. */
   'crash',
   'crashAll',
   'gracefulStop',
@@ -30,9 +32,9 @@ export const FAULT_KINDS = [
   'wallClockJump',
   'leaderTransfer',
   'membershipChange',
-  /** Members run two releases, and change theirs when they start. */
+  /** Members run two different releases, and may be upgraded or downgraded when they start. */
   'releaseChange',
-  /** For good: the member never comes back under its id, and a new one takes its place. */
+  /** A member permanently loses its disk and is replaced by a member with a new ID. */
   'diskLoss',
 ] as const;
 
@@ -40,30 +42,31 @@ export type FaultKind = (typeof FAULT_KINDS)[number];
 
 export interface Plan {
   readonly seed: number;
-  /** In the first configuration: 1 to 7. */
+  /** Voters in the initial configuration: 1 to 7. */
   readonly voters: number;
   /** Members that may join later: 0 to 2. */
   readonly spares: number;
+  /** Clients that use the key-value API. */
   readonly clients: number;
-  /** Clients that watch: 0 to 4. */
+  /** Watch clients: 0 to 4. */
   readonly watchClients: number;
-  /** Clients that have leases, besides the others. */
+  /** Clients that use the lease API. */
   readonly leaseClients: number;
-  /** Clients that take grants, each on a lease of its own, besides the others. */
+  /** Clients that use the grant API directly, each with its own lease. */
   readonly grantClients: number;
-  /** Clients of the SDK, each with a session, besides the others. */
+  /** SDK clients that read and write keys, each with its own session. */
   readonly sessionClients: number;
-  /** Processes that take grants through the SDK, besides the others. */
+  /** SDK processes that use locks, semaphores and elections. */
   readonly sdkGrantClients: number;
-  /** Processes that run schedules together, besides the others. */
+  /** SDK processes that share cron schedules. */
   readonly cronClients: number;
-  /** Who have rights that change all the time, and make half of the calls on keys; 0: everybody may do everything. */
+  /** Users whose permissions change constantly. They make half of the key-value calls. 0 disables authentication. */
   readonly users: number;
-  /** Virtual milliseconds under faults. The quiet phase comes after it. */
+  /** Length of the fault phase in virtual ms. The quiet phase follows it. */
   readonly faultyMs: number;
   readonly heartbeatMs: number;
   readonly electionMs: number;
-  /** Strength in (0, 1]: a share of the strongest that the world knows. A kind that is absent does not occur. */
+  /** The strength of each enabled fault kind, in (0, 1]. Kinds that are absent do not occur. */
   readonly faults: Readonly<Partial<Record<FaultKind, number>>>;
   readonly snapshotCount: number;
   readonly snapshotCatchUpEntries: number;
@@ -72,7 +75,7 @@ export interface Plan {
   readonly inflightMessagesMax: number;
 }
 
-/** Processes of the SDK that live by their leases, whatever they have them for. */
+/** Returns the number of SDK processes that hold leases. */
 export function leaseHolders({ sdkGrantClients, cronClients }: Plan): number {
   return sdkGrantClients + cronClients;
 }

@@ -1,4 +1,4 @@
-/** The result of a run that did not come to its own end. */
+/** Returns the result for a run that was aborted, for example by an exception or the death of its worker. */
 import { FAULT_KINDS, type FaultKind, type Plan } from '../plan/plan-types.js';
 import type { SeedResult } from './seed-result.js';
 
@@ -8,7 +8,7 @@ export function failedRun(plan: Plan, checker: string, message: string): SeedRes
   return { plan, traceHash: '', virtualMs: 0, events: 0, faults, counts: {}, violation };
 }
 
-/** `run`, with whatever it throws as the violation of the check "exception". */
+/** Calls `run`, and converts any error that it throws into a violation of the check `exception`. */
 export async function runOrFail(plan: Plan, run: (plan: Plan) => Promise<SeedResult>): Promise<SeedResult> {
   try {
     return await run(plan);

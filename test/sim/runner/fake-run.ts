@@ -1,4 +1,4 @@
-/** A simulator that simulates nothing, for the tests of the commands around it. */
+/** A fake plan and fake results, for testing the runner without running a simulation. */
 import { FAULT_KINDS, type FaultKind, type Plan } from '../plan/plan-types.js';
 import type { SeedResult, Violation } from './seed-result.js';
 

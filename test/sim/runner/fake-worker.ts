@@ -1,4 +1,4 @@
-/** A worker of run-many.ts that does by seed what a test wants to see. */
+/** A fake worker for run-many.test.ts. The seed selects whether it succeeds, throws, dies or hangs. */
 import { fakeResult } from './fake-run.js';
 import { FAKE_SEEDS } from './fake-seeds.js';
 import type { Plan } from '../plan/plan-types.js';

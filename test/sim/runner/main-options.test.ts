@@ -33,7 +33,7 @@ describe('the command line of the simulator', () => {
     expect(parse('--minimize --plan p.json')).toEqual({ action: 'minimize', source: { kind: 'plan', file: 'p.json' } });
   });
 
-  it('helps, whatever else is asked', () => {
+  it('prints help even if other flags are invalid', () => {
     expect(parse('--seeds x --help')).toEqual({ action: 'help' });
   });
 
@@ -54,17 +54,17 @@ describe('the command line of the simulator', () => {
     ['--workers 99', '--workers: "99" is not an integer from 1 to 64'],
     ['--sedes 5', "Unknown option '--sedes'"],
     ['42', '42'],
-    ['--trace', '--trace: say which one by --seed or --plan'],
-    ['--minimize --seeds 5', '--minimize: say which one by --seed or --plan'],
-    ['--trace --minimize --seed 1', '--trace and --minimize: say one of them'],
-    ['--seed 1 --recorded', '--seed and --recorded: say one of them'],
-    ['--seed 1 --from 3', '--seed and --from: say one of them'],
-    ['--seed 1 --trace --hashes', '--hashes: not together with --trace'],
+    ['--trace', '--trace: requires --seed or --plan'],
+    ['--minimize --seeds 5', '--minimize: requires --seed or --plan'],
+    ['--trace --minimize --seed 1', '--trace and --minimize: use only one of them'],
+    ['--seed 1 --recorded', '--seed and --recorded: use only one of them'],
+    ['--seed 1 --from 3', '--seed and --from: use only one of them'],
+    ['--seed 1 --trace --hashes', '--hashes: cannot be combined with --trace'],
   ])('refuses %s', (line, problem) => {
     expect(() => parse(line)).toThrow(problem);
   });
 
-  it('tells every problem at once', () => {
+  it('reports all problems at once', () => {
     expect(() => parse('--seeds x --workers y')).toThrow(/--seeds: "x".*\n--workers: "y"/);
   });
 });

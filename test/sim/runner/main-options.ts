@@ -1,4 +1,4 @@
-/** The command line of the simulator: what is allowed, what it defaults to, and every problem at once. */
+/** Parses and validates the command line of `npm run sim`. */
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { UsageError } from './usage-error.js';
@@ -6,54 +6,54 @@ import { UsageError } from './usage-error.js';
 export type MainOptions =
   | { readonly action: 'help' }
   | ({ readonly action: 'run' } & RunManyOptions)
-  /** The readable story of one plan. */
+  /** Prints the trace of one run. */
   | { readonly action: 'trace'; readonly source: PlanSource }
   | { readonly action: 'minimize'; readonly source: PlanSource };
 
 export interface RunManyOptions {
   readonly source: SeedSource | PlanSource;
   readonly workers: number;
-  /** Whether failing seeds join seeds.txt. */
+  /** Whether to append failing seeds to seeds.txt. */
   readonly record: boolean;
-  /** Prints `seed hash` lines and nothing else on stdout. */
+  /** Whether stdout gets only `seed hash` lines. */
   readonly hashes: boolean;
   readonly stopAtFirst: boolean;
-  /** No further seed begins after so many minutes of real time. */
+  /** No new seed starts after this many minutes of real time. */
   readonly minutes: number;
 }
 
 export type SeedSource =
   | { readonly kind: 'range'; readonly from: number; readonly count: number }
-  /** All of seeds.txt. */
+  /** All seeds in seeds.txt. */
   | { readonly kind: 'recorded' };
 
 export type PlanSource =
   | { readonly kind: 'seed'; readonly seed: number }
-  /** A plan as JSON; '-' is stdin. */
+  /** A JSON file with a plan. '-' means stdin. */
   | { readonly kind: 'plan'; readonly file: string };
 
-/** The random streams are seeded by 32 bits. */
+/** Seeds are unsigned 32-bit integers. */
 export const SEED_MAX = 2 ** 32 - 1;
 const SEEDS_DEFAULT = 100;
 const WORKERS_MAX = 64;
-/** A week. */
+/** One week. */
 const MINUTES_MAX = 10_080;
 
 export const USAGE = `npm run sim -- [flags]
 
-  --seeds N      how many seeds to run (default: ${SEEDS_DEFAULT})
-  --from N       the first of them (default: 1)
-  --seed N       this one only
-  --plan FILE    a plan as JSON instead of a seed; - reads stdin
-  --recorded     the seeds of seeds.txt
-  --workers N    processes (default: one for each core)
-  --minutes N    begin no further seed after so many minutes
+  --seeds N      number of seeds to run (default: ${SEEDS_DEFAULT})
+  --from N       first seed (default: 1)
+  --seed N       run only this seed
+  --plan FILE    run a plan from a JSON file; - reads stdin
+  --recorded     run the seeds in seeds.txt
+  --workers N    worker processes (default: one per core)
+  --minutes N    start no new seed after N minutes
   --first        stop at the first violation
-  --hashes       print "seed hash" lines only, in order
-  --no-record    do not add failing seeds to seeds.txt (so it is in CI)
-  --trace        with --seed or --plan: its readable story
-  --minimize     with --seed or --plan: a smaller plan that fails the same check
-  --help         print this
+  --hashes       print only "seed hash" lines, sorted by seed
+  --no-record    do not add failing seeds to seeds.txt (implied if CI is set)
+  --trace        with --seed or --plan: print every event of the run
+  --minimize     with --seed or --plan: find a smaller plan that fails the same check
+  --help         print this help
 `;
 
 const OPTIONS = {
@@ -72,7 +72,7 @@ const OPTIONS = {
   help: { type: 'boolean', default: false },
 } as const;
 
-/** `args` without the program's name. Throws UsageError with every problem found. */
+/** Parses `args`, which excludes the program name. Throws a UsageError that lists every problem. */
 export function parseMainOptions(
   args: readonly string[],
   environment: Readonly<Record<string, string | undefined>>,
@@ -102,7 +102,7 @@ export function parseMainOptions(
 
   const range = (['seeds', 'from'] as const).filter((flag) => given(values[flag])).slice(0, 1);
   const sources = [...(['seed', 'plan', 'recorded'] as const).filter((flag) => given(values[flag])), ...range];
-  if (sources.length > 1) problems.push(`${list(sources)}: say one of them`);
+  if (sources.length > 1) problems.push(`${list(sources)}: use only one of them`);
   const one: PlanSource | undefined =
     values.seed !== undefined
       ? { kind: 'seed', seed }
@@ -110,10 +110,10 @@ export function parseMainOptions(
         ? { kind: 'plan', file: values.plan }
         : undefined;
   const actions = (['trace', 'minimize'] as const).filter((flag) => values[flag]);
-  if (actions.length > 1) problems.push(`${list(actions)}: say one of them`);
+  if (actions.length > 1) problems.push(`${list(actions)}: use only one of them`);
   const [action] = actions;
-  if (action !== undefined && one === undefined) problems.push(`--${action}: say which one by --seed or --plan`);
-  if (action !== undefined && values.hashes) problems.push(`--hashes: not together with --${action}`);
+  if (action !== undefined && one === undefined) problems.push(`--${action}: requires --seed or --plan`);
+  if (action !== undefined && values.hashes) problems.push(`--hashes: cannot be combined with --${action}`);
 
   if (problems.length > 0) throw new UsageError(problems.join('\n'));
   if (action !== undefined && one !== undefined) return { action, source: one };

@@ -4,10 +4,10 @@ import { minimize, RUNS_MAX } from './minimize.js';
 import type { Plan } from '../plan/plan-types.js';
 import type { SeedResult } from './seed-result.js';
 
-/** Fails the check `checker(plan)` names, at 3,000 ms or where the run ends. */
+/** Returns a result that violates `checker` at 3,000 ms or at the end of the run. Undefined gives a passing result. */
 function failing(plan: Plan, checker: string | undefined): SeedResult {
   if (checker === undefined) return fakeResult(plan);
-  return fakeResult(plan, { checker, message: 'planted', atMs: Math.min(3000, plan.faultyMs) });
+  return fakeResult(plan, { checker, message: 'injected', atMs: Math.min(3000, plan.faultyMs) });
 }
 
 async function minimized(checkerOf: (plan: Plan) => string | undefined) {

@@ -1,23 +1,23 @@
 /**
- * Makes a failing plan smaller, step by step, as long as the same check fails: fewer faults, a shorter run, fewer
- * members and clients, weaker faults. Greedy: it ends where no single step helps any more, or after RUNS_MAX runs.
+ * Shrinks a failing plan while the same check still fails: a shorter run, fewer faults, members and clients, and weaker
+ * faults. The search is greedy and stops when no single step helps, or after RUNS_MAX runs.
  */
 import { FAULT_KINDS, type Plan } from '../plan/plan-types.js';
 import type { SeedResult } from './seed-result.js';
 
 export const RUNS_MAX = 400;
 const FAULTY_MS_MIN = 50;
-/** Weaker ones hardly happen: to drop the kind is a step of its own. */
+/** A weaker fault would hardly ever occur. Removing a fault kind is a separate step. */
 const STRENGTH_MIN = 1 / 16;
 
 export interface Minimized {
   readonly plan: Plan;
-  /** Of the smallest plan. */
+  /** The result of the smallest failing plan. */
   readonly result: SeedResult;
   readonly runs: number;
 }
 
-/** `failed` has a violation. `tell` hears of each step that was taken. */
+/** Shrinks the plan of `failed`, which must have a violation. Calls `log` for each successful reduction. */
 export async function minimize(
   failed: SeedResult,
   run: (plan: Plan) => Promise<SeedResult>,
@@ -28,7 +28,7 @@ export async function minimize(
   let runs = 0;
   for (let isSmaller = true; isSmaller && runs < RUNS_MAX; ) {
     isSmaller = false;
-    // Of a pass over all steps each is tried on what the ones before it have left.
+    // Each step starts from the smallest plan found so far.
     for (const step of STEPS) {
       for (let next = step(best)[0], place = 0; next !== undefined && runs < RUNS_MAX; ) {
         const result = await run(next);
@@ -48,7 +48,10 @@ export async function minimize(
   return { plan: best.plan, result: best, runs };
 }
 
-/** Plans that are smaller in one way, the boldest first. Each of them is really smaller, so the search ends. */
+/**
+ * Returns candidate plans that are smaller in one respect, most aggressive first. Each is strictly smaller, so the
+ * search terminates.
+ */
 type Step = (failed: SeedResult) => readonly Plan[];
 
 const STEPS: readonly Step[] = [

@@ -1,13 +1,13 @@
-/** How long another process has had a processor: on a busy machine that is what tells a slow run from one that hangs. */
+/** Reads the CPU time of another process. On a busy machine, CPU time distinguishes a slow run from a hung one. */
 import { readFileSync } from 'node:fs';
 
-/** Of Linux, to programs, whatever the kernel itself counts in. */
+/** USER_HZ: the unit that Linux reports to programs, regardless of the kernel's own tick rate. */
 const TICKS_PER_SECOND = 100;
-/** Fields of /proc/PID/stat, counted from the one after the name, which may hold spaces. */
+/** Field positions in /proc/PID/stat, counted from the field after the process name, which may contain spaces. */
 const USER_TICKS = 11;
 const SYSTEM_TICKS = 12;
 
-/** Milliseconds; undefined where the system does not tell, and for a process that is gone. */
+/** Returns the CPU time of a process in ms, or undefined if the process is gone or the system has no /proc. */
 export function processorMs(pid: number): number | undefined {
   let stat: string;
   try {

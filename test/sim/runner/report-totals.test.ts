@@ -19,7 +19,7 @@ describe('the report of many runs', () => {
     );
   });
 
-  it('says how it goes', () => {
+  it('formats a progress line', () => {
     expect(totals.progress(4000)).toBe('2 seeds, 0.5 seeds/s, 3 virtual s per real s per core, 12 faults, 1 violation');
   });
 

@@ -1,4 +1,4 @@
-/** What many runs were, in figures: totals, a table of faults and counts, a line of progress. */
+/** Sums the results of many runs, and formats the summary line, the progress line and the tables. */
 import { FAULT_KINDS, type FaultKind } from '../plan/plan-types.js';
 import type { SeedResult } from './seed-result.js';
 
@@ -32,7 +32,7 @@ export class Totals {
     }
   }
 
-  /** The last line of a run. */
+  /** Returns the final summary line. */
   line(realMs: number): string {
     return [
       counted(this.#seeds, 'seed'),
@@ -54,7 +54,7 @@ export class Totals {
     ].join(', ');
   }
 
-  /** Every fault kind, happened or not, then every count by name. */
+  /** Returns a table of all fault kinds, including those that never occurred, and a table of all counters. */
   table(): string {
     const counts = [...this.#counts].sort(([a], [b]) => (a < b ? -1 : 1));
     return [
@@ -74,7 +74,7 @@ export class Totals {
 
 class Tally {
   sum = 0;
-  /** In which it came up at all. */
+  /** The number of seeds with a nonzero count. */
   seeds = 0;
 
   add(count: number): void {
@@ -95,7 +95,7 @@ function perSecond(count: number, realMs: number): number {
   return realMs > 0 ? (count * 1000) / realMs : 0;
 }
 
-/** Names to the left, numbers to the right. */
+/** Formats rows as a table, with the first column aligned left and the others right. */
 function aligned(rows: readonly (readonly string[])[]): string {
   const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
   const padded = (cell: string, column: number): string => {

@@ -1,4 +1,4 @@
-/** One worker process as its parent sees it. */
+/** The parent's handle on one worker process. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { createDeferred, type Deferred } from '../../../server/lib/deferred.js';
 import { failedRun } from './failed-run.js';
@@ -7,31 +7,31 @@ import { processorMs } from './processor-time.js';
 import type { SeedResult } from './seed-result.js';
 
 export interface WorkerProgram {
-  /** A module that calls serveRuns. */
+  /** Path of a module that calls `serveRuns`. */
   readonly file: string;
-  /** The folder of the package that it belongs to. */
+  /** Root directory of the package that contains the module. */
   readonly cwd: string;
 }
 
-/** Parent to worker. */
+/** A message from the parent to a worker. */
 export interface RunRequest {
   readonly plan: Plan;
 }
 
-/** Worker to parent: `ready` once, when all is loaded, then a result for each request. */
+/** A message from a worker to the parent: `ready` once after loading, then one result per request. */
 export type WorkerMessage = { readonly kind: 'ready' } | { readonly kind: 'result'; readonly result: SeedResult };
 
 export class WorkerStartError extends Error {
   override readonly name = 'WorkerStartError';
 }
 
-/** TypeScript as it stands, our own packages from their sources. */
+/** Runs TypeScript directly, and resolves our own packages to their sources. */
 const NODE_ARGS = ['--conditions=quorate-source', '--import', 'tsx'];
 const START_MS_MAX = 60_000;
 const LATE_LOOK_MS = 1_000;
-/** So much slower than alone a child may be when many others want the processors. */
+/** On a busy machine, a worker may take up to this many times its CPU time limit in real time. */
 const STARVED_FACTOR = 10;
-/** Of the end of what the worker said on stderr. */
+/** How much of the end of a worker's stderr is kept for error messages. */
 const STDERR_CHARS_MAX = 4_000;
 
 type Happening =
@@ -43,7 +43,7 @@ export class RunManyProcess {
   readonly #child: ChildProcess;
   readonly #closed = createDeferred<void>();
   #waiting: Deferred<Happening> | undefined;
-  /** Came while nobody waited. */
+  /** An event that arrived before `#next` was called. */
   #early: Happening | undefined;
   #stderr = '';
   #isRunning = true;
@@ -62,14 +62,14 @@ export class RunManyProcess {
     return this.#isRunning;
   }
 
-  /** Rejects with WorkerStartError when the program does not come to that. */
+  /** Waits until the worker has loaded. Rejects with WorkerStartError if it exits or times out first. */
   async ready(): Promise<void> {
     const first = await this.#next(START_MS_MAX);
     if (first.kind === 'message') return;
     throw new WorkerStartError(`the worker did not start: ${this.#described(first, START_MS_MAX)}`);
   }
 
-  /** Never rejects: a process that dies or stands still is a violation, and is not running afterwards. */
+  /** Runs one plan and never rejects. If the worker dies or hangs, it is killed and the result has a violation. */
   async run(plan: Plan, msMax: number): Promise<SeedResult> {
     const request: RunRequest = { plan };
     this.#child.send(request, () => undefined);
@@ -80,7 +80,7 @@ export class RunManyProcess {
     return failedRun(plan, checker, this.#described(happening, msMax));
   }
 
-  /** Kills it. Resolves when it is gone; may be called again. */
+  /** Kills the worker and resolves when it has exited. Safe to call more than once. */
   end(): Promise<void> {
     if (this.#isRunning) this.#child.kill('SIGKILL');
     return this.#closed.promise;
@@ -104,7 +104,10 @@ export class RunManyProcess {
     return waiting.promise;
   }
 
-  /** After `msMax` of the child's own processor time. One that waits for nothing uses none: it has real time, too. */
+  /**
+   * Returns a function that is true once the worker has used `msMax` of CPU time. A blocked worker uses no CPU, so
+   * there is a real-time limit too.
+   */
   #deadline(msMax: number): () => boolean {
     const { pid = 0 } = this.#child;
     const startedAt = performance.now();
@@ -136,7 +139,7 @@ export class RunManyProcess {
     const said = this.#stderr.trim() === '' ? '' : `\n${this.#stderr.trim()}`;
     switch (happening.kind) {
       case 'late':
-        return `no result after ${msMax / 1000} s of its processor, or much longer without${said}`;
+        return `no result after ${msMax / 1000} s of CPU time or ${STARVED_FACTOR} times that in real time${said}`;
       case 'ended':
         return `the process ended: ${happening.how}${said}`;
       case 'message':

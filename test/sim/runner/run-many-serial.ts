@@ -1,4 +1,7 @@
-/** Runs plans one after the other in a process of its own, for whoever decides by each result what to run next. */
+/**
+ * Runs plans one at a time in a worker process, for callers such as the minimizer that choose each plan from the last
+ * result.
+ */
 import type { Plan } from '../plan/plan-types.js';
 import { SEED_MS_MAX, SIMULATOR } from './run-many.js';
 import { RunManyProcess, type WorkerProgram } from './run-many-process.js';
@@ -12,7 +15,7 @@ export class SerialRuns {
     this.#program = program;
   }
 
-  /** Rejects with WorkerStartError alone. */
+  /** Runs one plan. Rejects only with WorkerStartError. */
   async run(plan: Plan, seedMsMax: number = SEED_MS_MAX): Promise<SeedResult> {
     if (this.#process?.isRunning !== true) {
       this.#process = new RunManyProcess(this.#program);

@@ -1,4 +1,4 @@
-/** The worker's side: runs what its parent asks for, one plan at a time, and ends with it. */
+/** The main loop of a worker process: runs each plan that the parent sends, and exits when the parent disconnects. */
 import { runOrFail } from './failed-run.js';
 import type { Plan } from '../plan/plan-types.js';
 import type { RunRequest, WorkerMessage } from './run-many-process.js';

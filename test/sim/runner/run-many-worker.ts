@@ -1,4 +1,4 @@
-/** A worker process of the simulator; run-many.ts starts it. */
+/** Entry point of the worker processes that run-many.ts starts. */
 import { runPlan } from './run-seed.js';
 import { serveRuns } from './run-many-serve.js';
 

@@ -33,7 +33,7 @@ async function results(seeds: readonly number[], { workers = 1, enoughAt, seedMs
 const seedsOf = (all: readonly SeedResult[]): readonly number[] => all.map(({ plan }) => plan.seed);
 
 describe('runs in worker processes', () => {
-  it('bring back what was found, of every seed once, from all workers', async () => {
+  it('return one result per seed', async () => {
     const seeds = [1, 2, 3, 4, FAKE_SEEDS.violates, 6, 7];
     const all = await results(seeds, { workers: 2 });
     expect([...seedsOf(all)].sort((a, b) => a - b)).toEqual([...seeds].sort((a, b) => a - b));
@@ -59,13 +59,13 @@ describe('runs in worker processes', () => {
     expect(all[5]?.violation?.message).toContain('nobody waits for this');
   });
 
-  it('end a worker that stands still in its seed, and go on', async () => {
+  it('kill a worker that hangs, and continue', async () => {
     const all = await results([FAKE_SEEDS.standsStill, 1], { seedMsMax: 300 });
     expect(all.map(({ violation }) => violation?.checker)).toEqual(['time limit', undefined]);
     expect(all[0]?.violation?.message).toContain('no result after 0.3 s');
   });
 
-  it('drop the rest when it is enough, also what another worker stands still in', async () => {
+  it('stop all workers, including a hung one, when onResult returns false', async () => {
     const all = await results([FAKE_SEEDS.standsStill, FAKE_SEEDS.violates, 1, 2], {
       workers: 2,
       enoughAt: FAKE_SEEDS.violates,
@@ -73,7 +73,7 @@ describe('runs in worker processes', () => {
     expect(seedsOf(all)).toEqual([FAKE_SEEDS.violates]);
   });
 
-  it('say so when the program cannot be loaded: no seed is to blame', async () => {
+  it('reject if the worker cannot be loaded, without blaming a seed', async () => {
     const all: SeedResult[] = [];
     const run = runMany({
       plans: [FAKE_PLAN, FAKE_PLAN],

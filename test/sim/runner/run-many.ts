@@ -1,6 +1,5 @@
 /**
- * Runs plans in worker processes, one plan at a time in each. A worker that dies or stands still is a failure of the
- * plan that it ran, never of the others: another process takes its place.
+ * Runs plans in a pool of worker processes. A worker that dies or hangs fails only its current plan, and is replaced.
  */
 import { fileURLToPath } from 'node:url';
 import type { Plan } from '../plan/plan-types.js';
@@ -10,17 +9,17 @@ import type { SeedResult } from './seed-result.js';
 export interface RunManyJob {
   readonly plans: Iterable<Plan>;
   readonly workers: number;
-  /** Called in the order in which the runs end. False: that is enough, what is under way is dropped. */
+  /** Called for each result, in completion order. Return false to stop and discard the runs in progress. */
   readonly onResult: (result: SeedResult) => boolean;
-  /** Default: the simulator. */
+  /** The worker program. Default: the simulator. */
   readonly program?: WorkerProgram;
-  /** Of a processor's time for one plan; default SEED_MS_MAX. */
+  /** CPU time limit for one plan. Default: SEED_MS_MAX. */
   readonly seedMsMax?: number;
 }
 
-/** Of a processor's time, after which a worker is taken to stand still in its plan. */
+/** A worker that spends this much CPU time on one plan is considered hung. */
 export const SEED_MS_MAX = 120_000;
-/** Then a fresh process: nothing that a run leaves behind may pile up. */
+/** A worker is replaced after this many runs, so that memory leaks cannot accumulate. */
 const RUNS_PER_PROCESS_MAX = 500;
 
 export const SIMULATOR: WorkerProgram = {
@@ -28,7 +27,7 @@ export const SIMULATOR: WorkerProgram = {
   cwd: fileURLToPath(new URL('../../..', import.meta.url)),
 };
 
-/** Rejects with WorkerStartError when the program cannot be loaded: that says nothing about any plan. */
+/** Runs all plans. Rejects with WorkerStartError if the worker program cannot be loaded. */
 export async function runMany(job: RunManyJob): Promise<void> {
   const lanes = new Lanes(job);
   await Promise.all(Array.from({ length: job.workers }, () => lanes.run()));
@@ -45,7 +44,7 @@ class Lanes {
     this.#plans = job.plans[Symbol.iterator]();
   }
 
-  /** One process after the other, until the plans are used up. */
+  /** Runs plans in one worker process at a time, replacing it when needed, until no plans are left. */
   async run(): Promise<void> {
     for (let plan = this.#nextPlan(); plan !== undefined; ) {
       const process = new RunManyProcess(this.#job.program ?? SIMULATOR);
@@ -54,7 +53,7 @@ class Lanes {
         await process.ready();
         plan = await this.#runOn(process, plan);
       } catch (error) {
-        // Whoever ended the run has ended this process, too.
+        // The error comes from #stop, which killed this process.
         if (this.#isEnough) return;
         this.#stop();
         throw error;
@@ -65,7 +64,7 @@ class Lanes {
     }
   }
 
-  /** Answers the first plan that it leaves to another process. */
+  /** Runs plans until the process must be replaced. Returns the next plan to run, if any. */
   async #runOn(process: RunManyProcess, first: Plan): Promise<Plan | undefined> {
     const { onResult, seedMsMax = SEED_MS_MAX } = this.#job;
     let plan: Plan | undefined = first;

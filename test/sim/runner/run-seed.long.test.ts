@@ -4,16 +4,16 @@ import { FAULT_KINDS, type Plan } from '../plan/plan-types.js';
 import { runPlan, runSeed } from './run-seed.js';
 import { SimDisk } from '../world/sim-disk.js';
 
-/** Few events, as drawn. */
+/** A seed whose run has few events. */
 const SMALL_SEED = 11;
 
-/** Short, but with everything that the seed draws. */
+/** Returns the seed's plan with a fault phase of only 5 s. */
 function shortPlan(seed: number, changes: Partial<Plan> = {}): Plan {
   return { ...drawPlan(seed), faultyMs: 5000, ...changes };
 }
 
 describe('a run', () => {
-  it('is the same for the same plan, with or without a reader of its story, and another one for another seed', async () => {
+  it('is deterministic, with or without tracing, and differs between seeds', async () => {
     const hashes = new Set<string>();
     for (let seed = 1; seed <= 12; seed += 1) {
       const lines: string[] = [];
@@ -32,7 +32,7 @@ describe('a run', () => {
     expect(plan).toEqual(drawPlan(SMALL_SEED));
   });
 
-  it('tells a story that a person can read', async () => {
+  it('produces a readable trace', async () => {
     const lines: string[] = [];
     const plan = shortPlan(2, { faultyMs: 20_000, faults: { crash: 1, gracefulStop: 0.5 } });
     await runPlan(plan, { trace: (line) => lines.push(line) });
@@ -47,10 +47,10 @@ describe('a run', () => {
 });
 
 describe('over some runs', () => {
-  it('each kind of fault really happens, and the honest system keeps its word', async () => {
+  it('every kind of fault occurs and no check fails', async () => {
     const happened = new Map(FAULT_KINDS.map((kind) => [kind, 0]));
     const shape: Partial<Plan> = { faultyMs: 7000, voters: 3, clients: 6, heartbeatMs: 50, electionMs: 250 };
-    // A snapshot that is cut needs a member far behind: some runs more may have to be made for it.
+    // Cutting a snapshot requires a member that lags far behind, which may take some extra runs.
     const isShort = (seed: number): boolean => seed < 160 && happened.get('snapshotCut') === 0;
     for (let seed = 100; seed < 136 || isShort(seed); seed += 1) {
       const isExtra = (kind: string): boolean => ['snapshotCut', 'partitionSymmetric', 'crash'].includes(kind);
@@ -73,7 +73,7 @@ describe('over some runs', () => {
   }, 60_000);
 });
 
-/** After a while it says that it has synced, and has not. */
+/** A broken disk that, from its 20th sync on, reports success without making anything durable. */
 class LyingDisk extends SimDisk {
   #syncs = 0;
 
@@ -83,8 +83,8 @@ class LyingDisk extends SimDisk {
   }
 }
 
-describe('a planted violation', () => {
-  it('is told: a disk that says it has synced and has not', async () => {
+describe('an injected violation', () => {
+  it('is reported for a disk that ignores syncs', async () => {
     const plan = shortPlan(3, { voters: 3, faults: {} });
     const { violation } = await runPlan(plan, {
       diskOf: (id, ...parts) => (id === 2n ? new LyingDisk(...parts) : new SimDisk(...parts)),
@@ -92,7 +92,7 @@ describe('a planted violation', () => {
     expect(violation?.checker).toMatch(/^(append|vote)-durable$/);
   });
 
-  it('is told: a workload that is never content', async () => {
+  it('is reported for a workload that never completes', async () => {
     const { violation } = await runPlan(shortPlan(3, { faults: {} }), {
       makeWorkload: () => ({
         start: () => undefined,
@@ -105,7 +105,7 @@ describe('a planted violation', () => {
     expect(violation?.checker).toBe('liveness');
   });
 
-  it('is told: what the workload has found', async () => {
+  it('is reported for a finding of the workload', async () => {
     const { violation } = await runPlan(shortPlan(3, { faults: {} }), {
       makeWorkload: () => ({
         start: () => undefined,
@@ -118,7 +118,7 @@ describe('a planted violation', () => {
     expect(violation).toMatchObject({ checker: 'mine', message: 'found' });
   });
 
-  it('is told: an exception out of an event', async () => {
+  it('is reported for an event that throws', async () => {
     const { violation } = await runPlan(shortPlan(3, { faults: {} }), {
       makeWorkload: (_plan, { clock }) => ({
         start: () => {

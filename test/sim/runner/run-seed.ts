@@ -1,6 +1,6 @@
 /**
- * One run of the simulator: a cluster under the faults of its plan, then left in peace, then judged. The same plan gives
- * the same run on every machine. What is violated is in the result; nothing is thrown for it.
+ * Runs one simulation: the fault phase, the quiet phase and the final history checks. The same plan gives the same run
+ * on every machine. A violation is returned in the result, not thrown.
  */
 import { loadParser } from '../../../client/cron/rule-parser.js';
 import { drawPlan } from '../plan/draw-plan.js';
@@ -16,7 +16,7 @@ import { makeWorkload } from '../workload/workload.js';
 import type { MakeWorkload, Workload } from '../world/workload-ports.js';
 
 export interface SimulationOptions extends WorldOptions {
-  /** Default: the one and only. */
+  /** Replaces the standard workload, for tests of the simulator itself. */
   readonly makeWorkload?: MakeWorkload;
 }
 
@@ -25,7 +25,7 @@ export function runSeed(seed: number, options?: RunOptions): Promise<SeedResult>
 }
 
 export async function runPlan(plan: Plan, options: RunOptions & SimulationOptions = {}): Promise<SeedResult> {
-  // To load a module takes real time, which virtual time does not wait for.
+  // Load the cron parser up front: a dynamic import takes real time, which virtual time does not wait for.
   if (plan.cronClients > 0) await loadParser();
   const world = new World(plan, options);
   const workload = (options.makeWorkload ?? makeWorkload)(plan, {
@@ -63,7 +63,7 @@ export async function runPlan(plan: Plan, options: RunOptions & SimulationOption
       (error: unknown) => world.report('exception', describeError(error)),
     );
     await drive(() => !isOver && world.step());
-    // Rejections that nobody handled are told when Node gets its turn.
+    // Node.js reports unhandled rejections only when the real event loop runs.
     await new Promise((resolve) => setImmediate(resolve));
   } finally {
     process.off('unhandledRejection', unhandled);

@@ -1,28 +1,28 @@
-/** What a run of one seed tells. Plain data: it crosses process borders as JSON. */
+/** The result of one run. It is plain data, because workers send it to the parent as JSON. */
 import type { FaultKind, Plan } from '../plan/plan-types.js';
 
 export interface Violation {
-  /** The name of the check that failed: what the tables of planted bugs show. */
+  /** The name of the check that failed. */
   readonly checker: string;
   readonly message: string;
-  /** Virtual milliseconds at which it was noticed. */
+  /** When the violation was detected, in virtual ms. */
   readonly atMs: number;
 }
 
 export interface SeedResult {
   readonly plan: Plan;
-  /** Over every traced line, kept or not: equal runs have equal hashes. */
+  /** A hash of all traced events. Identical runs have identical hashes. */
   readonly traceHash: string;
   readonly virtualMs: number;
   readonly events: number;
-  /** How often each fault really happened. */
+  /** How often each kind of fault was actually injected. */
   readonly faults: Readonly<Record<FaultKind, number>>;
-  /** How often something worth counting happened: elections, snapshots installed, operations by outcome, checks made. */
+  /** Coverage counters, such as elections, installed snapshots and operations by outcome. */
   readonly counts: Readonly<Record<string, number>>;
   readonly violation: Violation | undefined;
 }
 
 export interface RunOptions {
-  /** Takes every line of the readable story. Without it lines are hashed only. */
+  /** Receives each line of the trace. Without it, events are only hashed. */
   readonly trace?: (line: string) => void;
 }

@@ -1,5 +1,5 @@
 /**
- * seeds.txt: every seed that ever failed, one on a line, with what was wrong. A comment on a line of its own is allowed.
+ * Reads and writes seeds.txt, which lists every seed that ever failed and why. Comment lines are allowed.
  *
  *     42  # linearizable: a read missed an acknowledged write
  */
@@ -14,7 +14,7 @@ export interface RecordedSeed {
   readonly reason: string;
 }
 
-/** Throws with the number of every line that says something else. */
+/** Parses the file's text. Throws an error that lists every malformed or duplicate line. */
 export function parseSeeds(text: string): readonly RecordedSeed[] {
   const problems: string[] = [];
   const recorded: RecordedSeed[] = [];
@@ -30,7 +30,7 @@ export function parseSeeds(text: string): readonly RecordedSeed[] {
   return recorded;
 }
 
-/** `text` with one line more, or as it is when the seed stands there already. */
+/** Returns `text` with the seed appended, or unchanged if the seed is already listed. */
 export function withSeed(text: string, { seed, reason }: RecordedSeed): string {
   if (parseSeeds(text).some((known) => known.seed === seed)) return text;
   const whole = text === '' || text.endsWith('\n') ? text : `${text}\n`;

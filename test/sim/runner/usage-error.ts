@@ -1,4 +1,4 @@
-/** What was asked for cannot be done as it was said: all problems, one on a line. */
+/** An invalid command line or plan file. The message lists one problem per line. */
 export class UsageError extends Error {
   override readonly name = 'UsageError';
 }

@@ -1,4 +1,3 @@
-/** A disk that changes one bit of what it holds: the member that starts on it has to say so, and must not go on from there. */
 import { type ByteString, byteStringFrom } from '../../../server/lib/bytes.js';
 import type { Random } from '../../../server/lib/random.js';
 import { rebuildState } from '../../../server/node/apply/rebuild.js';
@@ -14,7 +13,10 @@ import type { SimDisk } from './sim-disk.js';
 import { simEngine } from './sim-engine.js';
 import { CLUSTER_ID, type World } from './world.js';
 
-/** The member has ended and is given up for good: whatever comes of this start reaches nobody. */
+/**
+ * Flips one bit on the disk of a dead member, opens its store once more, and checks that loading reports the
+ * corruption. The member is permanently gone, so this start affects nothing else.
+ */
 export function startOnRottenDisk(world: World, slot: Slot): void {
   const { id, disk } = slot;
   const random = streamOf(world.plan.seed, `bit rot ${id}`);
@@ -29,7 +31,7 @@ export function startOnRottenDisk(world: World, slot: Slot): void {
   };
   process.run(() => {
     readAll(slot, process).then(
-      () => end('damage-noticed', `m${id} takes a record with a flipped bit for a good one: ${JSON.stringify(key)}`),
+      () => end('damage-noticed', `m${id} accepted a record with a flipped bit: ${JSON.stringify(key)}`),
       (error: unknown) => end(isDamage(error) || disk.hasFailed ? undefined : 'start', `m${id}: ${String(error)}`),
     );
   });
@@ -46,7 +48,7 @@ async function readAll({ id, disk, identityFile }: Slot, process: MemberProcess)
   await rebuildState(store);
 }
 
-/** One that a start needs: not what an older state has left behind. */
+/** Picks the key of a record that startup must read. Leftovers of older state generations are excluded. */
 function drawRecord(disk: SimDisk, random: Random): ByteString | undefined {
   const own = Object.values(metaKey).map(byteStringFrom);
   const active = disk.stored(byteStringFrom(metaKey.active));

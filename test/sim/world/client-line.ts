@@ -1,7 +1,7 @@
 /**
- * One stream between a client of the SDK and a member. What is said on it takes its time, arrives in order and each thing
- * once, until the stream breaks: then what is still on its way is lost, and either end may hear of it late, or never. A
- * member that is not there refuses it, or nobody answers at all.
+ * One simulated stream between an SDK client and a member. Frames arrive with latency, in order and exactly once, until
+ * the stream breaks. Then frames in flight are lost, and either end may be notified late or never. A member that is
+ * down refuses the stream; an unreachable member never responds.
  */
 import type { CallStatus, Metadata, Stream, StreamHandler } from '../../../client/transport/transport.js';
 import type { Random } from '../../../server/lib/random.js';
@@ -10,37 +10,39 @@ import type { MemberProcess } from './member-clock.js';
 import { UNITS_PER_MS, type VirtualTime } from './virtual-time.js';
 
 const LATENCY_MS = { from: 0.1, to: 2 } as const;
-/** By when an end whose other end is gone without a word finds out by itself. */
+/** How long a member takes to detect a client that vanished without closing the stream. */
 const KEEPALIVE_MS = { from: 1000, to: 20_000 } as const;
 
 const NOT_THERE: CallStatus = { name: 'UNAVAILABLE', text: 'connection refused', wasSent: false };
 const BROKEN: CallStatus = { name: 'UNAVAILABLE', text: 'the connection broke', wasSent: true };
 const CANCELLED: CallStatus = { name: 'CANCELLED', text: 'from here', wasSent: true };
 
-/** The member's end. Called inside the process only. */
+/** The member's end of a stream. Its methods must be called inside the member's process. */
 export interface ServedStream {
   receive(frame: Buffer): void;
-  /** There is room again. */
+  /** Signals that the flow-control window has room again. */
   drained(): void;
-  /** The client is gone. */
+  /** Signals that the client has disconnected. */
   gone(): void;
 }
 
-/** What the member's end may do. */
+/** The operations through which a member writes to and controls a stream. */
 export interface StreamOutlet {
-  /** Takes the frame in any case; false: there is no room for more before ServedStream.drained(). */
+  /**
+   * Always accepts the frame. Returns false if the member should wait for `ServedStream.drained` before writing more.
+   */
   write(frame: Buffer): boolean;
   pause(): void;
   resume(): void;
-  /** That was the last frame. */
+  /** Ends the stream with this status. */
   end(status: CallStatus): void;
 }
 
-/** A member as the other end of streams. */
+/** A member that accepts client streams. */
 export interface StreamMember {
   readonly process: MemberProcess;
   open(method: string, metadata: Metadata, outlet: StreamOutlet): ServedStream;
-  /** It says something. False: it ends before it has. */
+  /** Called before the member sends a frame. Returns false if the member crashed at that point. */
   leaving(): boolean;
 }
 
@@ -48,17 +50,17 @@ export interface ClientLineParts {
   readonly client: MemberProcess;
   readonly time: VirtualTime;
   readonly random: Random;
-  /** Frames that the client has not taken before the member waits. */
+  /** Flow-control window: the number of unread frames at which the member must stop writing. */
   readonly window: number;
-  /** Who is there when the opening arrives; undefined: nobody. */
+  /** Returns the member at the stream's address, or undefined if it is not running. */
   readonly member: () => StreamMember | undefined;
-  /** Nobody can be reached there now, and nobody says so. */
+  /** Whether the address is unreachable. Opening a stream then hangs without an error. */
   readonly isCutOff: () => boolean;
-  /** The stream breaks here. */
+  /** Randomly decides whether the stream breaks at the current frame. */
   readonly isLost: () => boolean;
   readonly delayMs: () => number;
   readonly over: (line: ClientLine) => void;
-  /** For the story. */
+  /** Adds a line to the trace text. */
   readonly note: (what: string) => void;
 }
 
@@ -67,14 +69,14 @@ export class ClientLine implements Stream {
   readonly #handler: StreamHandler;
   #member: StreamMember | undefined;
   #served: ServedStream | undefined;
-  /** The client has left, or was told of the end. */
+  /** The client has canceled the stream or has been notified of its end. */
   #isClosed = false;
-  /** Nothing passes any more. */
+  /** The connection is broken and delivers no more frames. */
   #isBroken = false;
-  /** When what was said last arrives. */
+  /** Arrival time of the latest frame in each direction. Later frames never arrive before it. */
   readonly #arrivals = { up: 0, down: 0 };
   #isMemberPaused = false;
-  /** Whoever waits for room on the member's side. */
+  /** Write callbacks of the client that wait until the member resumes reading. */
   #waiting: (() => void)[] = [];
   #isReading = true;
   #unread: Buffer[] = [];
@@ -91,15 +93,15 @@ export class ClientLine implements Stream {
     return this.#member;
   }
 
-  // The client's end
+  // Client side
 
   send(bytes: Uint8Array, done?: () => void): void {
     if (this.#isClosed) return;
-    // Half of what is lost, is lost before it arrives.
+    // A stream can break on a request, as here, or on a response, in #write.
     if (this.#parts.isLost()) this.break();
     this.#travel('up', () => {
       if (this.#isMemberPaused && !this.#isBroken && done !== undefined) this.#waiting.push(done);
-      // Whoever writes to a broken connection does not notice at once.
+      // A write to a broken connection appears to succeed.
       else if (done !== undefined) this.#parts.client.run(done);
       if (!this.#isBroken) this.#member?.process.run(() => this.#served?.receive(Buffer.from(bytes)));
     });
@@ -117,18 +119,18 @@ export class ClientLine implements Stream {
   cancel(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#parts.note('is left by its client');
+    this.#parts.note('is canceled by its client');
     this.#parts.client.defer(() => this.#handler.onEnd(CANCELLED));
     this.#tellMember(0);
   }
 
-  /** The client's process is gone; its machine may have gone with it. */
+  /** Handles the death of the client's process. The member notices at once, or only after a keepalive timeout. */
   clientEnded(): void {
     this.#isClosed = true;
     this.#tellMember(this.#parts.random.below(2) === 0 ? 0 : this.#keepaliveMs());
   }
 
-  // The member's end
+  // Member side
 
   #write(frame: Buffer): boolean {
     const { isLost, window } = this.#parts;
@@ -163,14 +165,14 @@ export class ClientLine implements Stream {
     for (const done of waiting) this.#parts.client.defer(done);
   }
 
-  /** The member's process is gone; its machine may have gone with it. */
+  /** Handles the death of the member's process. The client may or may not be notified. */
   processEnded(): void {
     this.#break();
   }
 
-  // On the way
+  // Network
 
-  /** Both ends are left to find out. */
+  /** Breaks the connection. Each end learns of it independently, possibly late. */
   break(): void {
     if (this.#isBroken) return;
     this.#break();
@@ -182,7 +184,7 @@ export class ClientLine implements Stream {
     this.#isBroken = true;
     this.#parts.note('breaks');
     this.#parts.over(this);
-    // Else the client has to find out by itself that nobody answers.
+    // In a third of the cases the client is not notified and must rely on its own timeout.
     if (this.#parts.random.below(3) > 0) this.#travel('down', () => this.#tellClient(BROKEN));
   }
 
@@ -194,7 +196,7 @@ export class ClientLine implements Stream {
       return;
     }
     const member = this.#parts.member();
-    this.#parts.note(member === undefined ? 'finds nobody' : 'is open');
+    this.#parts.note(member === undefined ? 'is refused' : 'is open');
     if (member === undefined) {
       this.#isBroken = true;
       this.#travel('down', () => this.#tellClient(NOT_THERE));

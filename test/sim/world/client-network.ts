@@ -1,7 +1,6 @@
 /**
- * Clients of the SDK, each a process of its own, and the network between them and the members. It has weather of its own,
- * as strong as that of the members: streams break, members cannot be reached, frames take long; processes stand still. What
- * it began it also ends.
+ * The SDK client processes and the network between them and the members. It injects its own faults, at the strengths in
+ * the plan: broken streams, unreachable members, slow frames and paused processes. Every fault is temporary.
  */
 import type { Connection, Metadata, Stream, StreamHandler, Transport } from '../../../client/transport/transport.js';
 import type { Clock, Timer } from '../../../server/lib/clock.js';
@@ -15,35 +14,37 @@ import type { Trace } from './trace.js';
 import type { VirtualTime } from './virtual-time.js';
 import type { SdkPorts, SdkProcess, SdkProcessOptions } from './workload-ports.js';
 
-/** Mean true ms between two of a kind at full strength, over all clients. */
+/** Mean interval between two faults of a kind, over all clients, at full strength, in true ms. */
 const EVERY_MS = { cut: 2500, pause: 4000, jump: 6000, away: 20_000 } as const;
 const JUMP_MS_MAX = [1500, 20_000, 86_400_000] as const;
 const LOST_FRAMES_SHARE = 0.1;
 const SLOW_FRAMES_SHARE = 0.05;
 const SLOW_MS = 2000;
 const CUT_MS_MAX = [500, 4000, 15_000] as const;
-/** Some slots of a schedule go by, and its leases end. */
+/** Longest outage of all members: long enough for a cron schedule to miss slots and for its leases to expire. */
 const AWAY_MS_MAX = 40_000;
 const PAUSE_MS_MAX = [200, 3000] as const;
-/** Long enough for a short session to end. */
+/** Duration of a long client pause: long enough for a session with a short TTL to expire. */
 const SILENCE_MS = { from: 12_000, to: 30_000 } as const;
 const SLOW_SPELL = { ms: { from: 50, to: 600 }, lastsMs: { from: 1000, to: 5000 } } as const;
 const WINDOWS = [1, 4, 64] as const;
-/** What rounding makes of a deadline. */
+/** Tolerance for rounding errors in timer deadlines. */
 const EARLY_MS = 0.01;
-/** By how much, in thousandths, a member's clock may run faster than that of a client that believes in its leases. */
+/**
+ * The clock drift that the SDK tolerates: a member's clock may run this many thousandths faster than a lease holder's.
+ */
 const DECLARED_DRIFT = 10;
-/** The SDK takes no notice of shorter ones, and says so. */
+/** Duration of a machine suspend. The SDK documents that it does not detect shorter suspends. */
 const SLEEP_MS = { from: 50, to: 15_000 } as const;
 
 export interface ClientNetworkParts {
   readonly time: VirtualTime;
   readonly trace: Trace;
-  /** Who can be reached there; undefined: nobody. */
+  /** Returns the member with this ID, or undefined if it is not accepting streams. */
   readonly memberOf: (id: NodeId) => StreamMember | undefined;
-  /** Of every member that there is by now. */
+  /** Returns the IDs of all members created so far. */
   readonly ids: () => Iterable<NodeId>;
-  /** Of any member's clock, in thousandths of true time. */
+  /** Returns the rate of the fastest member clock, in thousandths of true time. */
   readonly fastestRate: () => number;
 }
 
@@ -66,7 +67,10 @@ export class ClientNetwork implements SdkPorts {
   readonly #parts: ClientNetworkParts;
   readonly #clients = new Set<Client>();
   readonly #random: Random;
-  /** A wall clock that goes back could hide a sleep: no run has both. */
+  /**
+   * Whether client machines are suspended in this run. If so, wall clocks never jump backward, which could hide a
+   * suspend.
+   */
   readonly #sleeps: boolean;
   #isFaulty = true;
   #begun = 0;
@@ -78,12 +82,12 @@ export class ClientNetwork implements SdkPorts {
     this.#sleeps = leaseHolders(plan) > 0 && streamOf(plan.seed, 'sleep').below(2) === 0;
     if (plan.sessionClients + leaseHolders(plan) === 0) return;
     this.#repeat('partitionSymmetric', EVERY_MS.cut, () => {
-      // Answers that are late, and then none at all, are what leases have to outlive.
+      // The hardest case for a lease is slow responses followed by none at all.
       if (leaseHolders(plan) > 0 && this.#random.below(2) === 0) this.#slowDown();
       else this.#cut(pick(this.#random, [...this.#clients]));
     });
     this.#repeat('pause', EVERY_MS.pause, () => (this.#sleeps ? this.#pauseOrSleep() : this.#pause()));
-    // Where nobody believes in leases the wall clock decides nothing.
+    // The client's wall clock matters only to clients that hold leases.
     if (leaseHolders(plan) > 0) this.#repeat('wallClockJump', EVERY_MS.jump, () => this.#jump());
     if (plan.cronClients > 0) this.#repeat('partitionSymmetric', EVERY_MS.away, () => this.#cutAll());
   }
@@ -119,14 +123,14 @@ export class ClientNetwork implements SdkPorts {
     };
   }
 
-  /** A member's process is gone. */
+  /** Breaks all streams to a member whose process has ended. */
   processEnded(process: MemberProcess): void {
     for (const client of this.#clients) {
       for (const line of client.lines) if (line.member?.process === process) line.processEnded();
     }
   }
 
-  /** Everything that lasts is over; who was not told of a break has to find out all the same. */
+  /** Ends all client faults. A client that was not notified of a broken stream must still detect it by itself. */
   heal(): void {
     this.#isFaulty = false;
     for (const client of this.#clients) {
@@ -141,7 +145,9 @@ export class ClientNetwork implements SdkPorts {
     return Math.round(between(random, 1000 - 100 * drift, 1000 + 100 * drift));
   }
 
-  /** As slow as may be, or somewhat faster: to give up too early is safe. */
+  /**
+   * Draws a client clock rate: the slowest that the SDK tolerates, or faster. A fast clock only gives up leases early.
+   */
   #boundedRate(random: Random): number {
     const fastest = this.#parts.fastestRate();
     const slowest = Math.ceil((fastest * (1000 - DECLARED_DRIFT)) / 1000);
@@ -199,7 +205,7 @@ export class ClientNetwork implements SdkPorts {
     return [...this.#parts.ids()].map(addressOfMember);
   }
 
-  /** From one member, some or all. */
+  /** Temporarily disconnects the client from one, some or all members. */
   #cut(client: Client): void {
     const addresses = this.#addresses;
     const share = pick(this.#random, [1 / addresses.length, 0.5, 1]);
@@ -207,7 +213,7 @@ export class ClientNetwork implements SdkPorts {
     this.#cutFrom(client, cut, longTail(this.#random, 50, pick(this.#random, CUT_MS_MAX)));
   }
 
-  /** For them it is as if the whole cluster were away. */
+  /** Temporarily disconnects every client from every member, as if the whole cluster were down. */
   #cutAll(): void {
     const ms = longTail(this.#random, 1000, AWAY_MS_MAX);
     this.counts['client cuts of all'] += 1;
@@ -237,7 +243,7 @@ export class ClientNetwork implements SdkPorts {
     this.#parts.time.after(ms, () => client.resume());
   }
 
-  /** For a while, and then it is cut off. */
+  /** Delays the frames of a random client for a while, then disconnects it. */
   #slowDown(): void {
     const client = pick(this.#random, [...this.#clients]);
     if (client.slowMs > 0) return;
@@ -261,7 +267,7 @@ export class ClientNetwork implements SdkPorts {
     this.#parts.time.after(ms, () => client.resume());
   }
 
-  /** Forth looks like a sleep of the machine. */
+  /** Makes the wall clock of a random client jump. To the SDK, a forward jump looks like a machine suspend. */
   #jump(): void {
     const client = pick(this.#random, [...this.#clients]);
     const size = longTail(this.#random, 10, pick(this.#random, JUMP_MS_MAX));
@@ -273,8 +279,8 @@ export class ClientNetwork implements SdkPorts {
 }
 
 /**
- * What a process that stood still finds when it goes on may be canceled by what it does first, and after a sleep it may not
- * be due.
+ * Returns the clock of a client process. A timer that came due during a pause can still be canceled by an earlier
+ * callback. A timer that fires early after a suspend is set again for the remaining time.
  */
 function clockOf(process: MemberProcess): Clock {
   return {
@@ -304,17 +310,17 @@ function clockOf(process: MemberProcess): Clock {
 
 type LinePartsOf = (address: string) => ClientLineParts;
 
-/** One client's end of the network. */
+/** The transport of one client process. */
 class Client implements Transport {
   readonly name: string;
   readonly process: MemberProcess;
   readonly random: Random;
   readonly lines = new Set<ClientLine>();
-  /** Nobody is reached there for now. */
+  /** Addresses that this client currently cannot reach. */
   cutOff: ReadonlySet<string> = new Set();
-  /** Frames take up to so long for now. */
+  /** Current maximum extra latency of each frame. */
   slowMs = 0;
-  /** Whoever looks first when the process goes on. */
+  /** Listeners that run first when the process resumes after a pause. */
   readonly resumed: (() => void)[] = [];
   readonly #addresses = new WeakMap<ClientLine, string>();
   readonly #partsOf: LinePartsOf;
@@ -339,7 +345,7 @@ class Client implements Transport {
   connect(address: string): Connection {
     return {
       unary: () => {
-        throw new Error('no client of a simulation makes unary calls');
+        throw new Error('simulated SDK clients do not support unary calls');
       },
       stream: (method, metadata, handler) => this.#stream(address, method, metadata, handler),
       close: () => {

@@ -1,4 +1,6 @@
-/** How the disks are: fast and good, until the plan has it otherwise. Full disks and errors are switched on and off here. */
+/**
+ * Decides the latency and errors of each simulated disk. Disks are fast and reliable unless the plan has disk faults.
+ */
 import type { Random } from '../../../server/lib/random.js';
 import type { NodeId } from '../../../server/raft/types.js';
 import { EngineError } from '../../../server/storage/engine/engine.js';
@@ -8,7 +10,7 @@ import type { Plan } from '../plan/plan-types.js';
 import type { DiskWeather, WriteMoment } from './sim-disk.js';
 
 const BASE_MS = { write: 0.1, sync: 1.5, read: 0.2 } as const;
-/** At full strength. */
+/** Probabilities and delays at fault strength 1. */
 const WORST = { latencyShare: 0.05, latencyMs: 2000, slowReadShare: 0.3, readMs: 1000 } as const;
 
 export class DiskConditions {
@@ -36,7 +38,7 @@ export class DiskConditions {
     this.#syncErrors.add(id);
   }
 
-  /** All disks are good from now on. */
+  /** Ends all disk faults. */
   heal(): void {
     this.isFaulty = false;
     this.#full.clear();
@@ -54,7 +56,7 @@ export class DiskConditions {
       syncError: () => this.#syncError(id),
       reached,
       readOvertaken: () => {
-        // It also happens to a good disk, by a hair.
+        // A healthy disk also reorders reads slightly, which does not count as a fault.
         if (this.isFaulty && this.#plan.faults.diskReadReorder !== undefined) this.#counts.add('diskReadReorder');
       },
     };

@@ -1,6 +1,7 @@
 /**
- * A running member as clients reach it. A call and its answer take their time on the way; a paused process takes none,
- * and one that ended answers none: then the promise never settles. Every answer is checked as it leaves.
+ * The key-value and admin API of a running member, as simulated clients call it. Requests and responses have latency. A
+ * paused member handles requests when it resumes; a call to a dead member never settles. Every response is checked when
+ * the member sends it.
  */
 import type { Random } from '../../../server/lib/random.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
@@ -48,18 +49,18 @@ export interface DoorParts {
   readonly trace: Trace;
   readonly random: Random;
   readonly checks: AnswerChecks;
-  /** A call or an answer is lost on the way. */
+  /** Randomly decides whether a request or response is lost. */
   isLost(): boolean;
-  /** The process may die here. */
+  /** Called just before a response is sent. The member may crash here. */
   answering(): void;
 }
 
 export interface Call<T> {
   readonly name: string;
-  /** Whether it must see everything committed when it was made. */
+  /** Whether the response must reflect everything that was committed when the call was made. */
   readonly isLinearizable: boolean;
   readonly make: (kv: KvMember, options: RequestOptions) => Promise<T>;
-  /** Undefined: an answer that carries none. */
+  /** Returns the header of the response, or undefined if this kind of response has none. */
   readonly headerOf: (answer: T) => Header | undefined;
 }
 
@@ -203,7 +204,7 @@ export class Door implements Member, Admin {
     this.#parts.kv.onReadyChange(listener);
   }
 
-  /** The way of every call: also of those that another door of this member makes. */
+  /** Sends a call through the simulated network and checks its response. The lease and grant endpoints use it too. */
   call<T>(options: RequestOptions | undefined, call: Call<T>): Promise<T> {
     return this.#call(options, call);
   }
@@ -247,7 +248,10 @@ export class Door implements Member, Admin {
     this.#parts.time.after(longTail(this.#parts.random, CLIENT_LATENCY_MS.from, CLIENT_LATENCY_MS.to), arrive);
   }
 
-  /** Whoever is no user of this run may do everything. The caller's deadline is in true time, the member's in its own. An abort reaches a process that runs. */
+  /**
+   * Converts request options for use inside the member: the deadline goes from true time to the member's clock, and an
+   * abort is delivered only while the process runs. A call without a user has all permissions.
+   */
   #local({ deadline, signal, caller = MEMBER }: RequestOptions = {}): RequestOptions {
     const { process } = this.#parts;
     const local = new AbortController();

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { drive } from './event-loop.js';
 
-it('takes the next step when everything that the one before has settled has had its say', async () => {
+it('drains all microtasks between two steps', async () => {
   const seen: string[] = [];
   let step = 0;
   await drive(() => {
@@ -25,7 +25,7 @@ it('rejects with what a step throws', async () => {
   ).rejects.toThrow('broken');
 });
 
-it('lets the process have its turn now and then', async () => {
+it('yields to the real event loop periodically', async () => {
   let turns = 0;
   const count = (): void => {
     turns += 1;

@@ -1,12 +1,12 @@
 /**
- * Runs steps one by one, each after every promise that the one before settled has had its say. Node drains all
- * microtasks before it takes the next tick, so a step costs no turn of libuv's loop.
+ * Runs simulation steps one at a time, draining the microtask queue between them. Node.js drains microtasks before the
+ * next `process.nextTick` callback, so a step needs no iteration of the libuv event loop.
  */
 
-/** Between so many steps the process gets its turn: signals, the parent's messages, unhandled rejections. */
+/** After this many steps the real event loop runs once, to deliver signals, IPC messages and unhandled rejections. */
 const STEPS_PER_TURN = 4096;
 
-/** Until `step` says false. Rejects with whatever a step throws. */
+/** Calls `step` until it returns false. Rejects if a step throws. */
 export function drive(step: () => boolean): Promise<void> {
   return new Promise((resolve, reject) => {
     const settled = Promise.resolve();
@@ -30,7 +30,7 @@ export function drive(step: () => boolean): Promise<void> {
       left = STEPS_PER_TURN;
       setImmediate(run);
     };
-    // Not from within a microtask, whose own queue would have to be drained first.
+    // Start from a macrotask, so that the caller's pending microtasks run before the first step.
     setImmediate(run);
   });
 }

@@ -1,4 +1,4 @@
-/** How often each fault really happened. */
+/** Counts how often each kind of fault was actually injected. */
 import { FAULT_KINDS, type FaultKind } from '../plan/plan-types.js';
 
 export class FaultCounts {

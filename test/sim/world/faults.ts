@@ -1,6 +1,6 @@
 /**
- * What goes wrong, and when. Each kind of fault draws from a stream of its own and happens again and again, as often as
- * its strength says, for as long as the time of faults lasts. What it began it also ends.
+ * Schedules the faults of a run. Each kind has its own random stream and recurs, at a rate set by its strength, until
+ * the fault phase ends. Partitions, pauses and full disks are undone after a while.
  */
 import type { Random } from '../../../server/lib/random.js';
 import type { NodeId } from '../../../server/raft/types.js';
@@ -13,7 +13,7 @@ import { Repairs } from './repairs.js';
 import { drawCut } from './sim-disk.js';
 import type { World } from './world.js';
 
-/** Mean true ms between two of a kind at full strength, in the whole cluster. */
+/** Mean interval between two faults of a kind, over the whole cluster, at full strength, in true ms. */
 const EVERY_MS = {
   partitionSymmetric: 1500,
   partitionOneWay: 1500,
@@ -43,17 +43,17 @@ const CRASH_MOMENTS: readonly CrashMoment[] = [
   'atChunk',
   'anywhere',
 ];
-/** A crash that waits for its moment in vain happens all the same. */
+/** If a member does not reach its scheduled crash point within this time, it crashes anyway. */
 const MOMENT_WAIT_MS = 500;
 const DOWN_MS_MAX = [200, 2000, 10_000, 60_000] as const;
 const PARTITION_MS_MAX = [1000, 5000, 15_000] as const;
 const PAUSE_MS_MAX = [500, 3000, 30_000] as const;
-/** One kind alone keeps no more than this share of the members away, on the average. */
+/** Limits the fault rate, so that one kind of fault keeps at most this fraction of the members down on average. */
 const OUT_SHARE_MAX = 0.3;
 const LONG_TAIL_MEAN = 0.2;
-/** In election timeouts. */
+/** Duration of an outage that triggers an election, in election timeouts. */
 const ELECTIONS_MISSED = { from: 1, to: 4 } as const;
-/** Of an outage. */
+/** Shortest outage. */
 const MS_MIN = 10;
 const DAY_MS = 86_400_000;
 
@@ -63,12 +63,12 @@ export class Faults {
   readonly #world: World;
   readonly #operator: Operator;
   readonly #repairs: Repairs;
-  /** Of members that end by themselves or are made to. */
+  /** Random stream for the delays before members restart. */
   readonly #restarts: Random;
-  /** The longest time that a member of this run stays down, or stands still. */
+  /** The longest downtime and the longest pause of a member in this run. */
   readonly #downMsMax: number;
   readonly #pauseMsMax: number;
-  /** What undoes the partitions and slow spells that last. */
+  /** Callbacks that undo the faults currently in effect. */
   readonly #undo = new Set<() => void>();
 
   constructor(world: World) {
@@ -108,7 +108,7 @@ export class Faults {
     }
   }
 
-  /** Everything that lasts is over. */
+  /** Undoes all faults that are still in effect. */
   stop(): void {
     for (const undo of this.#undo) undo();
     this.#undo.clear();
@@ -129,7 +129,7 @@ export class Faults {
     next();
   }
 
-  /** For how long a fault takes its member away, about; 0 for those that do not. */
+  /** Returns roughly how long this kind of fault makes a member unavailable, or 0 if it does not. */
   #outageMs(kind: FaultKind): number {
     switch (kind) {
       case 'crash':
@@ -155,7 +155,9 @@ export class Faults {
     return [...this.#world.slots.keys()];
   }
 
-  /** The leader's, now and then: that is where most can go wrong. */
+  /**
+   * Applies `act` to a random live member. It picks the leader half of the time, because most bugs involve the leader.
+   */
   #withLife(random: Random, act: (life: Life) => void): void {
     const { leader, slots } = this.#world;
     const lives = [...slots.values()].flatMap(({ life }) => (life === undefined ? [] : [life]));
@@ -164,7 +166,10 @@ export class Faults {
     act(leader !== undefined && random.below(2) === 0 ? leader : drawn);
   }
 
-  /** Half of the outages last long enough for another leader to be found, and end while the old one's work is open. */
+  /**
+   * Draws the duration of an outage. Half of the outages are long enough for an election, yet end while the old leader
+   * still has pending requests.
+   */
   #outageOf(random: Random, longest: number): number {
     if (random.below(2) === 0) return longTail(random, MS_MIN, longest);
     return between(random, ELECTIONS_MISSED.from, ELECTIONS_MISSED.to) * this.#world.plan.electionMs;
@@ -176,7 +181,7 @@ export class Faults {
     this.#world.time.after(ms, () => this.#world.start(slot));
   }
 
-  // Networks
+  // Network faults
 
   #sides(random: Random): readonly [readonly NodeId[], readonly NodeId[]] {
     const { leader } = this.#world;
@@ -210,7 +215,7 @@ export class Faults {
     });
   }
 
-  /** The sender's connection is reset. */
+  /** Resets the connection, so that the sender learns that the peer is unreachable. */
   #tellBroken(from: NodeId, to: NodeId): void {
     const { time, slots } = this.#world;
     time.after(1, () => {
@@ -240,7 +245,7 @@ export class Faults {
     this.#forSomeTime(longTail(random, 100, 10_000), () => network.slow(from, to, -slowMs));
   }
 
-  // Processes
+  // Process faults
 
   #crash(random: Random): void {
     this.#withLife(random, (life) => {
@@ -257,7 +262,7 @@ export class Faults {
     });
   }
 
-  /** Power loss of all: also of those that are down, whose disks may still owe them something. */
+  /** Cuts the power of all members. That includes members that are down, whose disks may still hold unsynced writes. */
   #crashAll(random: Random): void {
     this.#world.faults.add('crashAll');
     for (const slot of this.#world.slots.values()) {
@@ -281,13 +286,13 @@ export class Faults {
       trace.event(() => `m${slot.id} is paused for ${Math.round(ms)} ms`, Number(slot.id), 6);
       process.pause();
       this.#forSomeTime(ms, () => {
-        trace.event(() => `m${slot.id} goes on`, Number(slot.id), 7);
+        trace.event(() => `m${slot.id} resumes`, Number(slot.id), 7);
         process.resume();
       });
     });
   }
 
-  // Disks and clocks
+  // Disk and clock faults
 
   #fillDisk(random: Random): void {
     const id = pick(random, this.#ids);
@@ -324,7 +329,10 @@ function splitIn([ones, others]: readonly [readonly NodeId[], readonly NodeId[]]
   return [...oneWay([ones, others]), ...oneWay([others, ones])];
 }
 
-/** Everybody hears a majority around itself, each another one: neighbours on a ring, half the way round in all. */
+/**
+ * Returns the links to cut so that each member reaches only its neighbors on a ring. Each member then sees a different
+ * majority.
+ */
 function ring(order: readonly NodeId[]): readonly Link[] {
   const reach = Math.ceil(Math.floor(order.length / 2) / 2);
   const links: Link[] = [];

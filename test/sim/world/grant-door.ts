@@ -1,6 +1,7 @@
 /**
- * The grants of a running member as clients reach them: the same way, and the same checks, as through its other doors, by the
- * member's coordination service; as through a session only where somebody takes a place first and then waits for the grant.
+ * The grant API of a running member, as simulated clients call it, with the latency and checks of `KvEndpoint`. Calls
+ * go through the real Coordination service, except `acquire` and `granted`, which enqueue and then wait as a session
+ * does.
  */
 import type {
   AcquireReply,
@@ -26,7 +27,7 @@ interface Answer {
 
 export interface GrantTarget
   extends Pick<GrantMember, 'acquire' | 'release' | 'proclaim' | 'force' | 'granted' | 'describe' | 'next'> {
-  /** Answers when it is granted, where it may wait. */
+  /** Like `acquire`, but a request that may wait resolves only once it is granted. */
   attain: GrantMember['acquire'];
 }
 
@@ -65,7 +66,7 @@ export class GrantDoor implements GrantTarget {
     return this.#call('grantDescribe', options, (local) => this.#served.describe(limit, local));
   }
 
-  /** The header is of this member's own state, which may be behind. */
+  /** Waits for a queued request. Not linearizable: the header reflects this member's state, which may lag. */
   granted(place: AwaitRequest, options?: RequestOptions): Promise<AwaitReply> {
     const make: Call<AwaitReply>['make'] = (_, local) => this.#grants.granted(place, local);
     return this.#door.call(options, { name: 'granted', isLinearizable: false, make, headerOf: ({ header }) => header });

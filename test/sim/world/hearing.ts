@@ -1,16 +1,19 @@
 /**
- * What a member that joins begins with: it asks the others until one of them lists it, and hears who the members are. Later it applies how
- * they came.
+ * Simulates how a joining member discovers the member list: it polls the running members until one of them lists it. It
+ * applies the log entries that produced this list only later.
  */
 import type { NodeId } from '../../../server/raft/types.js';
 import type { Heard, Life, Running } from './life.js';
 import type { MemberProcess } from './member-clock.js';
 
 const ASK_AGAIN_MS = 20;
-/** The product waits for ever. Here nobody asks again for a change that has failed, and yet every member must run in the end. */
+/**
+ * The real server waits forever. Here a failed membership change may never be retried, yet every member must start
+ * eventually.
+ */
 const PATIENCE_MS = 3_000;
 
-/** `running`: of the others. */
+/** Resolves with the newest member list, preferring lists that contain `id`. `running` returns the other members. */
 export async function hear(
   id: NodeId,
   process: MemberProcess,
@@ -21,7 +24,7 @@ export async function hear(
     const heard = running().map(
       ({ slot, running: { node } }): Heard => ({
         members: node.machine.memberRecords(),
-        // One that has joined itself passes on what it has heard, before it has applied that.
+        // A member that joined passes on the list that it discovered, which may be ahead of its applied index.
         index: Math.max(node.core.appliedIndex, slot.heard?.index ?? 0),
       }),
     );

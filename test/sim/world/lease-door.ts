@@ -1,4 +1,4 @@
-/** The leases of a running member as clients reach them: the same way, and the same checks, as through its other door. */
+/** The lease API of a running member, as simulated clients call it, with the latency and checks of `KvEndpoint`. */
 import type {
   LeaseGrantReply,
   LeaseKeepAliveReply,
@@ -14,7 +14,7 @@ const headerOf = ({ header }: { readonly header: Header }): Header => header;
 export interface LeaseDoorParts {
   readonly door: Door;
   readonly leases: LeaseMember;
-  /** A client's wish to renew a lease is with the member from now on; the function is called when it is not any more. */
+  /** Records that the member is handling a keepalive for this lease. Call the returned function when it is done. */
   readonly renewing: (id: bigint) => () => void;
 }
 
@@ -37,7 +37,7 @@ export class LeaseDoor implements LeaseMember {
     return door.call(options, { name: 'leaseRevoke', isLinearizable: true, make, headerOf });
   }
 
-  /** The header is of before the answer, and of this member. */
+  /** Not linearizable: the member builds the header from its own state, before it responds. */
   keepAlive(id: bigint, options?: RequestOptions): Promise<LeaseKeepAliveReply> {
     const { door, leases, renewing } = this.#parts;
     const make = async (_: unknown, local: RequestOptions): Promise<LeaseKeepAliveReply> => {
@@ -58,7 +58,8 @@ export class LeaseDoor implements LeaseMember {
     const { door, leases } = this.#parts;
     const make = (_: unknown, local: RequestOptions): Promise<LeaseTimeToLiveReply> =>
       leases.timeToLive(request, local);
-    // What the leader says of the time shows in no revision; the keys are read here, and are never of the past.
+    // Not checked for linearizability: the remaining time comes from the leader and has no revision. The keys are read
+    // on this member and are never stale.
     return door.call(options, { name: 'leaseTimeToLive', isLinearizable: false, make, headerOf });
   }
 

@@ -1,4 +1,7 @@
-/** One member of the simulated cluster over all its lives, and one life of it: a process, from its start to its end. */
+/**
+ * A `Host` is a simulated member's machine and survives restarts. An `Incarnation` is one process on that host, from
+ * its start to its exit or crash.
+ */
 import type { LeaseMember } from '../../../server/member/lease-member.js';
 import type { NodeAuthMember } from '../../../server/member/auth/auth-member.js';
 import type { KvMember } from '../../../server/member/kv-member.js';
@@ -23,13 +26,13 @@ import type { WatchDoor } from './watch-door.js';
 
 export interface Life {
   readonly slot: Slot;
-  /** Of its release. */
+  /** The features that this process's release supports. */
   readonly features: Features;
   readonly process: MemberProcess;
   stage: 'booting' | 'running' | 'stopping';
-  /** Takes messages: from the node's start to its stop. */
+  /** Receives peer messages. Defined from the start of the node until its stop. */
   receiver: PeerReceiver | undefined;
-  /** Undefined while it boots. */
+  /** Undefined until startup completes. */
   running: Running | undefined;
 }
 
@@ -37,45 +40,43 @@ export interface Running {
   readonly node: RaftNode;
   readonly kv: KvMember;
   readonly auth: NodeAuthMember;
-  /** How clients reach it. */
   readonly door: Member;
-  /** How those who watch do. */
   readonly watches: WatchDoor;
   readonly leaseDoor: LeaseMember;
   readonly grantDoor: GrantTarget;
   readonly servedGrants: ServedGrants;
-  /** Those who wait there. */
+  /** Checks that this member wakes its waiters and observers. */
   readonly grantWaits: GrantWaits;
-  /** How clients of the SDK do. */
+  /** Serves the streams of SDK clients. */
   readonly sessions: SessionDoor;
   readonly watched: Watched;
   readonly sums: WatchedSums;
-  /** Where members are changed by the commands of the product. */
+  /** Defined only in runs with disk loss, which change membership through the real admin API. */
   readonly promotions: LearnerPromotion | undefined;
-  /** Where there is a quota. */
+  /** Defined only in runs with a storage quota. */
   readonly space: SpaceAlarm | undefined;
 }
 
-/** Where a crash that is due strikes: at the next such moment of the member. */
+/** A crash point. A scheduled crash happens when the member next reaches that point. */
 export type CrashMoment = WriteMoment | 'beforeSend' | 'afterSend' | 'beforeAnswer' | 'atChunk' | 'anywhere';
 
 export interface Slot {
   readonly id: NodeId;
   readonly disk: SimDisk;
   readonly identityFile: SimIdentityFile;
-  /** Its clock, in thousandths of true time. */
+  /** Rate of the host's monotonic clock, in thousandths of true time. */
   readonly clockRate: number;
-  /** For one that joins later. */
+  /** The member list that this member discovered when it joined. Undefined for initial members. */
   heard: Heard | undefined;
   life: Life | undefined;
   crashAt: CrashMoment | undefined;
-  /** The feature level that its release knows, from its next start on. */
+  /** The feature level of the installed release. A change takes effect at the next start. */
   level: number;
-  /** It has left for good: nobody starts it again. */
+  /** The member is permanently gone and is never restarted. */
   isGone: boolean;
 }
 
-/** Who the members are at an index of the log. */
+/** The member list as of a log index. */
 export interface Heard {
   readonly members: readonly MemberRecord[];
   readonly index: LogIndex;

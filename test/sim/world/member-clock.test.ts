@@ -32,7 +32,7 @@ describe('the clock of a member', () => {
     advance(time, 1000);
     expect(late).toHaveLength(399);
     expect(Math.min(...late)).toBeGreaterThanOrEqual(0);
-    // As late as the clock is coarse.
+    // A timer is late by no more than the resolution of the clock.
     expect(Math.max(...late)).toBeLessThan(0.01);
   });
 

@@ -1,27 +1,27 @@
 /**
- * Time and turns as one life of a member sees them. Its monotonic clock runs at a rate of its own, its wall clock jumps.
- * The process can be paused, as by SIGSTOP: then whatever comes due waits, in order. Its machine can sleep: then its monotonic
- * clock stands still, too, and only the wall clock goes on. It can end: then nothing of it ever runs again.
+ * A simulated process and its clocks. The monotonic clock runs at its own rate, and the wall clock can jump. While the
+ * process is paused (as by SIGSTOP), due callbacks queue up in order. While its machine is suspended, the monotonic
+ * clock stops too, and only the wall clock advances. After the process ends, none of its callbacks run.
  */
 import type { Clock, Timer } from '../../../server/lib/clock.js';
 import { UNITS_PER_MS, type VirtualTime } from './virtual-time.js';
 
-/** What a wall clock that is right shows when the world begins. */
+/** The correct wall-clock time at the start of every run. */
 export const WALL_START = Date.UTC(2020, 0, 1);
 
 export interface ProcessEvents {
-  /** Something ran inside the process. Whatever promises it settled have had no say yet. */
+  /** Called after a callback ran inside the process, before the microtasks that it queued. */
   ran(): void;
 }
 
 export interface ProcessClock {
-  /** In thousandths: 900 to 1100. */
+  /** Rate of the monotonic clock, in thousandths of true time: 900 to 1100. */
   readonly rate: number;
-  /** What the monotonic clock shows at true time zero, in units. */
+  /** The monotonic clock's reading at true time zero, in units of 1/1024 ms. */
   readonly start: number;
   /**
-   * The wall clock is kept in time from elsewhere, and shows so much more than the true one. Undefined: it begins anew with the process and
-   * goes as fast as the monotonic clock.
+   * If set, the wall clock is synchronized (as by NTP) and is this far ahead of true time. If undefined, it restarts
+   * with the process and runs at the rate of the monotonic clock.
    */
   readonly wallAheadMs?: number | undefined;
 }
@@ -29,16 +29,15 @@ export interface ProcessClock {
 export class MemberProcess implements Clock {
   readonly #time: VirtualTime;
   readonly #events: ProcessEvents;
-  /** Local time runs `rate`/1000 as fast as true time. */
   readonly #rate: number;
   #start: number;
-  /** What the monotonic clock shows while the machine sleeps. */
+  /** The frozen reading of the monotonic clock while the machine is suspended. */
   #asleepAt: number | undefined;
   readonly #isKeptInTime: boolean;
   #wallOffsetMs: number;
   #isEnded = false;
   #held: (() => void)[] | undefined;
-  /** When it last went on after a pause, in true milliseconds; -Infinity: it was never paused. */
+  /** When the process last resumed after a pause, in true ms. -Infinity if it was never paused. */
   resumedAtMs = -Infinity;
 
   constructor(time: VirtualTime, events: ProcessEvents, { rate, start, wallAheadMs }: ProcessClock) {
@@ -72,7 +71,7 @@ export class MemberProcess implements Clock {
     return this.#held !== undefined;
   }
 
-  /** Whatever the world does to the process passes through here. */
+  /** Runs `callback` inside the process: now, after the current pause, or never if the process has ended. */
   run(callback: () => void): void {
     if (this.#isEnded) return;
     if (this.#held !== undefined) {
@@ -83,7 +82,7 @@ export class MemberProcess implements Clock {
     this.#events.ran();
   }
 
-  /** Between true milliseconds and those of this clock. */
+  /** Converts a true time to this process's monotonic time, both in ms. */
   localMs(trueMs: number): number {
     return this.#localAt(Math.floor(trueMs * UNITS_PER_MS)) / UNITS_PER_MS;
   }
@@ -101,7 +100,9 @@ export class MemberProcess implements Clock {
     if (!this.#isEnded) this.#held ??= [];
   }
 
-  /** A pause of the whole machine. Timers of before come early then: whoever sets them has to look at the clock. */
+  /**
+   * Suspends the machine. Timers set earlier then fire too early by the monotonic clock, so callers must recheck it.
+   */
   sleep(): void {
     if (this.#isEnded || this.isPaused) return;
     this.pause();
@@ -131,7 +132,7 @@ export class MemberProcess implements Clock {
   #localAt(units: number): number {
     return this.#start + Math.floor((units * this.#rate) / 1000);
   }
-  /** The first true time at which the local clock shows `local` or more. */
+  /** Returns the first true time at which the monotonic clock reads at least `local`. */
   #trueAt(local: number): number {
     return Math.ceil(((local - this.#start) * 1000) / this.#rate);
   }

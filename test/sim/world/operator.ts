@@ -1,6 +1,7 @@
 /**
- * Whoever runs the cluster: moves leadership, and members in and out. As careful as people are told to be: a learner is
- * promoted once it has caught up, nobody is removed whom the rest needs for a quorum, and an id never comes back.
+ * A simulated operator who transfers leadership and changes membership directly on the leader's Raft node. It follows
+ * the usual rules: promote a learner only after it has caught up, never remove a member that the quorum needs, and
+ * never reuse an ID.
  */
 import type { Random } from '../../../server/lib/random.js';
 import type { ConfChange } from '../../../server/raft/membership.js';
@@ -11,15 +12,15 @@ import { pick } from '../plan/draws.js';
 import { switchOffLater } from './switch-off.js';
 import type { World } from './world.js';
 
-/** Members that a run ever has, beyond its first ones and its spares. */
+/** Maximum number of members that a run creates beyond its initial members and spares. */
 const REPLACEMENTS_MAX = 3;
-/** A learner with no more than this to catch up may vote. */
+/** A learner may be promoted when it is at most this many entries behind. */
 const PROMOTE_BEHIND_MAX = 10;
 
 export class Operator {
   readonly #world: World;
   readonly #idsMax: number;
-  /** Asked to be removed: whether that ever happens is for the cluster to say. */
+  /** Members whose removal was proposed. The proposal may never commit. */
   readonly #removed = new Set<NodeId>();
 
   constructor(world: World) {
@@ -47,11 +48,11 @@ export class Operator {
     const change = this.#drawChange(random, node.status());
     if (change === undefined) return;
     leader.process.run(() => {
-      // A process that was paused takes it later, maybe too late.
+      // A paused process runs this callback later, possibly after the fault phase has ended.
       if (!this.#world.isFaulty) return;
       const result = node.proposeConfChange(change);
       trace.event(
-        () => `m${node.id} is asked to ${change.kind} m${change.id}: ${result.ok ? 'taken' : result.reason}`,
+        () => `m${node.id} is asked to ${change.kind} m${change.id}: ${result.ok ? 'accepted' : result.reason}`,
         Number(node.id),
         Number(change.id),
         10,
@@ -72,7 +73,7 @@ export class Operator {
     return pick(random, choices)();
   }
 
-  /** A member that waits, or a new one; it is started with the change. */
+  /** Returns a change that adds a waiting spare, or else a new member, which it also starts. */
   #join(random: Random, conf: ConfState): ConfChange | undefined {
     const { slots } = this.#world;
     const known = [...conf.voters, ...conf.learners];
@@ -82,7 +83,7 @@ export class Operator {
     if (id === undefined) {
       if (slots.size >= this.#idsMax) return undefined;
       id = BigInt(slots.size + 1);
-      // Clients are there already, with clocks as slow as the fastest one so far allows for.
+      // The clients' clock rates were drawn against the fastest existing member, so a new member must not be faster.
       this.#world.start(this.#world.addSlot(id, this.#world.fastestRate));
     }
     return { kind: random.below(4) === 0 ? 'addVoter' : 'addLearner', id };

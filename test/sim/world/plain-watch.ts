@@ -1,4 +1,4 @@
-/** A watch stream straight from the member, as whoever runs inside its process reads it. */
+/** A watch stream that reads directly from the member, without gRPC, as in-process consumers do. */
 import type { StreamReader, WatchOutput, WatchSource, WatchStream } from '../../../server/member/member.js';
 import type { Outlet, ServedWatch } from './watch-line.js';
 import type { WatchAsk, WatchTold } from './watch-ports.js';

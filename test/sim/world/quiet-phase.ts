@@ -1,7 +1,7 @@
 /**
- * After the faults: everything is good for a random majority of the members, the others are dead or cut off for ever.
- * Then one leader must be found, fresh writes acknowledged through every member, all of them become equal, and nothing
- * be left waiting anywhere. Whatever keeps that from happening is a dead end.
+ * The liveness check that follows the fault phase. All faults end for a random majority of the members, while the
+ * others stay dead or partitioned. The majority must then elect a leader, acknowledge new writes through every member,
+ * converge to the same state, and have no pending work. A step that does not finish in time is a `liveness` violation.
  */
 import type { Random } from '../../../server/lib/random.js';
 import { describeConf } from '../../../server/raft/describe.js';
@@ -18,19 +18,19 @@ import { describeError, type World } from './world.js';
 import type { Target, Workload } from './workload-ports.js';
 
 const ELECTIONS_MAX = 20;
-/** The slowest clock runs at nine tenths of true time. */
+/** The slowest member clock runs at 90% of true time. */
 const SLOWEST_CLOCK = 0.9;
 const BOOT_MS_MAX = 10_000;
-/** Snapshots, catching up, and what waited for its own time-out before. */
+/** Time allowed for new writes to succeed. It covers snapshots, catching up and the timeouts of earlier requests. */
 const PROOF_MS_MAX = 60_000;
 const REST_MS_MAX = 60_000;
-/** No shorter lease is left in the end. */
+/** Every lease with a TTL up to this must have expired by the end of the run. */
 const LEASE_MS_MAX = 10_000;
-/** The longest that clients ask for. */
+/** The longest lock-delay that the workload requests. */
 const LOCK_DELAY_MS_MAX = 3000;
-/** The leader waits for a minute before it takes a member for gone. */
+/** The leader waits one minute before it clears the alarm of an unreachable member. */
 const ALARM_MS_MAX = 65_000;
-/** After its time, with a leader that stays. */
+/** How late a lease may expire under a stable leader. */
 const LEASE_LATE_MS_MAX = 3000;
 
 export class QuietPhase {
@@ -44,7 +44,7 @@ export class QuietPhase {
     this.#core = this.#drawCore();
   }
 
-  /** Reports what does not happen in time. */
+  /** Runs the steps in order and reports the first one that does not finish in time. */
   async run(faults: Faults, workload: Workload): Promise<void> {
     const world = this.#world;
     this.#heal(faults);
@@ -75,13 +75,15 @@ export class QuietPhase {
     return this.#world.running.filter(({ slot }) => this.#core.has(slot.id));
   }
 
-  /** A majority of every configuration that may be in force when all is sorted out, and whoever else is lucky. */
+  /**
+   * Picks the members that recover: a majority of every configuration that may still take effect, plus up to two more.
+   */
   #drawCore(): ReadonlySet<NodeId> {
     const order = shuffled(
       this.#random,
       [...this.#world.slots.values()].filter(({ isGone }) => !isGone),
     ).map(({ id }) => id);
-    // Members that are being replaced are missing already.
+    // In runs with disk loss, the members being replaced are already missing, so all others must recover.
     if (this.#world.plan.faults.diskLoss !== undefined) return new Set(order);
     const confs = possibleConfs(this.#world);
     const extra = this.#random.below(3);
@@ -104,19 +106,19 @@ export class QuietPhase {
     world.conditions.heal();
     world.clients.heal();
     faults.stop();
-    world.trace.event(() => `all is well from now on for ${[...this.#core].join(' ')}`, ...[...this.#core].map(Number));
+    world.trace.event(() => `faults end for members ${[...this.#core].join(' ')}`, ...[...this.#core].map(Number));
     const ids = [...world.slots.keys()];
     for (const slot of world.slots.values()) {
       slot.crashAt = undefined;
       if (this.#core.has(slot.id)) {
-        // All run the newer release in the end.
-        if (slot.life?.features.known === 0) world.end(slot.life, undefined, 'is updated');
+        // Every member ends up on the newer release.
+        if (slot.life?.features.known === 0) world.end(slot.life, undefined, 'is upgraded');
         world.start(slot);
         continue;
       }
       if (this.#random.below(2) === 0) {
         slot.isGone = true;
-        if (slot.life !== undefined) world.end(slot.life, drawCut(this.#random), 'is dead for good');
+        if (slot.life !== undefined) world.end(slot.life, drawCut(this.#random), 'is permanently dead');
         continue;
       }
       for (const id of ids) {
@@ -131,7 +133,7 @@ export class QuietPhase {
 
   async #allRun(): Promise<string | undefined> {
     const isUp = (): boolean => this.#members.filter(({ stage }) => stage === 'running').length === this.#core.size;
-    return (await this.#world.until(isUp, BOOT_MS_MAX + this.#electionsMs(3))) ? undefined : 'not every member runs';
+    return (await this.#world.until(isUp, BOOT_MS_MAX + this.#electionsMs(3))) ? undefined : 'not every member has started';
   }
 
   async #oneLeads(): Promise<string | undefined> {
@@ -139,20 +141,23 @@ export class QuietPhase {
     return isLed ? undefined : `no leader after ${ELECTIONS_MAX} election timeouts`;
   }
 
-  /** What was asked for before may still change the members for as long as it is tried. */
+  /** Waits for the request timeout, because an earlier membership request may still take effect until then. */
   async #changesEnd(): Promise<undefined> {
     if (this.#world.plan.faults.diskLoss === undefined) return;
     await this.#world.sleep((this.#members[0]?.running.node.requestTimeoutMs ?? 0) / SLOWEST_CLOCK);
   }
 
-  /** There is space everywhere, and who is gone needs none. */
+  /** Waits until all space alarms are cleared. The quota is lifted by now, and alarms of missing members expire. */
   async #alarmsEnd(): Promise<string | undefined> {
     const { reference } = this.#world.checks;
     const isOver = await this.#world.until(() => reference.now.alarms === '', ALARM_MS_MAX / SLOWEST_CLOCK, 50);
-    return isOver ? undefined : `alarms do not end: ${reference.now.alarms}`;
+    return isOver ? undefined : `alarms were not cleared: ${reference.now.alarms}`;
   }
 
-  /** One leads, has committed something of its own term and all changes of members, and those that count know it. */
+  /**
+   * Whether there is exactly one leader, it has committed an entry of its term and all membership changes, and all
+   * recovered members of its configuration follow it.
+   */
   get #isLed(): boolean {
     const leader = this.#leader;
     if (leader === undefined) return false;
@@ -176,14 +181,14 @@ export class QuietPhase {
       isProven = true;
     }, this.#broke);
     const isInTime = await this.#world.until(() => isProven, PROOF_MS_MAX + this.#electionsMs(ELECTIONS_MAX));
-    return isInTime ? undefined : 'fresh writes and reads are not answered through every member';
+    return isInTime ? undefined : 'new writes and reads do not succeed through every member';
   }
 
-  /** Those that belong to the cluster: whoever was removed, or never came in, answers nothing. */
+  /** The recovered members that are in the configuration. Removed members and unused spares serve no requests. */
   get #targets(): readonly Target[] {
     return this.#belonging.map(({ slot, running: { door, leaseDoor, grantDoor, watches } }) => ({
       id: slot.id,
-      /** Its disk may have failed before, and it notices and starts again only now. */
+      /** Looked up on each use, because the member may only now notice an earlier disk failure and restart. */
       get kv() {
         return slot.life?.running?.door ?? door;
       },
@@ -204,18 +209,18 @@ export class QuietPhase {
     return this.#members.filter(({ slot: { id } }) => conf.voters.includes(id) || conf.learners.includes(id));
   }
 
-  /** Nobody renews any more, and the leader stays: so leases end when they should. Long ones are not waited for. */
+  /** Waits until all short leases expire. Keepalives have stopped and the leader is stable, so none may be late. */
   async #leasesEnd(): Promise<string | undefined> {
     const { checks, plan } = this.#world;
     const isLeft = (): boolean =>
       checks.leases?.lives.some(({ ended, ttlMs }) => ended === undefined && ttlMs <= LEASE_MS_MAX) === true;
-    // What was asked for before may renew for as long as a member keeps trying.
+    // An earlier keepalive can still renew a lease for as long as a member retries it.
     const renewMs = this.#members[0]?.running.node.requestTimeoutMs ?? 0;
     const maxMs = (renewMs + plan.electionMs + LEASE_MS_MAX + LEASE_LATE_MS_MAX) / SLOWEST_CLOCK;
-    return (await this.#world.until(() => !isLeft(), maxMs, 20)) ? undefined : 'leases are there whose time is over';
+    return (await this.#world.until(() => !isLeft(), maxMs, 20)) ? undefined : 'some leases are past their TTL and have not expired';
   }
 
-  /** The leader lets time pass for as long as somebody is kept out. */
+  /** Waits until all lock-delays end. The leader must keep advancing cluster time while one is active. */
   async #lockDelaysEnd(): Promise<string | undefined> {
     const { grants } = this.#world.checks;
     const maxMs = (LOCK_DELAY_MS_MAX + LEASE_LATE_MS_MAX) / SLOWEST_CLOCK;
@@ -228,7 +233,7 @@ export class QuietPhase {
       this.#belonging.every(({ slot, running }) => isIdle(running) && slot.disk.openIterators === 0);
     const { requestTimeoutMs } = this.#members[0]?.running.node ?? { requestTimeoutMs: 0 };
     const maxMs = REST_MS_MAX + (2 * requestTimeoutMs) / SLOWEST_CLOCK;
-    return (await this.#world.until(isAtRest, maxMs, 20)) ? undefined : 'something is left waiting';
+    return (await this.#world.until(isAtRest, maxMs, 20)) ? undefined : 'a member still has pending work';
   }
 
   async #allEqual(): Promise<string | undefined> {
@@ -240,16 +245,16 @@ export class QuietPhase {
         return node.isServing && appliedIndex === last && commitIndex === last && lastIndex === last;
       });
     };
-    if (!(await world.until(isEqual, REST_MS_MAX, 20))) return 'the members do not become equal';
+    if (!(await world.until(isEqual, REST_MS_MAX, 20))) return 'the members do not converge';
     world.thorough();
     for (const { slot } of this.#belonging) {
-      if (slot.disk.hasFailed) world.report('failed-disk-stops', `m${slot.id} goes on although its disk has failed`);
+      if (slot.disk.hasFailed) world.report('failed-disk-stops', `m${slot.id} keeps running although its disk has failed`);
     }
     this.#checkMembers();
     return this.#historiesEqual();
   }
 
-  /** The state lists those that the configuration has. */
+  /** Checks that each member's list of members matches the reference state and the Raft configuration. */
   #checkMembers(): void {
     const { checks, plan } = this.#world;
     const { members, now } = checks.reference;
@@ -265,7 +270,7 @@ export class QuietPhase {
   }
 
   async #historiesEqual(): Promise<string | undefined> {
-    // Of one revision: leases may still end meanwhile.
+    // Hash at a fixed revision, because leases may still expire in the meantime.
     const { revision } = this.#world.checks.reference.now;
     const hashes = new Map<string, NodeId>();
     let open = 0;
@@ -295,7 +300,7 @@ export class QuietPhase {
       isOver = true;
       for (const { checker, message } of findings) this.#world.report(checker, message);
     }, this.#broke);
-    return (await this.#world.until(() => isOver, PROOF_MS_MAX + REST_MS_MAX)) ? undefined : 'no judgement is reached';
+    return (await this.#world.until(() => isOver, PROOF_MS_MAX + REST_MS_MAX)) ? undefined : 'the final reads and history checks did not finish';
   }
 
   readonly #broke = (error: unknown): void => this.#world.report('exception', describeError(error));
@@ -324,7 +329,7 @@ export class QuietPhase {
 function isIdle({ node }: Running): boolean {
   const { proposals, reads, leases, writes } = node.queues();
   const { uncommittedBytes, waitingReads } = node.status();
-  // Who reads history holds compaction up.
+  // A pending history read blocks compaction.
   const { removedRevision, compactedRevision } = node.machine;
   const isCompacted = removedRevision >= compactedRevision;
   return isCompacted && proposals + reads + leases + writes + uncommittedBytes + waitingReads === 0;

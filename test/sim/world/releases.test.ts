@@ -4,7 +4,7 @@ import { drawPlan } from '../plan/draw-plan.js';
 import type { Plan } from '../plan/plan-types.js';
 import { runPlan } from '../runner/run-seed.js';
 
-/** Short, and with nothing in it but members that come and go. */
+/** A short run whose only faults are restarts, release changes, membership changes and leadership transfers. */
 const shape: Partial<Plan> = {
   voters: 3,
   spares: 1,
@@ -22,7 +22,7 @@ const shape: Partial<Plan> = {
 
 const SEEDS = [8, 14, 18];
 
-it('members of two releases agree on the level, and those that went back too late stop', async () => {
+it('members of two releases agree on the level, and a member that was downgraded too late stops', async () => {
   const story: string[] = [];
   for (const seed of SEEDS) {
     const { violation } = await runPlan({ ...drawPlan(seed), ...shape }, { trace: (line) => story.push(line) });

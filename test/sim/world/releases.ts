@@ -1,6 +1,6 @@
 /**
- * Members of two releases in one cluster, updated and rolled back while it runs. A compaction stands for the command that
- * only the newer one knows: an older member must never have to apply it.
+ * Simulates a mixed-version cluster, with upgrades and downgrades while it runs. Compaction stands in for a command
+ * that only the newer release supports: a member on the older release must never have to apply it.
  */
 import type { Random } from '../../../server/lib/random.js';
 import { LEVEL_RAISED } from '../../../server/node/propose/cluster-level.js';
@@ -17,7 +17,7 @@ import type { Trace } from './trace.js';
 const OLD_LEVEL = 0;
 const NEW_LEVEL = 1;
 
-/** What there is to see of the world. */
+/** The parts of `World` that `Releases` uses. */
 export interface ReleasesWorld {
   readonly plan: Plan;
   readonly slots: ReadonlyMap<NodeId, Slot>;
@@ -45,12 +45,12 @@ export class Releases {
     });
   }
 
-  /** Of a member that was never started. */
+  /** Returns the feature level of the release that is first installed on a member. */
   firstLevel(id: NodeId): number {
     return this.#strength === undefined ? NEW_LEVEL : drawLevel(streamOf(this.#world.plan.seed, `release ${id}`));
   }
 
-  /** A start is the moment at which an operator changes the release. */
+  /** Returns the features of a member that is starting. The operator may change its release at this point. */
   atStart(slot: Slot): Features {
     if (this.#strength === undefined) return FEATURES;
     const random = streamOf(this.#world.plan.seed, `release ${slot.id} ${this.#world.counts.boots}`);
@@ -65,7 +65,9 @@ export class Releases {
     return { known: level, levelOf };
   }
 
-  /** It was rolled back too late: its operator reads why it has stopped, and updates it. */
+  /**
+   * Returns whether `error` means that the member was downgraded too late. If so, upgrades it, as its operator would.
+   */
   isTooOld({ slot, features }: Life, error: unknown): boolean {
     const isRefusal = error instanceof Error && /feature level/.test(error.message);
     if (features.known === NEW_LEVEL || !isRefusal) return false;
@@ -73,19 +75,19 @@ export class Releases {
     return true;
   }
 
-  /** Counts anew, at the moment at which a leader raises the level, whether every member knows it. */
+  /** Inspects a member's log message. When a leader raises the feature level, checks that every member supports it. */
   logged(id: NodeId, message: string): void {
     if (this.#strength === undefined || message !== LEVEL_RAISED) return;
     const { slots, report } = this.#world;
     const conf = slots.get(id)?.life?.running?.node.core.conf;
     for (const member of [...(conf?.voters ?? []), ...(conf?.learners ?? [])]) {
       const known = slots.get(member)?.life?.features.known;
-      if (known !== NEW_LEVEL) report('level-known', `m${id} raises the level, m${member} knows ${known ?? 'nothing'}`);
+      if (known !== NEW_LEVEL) report('level-known', `m${id} raises the feature level, but m${member} supports ${known ?? 'nothing'}`);
     }
   }
 }
 
-/** Mostly the newer one: what it brings is used only while all members have it. */
+/** Prefers the newer release, because its features are used only while all members run it. */
 function drawLevel(random: Random): number {
   return random.below(4) === 0 ? OLD_LEVEL : NEW_LEVEL;
 }

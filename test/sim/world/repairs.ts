@@ -1,6 +1,7 @@
 /**
- * Disks that are lost for good, and what the product does about them: a member never comes back under its old id, a new one takes its
- * place. Whoever runs the cluster asks any member for that, again and again, and adds and removes others in between.
+ * Injects permanent disk loss and repairs it through the real admin API. A member that lost its disk never returns
+ * under its ID: the simulated operator asks random members to replace it until that succeeds, and adds and removes
+ * other members in between.
  */
 import type { Random } from '../../../server/lib/random.js';
 import type { MemberChange } from '../../../server/member/member.js';
@@ -14,15 +15,15 @@ import { drawCut } from './sim-disk.js';
 import { switchOffLater } from './switch-off.js';
 import type { World } from './world.js';
 
-/** Beyond the first members and the spares. */
+/** Maximum number of members that a run creates beyond its initial members and spares. */
 const NEWCOMERS_MAX = 12;
 const ASK_AGAIN_MS = { from: 100, to: 10_000 } as const;
 
 export class Repairs {
   readonly #world: World;
-  /** Asked to be removed: that may still happen at any time. */
+  /** Members whose removal was requested. It may still take effect at any time. */
   readonly #leaving = new Set<NodeId>();
-  /** One after the other. */
+  /** The member being added. Only one is added at a time. */
   #joining: NodeId | undefined;
 
   constructor(world: World) {
@@ -37,7 +38,7 @@ export class Repairs {
     slot.isGone = true;
     trace.event(() => `m${slot.id} loses its disk`, Number(slot.id), 12);
     if (slot.life !== undefined) this.#world.end(slot.life, drawCut(random), 'is gone');
-    // A damaged disk is lost, too, if its member says that it is damaged.
+    // A corrupt disk is handled like a lost one, provided that the member detects the corruption. Check that it does.
     startOnRottenDisk(this.#world, slot);
     const successor = this.#newcomer();
     if (successor === undefined) return;
@@ -63,8 +64,9 @@ export class Repairs {
   }
 
   /**
-   * Whether more members are there than are gone, without this one, whatever comes of all that was asked for. Then those that are there
-   * are a majority, and one of them has each committed entry.
+   * Returns whether the cluster survives the loss of member `id`: in every configuration that may take effect, the
+   * remaining voters must outnumber the lost members. They then form a majority, so one of them has each committed
+   * entry.
    */
   #staysRepairable(id: NodeId): boolean {
     const isGone = (member: NodeId): boolean => member === id || this.#world.slots.get(member)?.isGone === true;
@@ -74,7 +76,7 @@ export class Repairs {
     );
   }
 
-  /** It runs, and waits for the cluster to add it. */
+  /** Creates and starts a member that waits to be added. Returns undefined at the limit. */
   #newcomer(): Slot | undefined {
     const { plan, slots, fastestRate } = this.#world;
     if (slots.size >= plan.voters + plan.spares + NEWCOMERS_MAX) return undefined;

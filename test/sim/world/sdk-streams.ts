@@ -1,6 +1,5 @@
 /**
- * The streams of clients of the SDK besides those of sessions: renewals, observations and watches, through the real services
- * from the bytes of requests to the bytes of answers.
+ * Serves the keepalive, observe and watch streams of SDK clients with the real services, including protobuf encoding.
  */
 import type { CallStatus, Metadata as ClientMetadata } from '../../../client/transport/transport.js';
 import { silentLogger } from '../../../server/lib/logger.js';
@@ -28,11 +27,11 @@ import { memberAuth, memberDoor, noCredentials } from '../../server/rpc/open-aut
 
 const OK: CallStatus = { name: 'OK', text: '', wasSent: true };
 const LIMITS = { maxRequestBytes: 1_572_864, maxTxnOps: 128 };
-/** As members do it: longer than any run. */
+/** The server's default watch progress interval, which is longer than any run. */
 const PROGRESS_MS = 600_000;
 
 export interface SdkStreamsOptions {
-  /** A client's wish to renew a lease is with the member from now on; the function is called when it is not any more. */
+  /** Records that the member is handling a keepalive for this lease. Call the returned function when it is done. */
   readonly renewing: (lease: bigint) => () => void;
   readonly electionMs: number;
   readonly random: Random;
@@ -67,7 +66,7 @@ export class SdkStreams {
     serveWatches({ streams, source: member, clock, random, measures, progressIntervalMs, ends, fragmentBytes });
   }
 
-  /** Undefined: there is no such stream. */
+  /** Opens a stream. Returns undefined if the method is unknown. */
   open(method: string, metadata: ClientMetadata, outlet: StreamOutlet): ServedStream | undefined {
     const serve = this.#methods.streams.get(method);
     return serve === undefined ? undefined : new SimulatedStream(serve, metadata, outlet);

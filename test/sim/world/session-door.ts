@@ -1,7 +1,4 @@
-/**
- * A running member as clients of the SDK reach it: the real exchanges, from the bytes of requests to the bytes of replies,
- * and nothing between them and the lines of this world.
- */
+/** Connects the simulated streams of SDK clients to a member's real session handler, including protobuf encoding. */
 import type { CallStatus, Metadata } from '../../../client/transport/transport.js';
 import { silentLogger } from '../../../server/lib/logger.js';
 import type { GrantMember } from '../../../server/member/grant-member.js';
@@ -28,9 +25,9 @@ export interface SessionDoorParts {
   readonly grants: GrantMember;
   readonly sessions: SessionMember;
   readonly process: MemberProcess;
-  /** The process may die here. */
+  /** Called just before a response is sent. The member may crash here. */
   readonly answering: () => void;
-  /** Undefined: nobody opens any others than those of sessions. */
+  /** Undefined if the clients of this run open only session streams. */
   readonly streams: SdkStreamsOptions | undefined;
 }
 
@@ -83,7 +80,7 @@ export class SessionDoor implements StreamMember {
     return !this.process.isEnded;
   }
 
-  /** The member stops: it says so on every stream. */
+  /** Ends every stream because the member is shutting down. */
   stop(): void {
     void this.#gate.close();
     this.#longCalls.stop();

@@ -44,7 +44,7 @@ function newProcess(time: VirtualTime): MemberProcess {
   return new MemberProcess(time, { ran: () => undefined }, { rate: 1000, start: 0 });
 }
 
-/** Until `work` is settled or time has gone on by `maxMs`. */
+/** Runs the simulation until `work` settles or `maxMs` has passed. */
 async function runFor(made: Fixture, work: Promise<unknown>, maxMs = 1000): Promise<'settled' | 'open'> {
   let isOver = false;
   let state: 'settled' | 'open' = 'open';
@@ -69,7 +69,7 @@ async function write(made: Fixture, name: string, value: string, sync: boolean):
   await work;
 }
 
-/** The power goes, and comes again. */
+/** Cuts the power and reopens the engine. Returns the number of lost blocks. */
 async function cut(made: Fixture, kind: CutKind, seed = 1): Promise<number> {
   made.process.end();
   const lost = made.disk.cut(seededRandom(seed), kind);
@@ -85,7 +85,7 @@ async function values(made: Fixture, ...names: readonly string[]): Promise<strin
   return (await work).map((record) => record?.subarray(4).toString() ?? '-').join('');
 }
 
-/** A block for each call, as a write lane would never leave them: what the disk itself does to them. */
+/** Writes one unsynced block per name directly to the disk, bypassing the engine's write queue. */
 async function blocks(made: Fixture, ...all: readonly string[]): Promise<void> {
   for (const name of all) await runFor(made, made.disk.write(made.process, [[put(name, name)]], false));
 }
@@ -136,7 +136,7 @@ describe('a power cut', () => {
     expect(await values(made, 'a', 'b')).toBe('1-');
   });
 
-  it('never comes between the write lane and its promise: what is kept is a prefix of the calls', async () => {
+  it('keeps a prefix of the writes made through the engine, including all synced ones', async () => {
     for (let seed = 1; seed <= 60; seed += 1) {
       const made = await fixture();
       const moments: WriteMoment[] = ['beforeWrite', 'beforeSync', 'afterSync'];
@@ -173,7 +173,7 @@ describe('a power cut', () => {
 });
 
 describe('a process that ends', () => {
-  it('hears of nothing any more, and what it has not written never takes effect', async () => {
+  it('gets no more callbacks, and its pending writes never take effect', async () => {
     const made = await fixture();
     const work = made.engine.write([put('a', '1')], { sync: true });
     made.process.end();
@@ -218,7 +218,7 @@ describe('a disk that fails', () => {
       errors -= 1;
       return errors === 0 ? new EngineError('IO', 'broken') : undefined;
     };
-    // Not through the engine, which would never write again.
+    // Write directly to the disk, because the engine refuses all writes after a failure.
     const first = made.disk.write(made.process, [[put('a', '1')]], true);
     await runFor(
       made,

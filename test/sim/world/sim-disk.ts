@@ -1,8 +1,8 @@
 /**
- * The disk of one member over all its lives, as the bindings of real engines leave it. Blocks (one for each call of the
- * write lane) take effect in order; a sync makes durable what took effect before it. Power cuts take any of the others,
- * an early one and not a later one too: the engines skip what is missing in their logs. A block is atomic by its own
- * checksum: torn means absent. Nothing that a failed sync left behind becomes durable by a later one.
+ * The disk of one member, which survives restarts and behaves like the real storage engines. Each write call is one
+ * block. Blocks take effect in order, and a sync makes all earlier blocks durable. A power cut may lose any unsynced
+ * block, even while it keeps a later one, because the engines skip gaps in their logs. A torn block fails its checksum
+ * and counts as lost. A block whose sync failed does not become durable through a later sync.
  */
 import { type ByteString, byteStringFrom } from '../../../server/lib/bytes.js';
 import { createDeferred } from '../../../server/lib/deferred.js';
@@ -13,41 +13,41 @@ import { DurableImage, type EntryBook } from '../checks/durable-image.js';
 import type { MemberProcess } from './member-clock.js';
 import type { VirtualTime } from './virtual-time.js';
 
-/** The moments of a write at which a process may die. */
+/** The points in a write at which a process may crash. */
 export type WriteMoment = 'beforeWrite' | 'beforeSync' | 'afterSync';
 
-/** What the world does to a disk. Times in true ms. */
+/** The latencies and faults of one disk. Times are in true ms. */
 export interface DiskWeather {
   writeMs(): number;
   syncMs(): number;
   readMs(): number;
-  /** Decides when the operation takes effect. Undefined: it goes well. */
+  /** Called when a write is about to take effect. Returns the error to fail it with, or undefined. */
   writeError(): EngineError | undefined;
   syncError(): EngineError | undefined;
-  /** The process of the writer may die here; then nothing of the write goes on. */
+  /** Called at each crash point of a write. If the process crashes here, the rest of the write does not happen. */
   reached(moment: WriteMoment): void;
-  /** A read was answered after a read or a write that was asked for later. */
+  /** Called when a read completes after an operation that was issued later. */
   readOvertaken(): void;
 }
 
 export interface DiskEvents {
-  /** `image` holds more than before: `blocks` of them. */
+  /** Called after a sync has added `blocks` blocks to the durable `image`. */
   synced(image: DurableImage, blocks: number): void;
-  /** The power went: `image` is what is left, `before` what was durable by then. */
+  /** Called after a power cut. `image` is what survived, and `before` is what was durable before the cut. */
   cut(image: DurableImage, before: DurableImage): void;
   mix(number: number): void;
 }
 
-/** Which unsynced blocks a cut leaves. */
+/** Which unsynced blocks survive a power cut: none, all, a prefix, a suffix or a random subset. */
 export const CUT_KINDS = ['none', 'all', 'first', 'last', 'some'] as const;
 export type CutKind = (typeof CUT_KINDS)[number];
 
 interface Block {
   readonly ops: readonly EngineOp[];
-  /** What stood there before, in the order of the operations. */
+  /** The previous value for each operation, used to undo the block. */
   readonly before: readonly (Buffer | undefined)[];
   readonly keys: readonly ByteString[];
-  /** A sync of it failed: the kernel has forgotten that it is not on the disk. */
+  /** A sync of this block failed. The kernel has marked it clean, although it is not on the disk. */
   isForgotten: boolean;
 }
 
@@ -56,18 +56,18 @@ export class SimDisk {
   readonly #weather: DiskWeather;
   readonly #events: DiskEvents;
   readonly #book: EntryBook;
-  /** What reads see. */
+  /** The current contents, including unsynced writes. */
   readonly #table = new Map<ByteString, Buffer>();
   #sortedKeys: ByteString[] | undefined;
   #unsynced: Block[] = [];
   #image: DurableImage;
   #bytes = 0;
-  /** Nobody counts any more on what it holds. */
+  /** A bit was flipped on purpose, so the contents are no longer checked. */
   #isRotten = false;
-  /** Reads and writes are numbered as they are asked for. */
+  /** Sequence number of the latest read or write, used to detect reordering. */
   #asked = 0;
   #lastAnswered = 0;
-  /** An operation of the life that uses the disk now has failed. */
+  /** An operation has failed since the disk was last opened. */
   #hasFailed = false;
   #user: MemberProcess | undefined;
   #openIterators = 0;
@@ -80,7 +80,7 @@ export class SimDisk {
     this.#image = new DurableImage(book);
   }
 
-  /** What a power cut surely leaves. */
+  /** The contents that are certain to survive a power cut. */
   get image(): DurableImage {
     return this.#image;
   }
@@ -93,12 +93,12 @@ export class SimDisk {
   get bytes(): number {
     return this.#bytes;
   }
-  /** Of the life that uses the disk now. */
+  /** The number of iterators that the current process has open. */
   get openIterators(): number {
     return this.#openIterators;
   }
 
-  /** A process opens the engine: whatever it finds is written to new, synced files. */
+  /** Opens the disk for a process. Like engine recovery, this makes everything that it finds durable. */
   open(process: MemberProcess): void {
     if (this.#user?.isEnded === false) throw new EngineError('LOCKED', 'the disk is in use by another process');
     this.#user = process;
@@ -112,7 +112,7 @@ export class SimDisk {
     this.#user = undefined;
   }
 
-  /** Loses power. Whoever uses the disk must have ended. Answers how many blocks were lost. */
+  /** Simulates a power cut and returns the number of lost blocks. The process that uses the disk must have ended. */
   cut(random: Random, kind: CutKind): number {
     const blocks = this.#unsynced;
     this.#unsynced = [];
@@ -149,7 +149,7 @@ export class SimDisk {
     return this.read(process, () => keys.map((key) => this.#table.get(byteStringFrom(key))));
   }
 
-  /** The pairs of the range as they are now, in order. */
+  /** Returns the current key-value pairs in the range, sorted by key. */
   entries(gte: ByteString, lt: ByteString): readonly (readonly [ByteString, Buffer])[] {
     this.#sortedKeys ??= [...this.#table.keys()].sort();
     const keys = this.#sortedKeys;
@@ -167,7 +167,7 @@ export class SimDisk {
     return this.#table.get(key);
   }
 
-  /** One bit of what is stored there changes, and nobody is told. */
+  /** Silently flips one random bit of the value stored under `key`. */
   rot(key: ByteString, random: Random): void {
     const rotten = Buffer.from(this.#table.get(key) ?? []);
     if (rotten.length === 0) return;
@@ -184,7 +184,7 @@ export class SimDisk {
     this.#openIterators -= 1;
   }
 
-  /** An answer that takes its time; those that were asked later may come before it. */
+  /** Resolves with `answer()` after a random read latency. Reads may complete out of order. */
   read<T>(process: MemberProcess, answer: () => T): Promise<T> {
     const done = createDeferred<T>();
     this.#asked += 1;
@@ -208,8 +208,8 @@ export class SimDisk {
   }
 
   /**
-   * The disk works on while a process is paused, which hears of it when it runs again; for one that ended, it stops.
-   * Work that throws an EngineError has failed.
+   * Runs `work` after `ms`, unless the process has ended. The disk keeps working while the process is paused. If `work`
+   * throws an EngineError, the operation is rejected with it.
    */
   #later(process: MemberProcess, ms: number, reject: (error: Error) => void, work: () => void): void {
     this.#time.after(ms, () => {
@@ -237,7 +237,7 @@ export class SimDisk {
     for (const op of ops) if (op.type === 'put') this.#events.mix(checksumOf(op.value));
   }
 
-  /** Makes durable what took effect, but for what an earlier sync has failed on. */
+  /** Makes all unsynced blocks durable, except those whose earlier sync failed. */
   protected sync(): void {
     const durable = this.#unsynced.filter(({ isForgotten }) => !isForgotten);
     this.#unsynced = this.#unsynced.filter(({ isForgotten }) => isForgotten);
@@ -292,7 +292,7 @@ export function drawCut(random: Random): CutKind {
   return pick(random, CUT_KINDS);
 }
 
-/** Of a stored record: its own first four bytes, over its key and all of its content. */
+/** Returns the checksum of a stored record: its first four bytes, which cover its key and contents. */
 function checksumOf(record: Buffer): number {
   return record.length < 4 ? record.length : record.readInt32BE(0);
 }

@@ -1,4 +1,4 @@
-/** The real engine, with all its guards and its write lane, above a simulated disk: as one process opened it. */
+/** Returns the real storage engine wrapper, with its guards and write queue, on a simulated disk, for one process. */
 import { type ByteString, byteStringFrom, bytesFrom } from '../../../server/lib/bytes.js';
 import type { BindingIterator, EngineBinding } from '../../../server/storage/engine/engine-binding.js';
 import { type Engine, engineLimits, type EngineOp, type KeyRange } from '../../../server/storage/engine/engine.js';
@@ -41,7 +41,7 @@ class SimBinding implements EngineBinding {
   }
 
   async compactRange(): Promise<void> {
-    // Deleted entries hold no memory here.
+    // The simulated disk frees deleted entries at once.
   }
 
   async allocatedBytes(): Promise<number> {
@@ -49,7 +49,7 @@ class SimBinding implements EngineBinding {
   }
 
   async checkFiles(): Promise<void> {
-    // Its disks change bits while members are down: a start has to notice.
+    // There are no files to scrub. Bits flip only while a member is down, and startup must detect that.
   }
 }
 

@@ -1,4 +1,6 @@
-/** The identity file of a simulated member: a write takes its time, and a crash leaves the old text or the new one. */
+/**
+ * The identity file of a simulated member. A write has latency and is atomic: a crash leaves the old or the new text.
+ */
 import type { IdentityFile } from '../../../server/storage/data-dir/identity.js';
 import type { MemberProcess } from './member-clock.js';
 import type { SimDisk } from './sim-disk.js';

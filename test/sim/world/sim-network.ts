@@ -1,6 +1,6 @@
 /**
- * The network between the members: streams that keep their order until the weather is bad, links that are cut in one
- * direction or both, slow ones, and messages that are lost, doubled, held up or come back long after they were sent.
+ * The network between the members. Without faults it delivers in order. It can cut links in one or both directions,
+ * slow them down, and lose, duplicate, delay or replay messages.
  */
 import { assertNever } from '../../../server/lib/assert.js';
 import type { Random } from '../../../server/lib/random.js';
@@ -20,7 +20,7 @@ export interface NetworkPorts {
   readonly trace: Trace;
   readonly counts: FaultCounts;
   lifeOf(id: NodeId): Life | undefined;
-  /** A process has just taken the message. */
+  /** Called after a member's process has handled a message. */
   received(life: Life, message: PeerMessage): void;
 }
 
@@ -33,31 +33,31 @@ interface Envelope<M = TracedMessage> {
 }
 
 interface Link {
-  /** How many partitions cut it. */
+  /** The number of active partitions that cut this link. */
   cuts: number;
-  /** Added to every message, by all slow spells together. */
+  /** Extra latency of every message: the sum of all active slowdowns. */
   slowMs: number;
-  /** When the last message of each stream arrives, in units: later ones come after it. */
+  /** Arrival time of the latest message on each channel, in time units. Ordered messages never arrive before it. */
   readonly lastAt: Record<PeerLane, number>;
 }
 
 const LATENCY_MS = { from: 0.1, to: 1 } as const;
-/** How bad it gets at full strength. */
+/** Probabilities and delays at fault strength 1. */
 const WORST = { loss: 0.3, duplication: 0.1, delay: 0.3, delayMs: 5000, replay: 0.02 } as const;
-/** Of old messages, so many are remembered. */
+/** The number of old messages kept for replay. */
 const REMEMBERED = 256;
 
 export class SimNetwork {
   readonly #ports: NetworkPorts;
   readonly #plan: Plan;
   readonly #random: Random;
-  /** For comparisons of states: runs are what they were before there were any. */
+  /** A separate random stream for state hash messages, so that they do not change the runs of existing seeds. */
   readonly #aside: Random;
-  /** Whether messages travel as bytes in this run. It is dear, and what arrives is the same, or should be. */
+  /** Whether this run encodes and decodes every message. That is slow, so only a quarter of the runs do it. */
   readonly #isOnWire: boolean;
   readonly #links = new Map<number, Link>();
   readonly #old: Envelope[] = [];
-  /** Only while it is: losses, duplicates, delays and replays. */
+  /** Messages are lost, duplicated, delayed and replayed only while this is true. */
   isFaulty = true;
 
   constructor(plan: Plan, ports: NetworkPorts) {
@@ -98,7 +98,7 @@ export class SimNetwork {
     this.#link(from, to).slowMs += ms;
   }
 
-  /** For what travels beside the messages: a snapshot's chunks, broken connections. */
+  /** Draws a latency for traffic other than messages: snapshot chunks and connection resets. */
   latencyMs(from: NodeId, to: NodeId): number {
     return between(this.#random, LATENCY_MS.from, LATENCY_MS.to) + this.#link(from, to).slowMs;
   }
@@ -124,7 +124,7 @@ export class SimNetwork {
     time.at(at, () => this.#deliver(envelope));
   }
 
-  /** The same weather, drawn apart. */
+  /** Sends a state hash message with the same faults as other messages, but drawn from the separate random stream. */
   #postAside({ from, to, message }: Envelope<StateCheck>, link: Link): void {
     const { time, trace } = this.#ports;
     const { messageLoss = 0, messageDelay = 0, messageDuplication = 0 } = this.isFaulty ? this.#plan.faults : {};

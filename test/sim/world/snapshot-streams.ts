@@ -1,6 +1,6 @@
 /**
- * Snapshots on their way, chunk by chunk, from one process to another. A stream ends with its connection, at both ends:
- * when a process dies, a link is cut or nothing moves for too long. An answer may be lost although all has arrived.
+ * Transfers snapshots between members, chunk by chunk. A transfer fails at both ends when a process dies, a link is cut
+ * or it stalls. The receiver's response may be lost even though all chunks arrived.
  */
 import { createDeferred, type Deferred } from '../../../server/lib/deferred.js';
 import type { OutgoingSnapshot } from '../../../server/node/ports.js';
@@ -8,7 +8,7 @@ import type { NodeId } from '../../../server/raft/types.js';
 import type { Life } from './life.js';
 import type { VirtualTime } from './virtual-time.js';
 
-/** As the transport of a real member gives up. */
+/** A transfer that makes no progress for this long fails, as in the real transport. */
 const STALL_MS = 30_000;
 
 export interface StreamPorts {
@@ -16,7 +16,7 @@ export interface StreamPorts {
   lifeOf(id: NodeId): Life | undefined;
   isCut(from: NodeId, to: NodeId): boolean;
   latencyMs(from: NodeId, to: NodeId): number;
-  /** Before a chunk arrives. The stream may be cut here, and the receiver may die. */
+  /** Called before a chunk arrives. The transfer may be cut here, and the receiver may crash. */
   chunkDue(from: Life, to: Life): 'arrives' | 'cut';
   installed(from: NodeId, to: NodeId, index: number): void;
 }
@@ -25,7 +25,7 @@ interface Stream {
   readonly from: Life;
   readonly to: Life;
   readonly inbox: ChunkInbox;
-  /** Rejects in the sender's process when the stream breaks. */
+  /** Rejects in the sender's process when the transfer fails. */
   readonly broken: Deferred<never>;
 }
 
@@ -37,7 +37,10 @@ export class SnapshotStreams {
     this.#ports = ports;
   }
 
-  /** Called in the sender's process. Resolves there with what the receiver answered. */
+  /**
+   * Sends a snapshot. Must be called in the sender's process, and resolves there with the index that the receiver
+   * reports.
+   */
   async send(from: Life, toId: NodeId, snapshot: OutgoingSnapshot): Promise<number> {
     const to = this.#ports.lifeOf(toId);
     if (to?.receiver === undefined || this.#isCut(from, to)) throw new Error('unreachable');
@@ -66,7 +69,7 @@ export class SnapshotStreams {
     }
   }
 
-  /** The process of `life` is gone. */
+  /** Fails all transfers from or to a process that has ended. */
   lifeEnded(life: Life): void {
     for (const stream of this.#streams) if (stream.from === life || stream.to === life) this.#break(stream);
   }
@@ -78,7 +81,10 @@ export class SnapshotStreams {
     }
   }
 
-  /** Resolves in the sender's process when the chunk, or the end of the stream, has arrived. */
+  /**
+   * Sends one chunk, or the end of the stream if `chunk` is undefined. Resolves in the sender's process after it
+   * arrives.
+   */
   #carry(stream: Stream, chunk: Buffer | undefined, answer: Deferred<number> | undefined, term: number): Promise<void> {
     const { from, to, inbox } = stream;
     const arrived = createDeferred<void>();
@@ -124,7 +130,7 @@ export class SnapshotStreams {
     });
   }
 
-  /** Both ends hear of it, each in its own process. */
+  /** Fails the transfer and notifies both ends, each in its own process. */
   #break(stream: Stream): void {
     const { from, to, inbox, broken } = stream;
     this.#streams.delete(stream);
@@ -141,7 +147,7 @@ export class SnapshotStreams {
   }
 }
 
-/** Chunks that have arrived and are not taken yet. */
+/** Queue of chunks that have arrived and that the receiver has not read yet. */
 class ChunkInbox implements AsyncIterable<Buffer> {
   readonly #chunks: Buffer[] = [];
   #end: 'open' | 'ended' | Error = 'open';

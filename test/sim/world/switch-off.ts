@@ -1,14 +1,13 @@
-/** What becomes of a member that was asked to be removed. */
 import type { Random } from '../../../server/lib/random.js';
 import { membersOf } from '../../../server/raft/membership.js';
 import type { NodeId } from '../../../server/raft/types.js';
 import { longTail } from '../plan/draws.js';
 import type { World } from './world.js';
 
-/** It is switched off within this, or goes on to think that it belongs to the cluster. */
+/** The longest time that a removed member keeps running, possibly unaware of its removal. */
 const REMOVED_RUNS_MS = 20_000;
 
-/** Only once the cluster has agreed: until then the member may be needed. */
+/** Shuts a member down for good after a random delay, but only if its removal has committed by then. */
 export function switchOffLater(world: World, random: Random, id: NodeId): void {
   world.time.after(longTail(random, 100, REMOVED_RUNS_MS), () => {
     if (!world.isFaulty) return;

@@ -1,6 +1,6 @@
 /**
- * What happened, as a hash and, for whoever wants it, as a story. Everything goes into the hash as numbers; the text of a
- * line is made only when somebody takes it.
+ * The trace of a run: always a hash, and optionally text lines. Events are hashed as numbers, so the text of a line is
+ * built only if there is a reader.
  */
 import { UNITS_PER_MS, type VirtualTime } from './virtual-time.js';
 
@@ -20,14 +20,16 @@ export class Trace {
     return hex(this.#high) + hex(this.#low);
   }
 
-  /** The text is for people; `numbers` say the same, and all that the text leaves out, to the hash. */
+  /**
+   * Records an event. Only the time and `numbers` are hashed, so they must identify the event. `text` is for readers.
+   */
   event(text: () => string, ...numbers: readonly number[]): void {
     this.mix(this.#time.now);
     for (const number of numbers) this.mix(number);
     this.note(text);
   }
 
-  /** For the story alone. */
+  /** Adds a text line without changing the hash. */
   note(text: () => string): void {
     this.#take?.(`${(this.#time.now / UNITS_PER_MS / 1000).toFixed(4)}s ${text()}`);
   }
@@ -37,7 +39,7 @@ export class Trace {
     this.event(() => text);
   }
 
-  /** Safe integers are taken whole, of everything else the integer part. */
+  /** Adds a number to the hash. All bits of a safe integer count; a fraction is dropped. */
   mix(number: number): void {
     const low = number | 0;
     this.#low = Math.imul(this.#low ^ low, 0x9e3779b1);

@@ -1,4 +1,4 @@
-/** Whoever looks after users: makes and deletes them, gives them roles and takes those away, through any member and at any moment. */
+/** A simulated administrator who changes users, roles and permissions at random times, through random members. */
 import type { Random } from '../../../server/lib/random.js';
 import { AS_MEMBER } from '../../../server/member/member.js';
 import type { AuthChange } from '../../../server/state/model/auth-change.js';
@@ -9,7 +9,7 @@ import type { World } from './world.js';
 const EVERY_MS = [50, 300, 2_000] as const;
 const ROLES = ['r0', 'r1', 'r2'] as const;
 const RIGHTS: readonly Right[] = ['read', 'write', 'readWrite', 'readWrite'];
-/** Ends of permissions: between the families of keys, and in the middle of them. */
+/** Range boundaries for permissions. Some fall between the workload's key families, and some inside them. */
 const BOUNDS = ['\x01', 'a', 'b', 'k', 'k1', 'l', 'l1', 'r', 'r0', 'r1', 'r2', 's', 't'] as const;
 
 export function userName(number: number): string {
@@ -54,7 +54,7 @@ export class UserChanges {
     });
   }
 
-  /** Until users count. */
+  /** Returns the next change needed to enable authentication, or undefined if it is enabled. */
   #needed(): AuthChange | undefined {
     const { auth } = this.#world.checks.reference;
     if (auth.isEnabled) return undefined;
@@ -82,7 +82,7 @@ export class UserChanges {
     return pick(random, choices)();
   }
 
-  /** What leaves somebody without rights that he had. */
+  /** Draws one of the less frequent changes, most of which revoke access. */
   #rare(name: string, role: string): AuthChange {
     const choices: readonly AuthChange[] = [
       { kind: 'deleteUser', name },

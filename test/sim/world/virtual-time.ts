@@ -1,15 +1,12 @@
-/**
- * True time, and the one queue of everything that is still to happen. Events run in the order of their times, those of
- * one time in the order in which they were asked for. Nothing here knows what an event does.
- */
+/** The simulation's true time and its single event queue. Events run in time order; ties run in scheduling order. */
 import type { Timer } from '../../../server/lib/clock.js';
 import { Heap } from '../../../server/lib/heap.js';
 
-/** Time is counted in 1/1024 ms: integers inside, and milliseconds that are exact binary fractions outside. */
+/** Time is an integer count of 1/1024 ms units, so conversions to milliseconds are exact in floating point. */
 export const UNITS_PER_MS = 1024;
 
 class Event implements Timer {
-  /** Undefined once it was cancelled. */
+  /** Undefined after the event is canceled. */
   run: (() => void) | undefined;
 
   constructor(
@@ -29,11 +26,11 @@ export class VirtualTime {
   #now = 0;
   #order = 0;
   readonly #events = new Heap<Event>((a, b) => a.at - b.at || a.order - b.order);
-  /** Due now, in the order in which they were asked for. */
+  /** FIFO queue of callbacks that are due now. */
   #soon: (() => void)[] = [];
   #soonNext = 0;
 
-  /** In units. */
+  /** The current time in units of 1/1024 ms. */
   get now(): number {
     return this.#now;
   }
@@ -41,7 +38,7 @@ export class VirtualTime {
     return this.#now / UNITS_PER_MS;
   }
 
-  /** Runs `callback` at `units`, or now if that is past. */
+  /** Schedules `callback` at time `units`, or now if that time has passed. */
   at(units: number, callback: () => void): Timer {
     this.#order += 1;
     const event = new Event(Math.max(units, this.#now), this.#order, callback);
@@ -53,12 +50,12 @@ export class VirtualTime {
     return this.at(this.#now + Math.ceil(ms * UNITS_PER_MS), callback);
   }
 
-  /** After everything that is due now already, before time moves on. */
+  /** Schedules `callback` before the next timer, without advancing time. Such callbacks run in FIFO order. */
   soon(callback: () => void): void {
     this.#soon.push(callback);
   }
 
-  /** Takes out the next event and moves time up to it. Undefined when there is none. */
+  /** Removes the next event, advances time to it and returns its callback. Returns undefined if the queue is empty. */
   take(): (() => void) | undefined {
     const soon = this.#takeSoon();
     if (soon !== undefined) return soon;

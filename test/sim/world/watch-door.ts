@@ -1,6 +1,6 @@
 /**
- * A running member as those who watch reach it. Everything that it says is checked as it leaves: it speaks of nothing
- * that is not committed, and no stream holds more for its reader than it may.
+ * The watch API of a running member, as simulated clients use it. It checks that no response reveals an uncommitted
+ * revision and that no stream buffers more than its limit.
  */
 import { MEMBER } from '../../../server/state/model/caller.js';
 import type { Random } from '../../../server/lib/random.js';
@@ -27,9 +27,9 @@ export interface WatchDoorParts {
   readonly checks: AnswerChecks;
   readonly limits: WatchLimits;
   readonly report: Report;
-  /** A stream breaks. */
+  /** Randomly decides whether a stream breaks at the current message. */
   readonly isLost: () => boolean;
-  /** The process may die here. */
+  /** Called just before a response is sent. The member may crash here. */
   readonly answering: () => void;
 }
 
@@ -61,12 +61,12 @@ export class WatchDoor implements WatchTarget {
     return line;
   }
 
-  /** The member stops: it says so on every stream. */
+  /** Ends every stream because the member is shutting down. */
   stop(): void {
     for (const line of this.#lines) line.stopped();
   }
 
-  /** The process is gone. */
+  /** Breaks every stream because the member's process has ended. */
   end(): void {
     for (const line of this.#lines) line.processEnded();
     this.#lines.clear();
@@ -100,14 +100,14 @@ export class WatchDoor implements WatchTarget {
     const { revision, kind } = told;
     checks.answered(id, `a watch's ${kind}`, revision, undefined);
     const count = told.kind === 'events' ? told.events.length : 0;
-    trace.event(() => `m${id} tells its watchers: ${describeTold(told)}`, Number(id), kind.length, revision, count);
+    trace.event(() => `m${id} sends a watch response: ${describeTold(told)}`, Number(id), kind.length, revision, count);
     return true;
   }
 }
 
-/** Where the streams of one reader come from: it opens one. */
+/** A watch source for exactly one stream, which checks that the stream's buffer stays bounded. */
 class CheckedStream implements WatchSource {
-  /** What the reader has asked on it. */
+  /** The number of requests that the client has sent on the stream. */
   asks = 0;
   readonly #parts: WatchDoorParts;
   #stream: WatchStream | undefined;
@@ -125,13 +125,16 @@ class CheckedStream implements WatchSource {
     return this.#stream;
   }
 
-  /** Answers always find room: one for each thing asked, and one more for each watcher that a compaction ends. */
+  /**
+   * Checks the buffer limit. Control responses are exempt: one per request, plus one per watcher that a compaction
+   * cancels.
+   */
   check(): void {
     const { limits, report, id } = this.#parts;
     const { streamBatchesMax } = limits;
     const outputs = this.#stream?.queued.outputs ?? 0;
     if (outputs <= streamBatchesMax + 2 * this.asks) return;
-    report('watch-bounded', `m${id} holds ${outputs} outputs for one reader, ${streamBatchesMax} at most are events`);
+    report('watch-bounded', `m${id} buffers ${outputs} responses for one stream; the limit is ${streamBatchesMax} batches`);
   }
 
   header(revision: number): ReturnType<WatchSource['header']> {

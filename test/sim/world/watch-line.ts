@@ -1,6 +1,6 @@
 /**
- * One watch stream between a client and a member. What is said on it takes its time, arrives in order and each thing
- * once, until the stream breaks: then what is still on its way is lost, and either end may hear of it late or never.
+ * One simulated watch stream between a client and a member. Messages arrive with latency, in order and exactly once,
+ * until the stream breaks. Then messages in flight are lost, and either end may be notified late or never.
  */
 import type { Random } from '../../../server/lib/random.js';
 import { longTail } from '../plan/draws.js';
@@ -10,23 +10,23 @@ import type { WatchAsk, WatchConnection, WatchListener, WatchTold } from './watc
 
 const LATENCY_MS = { from: 0.1, to: 2 } as const;
 
-/** The member's end. Called inside the process only. */
+/** The member's end of a watch stream. Its methods must be called inside the member's process. */
 export interface ServedWatch {
   ask(ask: WatchAsk): void;
-  /** There is room again. */
+  /** Signals that the flow-control window has room again. */
   drained(): void;
-  /** The client is gone. */
+  /** Signals that the client has disconnected. */
   gone(): void;
-  /** The member stops. */
+  /** Signals that the member is shutting down. */
   stopped(): void;
 }
 
-/** What the member's end may do. */
+/** The operations through which a member writes to a watch stream. */
 export interface Outlet {
   readonly hasRoom: boolean;
-  /** Beyond the room, too: what was begun is said whole. */
+  /** Sends a response even if the window is full, so that a batch is never cut short. */
   say(told: WatchTold): void;
-  /** The member ends the stream. */
+  /** Ends the stream from the member's side. */
   end(why: string): void;
 }
 
@@ -35,9 +35,9 @@ export interface KeyQueueParts {
   readonly time: VirtualTime;
   readonly random: Random;
   readonly window: number;
-  /** The stream breaks here. */
+  /** Randomly decides whether the stream breaks at the current message. */
   isLost(): boolean;
-  /** The member says something. False: it ends before it has. */
+  /** Called before the member sends a response. Returns false if the member crashed at that point. */
   leaving(told: WatchTold): boolean;
   readonly over: (line: WatchLine) => void;
 }
@@ -47,16 +47,16 @@ export class WatchLine implements WatchConnection, Outlet {
   readonly #listener: WatchListener;
   #served: ServedWatch | undefined;
   #isReading = true;
-  /** The client has closed it, or was told that it broke. */
+  /** The client has closed the stream or has been notified that it broke. */
   #isClosed = false;
-  /** Nothing passes any more. */
+  /** The connection is broken and accepts no more messages. */
   #isBroken = false;
-  /** When what was said last arrives. */
+  /** Arrival time of the latest message in each direction. Later messages never arrive before it. */
   readonly #arrivals = { up: 0, down: 0 };
-  /** Has arrived and was not taken. */
+  /** Responses that have arrived and that the client has not read yet. */
   readonly #waiting: WatchTold[] = [];
   #unread = 0;
-  /** Taken, and the member does not know it yet. */
+  /** The number of responses that the client has read since its last window update. */
   #taken = 0;
 
   constructor(listener: WatchListener, parts: KeyQueueParts) {
@@ -64,14 +64,14 @@ export class WatchLine implements WatchConnection, Outlet {
     this.#parts = parts;
   }
 
-  /** `serve` makes the member's end when the opening has arrived there. */
+  /** Opens the stream. `serve` creates the member's end when the request arrives there. */
   open(serve: (outlet: Outlet) => ServedWatch): void {
     this.#up(() => {
       this.#served = serve(this);
     });
   }
 
-  // The client's end
+  // Client side
 
   ask(ask: WatchAsk): void {
     if (this.#isClosed || this.#isBroken) return;
@@ -93,7 +93,7 @@ export class WatchLine implements WatchConnection, Outlet {
     this.#leave();
   }
 
-  // The member's end
+  // Member side
 
   get hasRoom(): boolean {
     return this.#unread < this.#parts.window;
@@ -115,13 +115,16 @@ export class WatchLine implements WatchConnection, Outlet {
     this.#served?.stopped();
   }
 
-  /** The process is gone. Its machine may have gone with it: then nobody says so. */
+  /**
+   * Handles the death of the member's process. In a third of the cases the client is not notified, as after a power
+   * loss.
+   */
   processEnded(): void {
     if (this.#parts.random.below(3) > 0) this.#down(() => this.#tellBroken('its member is gone'));
     this.#isBroken = true;
   }
 
-  // On the way
+  // Network
 
   #break(): void {
     this.#isBroken = true;
@@ -148,7 +151,7 @@ export class WatchLine implements WatchConnection, Outlet {
     }
   }
 
-  /** Room is given back in large pieces, as HTTP/2 does. */
+  /** Counts a read response, and sends a window update once half of the window is consumed, as HTTP/2 does. */
   #took(): void {
     this.#taken += 1;
     if (this.#taken * 2 < this.#parts.window) return;

@@ -1,9 +1,11 @@
-/** Between whoever watches and the member that is watched: what is asked and told over one stream, as plain data. */
+/**
+ * The interface between simulated watch clients and a member: the requests and responses of one stream, as plain data.
+ */
 import type { WatchOutput, WatchRefusal, WatchSpec } from '../../../server/member/member.js';
 import type { Event } from '../../../server/state/model/result.js';
 
 export type WatchAsk =
-  /** `id` 0n: the member chooses. */
+  /** If `id` is 0n, the member assigns the watch ID. */
   | { readonly kind: 'create'; readonly spec: WatchSpec; readonly id: bigint }
   | { readonly kind: 'cancel'; readonly id: bigint }
   | { readonly kind: 'progress' };
@@ -16,20 +18,20 @@ export type WatchTold =
       readonly watchId: bigint;
       readonly revision: number;
       readonly events: readonly Event[];
-      /** More of the same batch follows. */
+      /** True if more fragments of the same batch follow. */
       readonly isFragment: boolean;
     };
 
-/** An event that came over the wire does not tell its place within its revision. */
+/** Stands for the sub-revision of an event received over gRPC, which does not transmit it. */
 export const UNKNOWN_SUB = -1;
 
-/** How a client reads a stream. */
+/** Transport settings of one simulated watch stream. */
 export interface WatchWish {
-  /** Through the gRPC door, as messages; otherwise straight from the member, as its own recipes do. */
+  /** If true, the stream goes through the gRPC Watch service. Otherwise it reads directly from the member. */
   readonly isWire: boolean;
-  /** Messages that may be on their way to the client or wait there. Beyond it nothing leaves the member. */
+  /** Flow-control window: the member stops sending when this many responses are in flight or unread. */
   readonly window: number;
-  /** Of the gRPC door: writes that its transport takes before it says that it is full. */
+  /** The number of writes that the gRPC transport buffers before it signals backpressure. */
   readonly writesMax: number;
   readonly fragmentBytes: number;
   readonly progressIntervalMs: number;
@@ -37,22 +39,22 @@ export interface WatchWish {
 
 export interface WatchListener {
   told(told: WatchTold): void;
-  /** Nothing more comes. */
+  /** Called when the stream has ended. No more responses follow. */
   broken(why: string): void;
 }
 
-/** A stream as its client holds it. Whoever opens it closes it. */
+/** The client's end of a watch stream. The caller that opened it must close it. */
 export interface WatchConnection {
   ask(ask: WatchAsk): void;
-  /** While false the client takes nothing. */
+  /** Set to false to stop reading responses, which causes backpressure. */
   isReading: boolean;
-  /** The client hears nothing of it from now on; the member hears so a little later, if ever. */
+  /** Closes the stream. The client gets no more callbacks; the member learns of it later, or never. */
   close(): void;
 }
 
-/** Where a running member is watched. */
+/** A running member that accepts watch streams. */
 export interface WatchTarget {
   open(listener: WatchListener, wish: WatchWish): WatchConnection;
-  /** How many watchers there are on the member now. */
+  /** The current number of watchers on the member. */
   readonly watchers: number;
 }

@@ -1,6 +1,6 @@
 /**
- * A watch stream through the gRPC door: the real code from the bytes of requests to the bytes of responses, above a call
- * that holds back what the client does not take, as HTTP/2 would.
+ * A watch stream that goes through the real gRPC Watch service, including protobuf encoding, on a transport that
+ * applies backpressure as HTTP/2 does.
  */
 import {
   type Event as WireEvent,
@@ -115,7 +115,7 @@ class HeldCall implements MessageStream {
     return !this.#isBlocked;
   }
 
-  /** What the client has room for. */
+  /** Sends as many buffered writes as the client's window allows. */
   transmit(): void {
     while (this.#outlet.hasRoom) {
       const write = this.#writes.shift();
@@ -139,7 +139,7 @@ class HeldCall implements MessageStream {
   }
 }
 
-/** As they stand in the frames on the wire. */
+/** Serializes the bundle and splits the bytes into messages, as a client would. */
 function messagesOf(bundle: MessageBundle): readonly Buffer[] {
   const frames = Buffer.alloc(FRAME_HEADER_BYTES + bundle.byteLength);
   bundle.copy(frames);
@@ -174,7 +174,7 @@ function wireCreation(spec: WatchSpec, watchId: bigint): WireCreation {
   };
 }
 
-/** etcd's words. */
+/** Maps etcd's error texts to the reasons for refusing a watcher. */
 const REFUSALS: Readonly<Record<string, WatchRefusal>> = {
   'mvcc: watcher range is empty': 'emptyRange',
   'mvcc: duplicate watch ID provided on the WatchStream': 'duplicateId',
@@ -182,7 +182,7 @@ const REFUSALS: Readonly<Record<string, WatchRefusal>> = {
   'etcdserver: too many requests': 'tooManyWatchers',
 };
 
-/** Throws when it is none of what a watch stream may say. */
+/** Converts a gRPC watch response to plain data. Throws if the response violates the protocol. */
 function toldBy(response: WatchResponse): WatchTold {
   const { watchId, created, canceled, compactRevision, cancelReason, fragment, events, header } = response;
   if (header === undefined) throw new Error('a watch response without a header');
@@ -192,12 +192,12 @@ function toldBy(response: WatchResponse): WatchTold {
     if (reason === undefined || watchId !== -1n) throw new Error(`a creation refused for "${cancelReason}"`);
     return { kind: 'refused', reason, revision };
   }
-  if (cancelReason !== '') throw new Error(`"${cancelReason}", and nothing was refused`);
+  if (cancelReason !== '') throw new Error(`unexpected cancel reason "${cancelReason}"`);
   if (events.length > 0) {
-    if (created || canceled) throw new Error('events in an answer');
+    if (created || canceled) throw new Error('events in a created or canceled response');
     return { kind: 'events', watchId, revision, events: events.map(eventFrom), isFragment: fragment };
   }
-  if (fragment) throw new Error('a fragment of nothing');
+  if (fragment) throw new Error('a fragment without events');
   if (created) return { kind: 'created', watchId, revision };
   if (canceled) return { kind: 'canceled', watchId, revision, compactRevision: Number(compactRevision) };
   return { kind: 'progress', watchId, revision };

@@ -1,4 +1,4 @@
-/** Between the simulated world and whoever loads its cluster and judges what was answered. */
+/** The interface between the simulated world and the workload, which sends requests and checks the responses. */
 import type { Caller } from '../../../server/state/model/caller.js';
 import type { RightsChecks } from '../checks/rights.js';
 import type { Transport } from '../../../client/transport/transport.js';
@@ -16,13 +16,13 @@ import type { GrantTarget } from './grant-door.js';
 import type { Plan } from '../plan/plan-types.js';
 import type { WatchTarget } from './watch-ports.js';
 
-/** Who may do what, whatever members say: see step-checks-rights.ts. */
+/** The true permissions according to the committed log. See ../checks/rights.ts. */
 export interface RightsRecords extends Pick<RightsChecks, 'now' | 'since' | 'counts'> {
-  /** As of now; undefined: there is no such user. */
+  /** Returns the user's current caller identity, or undefined if the user does not exist. */
   loginOf(user: string): Caller | undefined;
 }
 
-/** A running member's door. */
+/** The client-facing APIs of one running member. */
 export interface Target {
   readonly id: bigint;
   readonly kv: Member;
@@ -31,44 +31,44 @@ export interface Target {
   readonly grants: GrantTarget;
 }
 
-/** What the world knows of leases, whatever clients were told: see ../checkers/lease-checker.ts. */
+/** The true history of leases according to the committed log. See test/checkers/lease-checker.ts. */
 export interface LeaseRecords extends Pick<LeaseHistory, 'lives' | 'firstListed' | 'rateOf'> {
-  /** A client of the SDK has it, and no other. */
+  /** Returns whether an SDK client created the lease through its session. */
   isOfSession(life: LeaseLife): boolean;
-  /** Whether the revision was made by the end of a lease. */
+  /** Returns whether the revision was created by the expiry or revocation of a lease. */
   isEnd(revision: number): boolean;
 }
 
-/** What the world knows of the writes of sessions, whatever clients were told. */
+/** The true effects of session writes according to the committed log. */
 export interface SessionRecords {
-  /** How often the write of this mark took effect: see write-marks.ts. */
+  /** Returns how often the write with this mark took effect. See ../checks/write-marks.ts. */
   effectsOf(mark: string): number;
-  /** At which revision the put of this mark did; undefined: it never did. */
+  /** Returns the revision of the put with this mark, or undefined if it never took effect. */
   revisionOfPut(mark: string): number | undefined;
-  /** Whether the revision was made by a put of a session. */
+  /** Returns whether the revision was created by a session's put. */
   isPut(revision: number): boolean;
-  /** How often the key was put, by whomever. */
+  /** Returns how often any client has put this key. */
   putsOf(key: string): number;
   readonly counts: Readonly<Record<string, number>>;
 }
 
-/** A write that hung on a token, and took effect. */
+/** A write that was conditional on a fencing token and took effect. */
 export interface GuardedWrite {
   readonly revision: number;
   readonly puts: readonly { readonly key: string; readonly value: string }[];
 }
 
-/** What the world knows of grants, whatever clients were told. */
+/** The true history of grants according to the committed log. */
 export interface GrantRecords {
   readonly lives: Iterable<GrantLife>;
   stateAt(name: string, change: number): ToldQueue;
-  /** By the value that it put. */
+  /** Looks up a guarded write by the unique value that it put. */
   writeOf(value: string): GuardedWrite | undefined;
   isWrite(revision: number): boolean;
   readonly counts: Readonly<Record<string, number>>;
 }
 
-/** What a client of the SDK has in hand: a grant or a term. */
+/** The part of an SDK lock or leadership handle that the checks read. */
 export interface HeldGrant {
   readonly attempt: string;
   readonly token: number;
@@ -78,101 +78,110 @@ export interface HeldGrant {
   assertHeld(): void;
 }
 
-/** A grant, and who has it. */
+/** A grant and the SDK process that believes it holds the grant. */
 export interface Holding {
-  /** For people. */
+  /** The holder's name in violation messages. */
   readonly who: string;
   readonly process: string;
-  /** As the members have them. */
+  /** The grant's names as stored on the members, with their prefixes. */
   readonly names: readonly string[];
   readonly grant: HeldGrant;
   readonly isPaused: () => boolean;
-  /** Nobody can ask it anything. */
+  /** Whether the holder's machine is suspended, in which case the grant cannot be queried. */
   readonly isAsleep: () => boolean;
-  /** The work that it is for goes on: nobody may give it back meanwhile. */
+  /** True while the protected work is running. The SDK must not release the grant during that time. */
   isBusy: boolean;
 }
 
-/** How the log has ended a grant. */
+/** How a grant ended in the committed log. */
 export type HeldEnd = 'released' | 'forced' | 'lost';
 
-/** What somebody wants of a name. */
+/** The access that an acquire request needs on one name. */
 export interface Room {
   readonly mode: 'exclusive' | 'shared';
   readonly weight: number;
-  /** 0: any number. */
+  /** The total number of permits, or 0 for unlimited. */
   readonly capacity: number;
 }
 
-/** A transaction of the SDK that requires grants, as the log has it. */
+/** The logged outcome of an SDK transaction that requires grants. */
 export interface GuardedTxn {
   readonly revision: number;
-  /** None: a grant was not current. */
+  /** Empty if one of the required grants was no longer current. */
   readonly puts: readonly { readonly key: string; readonly value: string }[];
 }
 
-/** What the world knows of the grants of the SDK, whatever clients were told, and how it looks at what they believe. */
+/** Compares what SDK clients believe they hold with the committed log, and answers queries about the true history. */
 export interface HeldRecords {
-  /** From now on it is looked at whenever the log has ended it. */
+  /** Starts tracking a holding. It is checked as soon as the log ends its grant. */
   hold(holding: Holding): void;
-  /** Its client has no more use for it. */
+  /** Stops tracking a holding that its client no longer uses. */
   letGo(holding: Holding): void;
-  /** Whether what it says of itself at this moment may be said. */
+  /** Checks now that the state which the SDK reports for the grant is safe and self-consistent. */
   look(holding: Holding): void;
-  /** A process goes on, and nothing of what has come due meanwhile has run. */
+  /** Checks the holdings of a process that has just resumed, before any of its overdue timers run. */
   resumed(process: string): void;
   processEnded(process: string): void;
-  /** Undefined: it has not. */
+  /** Returns how the log ended the attempt's grant, or undefined if it has not ended. */
   endOf(attempt: string): HeldEnd | undefined;
-  /** Whether the lease is over that it hangs on, or hung on. */
+  /** Returns whether the lease of the attempt's grant has expired or was revoked. */
   isLeaseOver(attempt: string): boolean;
-  /** Whether one of the names had no room, or somebody waited for it, at some moment since then. Default of `toMs`: Infinity. */
+  /**
+   * Returns whether any of the names was unavailable or had waiters at some time from `fromMs` to `toMs` (default:
+   * now).
+   */
   wasTaken(names: readonly string[], room: Room, fromMs: number, toMs?: number): boolean;
-  /** Who was given this token, and of what; undefined: nobody was. */
+  /** Returns the attempt and names that got this fencing token, or undefined if it was never issued. */
   grantOf(token: number): { readonly attempt: string; readonly names: readonly string[] } | undefined;
-  /** Whether its owner may rely on it at this moment, by its own account. */
+  /** Returns whether the SDK currently reports that the holder may rely on the grant. */
   isSurelyHeld(holding: Holding): boolean;
-  /** Of what observers of a name may be told, one after the other: where that is told next; undefined: nowhere by now. */
+  /**
+   * Returns the first position at or after `from` where the name's sequence of observable states equals `text`, or
+   * undefined if there is none yet.
+   */
   placeOf(name: string, text: string, from: number): number | undefined;
-  /** By the value that it puts; undefined: it never came. */
+  /** Looks up a guarded transaction by the unique value that it puts. Returns undefined if it is not in the log. */
   guardedTxn(value: string): GuardedTxn | undefined;
   isGuardedWrite(revision: number): boolean;
-  /** Names that somebody holds or waits for now. */
+  /** The SDK names that currently have a holder or a waiter. */
   readonly left: readonly string[];
   readonly counts: Readonly<Record<string, number>>;
 }
 
-/** What the world knows of schedules, whatever their instances were told. */
+/** The true history of cron keys according to the committed log. */
 export interface CronRecords {
-  /** In the order of the log. */
+  /** All writes of cron keys, in log order. */
   readonly writes: readonly CronWrite[];
-  /** That wrote their keys, in order. */
+  /** The revisions that wrote cron keys, in order. */
   readonly revisions: ReadonlySet<number>;
   readonly isKey: (key: string) => boolean;
 }
 
-/** A process in which a client of the SDK lives. */
+/** A simulated process that runs one SDK client. */
 export interface SdkProcess {
   readonly name: string;
   readonly clock: Clock;
   readonly random: Random;
-  /** Of the members that there were when it began. */
+  /** The addresses of the members that existed when the process started. */
   readonly addresses: readonly string[];
   readonly transport: Transport;
-  /** It stands still: nothing of it runs, and its clock goes on. */
+  /** Whether the process is paused: none of its code runs, but its clocks advance. */
   isPaused(): boolean;
-  /** Its clock stands still, too. */
+  /** Whether its machine is suspended: the process is paused and its monotonic clock is stopped. */
   isAsleep(): boolean;
-  /** `listener` is called whenever the process goes on, before anything that has come due meanwhile. */
+  /** Registers a listener that runs whenever the process resumes, before any overdue timer. */
   onResumed(listener: () => void): void;
-  /** It dies: nothing of it runs any more. */
+  /** Kills the process. */
   end(): void;
 }
 
 export interface SdkProcessOptions {
-  /** Its clock runs no slower against those of the members than the SDK allows for. */
+  /** Keeps the process's clock drift against the members within the bound that the SDK assumes. */
   readonly isDriftBounded: boolean;
-  /** By how much its wall clock is ahead of the true time, which it keeps; undefined: it goes by the other clock. */
+  /**
+   * If set, the wall clock is synchronized and is this far ahead of true time. Otherwise it follows the monotonic
+   * clock.
+   */
   readonly wallAheadMs?: number;
 }
 
@@ -183,19 +192,19 @@ export interface SdkPorts {
 }
 
 export interface WorkloadPorts {
-  /** A stream of its own, drawn from the seed. */
+  /** The workload's own random stream, derived from the seed. */
   readonly random: Random;
-  /** True virtual time in milliseconds: no pause and no drift of a member touches it. */
+  /** True virtual time in ms, unaffected by pauses and clock drift. */
   readonly clock: {
     now(): number;
     setTimer(callback: () => void, ms: number): Timer;
   };
-  /** Members that run now, paused ones included. A promise of a member that crashed never settles. */
+  /** Returns the running members, including paused ones. A call to a member that crashes never settles. */
   targets(): readonly Target[];
-  /** All that is committed by now, as it happened. */
+  /** Returns all events committed so far. */
   history(): WatchHistory;
   trace(line: string): void;
-  /** Undefined where nobody has leases. */
+  /** Undefined in runs without leases. */
   readonly leaseRecords?: LeaseRecords | undefined;
   readonly sessionRecords: SessionRecords;
   readonly grantRecords: GrantRecords;
@@ -203,7 +212,7 @@ export interface WorkloadPorts {
   readonly cron: CronRecords;
   readonly rights: RightsRecords;
   readonly sdk: SdkPorts;
-  /** What an answer must show, and may: see step-checks-answers.ts. */
+  /** Checks the revision of each response. See ../checks/answers.ts. */
   readonly answers: {
     readonly floor: number;
     answered(member: bigint, call: string, revision: number, floor: number | undefined): void;
@@ -212,16 +221,18 @@ export interface WorkloadPorts {
 
 export interface Workload {
   start(): void;
-  /** No new calls of the faulty phase from now on. */
+  /** Stops issuing the random requests of the fault phase. */
   quiet(): void;
-  /** After healing: writes and reads fresh values through every target; resolves when all were acknowledged. The world bounds it in time. */
+  /**
+   * Writes and reads new values through every target, and resolves when all succeed. The caller enforces a time limit.
+   */
   proveLive(targets: readonly Target[]): Promise<void>;
-  /** After the quiet phase: final reads through `target`, then all checkers over the whole history. */
+  /** Makes the final reads through `target`, then runs all checkers on the whole history. */
   judge(target: Target): Promise<readonly Finding[]>;
   readonly counts: Readonly<Record<string, number>>;
 }
 
-/** What a checker has to say against a history. */
+/** A violation that a checker found in a history. */
 export interface Finding {
   readonly checker: string;
   readonly message: string;

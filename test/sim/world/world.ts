@@ -1,7 +1,7 @@
 /**
- * The simulated world: whole members, each with the real driver, state and storage above a simulated disk, one network
- * and one true time. It starts and ends their processes, looks at them after every step and keeps the first violation.
- * What goes wrong, and when, is decided elsewhere: faults.ts.
+ * The simulated cluster. Each member runs the real Raft node, state machine and store on a simulated disk, network and
+ * clock. `World` starts and ends the members' processes, runs the checks after every step and keeps the first
+ * violation. faults.ts decides which faults happen and when.
  */
 import type { LogFields, Logger } from '../../../server/lib/logger.js';
 import type { Random } from '../../../server/lib/random.js';
@@ -67,21 +67,21 @@ export type MakeDisk = (time: VirtualTime, weather: DiskWeather, events: DiskEve
 
 export interface WorldOptions {
   readonly trace?: (line: string) => void;
-  /** A member's disk; default an honest one. */
+  /** Creates a member's disk, so that tests can inject a broken one. Default: `SimDisk`. */
   readonly diskOf?: (id: NodeId, ...parts: Parameters<MakeDisk>) => SimDisk;
 }
 
 export const CLUSTER_ID = 77n;
-/** After so many steps that changed something, everything is looked at. */
+/** The expensive checks run once per this many state-changing steps. */
 const THOROUGH_EVERY = 500;
-/** An error that a disk was made to give ends its member within this: it may have nothing to write for a while. */
+/** The longest time between a member's fatal disk error and the exit of its process. */
 const RESTART_AFTER_FATAL_MS = 20;
 const TOKEN_TTL_MS = 300_000;
-/** Often: a run lasts less than a minute. */
+/** Interval of state hash comparisons. It is short because a run lasts only about a minute. */
 const STATE_CHECK_MS = 500;
-/** Where snapshots are cut they are slow, too: so long for a chunk at most. */
+/** The maximum extra delay of a snapshot chunk in runs with the `snapshotCut` fault. */
 const SLOW_CHUNK_MS = 3000;
-/** More events than this at one moment are a loop. */
+/** More events than this at one instant count as a livelock. */
 const EVENTS_AT_ONCE_MAX = 100_000;
 
 export class World {
@@ -97,10 +97,10 @@ export class World {
   readonly slots = new Map<NodeId, Slot>();
   readonly releases: Releases;
   readonly counts = { boots: 0, snapshotsInstalled: 0, fatals: 0 };
-  /** The time of faults: afterwards everything goes well. */
+  /** True during the fault phase. */
   isFaulty = true;
   violation: Violation | undefined;
-  /** Called when a process has ended by itself: somebody may want to start the member again. */
+  /** Called after a member has crashed, stopped or failed, so that a restart can be scheduled. */
   onEnded: (slot: Slot) => void = () => undefined;
   events = 0;
   readonly #options: WorldOptions;
@@ -157,17 +157,17 @@ export class World {
   readonly report = (checker: string, message: string): void => {
     if (this.violation !== undefined) return;
     this.violation = { checker, message, atMs: this.time.nowMs };
-    // A message may hold a stack, with paths of this machine.
+    // The message is not hashed, because it may contain a stack trace with local paths.
     this.trace.event(() => `VIOLATION of ${checker}: ${message}`, checker.length);
   };
 
-  /** One event, after looking at what the one before has done. False when there is a violation. */
+  /** Checks the effects of the previous event, then runs the next one. Returns false after a violation. */
   step(): boolean {
     this.#lookAtTouched();
     if (this.violation !== undefined) return false;
     const event = this.time.take();
     if (event === undefined) {
-      this.report('world', 'nothing will ever happen again');
+      this.report('world', 'the event queue is empty');
       return false;
     }
     this.events += 1;
@@ -182,7 +182,7 @@ export class World {
 
   // Members
 
-  /** Of all members there ever were, in thousandths of true time. */
+  /** The fastest clock rate of any member so far, in thousandths of true time. */
   get fastestRate(): number {
     return Math.max(...[...this.slots.values()].map(({ clockRate }) => clockRate));
   }
@@ -210,7 +210,7 @@ export class World {
     return slot;
   }
 
-  /** Members that run, paused ones included. */
+  /** The members that have completed startup, including paused ones. */
   get running(): readonly (Life & { readonly running: Running })[] {
     return [...this.slots.values()].flatMap(({ life }) => (life !== undefined && isRunning(life) ? [life] : []));
   }
@@ -222,7 +222,7 @@ export class World {
     });
   }
 
-  /** Of the highest term, if any member leads. */
+  /** The leader with the highest term, if any. */
   get leader(): (Life & { readonly running: Running }) | undefined {
     return this.running
       .filter(({ running }) => running.node.core.role === 'leader')
@@ -246,7 +246,7 @@ export class World {
     });
   }
 
-  /** The process dies. With a cut the disk loses power too; without, it keeps all that was written. */
+  /** Kills a member's process. With `cut`, its disk also loses power. Without it, unsynced writes survive. */
   end(life: Life, cut: CutKind | undefined, why: string): void {
     const { slot, process } = life;
     if (process.isEnded) return;
@@ -262,7 +262,7 @@ export class World {
       lost,
     );
     this.streams.lifeEnded(life);
-    // Whoever was connected hears of it, unless the machine went too.
+    // Each peer sees a connection reset with probability 2/3. The others see silence, as after a power loss.
     for (const other of this.running) {
       if (this.#random.below(3) === 0) continue;
       this.time.after(this.network.latencyMs(slot.id, other.slot.id), () =>
@@ -277,7 +277,7 @@ export class World {
     this.onEnded(life.slot);
   }
 
-  /** Asks the member to stop; it ends when it has. */
+  /** Shuts a member down gracefully, then ends its process. */
   stop(life: Life): void {
     const { running, process } = life;
     if (running === undefined || life.stage !== 'running') return;
@@ -302,7 +302,7 @@ export class World {
     });
   }
 
-  /** The member comes to a moment at which it may die. */
+  /** Crashes the member if a crash is scheduled for this crash point. */
   reached(id: NodeId, moment: CrashMoment): void {
     const slot = this.slots.get(id);
     if (slot?.life === undefined || slot.crashAt !== moment) return;
@@ -314,9 +314,9 @@ export class World {
     const { heartbeatMs, electionMs, snapshotCount, snapshotCatchUpEntries } = plan;
     const { applyPageEntriesMax, appendBytesMax, inflightMessagesMax } = plan;
     const random = streamOf(plan.seed, 'options');
-    // Time stands still within a turn: with no budget at all it ends after each Ready.
+    // Virtual time does not advance within a loop iteration, so only a zero budget makes it yield after each Ready.
     const hasBudget = random.below(4) > 0;
-    /** Half the runs have the product's own limit, the others one that is met. */
+    /** Keeps the default limit in half of the runs, and otherwise draws one small enough to be reached. */
     const small = <K extends string>(key: K, max: number): Partial<Record<K, number>> =>
       random.below(2) === 0 ? {} : ({ [key]: 1 + Math.floor(longTail(random, 0, max)) } as Partial<Record<K, number>>);
     return {
@@ -335,7 +335,7 @@ export class World {
         ...small('inflightBytesMax', 10_000),
         ...small('applyPageBytesMax', 10_000),
         ...small('uncommittedBytesMax', 10_000),
-        // Whoever is refused asks again in the next turn, which would come at once for ever.
+        // A rejected read is retried in the next iteration. With a zero budget, that would loop forever at one instant.
         ...(hasBudget ? small('pendingReadsMax', 20) : {}),
       },
       ...(hasBudget ? {} : { iterationBudgetMs: 0 }),
@@ -344,7 +344,7 @@ export class World {
 
   // Time
 
-  /** Resolves once `holds`, looked at every `everyMs`; false after `maxMs`. */
+  /** Polls `holds` every `everyMs`. Resolves with true once it holds, or with false after `maxMs`. */
   async until(holds: () => boolean, maxMs: number, everyMs = 5): Promise<boolean> {
     const end = this.time.nowMs + maxMs;
     for (;;) {
@@ -367,7 +367,10 @@ export class World {
     for (const one of watched) this.checks.checkVisible(one);
   }
 
-  /** The disk keeps what a member has begun with. Where operators change the configuration alone, nobody lists it. */
+  /**
+   * Returns the member list that a joining member starts with, which is kept across its restarts. Without disk loss,
+   * `Operator` changes only the Raft configuration, so no member would ever list the new one.
+   */
   async #heardBy({ slot, process }: Life): Promise<Heard> {
     const hasCommands = this.plan.faults.diskLoss !== undefined;
     slot.heard ??= hasCommands
@@ -385,14 +388,14 @@ export class World {
       engine: simEngine(disk, process),
       identityFile: identityFile.as(process, disk),
       identity: { clusterId: CLUSTER_ID, memberId: id },
-      // Whoever joins later waits for the cluster to add it, and begins with the members that it has heard of.
+      // A joining member starts with the discovered member list and an empty configuration, and waits to be added.
       bootstrap: isFirst
         ? this.#bootstrap
         : { conf: noConf, members: (await this.#heardBy(life)).members, firstNumber: 1 },
       knownLevel: life.features.known,
     });
     const loaded = await store.load();
-    // The older release writes none: such a member counts on from the leader's.
+    // The older release stores no state hash, so this member restarts its hash and later adopts the leader's.
     if (life.features.known === 0) store.sums.restart(loaded.applied, { origin: newOrigin(loaded), sum: 0 });
     const transport = this.#transport(life);
     const rebuild = () => rebuildState(store);
@@ -422,7 +425,7 @@ export class World {
       trace: this.trace,
       checks: this.checks.answers,
       answering: (): void => {
-        // What the member knows to be committed by now is to be known here, too.
+        // Update the checks first, so that they know everything that this member knows to be committed.
         this.#look(life);
         this.reached(id, 'beforeAnswer');
       },
@@ -500,12 +503,12 @@ export class World {
       index,
       loaded.boot,
     );
-    // Where nobody asks for them, runs are as they were before there were clients that do.
+    // Publish client URLs only in runs with SDK clients, so that the runs of other seeds stay unchanged.
     const urls = this.plan.sessionClients + leaseHolders(this.plan) === 0 ? [] : [`http://${addressOfMember(id)}`];
     if (isFirst || hasRepairs) void kv.admin.publish(`m${id}`, urls);
   }
 
-  /** In the end there is space for everything. */
+  /** Starts the space alarm in runs with a quota. The quota is lifted when the fault phase ends. */
   #watchSpace(kv: KvMember, node: RaftNode, store: MemberStore, clock: MemberProcess): SpaceAlarm | undefined {
     const bytes = drawQuotaBytes(this.plan.seed);
     if (bytes === 0) return undefined;
@@ -521,7 +524,7 @@ export class World {
     return space;
   }
 
-  /** A member that takes streams of clients. */
+  /** Returns the member's endpoint for SDK streams, or undefined if it is down, starting or stopping. */
   #servedBy(id: NodeId): SessionDoor | undefined {
     const life = this.slots.get(id)?.life;
     return life?.stage === 'running' ? life.running?.sessions : undefined;
@@ -554,7 +557,7 @@ export class World {
     this.onEnded(slot);
   }
 
-  /** What a member logs belongs to the story. */
+  /** Returns a logger that writes the member's log messages to the trace. */
   #logger(id: NodeId): Logger {
     const log = (message: string, fields: LogFields = {}): void => {
       this.trace.note(() => `m${id} logs: ${message} ${Object.values(fields).join(' ')}`);
@@ -612,11 +615,11 @@ export class World {
       return;
     }
     if (!slot.disk.hasFailed) {
-      this.report('unexplained-fatal', `m${slot.id} stopped, its disk has not failed: ${describeError(error)}`);
+      this.report('unexplained-fatal', `m${slot.id} stopped although its disk has not failed: ${describeError(error)}`);
       return;
     }
     this.counts.fatals += 1;
-    this.trace.event(() => `m${slot.id} stops by itself: ${String(error)}`, Number(slot.id), 4);
+    this.trace.event(() => `m${slot.id} stops with a fatal error: ${String(error)}`, Number(slot.id), 4);
     this.time.after(between(this.#random, 0, RESTART_AFTER_FATAL_MS), () => {
       if (process.isEnded) return;
       this.end(life, drawCut(this.#random), 'has ended');
@@ -639,7 +642,7 @@ export class World {
   #chunkDelayMs(): number {
     const strength = this.plan.faults.snapshotCut;
     if (!this.isFaulty || strength === undefined || !chance(this.#random, strength)) return 0;
-    // Half of them outlast what else may bring the receiver up to date, and the sender's office.
+    // Half of the delays are long enough for a leader change, or for the receiver to catch up in another way.
     if (this.#random.below(2) === 0) return between(this.#random, 0, 4 * this.plan.electionMs);
     return longTail(this.#random, 0, SLOW_CHUNK_MS);
   }
@@ -655,16 +658,16 @@ export class World {
 
   #snapshotInstalled(from: NodeId, to: NodeId, index: number): void {
     this.counts.snapshotsInstalled += 1;
-    this.trace.event(() => `m${to} has taken a snapshot of m${from}: holds ${index}`, Number(to), index);
+    this.trace.event(() => `m${to} has installed a snapshot from m${from} at index ${index}`, Number(to), index);
   }
 
-  /** Clients come through the same weather. */
+  /** Randomly decides whether a client request or response is lost. It follows the strength of `messageLoss`. */
   #isCallLost(): boolean {
     const strength = this.plan.faults.messageLoss;
     return this.isFaulty && strength !== undefined && chance(this.#random, 0.1 * strength);
   }
 
-  /** What is said again on a stream is lost only with the stream. */
+  /** Randomly decides whether a watch stream breaks. A stream retransmits, so it loses messages only by breaking. */
   #isStreamBroken(random: Random): boolean {
     const strength = this.plan.faults.messageLoss;
     return this.isFaulty && strength !== undefined && chance(random, 0.01 * strength);
@@ -699,7 +702,7 @@ export class World {
     }
     this.#eventsAtOnce += 1;
     if (this.#eventsAtOnce > EVENTS_AT_ONCE_MAX) {
-      this.report('livelock', `${EVENTS_AT_ONCE_MAX} events at ${this.time.now / UNITS_PER_MS} ms, and no end`);
+      this.report('livelock', `${EVENTS_AT_ONCE_MAX} events at ${this.time.now / UNITS_PER_MS} ms without time advancing`);
     }
   }
 }
