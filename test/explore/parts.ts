@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { DRILLS } from '../drills/drills.js';
 import { shuffled, streamOf } from '../sim/plan/draws.js';
 import { readKnownSeeds } from '../sim/mutants/known-seeds.js';
-import { benchStep, drillStep, plantedBugsStep, simulatorStep, type Step, testStep } from './steps.js';
+import { benchStep, drillStep, mutantStep, simulatorStep, type Step, testStep } from './steps.js';
 
 interface Part {
   readonly name: string;
@@ -23,7 +23,7 @@ export const PARTS: readonly Part[] = [
     steps: ({ seed }) => [testStep(seed, 'unit', []), testStep(seed, 'integration', [])],
   },
   { name: 'simulator', share: 24, steps: ({ seed, minutes }) => [simulatorStep(ALL_KINDS_FROM_SEED + seed, minutes)] },
-  { name: 'mutants', share: 8, steps: ({ seed }) => plantedBugSteps(seed) },
+  { name: 'mutants', share: 8, steps: ({ seed }) => mutantSteps(seed) },
   { name: 'processes', share: 16, steps: ({ seed }) => processSteps(seed) },
   {
     name: 'drills',
@@ -38,13 +38,13 @@ export const PARTS: readonly Part[] = [
   { name: 'benches', share: 6, steps: () => [benchStep('sdk', '3'), benchStep('lock', '3')] },
 ];
 
-const BUGS_A_STEP = 6;
+const MUTANTS_PER_STEP = 6;
 
-function plantedBugSteps(seed: number): readonly Step[] {
+function mutantSteps(seed: number): readonly Step[] {
   const names = shuffled(streamOf(seed, 'planted bugs'), Object.keys(readKnownSeeds()));
-  const steps = Math.ceil(names.length / BUGS_A_STEP);
+  const steps = Math.ceil(names.length / MUTANTS_PER_STEP);
   return Array.from({ length: steps }, (_, place) =>
-    plantedBugsStep(names.slice(place * BUGS_A_STEP, (place + 1) * BUGS_A_STEP)),
+    mutantStep(names.slice(place * MUTANTS_PER_STEP, (place + 1) * MUTANTS_PER_STEP)),
   );
 }
 

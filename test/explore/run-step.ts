@@ -5,21 +5,21 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { finished } from 'node:stream/promises';
 import { stripVTControlCharacters } from 'node:util';
-import type { Finding, Reading, Step } from './steps.js';
+import type { Finding, StepReport, Step } from './steps.js';
 
-export interface StepResult extends Reading {
+export interface StepResult extends StepReport {
   readonly name: string;
   readonly seconds: number;
 }
 
-interface Place {
+interface StepContext {
   readonly folder: string;
   /** Base name of the step's log and report files. */
   readonly file: string;
   readonly seed: number;
 }
 
-export async function runStep(step: Step, { folder, file, seed }: Place): Promise<StepResult> {
+export async function runStep(step: Step, { folder, file, seed }: StepContext): Promise<StepResult> {
   const beganMs = performance.now();
   const log = join(folder, `${file}.log`);
   const report = join(folder, `${file}.json`);
@@ -36,7 +36,7 @@ export async function runStep(step: Step, { folder, file, seed }: Place): Promis
 }
 
 /** Parses the step's results. The report may be missing after a crash, which the exit code then reveals. */
-function read(step: Step, output: string, report: string): Reading {
+function read(step: Step, output: string, report: string): StepReport {
   try {
     return step.read(output, report);
   } catch (error) {

@@ -12,10 +12,10 @@ export interface Step {
   /** Returns the arguments for Node.js, run from the repository root. `report` is the path for a JSON report. */
   readonly args: (report: string) => readonly string[];
   /** Extracts the findings and a short summary from the step's output and report. */
-  readonly read: (output: string, report: string) => Reading;
+  readonly read: (output: string, report: string) => StepReport;
 }
 
-export interface Reading {
+export interface StepReport {
   readonly findings: readonly Finding[];
   readonly summary: string;
 }
@@ -39,18 +39,18 @@ export function simulatorStep(seed: number, minutes: number): Step {
 }
 
 /** Returns a step that tests these mutants, first with the seed that last caught each, then with other seeds. */
-export function plantedBugsStep(names: readonly string[]): Step {
-  const hunt = ['--known', '--from', '100001', '--seeds', '200'];
+export function mutantStep(names: readonly string[]): Step {
+  const flags = ['--known', '--from', '100001', '--seeds', '200'];
   return {
     name: names.join(', '),
-    args: () => [...TYPESCRIPT, 'test/sim/mutants/main.ts', ...hunt, ...names.flatMap((name) => ['--only', name])],
+    args: () => [...TYPESCRIPT, 'test/sim/mutants/main.ts', ...flags, ...names.flatMap((name) => ['--only', name])],
     read: (output) => {
       const rows = output.split('\n').filter((line) => line.startsWith('| '));
       const missed = names.filter((name) => rows.some((row) => row.includes(name) && row.includes('none of')));
       return {
         findings: missed.map((name) => ({
           what: `the simulator misses the mutant "${name}"`,
-          repeat: `npm run sim:mutants -- ${hunt.join(' ')} --only "${name}"`,
+          repeat: `npm run sim:mutants -- ${flags.join(' ')} --only "${name}"`,
         })),
         summary: `${names.length - missed.length} of ${names.length} found`,
       };
@@ -85,7 +85,7 @@ interface TestReport {
   }[];
 }
 
-function readTests(command: string, report: string): Reading {
+function readTests(command: string, report: string): StepReport {
   const { numPassedTests, testResults }: TestReport = JSON.parse(readFileSync(report, 'utf8'));
   const findings = testResults.flatMap(({ name, status, message, assertionResults }) => {
     const file = name.slice(process.cwd().length + 1);

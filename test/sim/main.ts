@@ -15,7 +15,7 @@ import { minimize } from './runner/minimize.js';
 import { parsePlan, planText } from './plan/plan-file.js';
 import type { Plan } from './plan/plan-types.js';
 import { drawPlan } from './plan/draw-plan.js';
-import { Progress } from './checks/progress.js';
+import { Progress } from './runner/progress.js';
 import { failureText, planLine, verdictLine } from './runner/report-lines.js';
 import { Totals } from './runner/report-totals.js';
 import { runMany } from './runner/run-many.js';
@@ -56,7 +56,9 @@ async function runAll(options: RunManyOptions): Promise<boolean> {
   const workers = source.kind === 'seed' || source.kind === 'plan' ? 1 : options.workers;
   const totals = new Totals(workers);
   const progress = new Progress(totals);
-  const print = hashes ? (line: string): void => progress.say(line) : (line: string): void => progress.print(line);
+  const print = hashes
+    ? (line: string): void => progress.printError(line)
+    : (line: string): void => progress.print(line);
   const inOrder = new Map<number, string>();
   const onResult = (result: SeedResult): boolean => {
     totals.add(result);

@@ -13,7 +13,7 @@ const FIRST_SEED = 2_000_000_001;
 const SEEDS = 80;
 const REPEATED_SEEDS = 4;
 /** One mutant per major component. Most seeds catch each of them. */
-const PLANTED_BUGS = [
+const MUTANT_NAMES = [
   'vote answered before it is durable',
   'read answered before apply',
   'reply forgotten one too early',
@@ -60,7 +60,7 @@ const FLOORS = {
   'sdk looks at a holding in jeopardy': 800,
   'sdk guarded writes': 25_000,
   'sdk grants kept': 900,
-  'sdk grants had again from a mutex that kept them': 60,
+  'sdk grants reused from a cached mutex': 60,
   'sdk observations': 10_000,
   'client machines asleep': 100,
   'cron runs': 12_000,
@@ -154,7 +154,7 @@ describe('the simulated cluster', () => {
       '--known',
       // Fallback seeds, in case a code change makes a known seed miss its mutant. They include SDK grant clients.
       ...['--from', '100001', '--seeds', '100'],
-      ...PLANTED_BUGS.flatMap((name) => ['--only', name]),
+      ...MUTANT_NAMES.flatMap((name) => ['--only', name]),
     ]);
     console.log(stdout);
     expect(stdout).not.toContain('none of');

@@ -24,7 +24,10 @@ export class AnswerChecks {
   answered(id: NodeId, call: string, revision: number, floor: number | undefined): void {
     const { revision: committed } = this.#reference.now;
     if (revision > committed) {
-      this.#report('answer-durable', `m${id} answers ${call} at revision ${revision}, but only ${committed} is committed`);
+      this.#report(
+        'answer-durable',
+        `m${id} answers ${call} at revision ${revision}, but only ${committed} is committed`,
+      );
     }
     if (floor !== undefined && revision < floor) {
       this.#report(

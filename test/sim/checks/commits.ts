@@ -22,7 +22,7 @@ export class CommitChecks {
   /** Checks a member whose commit index has advanced from `from`. `before` is its configuration before the step. */
   advanced(id: NodeId, core: CoreView, from: LogIndex, before: ConfState): void {
     const to = core.commitIndex;
-    const isNews = to > this.#committed.index;
+    const isNew = to > this.#committed.index;
     if (from > this.#committed.index) {
       this.#report(
         'commit-known',
@@ -46,7 +46,7 @@ export class CommitChecks {
         return;
       }
     }
-    if (isNews) this.#checkDurable(id, [core.conf, before], { index: to, term: core.termAt(to) ?? 0 });
+    if (isNew) this.#checkDurable(id, [core.conf, before], { index: to, term: core.termAt(to) ?? 0 });
   }
 
   /** Checks that a leader commits by counting replicas only for entries of its own term (Raft §5.4.2). */

@@ -17,7 +17,7 @@ const STATE_PREFIX = 0x73;
 const GENERATION_STEP = 2 ** 32;
 
 /** Decodes stored log entries with a cache, because all members store the same entries and decoding is slow. */
-export interface EntryBook {
+export interface EntryDecoder {
   entryOf(index: LogIndex, key: Buffer, record: Buffer): Entry;
 }
 
@@ -29,7 +29,7 @@ export interface LogChange {
 }
 
 export class DurableImage {
-  readonly #book: EntryBook;
+  readonly #decoder: EntryDecoder;
   #changes: LogChange[] = [];
   /** The term of each stored entry, keyed by generation and index. */
   readonly #terms = new Map<number, Term>();
@@ -40,13 +40,13 @@ export class DurableImage {
   readonly #appliedRecords = new Map<number, Buffer>();
   #lastIndex: LogIndex = 0;
 
-  constructor(book: EntryBook) {
-    this.#book = book;
+  constructor(decoder: EntryDecoder) {
+    this.#decoder = decoder;
   }
 
   /** Builds the image that a member would load from `table`. */
-  static of(table: ReadonlyMap<ByteString, Buffer>, book: EntryBook): DurableImage {
-    const image = new DurableImage(book);
+  static of(table: ReadonlyMap<ByteString, Buffer>, decoder: EntryDecoder): DurableImage {
+    const image = new DurableImage(decoder);
     for (const [key, value] of table) image.#put(bytesFrom(key), value);
     image.#findLast();
     return image;
@@ -130,7 +130,7 @@ export class DurableImage {
     switch (key[0]) {
       case LOG_PREFIX: {
         const index = logIndexOf(key);
-        const { term } = this.#book.entryOf(index, key, value);
+        const { term } = this.#decoder.entryOf(index, key, value);
         const place = generationOf(key) * GENERATION_STEP + index;
         this.#changes.push({ index, before: this.#terms.get(place) });
         this.#terms.set(place, term);

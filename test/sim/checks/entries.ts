@@ -6,12 +6,12 @@ import type { Entry, EntryId, LogIndex, Term } from '../../../server/raft/types.
 import { decodeStored } from '../../../server/storage/codec/codec.js';
 import { decodeEntry } from '../../../server/storage/codec/entry-codec.js';
 import { openRecord } from '../../../server/storage/codec/record.js';
-import type { EntryBook } from './durable-image.js';
+import type { EntryDecoder } from './durable-image.js';
 import type { Report } from './check-report.js';
 
 const STEP = 2 ** 32;
 
-export class Entries implements EntryBook {
+export class Entries implements EntryDecoder {
   readonly #report: Report;
   /** Decoding cache, keyed by index and record checksum. */
   readonly #byRecord = new Map<number, Entry>();

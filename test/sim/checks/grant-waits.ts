@@ -61,8 +61,8 @@ export class GrantWaits implements GrantMember {
   force(command: GrantForceCommand, options?: RequestOptions): Promise<{ header: Header }> {
     return this.#parts.grants.force(command, options);
   }
-  describe(...asked: Parameters<GrantMember['describe']>): Promise<QueuesReply> {
-    return this.#parts.grants.describe(...asked);
+  describe(...args: Parameters<GrantMember['describe']>): Promise<QueuesReply> {
+    return this.#parts.grants.describe(...args);
   }
   blockingHolder(attempt: string, options?: RequestOptions): string {
     return this.#parts.grants.blockingHolder(attempt, options);

@@ -40,12 +40,12 @@ export class GrantChecks implements GrantRecords {
       'grants granted': granted,
       'grants that waited first': promoted,
       'grant attempts that had to wait': waited,
-      'grant attempts that did not want to wait': taken,
+      'grant tries refused': taken,
       'grant attempts that came again': retried,
       'grant attempts given up while waiting': abandoned,
-      'grant attempts of an owner in its own way': owned,
+      'grant attempts blocked by their own owner': owned,
       'grants lost with their leases': lost,
-      'grants taken away by force': forced,
+      'grants force-released': forced,
       'lock delays begun': bars,
       'writes under a token': this.#writes.size,
       'writes under a token refused': this.#refused,
@@ -66,16 +66,17 @@ export class GrantChecks implements GrantRecords {
 
   #follow({ index, term, atMs, command, applied, machine }: ReferenceEntry): void {
     if (!this.#sessions.takesEffect) {
-      if (applied.grantNames !== undefined) this.#complain(term, index, command, 'changed grants although it must have no effect');
+      if (applied.grantNames !== undefined)
+        this.#fail(term, index, command, 'changed grants although it must have no effect');
       return;
     }
     const { grants, leases, sessions } = machine;
     const hasLease = (id: bigint): boolean => leases.get(id) !== undefined;
     const entry = { index, atMs, command, applied, grants, hasLease, timeMs: sessions.timeMs };
-    for (const complaint of this.#spec.take(entry)) this.#complain(term, index, command, complaint);
+    for (const problem of this.#spec.take(entry)) this.#fail(term, index, command, problem);
     if (command.kind === 'txn') {
-      const complaint = this.#txn(command, applied);
-      if (complaint !== undefined) this.#complain(term, index, command, complaint);
+      const problem = this.#txn(command, applied);
+      if (problem !== undefined) this.#fail(term, index, command, problem);
     }
   }
 
@@ -97,7 +98,7 @@ export class GrantChecks implements GrantRecords {
       : `token ${guard.operand} of ${guard.key} is ${isCurrent ? '' : 'not '}current, but the comparison gave the opposite result`;
   }
 
-  #complain(term: number, index: number, { kind }: Command, complaint: string): void {
-    this.#report('grants-of-the-log', `entry ${term}/${index}, ${kind}: ${complaint}`);
+  #fail(term: number, index: number, { kind }: Command, problem: string): void {
+    this.#report('grants-match-log', `entry ${term}/${index}, ${kind}: ${problem}`);
   }
 }

@@ -16,7 +16,7 @@ import type { GuardedTxn, HeldRecords, HeldEnd, Holding, Room } from '../world/w
 const KINDS = /^(?:mutex|rwLock|semaphore|election|\0cron)\//;
 
 /** The state of one name from time `atMs` until the next change. */
-interface Occupied {
+interface NameState {
   readonly atMs: number;
   readonly isExclusive: boolean;
   /** The total permits of the current holders. */
@@ -42,14 +42,14 @@ export class HeldChecks implements HeldRecords {
   /** The entry of every attempt that was ever granted. */
   readonly #entries = new Map<string, GrantEntry>();
   readonly #ends = new Map<string, Ended>();
-  readonly #states = new Map<string, Occupied[]>();
+  readonly #states = new Map<string, NameState[]>();
   readonly #guarded = new Map<string, GuardedTxn>();
   readonly #revisions = new Set<number>();
   #machine: ReferenceEntry['machine'] | undefined;
   readonly counts = {
-    'sdk holdings looked at as they end': 0,
+    'sdk holdings checked when their grant ended': 0,
     'sdk holdings looked at after a pause': 0,
-    'sdk grants had again from a mutex that kept them': 0,
+    'sdk grants reused from a cached mutex': 0,
   };
 
   constructor(report: Report, reference: ReferenceState, nowMs: () => number) {
@@ -64,9 +64,9 @@ export class HeldChecks implements HeldRecords {
     const { who, names, grant } = holding;
     const entry = this.#entries.get(grant.attempt);
     if (entry === undefined || !hasToken(entry, grant.token)) {
-      const says = `the log says ${entry?.token}`;
-      this.#report('held-token', `${who} was granted ${names.join()} with token ${grant.token}, ${says}`);
-    } else if (entry.token < grant.token) this.counts['sdk grants had again from a mutex that kept them'] += 1;
+      const detail = `the log says ${entry?.token}`;
+      this.#report('held-token', `${who} was granted ${names.join()} with token ${grant.token}, ${detail}`);
+    } else if (entry.token < grant.token) this.counts['sdk grants reused from a cached mutex'] += 1;
     this.#holdings.set(grant.attempt, holding);
     this.look(holding);
   }
@@ -94,10 +94,10 @@ export class HeldChecks implements HeldRecords {
     const isSure = isSurelyHeld(holding);
     if (ended !== undefined && ended.by !== 'forced' && isSure) {
       const ago = Math.round(this.#nowMs() - ended.atMs);
-      const says = `is ${grant.state} for another ${grant.remainingMs} ms`;
+      const detail = `is ${grant.state} for another ${grant.remainingMs} ms`;
       this.#report(
         'held',
-        `${who}: token ${grant.token} of ${names.join()} ${says}; ${ended.entry} ended it ${ago} ms ago`,
+        `${who}: token ${grant.token} of ${names.join()} ${detail}; ${ended.entry} ended it ${ago} ms ago`,
       );
     }
     if (holding.isPaused()) return;
@@ -106,8 +106,8 @@ export class HeldChecks implements HeldRecords {
       ? remainingMs > 0 && (state === 'held' || state === 'jeopardy') && (!signal.aborted || isAskedToEnd(signal))
       : remainingMs === 0 && state !== 'held';
     if (agrees) return;
-    const words = `${state}, ${remainingMs} ms left, ${signal.aborted ? '' : 'not '}aborted`;
-    this.#report('held', `${who}: assertHeld ${isSure ? 'passes' : 'fails'}, but the grant is ${words}`);
+    const detail = `${state}, ${remainingMs} ms left, ${signal.aborted ? '' : 'not '}aborted`;
+    this.#report('held', `${who}: assertHeld ${isSure ? 'passes' : 'fails'}, but the grant is ${detail}`);
   }
 
   // Queries about the committed log
@@ -173,7 +173,7 @@ export class HeldChecks implements HeldRecords {
       this.#ends.set(attempt, ended);
       const holding = this.#holdings.get(attempt);
       if (holding === undefined) continue;
-      this.counts['sdk holdings looked at as they end'] += 1;
+      this.counts['sdk holdings checked when their grant ended'] += 1;
       this.look(holding);
       if (command.kind !== 'grantRelease' || !holding.isBusy) continue;
       this.#report(
@@ -229,7 +229,8 @@ export class HeldChecks implements HeldRecords {
     const isCurrent = guards.every(({ key, operand }) => grants.isCurrent(key, operand));
     const puts = events.map(({ kv }) => ({ key: kv.key, value: kv.value }));
     const tokens = guards.map(({ key, operand }) => `${operand} of ${key}`).join();
-    if (this.#guarded.has(value)) this.#report('held-guard', `the write of ${value} under ${tokens} is in the log twice`);
+    if (this.#guarded.has(value))
+      this.#report('held-guard', `the write of ${value} under ${tokens} is in the log twice`);
     if (isCurrent !== puts.length > 0) {
       const was = `${puts.length > 0 ? 'took' : 'did not take'} effect`;
       this.#report('held-guard', `the write of ${value} under ${tokens} ${was}; current: ${isCurrent}`);
@@ -265,7 +266,7 @@ function endBy({ kind }: Command): HeldEnd {
   return kind === 'grantForce' ? 'forced' : 'lost';
 }
 
-function isTaken({ isExclusive, taken, hasWaiters }: Occupied, { mode, weight, capacity }: Room): boolean {
+function isTaken({ isExclusive, taken, hasWaiters }: NameState, { mode, weight, capacity }: Room): boolean {
   if (isExclusive || hasWaiters) return true;
   if (mode === 'exclusive') return taken > 0;
   return capacity > 0 && taken + weight > capacity;

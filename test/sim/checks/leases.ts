@@ -42,21 +42,21 @@ function leasesOfKeys(machine: StateMachine): Map<ByteString, bigint> {
 }
 
 /** The progress of one term's leader as of the last check. */
-interface Seat {
+interface LeaderProgress {
   readonly firstIndex: LogIndex;
   lastIndex: LogIndex;
   appliedIndex: LogIndex;
   /** When the leader first applied an entry of its own term. */
   appliedOwnMs: number | undefined;
   /** True once the leader must have started its lease timers, one tick after `appliedOwnMs`. */
-  isInOffice: boolean;
+  hasStartedTimers: boolean;
 }
 
 export class LeaseChecks implements LeaseRecords {
   readonly #parts: LeaseChecksParts;
   readonly #spec: LeaseSpec;
   readonly #lateness: LeaseLateness;
-  readonly #seats = new Map<Term, Seat>();
+  readonly #progress = new Map<Term, LeaderProgress>();
   readonly #leaders = new Map<Term, NodeId>();
   readonly #ends = new Set<number>();
   /** The leases created through sessions, identified by the index of the granting entry. */
@@ -113,21 +113,21 @@ export class LeaseChecks implements LeaseRecords {
     const { term, appliedIndex } = core;
     const { nowMs, resumedAtMs } = this.#parts;
     const atMs = nowMs();
-    const seat = this.#seats.get(term) ?? this.#take(node);
-    if (!seat.isInOffice && core.termAt(appliedIndex) === term) {
+    const progress = this.#progress.get(term) ?? this.#track(node);
+    if (!progress.hasStartedTimers && core.termAt(appliedIndex) === term) {
       const rate = this.#parts.clockRateOf(id) / 1000;
       // The leader starts its lease timers at the next tick at the latest, or when it resumes after a pause.
-      seat.appliedOwnMs ??= atMs;
-      seat.isInOffice = atMs > seat.appliedOwnMs + this.#parts.heartbeatMs / rate;
-      this.#lateness.begins({ term, member: String(id), rate, firstIndex: seat.firstIndex, atMs });
+      progress.appliedOwnMs ??= atMs;
+      progress.hasStartedTimers = atMs > progress.appliedOwnMs + this.#parts.heartbeatMs / rate;
+      this.#lateness.begins({ term, member: String(id), rate, firstIndex: progress.firstIndex, atMs });
     }
     // A leader cannot propose during a leadership transfer, so treat the transfer like a pause.
     this.#lateness.resumed(term, core.transferee === 0n ? resumedAtMs(id) : atMs);
-    for (; core.termAt(seat.lastIndex + 1) !== undefined; seat.lastIndex += 1) {
-      this.#lateness.proposed(term, seat.lastIndex + 1, atMs);
+    for (; core.termAt(progress.lastIndex + 1) !== undefined; progress.lastIndex += 1) {
+      this.#lateness.proposed(term, progress.lastIndex + 1, atMs);
     }
-    if (appliedIndex === seat.appliedIndex) return;
-    seat.appliedIndex = appliedIndex;
+    if (appliedIndex === progress.appliedIndex) return;
+    progress.appliedIndex = appliedIndex;
     this.#lateness.applied(term, appliedIndex, atMs);
   }
 
@@ -156,11 +156,11 @@ export class LeaseChecks implements LeaseRecords {
     for (const lease of machine.leases.all()) {
       for (const key of machine.leases.keysOf(lease.id)) {
         if (leaseOf.get(key) === lease.id) leaseOf.delete(key);
-        else report('lease-of-the-log', `m${id}: lease ${lease.id} lists ${key}, which is not attached to it`);
+        else report('lease-matches-log', `m${id}: lease ${lease.id} lists ${key}, which is not attached to it`);
       }
     }
     for (const [key, lease] of leaseOf)
-      report('lease-of-the-log', `m${id}: ${key} has lease ${lease}, which does not list it`);
+      report('lease-matches-log', `m${id}: ${key} has lease ${lease}, which does not list it`);
   }
 
   #follow(entry: ReferenceEntry): void {
@@ -169,11 +169,11 @@ export class LeaseChecks implements LeaseRecords {
     if (command.kind === 'leaseGrant' && stamp !== undefined) this.#ofSessions.add(index);
     const spec = this.#spec;
     const { takesEffect } = this.#parts.sessions;
-    for (const complaint of spec.take({ ...entry, takesEffect })) report('lease-of-the-log', complaint);
+    for (const complaint of spec.take({ ...entry, takesEffect })) report('lease-matches-log', complaint);
     if (command.kind.startsWith('lease') || applied.events.length > 0) {
       const { leases } = machine;
       for (const difference of spec.differencesFrom(leases.all(), (id) => leases.keysOf(id))) {
-        report('lease-of-the-log', `after entry ${term}/${index}, ${command.kind}: ${difference}`);
+        report('lease-matches-log', `after entry ${term}/${index}, ${command.kind}: ${difference}`);
       }
     }
     if (command.kind === 'leaseExpire' || command.kind === 'leaseRevoke') {
@@ -183,20 +183,20 @@ export class LeaseChecks implements LeaseRecords {
   }
 
   /** Starts tracking a new leader, whose log may already contain entries of its term. */
-  #take({ id, core }: RaftNode): Seat {
+  #track({ id, core }: RaftNode): LeaderProgress {
     let lastIndex = core.commitIndex;
     while (core.termAt(lastIndex + 1) !== undefined) lastIndex += 1;
     let firstIndex = lastIndex + 1;
     while (core.termAt(firstIndex - 1) === core.term) firstIndex -= 1;
-    const seat = {
+    const progress = {
       firstIndex,
       lastIndex: firstIndex - 1,
       appliedIndex: -1,
       appliedOwnMs: undefined,
-      isInOffice: false,
+      hasStartedTimers: false,
     };
-    this.#seats.set(core.term, seat);
+    this.#progress.set(core.term, progress);
     this.#leaders.set(core.term, id);
-    return seat;
+    return progress;
   }
 }

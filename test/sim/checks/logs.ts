@@ -74,7 +74,7 @@ export class LogChecks {
     const isRaised = known?.term !== core.term || known.match < match;
     this.#matches.set(key, { term: core.term, match });
     if (isRaised && match > 0 && ack.term < core.term) {
-      this.#report('match-of-the-term', `m${id} leads term ${core.term} and accepts the stale ${describeMessage(ack)}`);
+      this.#report('match-own-term', `m${id} leads term ${core.term} and accepts the stale ${describeMessage(ack)}`);
     }
     const term = core.termAt(match);
     if (term === undefined || image.hardState.term > core.term || image.holds({ index: match, term })) return;

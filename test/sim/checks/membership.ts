@@ -55,11 +55,11 @@ export class MembershipChecks {
     // A member that waits to be added has an empty configuration until its first entry.
     const isWaiting = applied.index === 0 && applied.conf.voters.length === 0;
     if (!isSame(conf, applied.conf) && !isWaiting) {
-      this.#report('conf-of-the-log', `m${id} stores a configuration at ${applied.index} that differs from the log's`);
+      this.#report('conf-matches-log', `m${id} stores a configuration at ${applied.index} that differs from the log's`);
     }
     if (revision !== applied.revision) {
       this.#report(
-        'state-of-the-log',
+        'state-matches-log',
         `m${id} stores revision ${applied.revision} at ${applied.index}, not ${revision}`,
       );
     }
@@ -77,7 +77,7 @@ export class MembershipChecks {
       if (entry.kind === 'conf') conf = entry.conf;
     }
     if (isSame(conf, core.conf)) return;
-    this.#report('conf-of-the-log', `m${id} uses a configuration other than the latest in its log`);
+    this.#report('conf-matches-log', `m${id} uses a configuration other than the latest in its log`);
   }
 
   /**

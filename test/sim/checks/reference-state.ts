@@ -80,7 +80,7 @@ export class ReferenceState {
     this.#points = [this.#point(conf)];
     this.first = { revision: firstNumber, counted: firstNumber === 1 ? 0 : firstNumber };
     if (firstNumber === 1) return;
-    this.#machine = countedOn(firstNumber, members);
+    this.#machine = machineStartingAt(firstNumber, members);
     this.#points.push(this.#point(conf));
   }
 
@@ -166,7 +166,7 @@ export class ReferenceState {
 }
 
 /** Returns the initial state of a cluster whose revisions, tokens and IDs continue from `number`. */
-function countedOn(number: number, members: readonly MemberInfo[]): StateMachine {
+function machineStartingAt(number: number, members: readonly MemberInfo[]): StateMachine {
   const rebuild = new StateRebuild({ revision: number, compactedRevision: number, members, level: 0 });
   rebuild.addSessions([{ kind: 'sessionClock', clock: { timeMs: 0, lastId: number } }]);
   rebuild.addGrants([{ kind: 'grantClock', clock: { lastPlace: number, lastToken: number, changes: number } }]);

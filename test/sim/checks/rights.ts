@@ -13,15 +13,15 @@ import type { Report } from './check-report.js';
 import type { ReferenceEntry, ReferenceState } from './reference-state.js';
 
 /** The combined permissions of a user's roles. */
-interface Held {
+interface UserRights {
   readonly isRoot: boolean;
   readonly permissions: readonly Permission[];
 }
 
 /** The authorization state after one auth change. */
-interface Standing {
+interface AuthState {
   readonly isEnabled: boolean;
-  readonly users: ReadonlyMap<Caller, Held>;
+  readonly users: ReadonlyMap<Caller, UserRights>;
 }
 
 export type Judged = RangeQuery | TxnCommand | Exclude<TxnOp, TxnCommand>;
@@ -36,7 +36,7 @@ export class RightsChecks {
   readonly #report: Report;
   readonly #reference: ReferenceState;
   /** The initial authorization state, and the state after each auth change. */
-  readonly #standings: Standing[] = [{ isEnabled: false, users: new Map() }];
+  readonly #states: AuthState[] = [{ isEnabled: false, users: new Map() }];
   readonly #counts = { allowed: 0, refused: 0 };
 
   constructor(report: Report, reference: ReferenceState) {
@@ -50,41 +50,41 @@ export class RightsChecks {
     return {
       'writes of users': allowed,
       'writes of users refused': refused,
-      'changes of users': this.#standings.length - 1,
+      'changes of users': this.#states.length - 1,
     };
   }
 
   /** The number of auth changes so far. Pass it to `since` later. */
   get now(): number {
     this.#reference.catchUp();
-    return this.#standings.length - 1;
+    return this.#states.length - 1;
   }
 
   /**
    * Returns whether the request was permitted in any auth state since number `from`, and whether it was denied in any.
    */
-  since(from: number, caller: Caller, asked: Judged): { readonly allowed: boolean; readonly refused: boolean } {
+  since(from: number, caller: Caller, request: Judged): { readonly allowed: boolean; readonly refused: boolean } {
     this.#reference.catchUp();
-    const answers = this.#standings.slice(from).map((standing) => mayDo(standing, caller, asked));
+    const answers = this.#states.slice(from).map((state) => mayDo(state, caller, request));
     return { allowed: answers.includes(true), refused: answers.includes(false) };
   }
 
   #follow({ index, command, caller, applied, machine }: ReferenceEntry): void {
-    if (command.kind === 'changeAuth') this.#standings.push(standingOf(machine));
+    if (command.kind === 'changeAuth') this.#states.push(authStateOf(machine));
     const isJudged = command.kind === 'put' || command.kind === 'deleteRange' || command.kind === 'txn';
-    const standing = this.#standings.at(-1);
-    if (!isJudged || caller === MEMBER || standing?.isEnabled !== true || hasLease(command)) return;
-    const allowed = mayDo(standing, caller, command);
+    const state = this.#states.at(-1);
+    if (!isJudged || caller === MEMBER || state?.isEnabled !== true || hasLease(command)) return;
+    const allowed = mayDo(state, caller, command);
     const isRefused = !applied.outcome.ok && isRightsRefusal(applied.outcome.code);
     this.#counts[allowed ? 'allowed' : 'refused'] += 1;
     if (allowed !== isRefused) return;
     const text = `entry ${index}, a ${command.kind} of caller ${caller}, ${allowed ? 'is refused' : 'takes effect'}`;
-    this.#report('rights-of-the-log', text);
+    this.#report('rights-match-log', text);
   }
 }
 
-function standingOf({ auth }: StateMachine): Standing {
-  const users = new Map<Caller, Held>();
+function authStateOf({ auth }: StateMachine): AuthState {
+  const users = new Map<Caller, UserRights>();
   for (const name of auth.users()) {
     const user = auth.user(name);
     if (user === undefined) continue;
@@ -94,34 +94,34 @@ function standingOf({ auth }: StateMachine): Standing {
   return { isEnabled: auth.isEnabled, users };
 }
 
-function mayDo({ isEnabled, users }: Standing, caller: Caller, asked: Judged): boolean {
+function mayDo({ isEnabled, users }: AuthState, caller: Caller, request: Judged): boolean {
   if (!isEnabled || caller === MEMBER) return true;
-  const held = users.get(caller);
-  if (held === undefined) return false;
-  return held.isRoot || allows(held.permissions, asked);
+  const rights = users.get(caller);
+  if (rights === undefined) return false;
+  return rights.isRoot || allows(rights.permissions, request);
 }
 
-function allows(permissions: readonly Permission[], asked: Judged): boolean {
+function allows(permissions: readonly Permission[], request: Judged): boolean {
   const may = (right: 'read' | 'write', range: KeyRange): boolean =>
     isCovered(
       range,
       permissions.filter((known) => known.right === right || known.right === 'readWrite'),
     );
-  switch (asked.kind) {
+  switch (request.kind) {
     case 'range':
-      return may('read', asked);
+      return may('read', request);
     case 'put': {
-      const key = { key: asked.key, rangeEnd: '' };
-      return may('write', key) && (!asked.prevKv || may('read', key));
+      const key = { key: request.key, rangeEnd: '' };
+      return may('write', key) && (!request.prevKv || may('read', key));
     }
     case 'deleteRange':
-      return may('write', asked) && (!asked.prevKv || may('read', asked));
+      return may('write', request) && (!request.prevKv || may('read', request));
     case 'fence':
-      return may('write', { key: asked.key, rangeEnd: '' });
+      return may('write', { key: request.key, rangeEnd: '' });
     case 'txn':
       return (
-        asked.compares.every((compare: Compare) => may('read', compare)) &&
-        [...asked.success, ...asked.failure].every((op) => allows(permissions, op))
+        request.compares.every((compare: Compare) => may('read', compare)) &&
+        [...request.success, ...request.failure].every((op) => allows(permissions, op))
       );
   }
 }
@@ -149,7 +149,7 @@ function isBefore(key: string, end: string | undefined): boolean {
  * Returns whether the request attaches a key to a lease. That also depends on the lease's other keys, which this check
  * does not model.
  */
-function hasLease(asked: Judged): boolean {
-  if (asked.kind === 'put') return asked.lease !== 0n;
-  return asked.kind === 'txn' && [...asked.success, ...asked.failure].some(hasLease);
+function hasLease(request: Judged): boolean {
+  if (request.kind === 'put') return request.lease !== 0n;
+  return request.kind === 'txn' && [...request.success, ...request.failure].some(hasLease);
 }

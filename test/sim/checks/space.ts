@@ -23,7 +23,7 @@ export class SpaceChecks {
     if (isWrong && isReplay !== true) {
       const alarms = [...this.#full].join(' ') || 'no member';
       const text = `a ${command.kind} ${isRefused ? 'is refused' : 'takes effect'}, with an alarm of ${alarms}`;
-      this.#report('space-of-the-log', `entry ${index}: ${text}`);
+      this.#report('space-matches-log', `entry ${index}: ${text}`);
     }
     if (command.kind === 'changeMember' && (command.change === 'remove' || command.change === 'replace')) {
       this.#full.delete(command.change === 'remove' ? command.id : (command.replaces ?? 0n));

@@ -74,13 +74,13 @@ export function hashOfGrants(grants: GrantView): number {
   if (grants.size === 0) return sum;
   for (const name of grants.names()) {
     const queue = grants.queue(name);
-    let turn = hashText(0x811c9dc5, name);
+    let queueHash = hashText(0x811c9dc5, name);
     for (const entry of [...(queue?.granted ?? []), ...(queue?.waiting ?? [])]) {
       const known = entryHashes.get(entry) ?? hashText(0x811c9dc5, JSON.stringify(entry, canonical));
       entryHashes.set(entry, known);
-      turn = Math.imul(turn ^ known, 0x01000193);
+      queueHash = Math.imul(queueHash ^ known, 0x01000193);
     }
-    sum = (sum + turn) | 0;
+    sum = (sum + queueHash) | 0;
   }
   return sum;
 }

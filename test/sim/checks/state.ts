@@ -79,6 +79,6 @@ export class StateChecks {
     }
     const is = `revision ${revision}, compacted ${compactedRevision}, hash ${hash.value}, leases ${leases}, sessions ${sessions}, grants ${grants}, users ${auth}, alarms ${alarms}, level ${level}`;
     const should = `revision ${expected.revision}, compacted ${expected.compactedRevision}, hash ${expected.hash}, leases ${expected.leases}, sessions ${expected.sessions}, grants ${expected.grants}, users ${expected.auth}, alarms ${expected.alarms}, level ${expected.level}`;
-    this.#report('state-of-the-log', `m${id} at applied index ${index}: ${is}; expected ${should}`);
+    this.#report('state-matches-log', `m${id} at applied index ${index}: ${is}; expected ${should}`);
   }
 }

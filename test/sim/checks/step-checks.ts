@@ -26,7 +26,7 @@ import { SessionChecks } from './sessions.js';
 import { SpaceChecks } from './space.js';
 import { StateHash } from './state-hash.js';
 import { StateChecks, type WatchedState } from './state.js';
-import { SumChecks } from './sums.js';
+import { MemberHashChecks } from './member-hashes.js';
 
 /** One process of a member, with its Raft state as of the last check. */
 export interface Watched extends WatchedState {
@@ -50,7 +50,7 @@ export class StepChecks {
   readonly held: HeldChecks;
   readonly cron: CronChecks;
   readonly rights: RightsChecks;
-  readonly sums: SumChecks;
+  readonly sums: MemberHashChecks;
   readonly #elections: ElectionChecks;
   readonly #logs: LogChecks;
   readonly #commits: CommitChecks;
@@ -87,7 +87,7 @@ export class StepChecks {
     this.cron = new CronChecks(reference);
     this.rights = new RightsChecks(report, reference);
     new SpaceChecks(report, reference);
-    this.sums = new SumChecks(report, reference);
+    this.sums = new MemberHashChecks(report, reference);
     this.leases = leases && new LeaseChecks({ ...leases, report, reference, sessions, nowMs });
     if (this.leases !== undefined) new LockDelayChecks(report, reference, this.leases);
     this.#elections = new ElectionChecks(report, committed);

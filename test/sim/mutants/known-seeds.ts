@@ -2,7 +2,7 @@
  * The seed that last caught each mutant. It is only a hint for what to try first: any code change may invalidate it.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
-import type { Hunt } from './hunt.js';
+import type { MutantResult } from './run-mutant.js';
 
 const FILE = new URL('known-seeds.json', import.meta.url);
 
@@ -13,8 +13,8 @@ export function readKnownSeeds(): KnownSeeds {
   return known;
 }
 
-export function writeKnownSeeds(hunts: readonly Hunt[]): void {
-  const found = hunts.flatMap(({ mutant, found: hit }) =>
+export function writeKnownSeeds(results: readonly MutantResult[]): void {
+  const found = results.flatMap(({ mutant, found: hit }) =>
     hit === undefined ? [] : [[mutant.name, hit.seed] as const],
   );
   const known = { ...readKnownSeeds(), ...Object.fromEntries(found) };

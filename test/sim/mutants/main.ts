@@ -6,8 +6,8 @@
 import type { Plan } from '../plan/plan-types.js';
 import { drawPlan } from '../plan/draw-plan.js';
 import { UsageError } from '../runner/usage-error.js';
-import { type Hunt, hunt } from './hunt.js';
-import { hunted, huntTable, huntTotals } from './hunt-report.js';
+import { type MutantResult, runMutant } from './run-mutant.js';
+import { resultLine, resultTable, resultTotals } from './report.js';
 import { type KnownSeeds, readKnownSeeds, writeKnownSeeds } from './known-seeds.js';
 import type { Mutant } from './mutant.js';
 import { MUTANTS } from './mutants.js';
@@ -20,7 +20,7 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => pr
 try {
   const options = parseMutantsOptions(process.argv.slice(2), MUTANTS);
   if (options === 'help') console.log(MUTANTS_USAGE);
-  else process.exitCode = (await huntAndPrint(options)) ? 0 : 1;
+  else process.exitCode = (await runAndPrint(options)) ? 0 : 1;
 } catch (error) {
   if (!(error instanceof UsageError)) throw error;
   console.error(`${error.message}\n\n${MUTANTS_USAGE}`);
@@ -28,38 +28,38 @@ try {
 }
 
 /** Tests all selected mutants and prints the table. Returns false if one survived. */
-async function huntAndPrint(options: MutantsOptions): Promise<boolean> {
-  const hunts = await huntAll(options);
-  console.log(`\n${huntTable(hunts)}\n\n${huntTotals(hunts)}`);
-  return hunts.every(({ found }) => found !== undefined);
+async function runAndPrint(options: MutantsOptions): Promise<boolean> {
+  const results = await runAll(options);
+  console.log(`\n${resultTable(results)}\n\n${resultTotals(results)}`);
+  return results.every(({ found }) => found !== undefined);
 }
 
-async function huntAll(options: MutantsOptions): Promise<readonly Hunt[]> {
+async function runAll(options: MutantsOptions): Promise<readonly MutantResult[]> {
   const { workers, record } = options;
   const known = options.known ? readKnownSeeds() : {};
   const mutants = options.known ? options.mutants.filter(({ name }) => known[name] !== undefined) : options.mutants;
-  const hunts = new Map<Mutant, Hunt>();
+  const results = new Map<Mutant, MutantResult>();
   const current = new Map<Mutant, number>();
   const waiting = mutants[Symbol.iterator]();
   const timer = setInterval(() => {
     const names = [...current].map(([{ name }, seed]) => `${name} (seed ${seed})`);
-    console.error(`${hunts.size} of ${mutants.length} done; ${names.join(', ')}`);
+    console.error(`${results.size} of ${mutants.length} done; ${names.join(', ')}`);
   }, PROGRESS_MS);
-  const lane = async (): Promise<void> => {
+  const worker = async (): Promise<void> => {
     for (let next = waiting.next(); next.done !== true; next = waiting.next()) {
       const mutant = next.value;
-      const done = await hunt(mutant, plansFor(mutant, options, known), (seed) => current.set(mutant, seed));
+      const done = await runMutant(mutant, plansFor(mutant, options, known), (seed) => current.set(mutant, seed));
       current.delete(mutant);
-      hunts.set(mutant, done);
-      console.error(hunted(done));
+      results.set(mutant, done);
+      console.error(resultLine(done));
     }
   };
   try {
-    await Promise.all(Array.from({ length: workers }, lane));
+    await Promise.all(Array.from({ length: workers }, worker));
   } finally {
     clearInterval(timer);
   }
-  const inOrder = mutants.flatMap((mutant) => hunts.get(mutant) ?? []);
+  const inOrder = mutants.flatMap((mutant) => results.get(mutant) ?? []);
   if (record) writeKnownSeeds(inOrder);
   return inOrder;
 }

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { type Hunt } from './hunt.js';
-import { hunted, huntTable, huntTotals } from './hunt-report.js';
+import { type MutantResult } from './run-mutant.js';
+import { resultLine, resultTable, resultTotals } from './report.js';
 import { readKnownSeeds } from './known-seeds.js';
 import { applied, type Mutant, pathOf } from './mutant.js';
 import { RIGHTS_MUTANTS } from '../../auth/rights-mutants.js';
@@ -16,7 +16,7 @@ const mutantOf = (name: string): Mutant => ({
   replacements: [{ file: 'x.ts', find: 'good', replace: 'bad $& $1' }],
 });
 
-const huntOf = (name: string, seeds: number, isFound = true): Hunt => ({
+const resultOf = (name: string, seeds: number, isFound = true): MutantResult => ({
   mutant: mutantOf(name),
   seeds,
   found: isFound ? { seed: seeds, violation: { checker: 'check', message: 'wrong\nat all', atMs: 1 } } : undefined,
@@ -52,25 +52,25 @@ describe('the mutants', () => {
 });
 
 describe('the mutant report', () => {
-  const hunts = [huntOf('a', 7), huntOf('b', 2000, false), huntOf('long name', 30)];
+  const results = [resultOf('a', 7), resultOf('b', 2000, false), resultOf('long name', 30)];
 
   it('has a table and totals', () => {
-    expect(huntTable(hunts).split('\n')).toEqual([
+    expect(resultTable(results).split('\n')).toEqual([
       '| mutant    | seeds        | found by |',
       '| --------- | ------------ | -------- |',
       '| a         | 7            | check    |',
       '| b         | none of 2000 |          |',
       '| long name | 30           | check    |',
     ]);
-    expect(huntTotals(hunts)).toBe('found 2 of 3, median 30 seeds');
-    expect(huntTotals([huntOf('b', 2000, false)])).toBe('found 0 of 1, median unknown seeds');
-    expect(huntTotals([huntOf('a', 1), huntOf('b', 3), huntOf('c', 5), huntOf('d', 9)])).toBe(
+    expect(resultTotals(results)).toBe('found 2 of 3, median 30 seeds');
+    expect(resultTotals([resultOf('b', 2000, false)])).toBe('found 0 of 1, median unknown seeds');
+    expect(resultTotals([resultOf('a', 1), resultOf('b', 3), resultOf('c', 5), resultOf('d', 9)])).toBe(
       'found 4 of 4, median 3 seeds',
     );
   });
 
   it('has one line per mutant', () => {
-    expect(hunts.map(hunted)).toEqual([
+    expect(results.map(resultLine)).toEqual([
       'found by seed 7: a: check: wrong',
       'NOT FOUND in 2000 seeds: b',
       'found by seed 30: long name: check: wrong',

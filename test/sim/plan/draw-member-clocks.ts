@@ -3,7 +3,7 @@ import { between, streamOf } from './draws.js';
 import type { Plan } from './plan-types.js';
 
 /** The largest error of a synchronized wall clock. */
-const APART_MS = 20;
+const SKEW_MS = 20;
 
 /**
  * Returns whether the members' wall clocks are synchronized: true in 7 of 8 runs with cron clients, and in no others.
@@ -14,5 +14,5 @@ export function areMembersInTime({ seed, cronClients }: Plan): boolean {
 
 /** Returns how far a member's wall clock is ahead of true time, or undefined if it is not synchronized. */
 export function drawMemberAheadMs(plan: Plan, id: bigint): number | undefined {
-  return areMembersInTime(plan) ? between(streamOf(plan.seed, `wall clock ${id}`), -APART_MS, APART_MS) : undefined;
+  return areMembersInTime(plan) ? between(streamOf(plan.seed, `wall clock ${id}`), -SKEW_MS, SKEW_MS) : undefined;
 }

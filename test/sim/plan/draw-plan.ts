@@ -37,7 +37,7 @@ const STRENGTHS = [
 const FAULTY_MS = { from: 15_000, to: 100_000 } as const;
 
 /** Plan fields of a run that has only key-value clients. */
-const NOBODY = {
+const ONLY_WRITERS = {
   users: 0,
   watchClients: 0,
   leaseClients: 0,
@@ -72,7 +72,7 @@ export function drawPlan(seed: number): Plan {
       hasQuota || seed < SDK_GRANTS_FROM_SEED ? 0 : pick(streamOf(seed, 'SDK grants'), SDK_GRANT_CLIENTS),
     cronClients: hasQuota || seed < CRON_FROM_SEED ? 0 : pick(streamOf(seed, 'schedules'), CRON_CLIENTS),
     users,
-    ...(hasOnlyWriters(seed) ? NOBODY : {}),
+    ...(hasOnlyWriters(seed) ? ONLY_WRITERS : {}),
     faultyMs,
     heartbeatMs,
     electionMs: heartbeatMs * pick(random, HEARTBEATS_PER_ELECTION),

@@ -15,7 +15,7 @@ async function run(plan: Plan): Promise<SeedResult> {
       console.error('last words');
       process.kill(process.pid, 'SIGKILL');
       return new Promise(() => undefined);
-    case FAKE_SEEDS.standsStill:
+    case FAKE_SEEDS.hangs:
       for (;;);
     case FAKE_SEEDS.rejectsLater:
       void Promise.reject(new Error('nobody waits for this'));

@@ -21,7 +21,7 @@ export interface Minimized {
 export async function minimize(
   failed: SeedResult,
   run: (plan: Plan) => Promise<SeedResult>,
-  tell: (line: string) => void,
+  log: (line: string) => void,
 ): Promise<Minimized> {
   const checker = failed.violation?.checker;
   let best = failed;
@@ -34,7 +34,7 @@ export async function minimize(
         const result = await run(next);
         runs += 1;
         if (result.violation?.checker === checker) {
-          tell(`${runs}: ${differences(best.plan, next)}`);
+          log(`${runs}: ${differences(best.plan, next)}`);
           best = { ...result, plan: next };
           isSmaller = true;
           place = 0;

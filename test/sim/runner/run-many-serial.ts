@@ -4,12 +4,12 @@
  */
 import type { Plan } from '../plan/plan-types.js';
 import { SEED_MS_MAX, SIMULATOR } from './run-many.js';
-import { RunManyProcess, type WorkerProgram } from './run-many-process.js';
+import { WorkerProcess, type WorkerProgram } from './worker-process.js';
 import type { SeedResult } from './seed-result.js';
 
 export class SerialRuns {
   readonly #program: WorkerProgram;
-  #process: RunManyProcess | undefined;
+  #process: WorkerProcess | undefined;
 
   constructor(program: WorkerProgram = SIMULATOR) {
     this.#program = program;
@@ -18,7 +18,7 @@ export class SerialRuns {
   /** Runs one plan. Rejects only with WorkerStartError. */
   async run(plan: Plan, seedMsMax: number = SEED_MS_MAX): Promise<SeedResult> {
     if (this.#process?.isRunning !== true) {
-      this.#process = new RunManyProcess(this.#program);
+      this.#process = new WorkerProcess(this.#program);
       await this.#process.ready();
     }
     return this.#process.run(plan, seedMsMax);

@@ -1,16 +1,16 @@
 /** The main loop of a worker process: runs each plan that the parent sends, and exits when the parent disconnects. */
 import { runOrFail } from './failed-run.js';
 import type { Plan } from '../plan/plan-types.js';
-import type { RunRequest, WorkerMessage } from './run-many-process.js';
+import type { RunRequest, WorkerMessage } from './worker-process.js';
 import type { SeedResult } from './seed-result.js';
 
 export function serveRuns(run: (plan: Plan) => Promise<SeedResult>): void {
-  const tell = (message: WorkerMessage): void => {
+  const send = (message: WorkerMessage): void => {
     process.send?.(message);
   };
   process.on('message', ({ plan }: RunRequest) => {
-    void runOrFail(plan, run).then((result) => tell({ kind: 'result', result }));
+    void runOrFail(plan, run).then((result) => send({ kind: 'result', result }));
   });
   process.on('disconnect', () => process.exit());
-  tell({ kind: 'ready' });
+  send({ kind: 'ready' });
 }

@@ -4,18 +4,18 @@ import { FAKE_PLAN } from './fake-run.js';
 import { FAKE_SEEDS } from './fake-seeds.js';
 import { runMany, SIMULATOR } from './run-many.js';
 import { SerialRuns } from './run-many-serial.js';
-import { WorkerStartError, type WorkerProgram } from './run-many-process.js';
+import { WorkerStartError, type WorkerProgram } from './worker-process.js';
 import type { SeedResult } from './seed-result.js';
 
 const FAKE: WorkerProgram = { ...SIMULATOR, file: fileURLToPath(new URL('fake-worker.ts', import.meta.url)) };
 
 interface Options {
   readonly workers?: number;
-  readonly enoughAt?: number;
+  readonly stopAt?: number;
   readonly seedMsMax?: number;
 }
 
-async function results(seeds: readonly number[], { workers = 1, enoughAt, seedMsMax }: Options = {}) {
+async function results(seeds: readonly number[], { workers = 1, stopAt, seedMsMax }: Options = {}) {
   const all: SeedResult[] = [];
   await runMany({
     plans: seeds.map((seed) => ({ ...FAKE_PLAN, seed })),
@@ -24,7 +24,7 @@ async function results(seeds: readonly number[], { workers = 1, enoughAt, seedMs
     ...(seedMsMax === undefined ? {} : { seedMsMax }),
     onResult: (result) => {
       all.push(result);
-      return result.plan.seed !== enoughAt;
+      return result.plan.seed !== stopAt;
     },
   });
   return all;
@@ -60,15 +60,15 @@ describe('runs in worker processes', () => {
   });
 
   it('kill a worker that hangs, and continue', async () => {
-    const all = await results([FAKE_SEEDS.standsStill, 1], { seedMsMax: 300 });
+    const all = await results([FAKE_SEEDS.hangs, 1], { seedMsMax: 300 });
     expect(all.map(({ violation }) => violation?.checker)).toEqual(['time limit', undefined]);
     expect(all[0]?.violation?.message).toContain('no result after 0.3 s');
   });
 
   it('stop all workers, including a hung one, when onResult returns false', async () => {
-    const all = await results([FAKE_SEEDS.standsStill, FAKE_SEEDS.violates, 1, 2], {
+    const all = await results([FAKE_SEEDS.hangs, FAKE_SEEDS.violates, 1, 2], {
       workers: 2,
-      enoughAt: FAKE_SEEDS.violates,
+      stopAt: FAKE_SEEDS.violates,
     });
     expect(seedsOf(all)).toEqual([FAKE_SEEDS.violates]);
   });

@@ -3,7 +3,7 @@
  */
 import { fileURLToPath } from 'node:url';
 import type { Plan } from '../plan/plan-types.js';
-import { RunManyProcess, type WorkerProgram } from './run-many-process.js';
+import { WorkerProcess, type WorkerProgram } from './worker-process.js';
 import type { SeedResult } from './seed-result.js';
 
 export interface RunManyJob {
@@ -29,15 +29,15 @@ export const SIMULATOR: WorkerProgram = {
 
 /** Runs all plans. Rejects with WorkerStartError if the worker program cannot be loaded. */
 export async function runMany(job: RunManyJob): Promise<void> {
-  const lanes = new Lanes(job);
-  await Promise.all(Array.from({ length: job.workers }, () => lanes.run()));
+  const pool = new WorkerPool(job);
+  await Promise.all(Array.from({ length: job.workers }, () => pool.run()));
 }
 
-class Lanes {
+class WorkerPool {
   readonly #job: RunManyJob;
   readonly #plans: Iterator<Plan>;
-  readonly #processes = new Set<RunManyProcess>();
-  #isEnough = false;
+  readonly #processes = new Set<WorkerProcess>();
+  #isStopped = false;
 
   constructor(job: RunManyJob) {
     this.#job = job;
@@ -47,14 +47,14 @@ class Lanes {
   /** Runs plans in one worker process at a time, replacing it when needed, until no plans are left. */
   async run(): Promise<void> {
     for (let plan = this.#nextPlan(); plan !== undefined; ) {
-      const process = new RunManyProcess(this.#job.program ?? SIMULATOR);
+      const process = new WorkerProcess(this.#job.program ?? SIMULATOR);
       this.#processes.add(process);
       try {
         await process.ready();
         plan = await this.#runOn(process, plan);
       } catch (error) {
         // The error comes from #stop, which killed this process.
-        if (this.#isEnough) return;
+        if (this.#isStopped) return;
         this.#stop();
         throw error;
       } finally {
@@ -65,12 +65,12 @@ class Lanes {
   }
 
   /** Runs plans until the process must be replaced. Returns the next plan to run, if any. */
-  async #runOn(process: RunManyProcess, first: Plan): Promise<Plan | undefined> {
+  async #runOn(process: WorkerProcess, first: Plan): Promise<Plan | undefined> {
     const { onResult, seedMsMax = SEED_MS_MAX } = this.#job;
     let plan: Plan | undefined = first;
     for (let runs = 0; plan !== undefined && runs < RUNS_PER_PROCESS_MAX && process.isRunning; runs += 1) {
       const result = await process.run(plan, seedMsMax);
-      if (this.#isEnough) return undefined;
+      if (this.#isStopped) return undefined;
       if (!onResult(result)) this.#stop();
       plan = this.#nextPlan();
     }
@@ -78,13 +78,13 @@ class Lanes {
   }
 
   #nextPlan(): Plan | undefined {
-    if (this.#isEnough) return undefined;
+    if (this.#isStopped) return undefined;
     const next = this.#plans.next();
     return next.done === true ? undefined : next.value;
   }
 
   #stop(): void {
-    this.#isEnough = true;
+    this.#isStopped = true;
     for (const process of this.#processes) void process.end();
   }
 }

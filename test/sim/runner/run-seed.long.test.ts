@@ -74,7 +74,7 @@ describe('over some runs', () => {
 });
 
 /** A broken disk that, from its 20th sync on, reports success without making anything durable. */
-class LyingDisk extends SimDisk {
+class SyncIgnoringDisk extends SimDisk {
   #syncs = 0;
 
   protected override sync(): void {
@@ -87,7 +87,7 @@ describe('an injected violation', () => {
   it('is reported for a disk that ignores syncs', async () => {
     const plan = shortPlan(3, { voters: 3, faults: {} });
     const { violation } = await runPlan(plan, {
-      diskOf: (id, ...parts) => (id === 2n ? new LyingDisk(...parts) : new SimDisk(...parts)),
+      diskOf: (id, ...parts) => (id === 2n ? new SyncIgnoringDisk(...parts) : new SimDisk(...parts)),
     });
     expect(violation?.checker).toMatch(/^(append|vote)-durable$/);
   });

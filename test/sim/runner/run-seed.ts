@@ -43,7 +43,7 @@ export async function runPlan(plan: Plan, options: RunOptions & SimulationOption
       get now() {
         return world.checks.rights.now;
       },
-      since: (from, caller, asked) => world.checks.rights.since(from, caller, asked),
+      since: (from, caller, request) => world.checks.rights.since(from, caller, request),
       get counts() {
         return world.checks.rights.counts;
       },
@@ -56,7 +56,7 @@ export async function runPlan(plan: Plan, options: RunOptions & SimulationOption
   process.on('unhandledRejection', unhandled);
   try {
     let isOver = false;
-    live(world, workload).then(
+    simulate(world, workload).then(
       () => {
         isOver = true;
       },
@@ -71,11 +71,11 @@ export async function runPlan(plan: Plan, options: RunOptions & SimulationOption
   return resultOf(world, workload);
 }
 
-async function live(world: World, workload: Workload): Promise<void> {
+async function simulate(world: World, workload: Workload): Promise<void> {
   const { plan } = world;
   const faults = new Faults(world);
-  for (let spare = 1; spare <= plan.spares; spare += 1) world.addSlot(BigInt(plan.voters + spare));
-  for (const slot of world.slots.values()) world.start(slot);
+  for (let spare = 1; spare <= plan.spares; spare += 1) world.addHost(BigInt(plan.voters + spare));
+  for (const host of world.hosts.values()) world.start(host);
   faults.start();
   new UserChanges(world).start();
   workload.start();

@@ -7,8 +7,8 @@ import { openRecord } from '../../../server/storage/codec/record.js';
 import { openMemberStore } from '../../../server/storage/open-member-store.js';
 import { isDamage } from '../../../server/storage/storage-errors.js';
 import { pick, streamOf } from '../plan/draws.js';
-import type { Slot } from './life.js';
-import { MemberProcess } from './member-clock.js';
+import type { Host } from './host.js';
+import { SimProcess } from './member-clock.js';
 import type { SimDisk } from './sim-disk.js';
 import { simEngine } from './sim-engine.js';
 import { CLUSTER_ID, type World } from './world.js';
@@ -17,27 +17,27 @@ import { CLUSTER_ID, type World } from './world.js';
  * Flips one bit on the disk of a dead member, opens its store once more, and checks that loading reports the
  * corruption. The member is permanently gone, so this start affects nothing else.
  */
-export function startOnRottenDisk(world: World, slot: Slot): void {
-  const { id, disk } = slot;
+export function startOnCorruptDisk(world: World, host: Host): void {
+  const { id, disk } = host;
   const random = streamOf(world.plan.seed, `bit rot ${id}`);
   const key = drawRecord(disk, random);
   if (key === undefined) return;
-  disk.rot(key, random);
+  disk.flipBit(key, random);
   world.trace.event(() => `m${id} starts once more, with a flipped bit under ${JSON.stringify(key)}`, Number(id), 14);
-  const process = new MemberProcess(world.time, { ran: () => undefined }, { rate: 1000, start: 0 });
+  const process = new SimProcess(world.time, { ran: () => undefined }, { rate: 1000, start: 0 });
   const end = (checker: string | undefined, message: string): void => {
     process.end();
     if (checker !== undefined) world.report(checker, message);
   };
   process.run(() => {
-    readAll(slot, process).then(
-      () => end('damage-noticed', `m${id} accepted a record with a flipped bit: ${JSON.stringify(key)}`),
+    readAll(host, process).then(
+      () => end('corruption-detected', `m${id} accepted a record with a flipped bit: ${JSON.stringify(key)}`),
       (error: unknown) => end(isDamage(error) || disk.hasFailed ? undefined : 'start', `m${id}: ${String(error)}`),
     );
   });
 }
 
-async function readAll({ id, disk, identityFile }: Slot, process: MemberProcess): Promise<void> {
+async function readAll({ id, disk, identityFile }: Host, process: SimProcess): Promise<void> {
   const store = await openMemberStore({
     engine: simEngine(disk, process),
     identityFile: identityFile.as(process, disk),

@@ -6,9 +6,9 @@ import type { Connection, Metadata, Stream, StreamHandler, Transport } from '../
 import type { Clock, Timer } from '../../../server/lib/clock.js';
 import type { Random } from '../../../server/lib/random.js';
 import type { NodeId } from '../../../server/raft/types.js';
-import { ClientLine, type ClientLineParts, type StreamMember } from './client-line.js';
+import { ClientStream, type ClientStreamParts, type StreamMember } from './client-stream.js';
 import { between, chance, longTail, pick, streamOf } from '../plan/draws.js';
-import { MemberProcess } from './member-clock.js';
+import { SimProcess } from './member-clock.js';
 import { type FaultKind, leaseHolders, type Plan } from '../plan/plan-types.js';
 import type { Trace } from './trace.js';
 import type { VirtualTime } from './virtual-time.js';
@@ -26,7 +26,7 @@ const AWAY_MS_MAX = 40_000;
 const PAUSE_MS_MAX = [200, 3000] as const;
 /** Duration of a long client pause: long enough for a session with a short TTL to expire. */
 const SILENCE_MS = { from: 12_000, to: 30_000 } as const;
-const SLOW_SPELL = { ms: { from: 50, to: 600 }, lastsMs: { from: 1000, to: 5000 } } as const;
+const SLOWDOWN = { ms: { from: 50, to: 600 }, lastsMs: { from: 1000, to: 5000 } } as const;
 const WINDOWS = [1, 4, 64] as const;
 /** Tolerance for rounding errors in timer deadlines. */
 const EARLY_MS = 0.01;
@@ -61,7 +61,7 @@ export class ClientNetwork implements SdkPorts {
     'client pauses': 0,
     'client wall clock jumps': 0,
     'client machines asleep': 0,
-    'client slow spells': 0,
+    'client slowdowns': 0,
   };
   readonly #plan: Plan;
   readonly #parts: ClientNetworkParts;
@@ -103,8 +103,8 @@ export class ClientNetwork implements SdkPorts {
     const random = streamOf(this.#plan.seed, name);
     const rate = isDriftBounded ? this.#boundedRate(random) : this.#anyRate(random);
     const clock = { rate, start: random.below(1_000_000), wallAheadMs };
-    const process = new MemberProcess(time, { ran: () => undefined }, clock);
-    const client = new Client(name, process, random, (line) => this.#lineParts(client, line));
+    const process = new SimProcess(time, { ran: () => undefined }, clock);
+    const client = new Client(name, process, random, (stream) => this.#streamParts(client, stream));
     this.#clients.add(client);
     return {
       name,
@@ -124,9 +124,9 @@ export class ClientNetwork implements SdkPorts {
   }
 
   /** Breaks all streams to a member whose process has ended. */
-  processEnded(process: MemberProcess): void {
+  processEnded(process: SimProcess): void {
     for (const client of this.#clients) {
-      for (const line of client.lines) if (line.member?.process === process) line.processEnded();
+      for (const stream of client.streams) if (stream.member?.process === process) stream.processEnded();
     }
   }
 
@@ -154,7 +154,7 @@ export class ClientNetwork implements SdkPorts {
     return random.below(2) === 0 ? slowest : Math.ceil(between(random, slowest, fastest + DECLARED_DRIFT));
   }
 
-  #lineParts(client: Client, address: string): ClientLineParts {
+  #streamParts(client: Client, address: string): ClientStreamParts {
     const { time, memberOf, ids } = this.#parts;
     const memberAt = (): NodeId | undefined => [...ids()].find((id) => addressOfMember(id) === address);
     this.counts['client streams'] += 1;
@@ -168,7 +168,7 @@ export class ClientNetwork implements SdkPorts {
       isCutOff: () => client.cutOff.has(address),
       isLost: () => this.#isLost(client),
       delayMs: () => this.#delayMs(client),
-      over: (line) => client.lines.delete(line),
+      over: (stream) => client.streams.delete(stream),
       note: (what) => this.#parts.trace.note(() => `stream ${stream} of ${client.name} to ${address} ${what}`),
     };
   }
@@ -224,7 +224,7 @@ export class ClientNetwork implements SdkPorts {
     this.counts['client cuts'] += 1;
     this.#parts.trace.event(() => `${client.name} is cut off from ${[...cut].join(' ')}`, cut.size, ms);
     client.cutOff = cut;
-    for (const line of client.lines) if (cut.has(client.addressOf(line))) line.break();
+    for (const stream of client.streams) if (cut.has(client.addressOf(stream))) stream.break();
     this.#parts.time.after(ms, () => {
       if (client.cutOff === cut) client.cutOff = new Set();
     });
@@ -247,10 +247,10 @@ export class ClientNetwork implements SdkPorts {
   #slowDown(): void {
     const client = pick(this.#random, [...this.#clients]);
     if (client.slowMs > 0) return;
-    client.slowMs = between(this.#random, SLOW_SPELL.ms.from, SLOW_SPELL.ms.to);
-    this.counts['client slow spells'] += 1;
+    client.slowMs = between(this.#random, SLOWDOWN.ms.from, SLOWDOWN.ms.to);
+    this.counts['client slowdowns'] += 1;
     this.#parts.trace.event(() => `frames of ${client.name} take ${Math.round(client.slowMs)} ms`, client.slowMs);
-    this.#parts.time.after(between(this.#random, SLOW_SPELL.lastsMs.from, SLOW_SPELL.lastsMs.to), () => {
+    this.#parts.time.after(between(this.#random, SLOWDOWN.lastsMs.from, SLOWDOWN.lastsMs.to), () => {
       client.slowMs = 0;
       if (this.#isFaulty && this.#clients.has(client)) this.#cut(client);
     });
@@ -282,7 +282,7 @@ export class ClientNetwork implements SdkPorts {
  * Returns the clock of a client process. A timer that came due during a pause can still be canceled by an earlier
  * callback. A timer that fires early after a suspend is set again for the remaining time.
  */
-function clockOf(process: MemberProcess): Clock {
+function clockOf(process: SimProcess): Clock {
   return {
     now: () => process.now(),
     wallTime: () => process.wallTime(),
@@ -308,24 +308,24 @@ function clockOf(process: MemberProcess): Clock {
   };
 }
 
-type LinePartsOf = (address: string) => ClientLineParts;
+type StreamPartsOf = (address: string) => ClientStreamParts;
 
 /** The transport of one client process. */
 class Client implements Transport {
   readonly name: string;
-  readonly process: MemberProcess;
+  readonly process: SimProcess;
   readonly random: Random;
-  readonly lines = new Set<ClientLine>();
+  readonly streams = new Set<ClientStream>();
   /** Addresses that this client currently cannot reach. */
   cutOff: ReadonlySet<string> = new Set();
   /** Current maximum extra latency of each frame. */
   slowMs = 0;
   /** Listeners that run first when the process resumes after a pause. */
   readonly resumed: (() => void)[] = [];
-  readonly #addresses = new WeakMap<ClientLine, string>();
-  readonly #partsOf: LinePartsOf;
+  readonly #addresses = new WeakMap<ClientStream, string>();
+  readonly #partsOf: StreamPartsOf;
 
-  constructor(name: string, process: MemberProcess, random: Random, partsOf: LinePartsOf) {
+  constructor(name: string, process: SimProcess, random: Random, partsOf: StreamPartsOf) {
     this.name = name;
     this.process = process;
     this.random = random;
@@ -338,8 +338,8 @@ class Client implements Transport {
     for (const listener of this.resumed) listener();
   }
 
-  addressOf(line: ClientLine): string {
-    return this.#addresses.get(line) ?? '';
+  addressOf(stream: ClientStream): string {
+    return this.#addresses.get(stream) ?? '';
   }
 
   connect(address: string): Connection {
@@ -349,19 +349,19 @@ class Client implements Transport {
       },
       stream: (method, metadata, handler) => this.#stream(address, method, metadata, handler),
       close: () => {
-        for (const line of [...this.lines]) if (this.addressOf(line) === address) line.cancel();
+        for (const stream of [...this.streams]) if (this.addressOf(stream) === address) stream.cancel();
       },
     };
   }
 
   end(): void {
-    for (const line of [...this.lines]) line.clientEnded();
+    for (const stream of [...this.streams]) stream.clientEnded();
   }
 
   #stream(address: string, method: string, metadata: Metadata, handler: StreamHandler): Stream {
-    const line = new ClientLine(method, metadata, handler, this.#partsOf(address));
-    this.#addresses.set(line, address);
-    this.lines.add(line);
-    return line;
+    const stream = new ClientStream(method, metadata, handler, this.#partsOf(address));
+    this.#addresses.set(stream, address);
+    this.streams.add(stream);
+    return stream;
   }
 }

@@ -7,7 +7,7 @@ import { EngineError } from '../../../server/storage/engine/engine.js';
 import { between, chance, longTail, streamOf } from '../plan/draws.js';
 import type { FaultCounts } from './fault-counts.js';
 import type { Plan } from '../plan/plan-types.js';
-import type { DiskWeather, WriteMoment } from './sim-disk.js';
+import type { DiskBehavior, WriteMoment } from './sim-disk.js';
 
 const BASE_MS = { write: 0.1, sync: 1.5, read: 0.2 } as const;
 /** Probabilities and delays at fault strength 1. */
@@ -46,7 +46,7 @@ export class DiskConditions {
     this.#syncErrors.clear();
   }
 
-  weatherOf(id: NodeId, reached: (moment: WriteMoment) => void): DiskWeather {
+  behaviorOf(id: NodeId, reached: (moment: WriteMoment) => void): DiskBehavior {
     const random = streamOf(this.#plan.seed, `disk ${id}`);
     return {
       writeMs: () => this.#latency(random, BASE_MS.write),

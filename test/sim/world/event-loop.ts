@@ -4,13 +4,13 @@
  */
 
 /** After this many steps the real event loop runs once, to deliver signals, IPC messages and unhandled rejections. */
-const STEPS_PER_TURN = 4096;
+const STEPS_PER_ITERATION = 4096;
 
 /** Calls `step` until it returns false. Rejects if a step throws. */
 export function drive(step: () => boolean): Promise<void> {
   return new Promise((resolve, reject) => {
     const settled = Promise.resolve();
-    let left = STEPS_PER_TURN;
+    let left = STEPS_PER_ITERATION;
     const next = (): void => process.nextTick(run);
     const run = (): void => {
       try {
@@ -27,7 +27,7 @@ export function drive(step: () => boolean): Promise<void> {
         void settled.then(next);
         return;
       }
-      left = STEPS_PER_TURN;
+      left = STEPS_PER_ITERATION;
       setImmediate(run);
     };
     // Start from a macrotask, so that the caller's pending microtasks run before the first step.

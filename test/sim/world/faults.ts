@@ -6,7 +6,7 @@ import type { Random } from '../../../server/lib/random.js';
 import type { NodeId } from '../../../server/raft/types.js';
 import { areMembersInTime } from '../plan/draw-member-clocks.js';
 import { between, longTail, pick, shuffled, streamOf } from '../plan/draws.js';
-import type { CrashMoment, Life, Slot } from './life.js';
+import type { CrashMoment, Incarnation, Host } from './host.js';
 import { Operator } from './operator.js';
 import type { FaultKind } from '../plan/plan-types.js';
 import { Repairs } from './repairs.js';
@@ -82,7 +82,7 @@ export class Faults {
 
   start(): void {
     const world = this.#world;
-    world.onEnded = (slot) => this.#restartLater(slot);
+    world.onEnded = (host) => this.#restartLater(host);
     const members = world.plan.faults.diskLoss === undefined ? this.#operator : this.#repairs;
     const actions: Readonly<Record<keyof typeof EVERY_MS, Action>> = {
       partitionSymmetric: (random) => this.#partition('partitionSymmetric', random, splitIn(this.#sides(random))),
@@ -92,7 +92,7 @@ export class Faults {
       slowLink: (random, strength) => this.#slowLink(random, strength),
       crash: (random) => this.#crash(random),
       crashAll: (random) => this.#crashAll(random),
-      gracefulStop: (random) => this.#withLife(random, (life) => world.stop(life)),
+      gracefulStop: (random) => this.#withRandomMember(random, (incarnation) => world.stop(incarnation)),
       pause: (random) => this.#pause(random),
       diskWriteError: (random) => world.conditions.failNextWrite(pick(random, this.#ids)),
       diskSyncError: (random) => world.conditions.failNextSync(pick(random, this.#ids)),
@@ -152,17 +152,19 @@ export class Faults {
   }
 
   get #ids(): readonly NodeId[] {
-    return [...this.#world.slots.keys()];
+    return [...this.#world.hosts.keys()];
   }
 
   /**
    * Applies `act` to a random live member. It picks the leader half of the time, because most bugs involve the leader.
    */
-  #withLife(random: Random, act: (life: Life) => void): void {
-    const { leader, slots } = this.#world;
-    const lives = [...slots.values()].flatMap(({ life }) => (life === undefined ? [] : [life]));
-    if (lives.length === 0) return;
-    const drawn = pick(random, lives);
+  #withRandomMember(random: Random, act: (incarnation: Incarnation) => void): void {
+    const { leader, hosts } = this.#world;
+    const incarnations = [...hosts.values()].flatMap(({ incarnation }) =>
+      incarnation === undefined ? [] : [incarnation],
+    );
+    if (incarnations.length === 0) return;
+    const drawn = pick(random, incarnations);
     act(leader !== undefined && random.below(2) === 0 ? leader : drawn);
   }
 
@@ -175,10 +177,10 @@ export class Faults {
     return between(random, ELECTIONS_MISSED.from, ELECTIONS_MISSED.to) * this.#world.plan.electionMs;
   }
 
-  #restartLater(slot: Slot): void {
-    if (slot.isGone) return;
+  #restartLater(host: Host): void {
+    if (host.isGone) return;
     const ms = this.#world.isFaulty ? longTail(this.#restarts, 0, this.#downMsMax) : 1;
-    this.#world.time.after(ms, () => this.#world.start(slot));
+    this.#world.time.after(ms, () => this.#world.start(host));
   }
 
   // Network faults
@@ -186,7 +188,7 @@ export class Faults {
   #sides(random: Random): readonly [readonly NodeId[], readonly NodeId[]] {
     const { leader } = this.#world;
     const drawn = shuffled(random, this.#ids);
-    const first = leader !== undefined && random.below(2) === 0 ? [leader.slot.id] : [];
+    const first = leader !== undefined && random.below(2) === 0 ? [leader.host.id] : [];
     const order = [...first, ...drawn.filter((id) => !first.includes(id))];
     const size = random.below(2) === 0 ? 1 : 1 + random.below(Math.max(1, order.length - 1));
     return [order.slice(0, size), order.slice(size)];
@@ -207,20 +209,20 @@ export class Faults {
     for (const [from, to] of links) {
       network.cut(from, to);
       streams.linkCut(from, to);
-      if (random.below(4) === 0) this.#tellBroken(from, to);
+      if (random.below(4) === 0) this.#notifyBroken(from, to);
     }
-    this.#forSomeTime(ms, () => {
+    this.#undoAfter(ms, () => {
       trace.event(() => `${kind} is over`, links.length);
-      for (const [from, to] of links) network.mend(from, to);
+      for (const [from, to] of links) network.reconnect(from, to);
     });
   }
 
   /** Resets the connection, so that the sender learns that the peer is unreachable. */
-  #tellBroken(from: NodeId, to: NodeId): void {
-    const { time, slots } = this.#world;
+  #notifyBroken(from: NodeId, to: NodeId): void {
+    const { time, hosts } = this.#world;
     time.after(1, () => {
-      const life = slots.get(from)?.life;
-      life?.process.run(() => life.receiver?.unreachable(to));
+      const incarnation = hosts.get(from)?.incarnation;
+      incarnation?.process.run(() => incarnation.receiver?.unreachable(to));
     });
   }
 
@@ -242,22 +244,23 @@ export class Faults {
     const { network } = this.#world;
     const slowMs = longTail(random, 5, 5 + 2000 * strength);
     network.slow(from, to, slowMs);
-    this.#forSomeTime(longTail(random, 100, 10_000), () => network.slow(from, to, -slowMs));
+    this.#undoAfter(longTail(random, 100, 10_000), () => network.slow(from, to, -slowMs));
   }
 
   // Process faults
 
   #crash(random: Random): void {
-    this.#withLife(random, (life) => {
-      const { slot } = life;
+    this.#withRandomMember(random, (incarnation) => {
+      const { host } = incarnation;
       const moment = pick(random, CRASH_MOMENTS);
       if (moment === 'anywhere') {
-        this.#world.crash(life);
+        this.#world.crash(incarnation);
         return;
       }
-      slot.crashAt = moment;
+      host.crashAt = moment;
       this.#world.time.after(MOMENT_WAIT_MS, () => {
-        if (slot.life === life && slot.crashAt === moment && this.#world.isFaulty) this.#world.crash(life);
+        if (host.incarnation === incarnation && host.crashAt === moment && this.#world.isFaulty)
+          this.#world.crash(incarnation);
       });
     });
   }
@@ -265,28 +268,28 @@ export class Faults {
   /** Cuts the power of all members. That includes members that are down, whose disks may still hold unsynced writes. */
   #crashAll(random: Random): void {
     this.#world.faults.add('crashAll');
-    for (const slot of this.#world.slots.values()) {
-      if (slot.life === undefined) slot.disk.cut(random, drawCut(random));
-      else this.#world.end(slot.life, drawCut(random), 'loses power');
+    for (const host of this.#world.hosts.values()) {
+      if (host.incarnation === undefined) host.disk.cut(random, drawCut(random));
+      else this.#world.end(host.incarnation, drawCut(random), 'loses power');
     }
     const downMsMax = pick(random, [100, 1000, 5000]);
-    for (const slot of this.#world.slots.values()) {
+    for (const host of this.#world.hosts.values()) {
       this.#world.time.after(between(random, 0, downMsMax), () => {
-        if (this.#world.isFaulty) this.#world.start(slot);
+        if (this.#world.isFaulty) this.#world.start(host);
       });
     }
   }
 
   #pause(random: Random): void {
-    this.#withLife(random, ({ slot, process }) => {
+    this.#withRandomMember(random, ({ host, process }) => {
       if (process.isPaused) return;
       const { faults, trace } = this.#world;
       const ms = this.#outageOf(random, this.#pauseMsMax);
       faults.add('pause');
-      trace.event(() => `m${slot.id} is paused for ${Math.round(ms)} ms`, Number(slot.id), 6);
+      trace.event(() => `m${host.id} is paused for ${Math.round(ms)} ms`, Number(host.id), 6);
       process.pause();
-      this.#forSomeTime(ms, () => {
-        trace.event(() => `m${slot.id} resumes`, Number(slot.id), 7);
+      this.#undoAfter(ms, () => {
+        trace.event(() => `m${host.id} resumes`, Number(host.id), 7);
         process.resume();
       });
     });
@@ -299,18 +302,18 @@ export class Faults {
     const { conditions, trace } = this.#world;
     conditions.setFull(id, true);
     trace.event(() => `the disk of m${id} is full`, Number(id), 8);
-    this.#forSomeTime(longTail(random, 50, 10_000), () => conditions.setFull(id, false));
+    this.#undoAfter(longTail(random, 50, 10_000), () => conditions.setFull(id, false));
   }
 
   #jumpClock(random: Random): void {
     if (areMembersInTime(this.#world.plan)) return;
-    this.#withLife(random, ({ process }) => {
+    this.#withRandomMember(random, ({ process }) => {
       this.#world.faults.add('wallClockJump');
       process.jumpWallClock(between(random, -DAY_MS, DAY_MS));
     });
   }
 
-  #forSomeTime(ms: number, undo: () => void): void {
+  #undoAfter(ms: number, undo: () => void): void {
     const once = (): void => {
       if (this.#undo.delete(once)) undo();
     };

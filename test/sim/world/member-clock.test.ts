@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { MemberProcess, WALL_START } from './member-clock.js';
+import { SimProcess, WALL_START } from './member-clock.js';
 import { VirtualTime } from './virtual-time.js';
 
-function processOn(time: VirtualTime, rate = 1000): MemberProcess {
-  return new MemberProcess(time, { ran: () => undefined }, { rate, start: 0 });
+function processOn(time: VirtualTime, rate = 1000): SimProcess {
+  return new SimProcess(time, { ran: () => undefined }, { rate, start: 0 });
 }
 
 function advance(time: VirtualTime, ms: number): void {
@@ -50,7 +50,7 @@ describe('a wall clock that is kept in time', () => {
   it('shows the true time and what it is ahead, however fast the other clock runs and however long the machine sleeps', () => {
     const time = new VirtualTime();
     const clock = { rate: 1100, start: 5_000_000, wallAheadMs: 60_000 };
-    const process = new MemberProcess(time, { ran: () => undefined }, clock);
+    const process = new SimProcess(time, { ran: () => undefined }, clock);
     advance(time, 10_000);
     expect(process.wallTime()).toBe(WALL_START + 70_000);
     process.sleep();

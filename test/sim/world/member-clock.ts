@@ -26,14 +26,14 @@ export interface ProcessClock {
   readonly wallAheadMs?: number | undefined;
 }
 
-export class MemberProcess implements Clock {
+export class SimProcess implements Clock {
   readonly #time: VirtualTime;
   readonly #events: ProcessEvents;
   readonly #rate: number;
   #start: number;
   /** The frozen reading of the monotonic clock while the machine is suspended. */
   #asleepAt: number | undefined;
-  readonly #isKeptInTime: boolean;
+  readonly #isSynchronized: boolean;
   #wallOffsetMs: number;
   #isEnded = false;
   #held: (() => void)[] | undefined;
@@ -45,7 +45,7 @@ export class MemberProcess implements Clock {
     this.#events = events;
     this.#rate = rate;
     this.#start = start;
-    this.#isKeptInTime = wallAheadMs !== undefined;
+    this.#isSynchronized = wallAheadMs !== undefined;
     this.#wallOffsetMs = wallAheadMs ?? 0;
   }
 
@@ -53,7 +53,7 @@ export class MemberProcess implements Clock {
     return (this.#asleepAt ?? this.#localAt(this.#time.now)) / UNITS_PER_MS;
   }
   wallTime(): number {
-    const units = this.#isKeptInTime ? this.#time.now : this.#localAt(this.#time.now);
+    const units = this.#isSynchronized ? this.#time.now : this.#localAt(this.#time.now);
     return WALL_START + units / UNITS_PER_MS + this.#wallOffsetMs;
   }
   setTimer(callback: () => void, ms: number): Timer {
@@ -126,7 +126,7 @@ export class MemberProcess implements Clock {
     const slept = this.#localAt(this.#time.now) - this.#asleepAt;
     this.#asleepAt = undefined;
     this.#start -= slept;
-    if (!this.#isKeptInTime) this.#wallOffsetMs += slept / UNITS_PER_MS;
+    if (!this.#isSynchronized) this.#wallOffsetMs += slept / UNITS_PER_MS;
   }
 
   #localAt(units: number): number {

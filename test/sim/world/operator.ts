@@ -9,7 +9,7 @@ import { quorumSize } from '../../../server/raft/quorum.js';
 import type { RaftStatus } from '../../../server/raft/raft.js';
 import type { ConfState, NodeId } from '../../../server/raft/types.js';
 import { pick } from '../plan/draws.js';
-import { switchOffLater } from './switch-off.js';
+import { decommissionLater } from './decommission.js';
 import type { World } from './world.js';
 
 /** Maximum number of members that a run creates beyond its initial members and spares. */
@@ -59,7 +59,7 @@ export class Operator {
       );
       if (!result.ok) return;
       faults.add('membershipChange');
-      if (change.kind === 'remove') switchOffLater(this.#world, random, change.id);
+      if (change.kind === 'remove') decommissionLater(this.#world, random, change.id);
     });
   }
 
@@ -75,16 +75,16 @@ export class Operator {
 
   /** Returns a change that adds a waiting spare, or else a new member, which it also starts. */
   #join(random: Random, conf: ConfState): ConfChange | undefined {
-    const { slots } = this.#world;
+    const { hosts } = this.#world;
     const known = [...conf.voters, ...conf.learners];
     if (known.length >= this.#world.plan.voters + Math.max(1, this.#world.plan.spares)) return undefined;
-    const waiting = [...slots.values()].filter(({ id, isGone }) => !isGone && !known.includes(id) && !this.#wasIn(id));
+    const waiting = [...hosts.values()].filter(({ id, isGone }) => !isGone && !known.includes(id) && !this.#wasIn(id));
     let id = waiting[0]?.id;
     if (id === undefined) {
-      if (slots.size >= this.#idsMax) return undefined;
-      id = BigInt(slots.size + 1);
+      if (hosts.size >= this.#idsMax) return undefined;
+      id = BigInt(hosts.size + 1);
       // The clients' clock rates were drawn against the fastest existing member, so a new member must not be faster.
-      this.#world.start(this.#world.addSlot(id, this.#world.fastestRate));
+      this.#world.start(this.#world.addHost(id, this.#world.fastestRate));
     }
     return { kind: random.below(4) === 0 ? 'addVoter' : 'addLearner', id };
   }
@@ -104,7 +104,7 @@ export class Operator {
   #remove(random: Random, { voters, learners }: ConfState): ConfChange | undefined {
     const id = pick(random, [...voters, ...learners]);
     const rest = voters.filter((voter) => voter !== id);
-    const started = rest.filter((voter) => this.#world.slots.get(voter)?.life !== undefined);
+    const started = rest.filter((voter) => this.#world.hosts.get(voter)?.incarnation !== undefined);
     if (rest.length === 0 || started.length < quorumSize(rest.length)) return undefined;
     this.#removed.add(id);
     return { kind: 'remove', id };

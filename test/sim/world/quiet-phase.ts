@@ -10,7 +10,7 @@ import { quorumSize } from '../../../server/raft/quorum.js';
 import type { ConfState, NodeId } from '../../../server/raft/types.js';
 import { pick, shuffled, streamOf } from '../plan/draws.js';
 import type { Faults } from './faults.js';
-import type { Life, Running } from './life.js';
+import type { Incarnation, Running } from './host.js';
 import { possibleConfs } from '../checks/possible-confs.js';
 import { describeMembers } from '../checks/reference-state.js';
 import { drawCut } from './sim-disk.js';
@@ -23,7 +23,7 @@ const SLOWEST_CLOCK = 0.9;
 const BOOT_MS_MAX = 10_000;
 /** Time allowed for new writes to succeed. It covers snapshots, catching up and the timeouts of earlier requests. */
 const PROOF_MS_MAX = 60_000;
-const REST_MS_MAX = 60_000;
+const IDLE_MS_MAX = 60_000;
 /** Every lease with a TTL up to this must have expired by the end of the run. */
 const LEASE_MS_MAX = 10_000;
 /** The longest lock-delay that the workload requests. */
@@ -50,14 +50,14 @@ export class QuietPhase {
     this.#heal(faults);
     workload.quiet();
     const steps: readonly (() => Promise<string | undefined>)[] = [
-      () => this.#allRun(),
-      () => this.#oneLeads(),
+      () => this.#allStarted(),
+      () => this.#leaderElected(),
       () => this.#changesEnd(),
       () => this.#alarmsEnd(),
       () => this.#allAnswer(workload),
       () => this.#leasesEnd(),
       () => this.#lockDelaysEnd(),
-      () => this.#allRest(),
+      () => this.#allIdle(),
       () => this.#allEqual(),
       () => this.#judge(workload),
     ];
@@ -71,8 +71,8 @@ export class QuietPhase {
     }
   }
 
-  get #members(): readonly (Life & { readonly running: Running })[] {
-    return this.#world.running.filter(({ slot }) => this.#core.has(slot.id));
+  get #members(): readonly (Incarnation & { readonly running: Running })[] {
+    return this.#world.running.filter(({ host }) => this.#core.has(host.id));
   }
 
   /**
@@ -81,7 +81,7 @@ export class QuietPhase {
   #drawCore(): ReadonlySet<NodeId> {
     const order = shuffled(
       this.#random,
-      [...this.#world.slots.values()].filter(({ isGone }) => !isGone),
+      [...this.#world.hosts.values()].filter(({ isGone }) => !isGone),
     ).map(({ id }) => id);
     // In runs with disk loss, the members being replaced are already missing, so all others must recover.
     if (this.#world.plan.faults.diskLoss !== undefined) return new Set(order);
@@ -107,23 +107,23 @@ export class QuietPhase {
     world.clients.heal();
     faults.stop();
     world.trace.event(() => `faults end for members ${[...this.#core].join(' ')}`, ...[...this.#core].map(Number));
-    const ids = [...world.slots.keys()];
-    for (const slot of world.slots.values()) {
-      slot.crashAt = undefined;
-      if (this.#core.has(slot.id)) {
+    const ids = [...world.hosts.keys()];
+    for (const host of world.hosts.values()) {
+      host.crashAt = undefined;
+      if (this.#core.has(host.id)) {
         // Every member ends up on the newer release.
-        if (slot.life?.features.known === 0) world.end(slot.life, undefined, 'is upgraded');
-        world.start(slot);
+        if (host.incarnation?.features.known === 0) world.end(host.incarnation, undefined, 'is upgraded');
+        world.start(host);
         continue;
       }
       if (this.#random.below(2) === 0) {
-        slot.isGone = true;
-        if (slot.life !== undefined) world.end(slot.life, drawCut(this.#random), 'is permanently dead');
+        host.isGone = true;
+        if (host.incarnation !== undefined) world.end(host.incarnation, drawCut(this.#random), 'is permanently dead');
         continue;
       }
       for (const id of ids) {
         if (!this.#core.has(id)) continue;
-        for (const [from, to] of [[id, slot.id] as const, [slot.id, id] as const]) {
+        for (const [from, to] of [[id, host.id] as const, [host.id, id] as const]) {
           world.network.cut(from, to);
           world.streams.linkCut(from, to);
         }
@@ -131,12 +131,14 @@ export class QuietPhase {
     }
   }
 
-  async #allRun(): Promise<string | undefined> {
+  async #allStarted(): Promise<string | undefined> {
     const isUp = (): boolean => this.#members.filter(({ stage }) => stage === 'running').length === this.#core.size;
-    return (await this.#world.until(isUp, BOOT_MS_MAX + this.#electionsMs(3))) ? undefined : 'not every member has started';
+    return (await this.#world.until(isUp, BOOT_MS_MAX + this.#electionsMs(3)))
+      ? undefined
+      : 'not every member has started';
   }
 
-  async #oneLeads(): Promise<string | undefined> {
+  async #leaderElected(): Promise<string | undefined> {
     const isLed = await this.#world.until(() => this.#isLed, this.#electionsMs(ELECTIONS_MAX));
     return isLed ? undefined : `no leader after ${ELECTIONS_MAX} election timeouts`;
   }
@@ -162,15 +164,15 @@ export class QuietPhase {
     const leader = this.#leader;
     if (leader === undefined) return false;
     const { core } = leader.running.node;
-    if (core.termAt(core.commitIndex) !== core.term || !core.conf.voters.includes(leader.slot.id)) return false;
+    if (core.termAt(core.commitIndex) !== core.term || !core.conf.voters.includes(leader.host.id)) return false;
     if (describeConf(core.conf) !== describeConf(this.#world.checks.reference.now.conf)) return false;
     return this.#members.every(({ running: { node } }) => {
       const counts = core.conf.voters.includes(node.id) || core.conf.learners.includes(node.id);
-      return !counts || node.core.leader === leader.slot.id;
+      return !counts || node.core.leader === leader.host.id;
     });
   }
 
-  get #leader(): (Life & { readonly running: Running }) | undefined {
+  get #leader(): (Incarnation & { readonly running: Running }) | undefined {
     const leaders = this.#members.filter(({ running }) => running.node.core.role === 'leader');
     return leaders.length === 1 ? leaders[0] : undefined;
   }
@@ -179,34 +181,34 @@ export class QuietPhase {
     let isProven = false;
     workload.proveLive(this.#targets).then(() => {
       isProven = true;
-    }, this.#broke);
+    }, this.#onError);
     const isInTime = await this.#world.until(() => isProven, PROOF_MS_MAX + this.#electionsMs(ELECTIONS_MAX));
     return isInTime ? undefined : 'new writes and reads do not succeed through every member';
   }
 
   /** The recovered members that are in the configuration. Removed members and unused spares serve no requests. */
   get #targets(): readonly Target[] {
-    return this.#belonging.map(({ slot, running: { door, leaseDoor, grantDoor, watches } }) => ({
-      id: slot.id,
+    return this.#configured.map(({ host, running: { kvEndpoint, leaseEndpoint, grantEndpoint, watches } }) => ({
+      id: host.id,
       /** Looked up on each use, because the member may only now notice an earlier disk failure and restart. */
       get kv() {
-        return slot.life?.running?.door ?? door;
+        return host.incarnation?.running?.kvEndpoint ?? kvEndpoint;
       },
       get watches() {
-        return slot.life?.running?.watches ?? watches;
+        return host.incarnation?.running?.watches ?? watches;
       },
       get leases() {
-        return slot.life?.running?.leaseDoor ?? leaseDoor;
+        return host.incarnation?.running?.leaseEndpoint ?? leaseEndpoint;
       },
       get grants() {
-        return slot.life?.running?.grantDoor ?? grantDoor;
+        return host.incarnation?.running?.grantEndpoint ?? grantEndpoint;
       },
     }));
   }
 
-  get #belonging(): readonly (Life & { readonly running: Running })[] {
+  get #configured(): readonly (Incarnation & { readonly running: Running })[] {
     const { conf } = this.#world.checks.reference.now;
-    return this.#members.filter(({ slot: { id } }) => conf.voters.includes(id) || conf.learners.includes(id));
+    return this.#members.filter(({ host: { id } }) => conf.voters.includes(id) || conf.learners.includes(id));
   }
 
   /** Waits until all short leases expire. Keepalives have stopped and the leader is stable, so none may be late. */
@@ -217,7 +219,9 @@ export class QuietPhase {
     // An earlier keepalive can still renew a lease for as long as a member retries it.
     const renewMs = this.#members[0]?.running.node.requestTimeoutMs ?? 0;
     const maxMs = (renewMs + plan.electionMs + LEASE_MS_MAX + LEASE_LATE_MS_MAX) / SLOWEST_CLOCK;
-    return (await this.#world.until(() => !isLeft(), maxMs, 20)) ? undefined : 'some leases are past their TTL and have not expired';
+    return (await this.#world.until(() => !isLeft(), maxMs, 20))
+      ? undefined
+      : 'some leases are past their TTL and have not expired';
   }
 
   /** Waits until all lock-delays end. The leader must keep advancing cluster time while one is active. */
@@ -228,27 +232,28 @@ export class QuietPhase {
     return isOver ? undefined : 'lock delays do not end';
   }
 
-  async #allRest(): Promise<string | undefined> {
-    const isAtRest = (): boolean =>
-      this.#belonging.every(({ slot, running }) => isIdle(running) && slot.disk.openIterators === 0);
+  async #allIdle(): Promise<string | undefined> {
+    const areAllIdle = (): boolean =>
+      this.#configured.every(({ host, running }) => isIdle(running) && host.disk.openIterators === 0);
     const { requestTimeoutMs } = this.#members[0]?.running.node ?? { requestTimeoutMs: 0 };
-    const maxMs = REST_MS_MAX + (2 * requestTimeoutMs) / SLOWEST_CLOCK;
-    return (await this.#world.until(isAtRest, maxMs, 20)) ? undefined : 'a member still has pending work';
+    const maxMs = IDLE_MS_MAX + (2 * requestTimeoutMs) / SLOWEST_CLOCK;
+    return (await this.#world.until(areAllIdle, maxMs, 20)) ? undefined : 'a member still has pending work';
   }
 
   async #allEqual(): Promise<string | undefined> {
     const world = this.#world;
     const isEqual = (): boolean => {
       const last = world.checks.committed.index;
-      return this.#belonging.every(({ running: { node } }) => {
+      return this.#configured.every(({ running: { node } }) => {
         const { appliedIndex, commitIndex, lastIndex } = node.status();
         return node.isServing && appliedIndex === last && commitIndex === last && lastIndex === last;
       });
     };
-    if (!(await world.until(isEqual, REST_MS_MAX, 20))) return 'the members do not converge';
+    if (!(await world.until(isEqual, IDLE_MS_MAX, 20))) return 'the members do not converge';
     world.thorough();
-    for (const { slot } of this.#belonging) {
-      if (slot.disk.hasFailed) world.report('failed-disk-stops', `m${slot.id} keeps running although its disk has failed`);
+    for (const { host } of this.#configured) {
+      if (host.disk.hasFailed)
+        world.report('failed-disk-stops', `m${host.id} keeps running although its disk has failed`);
     }
     this.#checkMembers();
     return this.#historiesEqual();
@@ -258,14 +263,14 @@ export class QuietPhase {
   #checkMembers(): void {
     const { checks, plan } = this.#world;
     const { members, now } = checks.reference;
-    for (const { slot, running } of this.#belonging) {
+    for (const { host, running } of this.#configured) {
       const { machine } = running.node;
       if (describeMembers(machine) !== members) {
-        this.#world.report('members-equal', `m${slot.id} lists ${describeMembers(machine)}, not ${members}`);
+        this.#world.report('members-equal', `m${host.id} lists ${describeMembers(machine)}, not ${members}`);
       }
       const listed = machine.members().map(({ id }) => id);
       if (plan.faults.diskLoss === undefined || listed.join() === membersOf(now.conf).join()) continue;
-      this.#world.report('members-equal', `m${slot.id} lists ${listed.join()}: ${describeConf(now.conf)}`);
+      this.#world.report('members-equal', `m${host.id} lists ${listed.join()}: ${describeConf(now.conf)}`);
     }
   }
 
@@ -288,7 +293,7 @@ export class QuietPhase {
         },
       );
     }
-    if (!(await this.#world.until(() => open === 0, REST_MS_MAX))) return 'the histories cannot be hashed';
+    if (!(await this.#world.until(() => open === 0, IDLE_MS_MAX))) return 'the histories cannot be hashed';
     if (hashes.size > 1) this.#world.report('history-equal', [...hashes.keys()].join('; '));
     return problem;
   }
@@ -299,21 +304,24 @@ export class QuietPhase {
     workload.judge(target).then((findings) => {
       isOver = true;
       for (const { checker, message } of findings) this.#world.report(checker, message);
-    }, this.#broke);
-    return (await this.#world.until(() => isOver, PROOF_MS_MAX + REST_MS_MAX)) ? undefined : 'the final reads and history checks did not finish';
+    }, this.#onError);
+    return (await this.#world.until(() => isOver, PROOF_MS_MAX + IDLE_MS_MAX))
+      ? undefined
+      : 'the final reads and history checks did not finish';
   }
 
-  readonly #broke = (error: unknown): void => this.#world.report('exception', describeError(error));
+  readonly #onError = (error: unknown): void => this.#world.report('exception', describeError(error));
 
   #electionsMs(times: number): number {
     return (times * this.#world.plan.electionMs) / SLOWEST_CLOCK;
   }
 
   #describe(): string {
-    const lines = [...this.#world.slots.values()].map(({ id, life, isGone }) => {
+    const lines = [...this.#world.hosts.values()].map(({ id, incarnation, isGone }) => {
       const role = this.#core.has(id) ? 'core' : isGone ? 'gone' : 'cut off';
-      if (life?.running === undefined) return `m${id} (${role}) ${life === undefined ? 'is down' : 'boots'}`;
-      const { node } = life.running;
+      if (incarnation?.running === undefined)
+        return `m${id} (${role}) ${incarnation === undefined ? 'is down' : 'boots'}`;
+      const { node } = incarnation.running;
       const { peers, conf, ...status } = node.status();
       const members = `${conf.voters.join(' ')}; ${conf.learners.join(' ')}`;
       const rest = JSON.stringify(

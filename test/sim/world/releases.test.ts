@@ -23,11 +23,11 @@ const shape: Partial<Plan> = {
 const SEEDS = [8, 14, 18];
 
 it('members of two releases agree on the level, and a member that was downgraded too late stops', async () => {
-  const story: string[] = [];
+  const lines: string[] = [];
   for (const seed of SEEDS) {
-    const { violation } = await runPlan({ ...drawPlan(seed), ...shape }, { trace: (line) => story.push(line) });
+    const { violation } = await runPlan({ ...drawPlan(seed), ...shape }, { trace: (line) => lines.push(line) });
     expect({ seed, violation }).toEqual({ seed, violation: undefined });
   }
-  expect(story.filter((line) => line.includes(LEVEL_RAISED)).length).toBeGreaterThan(0);
-  expect(story.filter((line) => line.includes('is too old for')).length).toBeGreaterThan(0);
+  expect(lines.filter((line) => line.includes(LEVEL_RAISED)).length).toBeGreaterThan(0);
+  expect(lines.filter((line) => line.includes('is too old for')).length).toBeGreaterThan(0);
 }, 60_000);

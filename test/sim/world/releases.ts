@@ -9,7 +9,7 @@ import type { NodeId } from '../../../server/raft/types.js';
 import type { Report } from '../checks/check-report.js';
 import { chance, streamOf } from '../plan/draws.js';
 import type { FaultCounts } from './fault-counts.js';
-import type { Life, Slot } from './life.js';
+import type { Incarnation, Host } from './host.js';
 import type { Plan } from '../plan/plan-types.js';
 import type { ReferenceState } from '../checks/reference-state.js';
 import type { Trace } from './trace.js';
@@ -20,7 +20,7 @@ const NEW_LEVEL = 1;
 /** The parts of `World` that `Releases` uses. */
 export interface ReleasesWorld {
   readonly plan: Plan;
-  readonly slots: ReadonlyMap<NodeId, Slot>;
+  readonly hosts: ReadonlyMap<NodeId, Host>;
   readonly checks: { readonly reference: ReferenceState };
   readonly faults: FaultCounts;
   readonly trace: Trace;
@@ -51,38 +51,39 @@ export class Releases {
   }
 
   /** Returns the features of a member that is starting. The operator may change its release at this point. */
-  atStart(slot: Slot): Features {
+  atStart(host: Host): Features {
     if (this.#strength === undefined) return FEATURES;
-    const random = streamOf(this.#world.plan.seed, `release ${slot.id} ${this.#world.counts.boots}`);
-    if (!this.#world.isFaulty) slot.level = NEW_LEVEL;
+    const random = streamOf(this.#world.plan.seed, `release ${host.id} ${this.#world.counts.boots}`);
+    if (!this.#world.isFaulty) host.level = NEW_LEVEL;
     else if (chance(random, this.#strength)) {
       const level = drawLevel(random);
-      if (level !== slot.level) this.#world.faults.add('releaseChange');
-      slot.level = level;
+      if (level !== host.level) this.#world.faults.add('releaseChange');
+      host.level = level;
     }
-    const { level } = slot;
-    this.#world.trace.event(() => `m${slot.id} has the release of level ${level}`, Number(slot.id), 11, level);
+    const { level } = host;
+    this.#world.trace.event(() => `m${host.id} has the release of level ${level}`, Number(host.id), 11, level);
     return { known: level, levelOf };
   }
 
   /**
    * Returns whether `error` means that the member was downgraded too late. If so, upgrades it, as its operator would.
    */
-  isTooOld({ slot, features }: Life, error: unknown): boolean {
+  isTooOld({ host, features }: Incarnation, error: unknown): boolean {
     const isRefusal = error instanceof Error && /feature level/.test(error.message);
     if (features.known === NEW_LEVEL || !isRefusal) return false;
-    slot.level = NEW_LEVEL;
+    host.level = NEW_LEVEL;
     return true;
   }
 
   /** Inspects a member's log message. When a leader raises the feature level, checks that every member supports it. */
   logged(id: NodeId, message: string): void {
     if (this.#strength === undefined || message !== LEVEL_RAISED) return;
-    const { slots, report } = this.#world;
-    const conf = slots.get(id)?.life?.running?.node.core.conf;
+    const { hosts, report } = this.#world;
+    const conf = hosts.get(id)?.incarnation?.running?.node.core.conf;
     for (const member of [...(conf?.voters ?? []), ...(conf?.learners ?? [])]) {
-      const known = slots.get(member)?.life?.features.known;
-      if (known !== NEW_LEVEL) report('level-known', `m${id} raises the feature level, but m${member} supports ${known ?? 'nothing'}`);
+      const known = hosts.get(member)?.incarnation?.features.known;
+      if (known !== NEW_LEVEL)
+        report('level-known', `m${id} raises the feature level, but m${member} supports ${known ?? 'nothing'}`);
     }
   }
 }

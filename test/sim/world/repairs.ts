@@ -7,17 +7,17 @@ import type { Random } from '../../../server/lib/random.js';
 import type { MemberChange } from '../../../server/member/member.js';
 import { membersOf } from '../../../server/raft/membership.js';
 import type { ConfState, NodeId } from '../../../server/raft/types.js';
-import { startOnRottenDisk } from './bit-rot.js';
+import { startOnCorruptDisk } from './bit-rot.js';
 import { longTail, pick } from '../plan/draws.js';
-import type { Slot } from './life.js';
+import type { Host } from './host.js';
 import { possibleConfs } from '../checks/possible-confs.js';
 import { drawCut } from './sim-disk.js';
-import { switchOffLater } from './switch-off.js';
+import { decommissionLater } from './decommission.js';
 import type { World } from './world.js';
 
 /** Maximum number of members that a run creates beyond its initial members and spares. */
-const NEWCOMERS_MAX = 12;
-const ASK_AGAIN_MS = { from: 100, to: 10_000 } as const;
+const NEW_MEMBERS_MAX = 12;
+const RETRY_MS = { from: 100, to: 10_000 } as const;
 
 export class Repairs {
   readonly #world: World;
@@ -31,19 +31,19 @@ export class Repairs {
   }
 
   loseDisk(random: Random): void {
-    const { slots, checks, faults, trace } = this.#world;
-    const slot = slots.get(pick(random, membersOf(checks.reference.now.conf)));
-    if (slot === undefined || slot.isGone || !this.#staysRepairable(slot.id)) return;
+    const { hosts, checks, faults, trace } = this.#world;
+    const host = hosts.get(pick(random, membersOf(checks.reference.now.conf)));
+    if (host === undefined || host.isGone || !this.#staysRepairable(host.id)) return;
     faults.add('diskLoss');
-    slot.isGone = true;
-    trace.event(() => `m${slot.id} loses its disk`, Number(slot.id), 12);
-    if (slot.life !== undefined) this.#world.end(slot.life, drawCut(random), 'is gone');
+    host.isGone = true;
+    trace.event(() => `m${host.id} loses its disk`, Number(host.id), 12);
+    if (host.incarnation !== undefined) this.#world.end(host.incarnation, drawCut(random), 'is gone');
     // A corrupt disk is handled like a lost one, provided that the member detects the corruption. Check that it does.
-    startOnRottenDisk(this.#world, slot);
-    const successor = this.#newcomer();
+    startOnCorruptDisk(this.#world, host);
+    const successor = this.#startNewMember();
     if (successor === undefined) return;
     const { id } = successor;
-    this.#askUntilDone(random, { change: 'replace', id, peerUrls: urlsOf(id), replaces: slot.id });
+    this.#requestUntilDone(random, { change: 'replace', id, peerUrls: urlsOf(id), replaces: host.id });
   }
 
   changeMembers(random: Random): void {
@@ -51,16 +51,16 @@ export class Repairs {
     const members = membersOf(checks.reference.now.conf);
     if (members.length <= plan.voters && random.below(2) === 0) {
       if (this.#joining !== undefined && !members.includes(this.#joining)) return;
-      this.#joining = this.#newcomer()?.id;
+      this.#joining = this.#startNewMember()?.id;
       const id = this.#joining;
-      if (id !== undefined) this.#askUntilDone(random, { change: 'add', id, peerUrls: urlsOf(id) });
+      if (id !== undefined) this.#requestUntilDone(random, { change: 'add', id, peerUrls: urlsOf(id) });
       return;
     }
     const id = pick(random, members);
-    if (this.#world.slots.get(id)?.isGone === true || !this.#staysRepairable(id)) return;
+    if (this.#world.hosts.get(id)?.isGone === true || !this.#staysRepairable(id)) return;
     this.#leaving.add(id);
-    this.#ask(random, { change: 'remove', id, peerUrls: [] });
-    switchOffLater(this.#world, random, id);
+    this.#request(random, { change: 'remove', id, peerUrls: [] });
+    decommissionLater(this.#world, random, id);
   }
 
   /**
@@ -69,7 +69,7 @@ export class Repairs {
    * entry.
    */
   #staysRepairable(id: NodeId): boolean {
-    const isGone = (member: NodeId): boolean => member === id || this.#world.slots.get(member)?.isGone === true;
+    const isGone = (member: NodeId): boolean => member === id || this.#world.hosts.get(member)?.isGone === true;
     const isThere = (member: NodeId): boolean => !isGone(member) && !this.#leaving.has(member);
     return possibleConfs(this.#world).every(
       (conf: ConfState) => conf.voters.filter(isThere).length > membersOf(conf).filter(isGone).length,
@@ -77,33 +77,33 @@ export class Repairs {
   }
 
   /** Creates and starts a member that waits to be added. Returns undefined at the limit. */
-  #newcomer(): Slot | undefined {
-    const { plan, slots, fastestRate } = this.#world;
-    if (slots.size >= plan.voters + plan.spares + NEWCOMERS_MAX) return undefined;
-    const slot = this.#world.addSlot(BigInt(slots.size + 1), fastestRate);
-    this.#world.start(slot);
-    return slot;
+  #startNewMember(): Host | undefined {
+    const { plan, hosts, fastestRate } = this.#world;
+    if (hosts.size >= plan.voters + plan.spares + NEW_MEMBERS_MAX) return undefined;
+    const host = this.#world.addHost(BigInt(hosts.size + 1), fastestRate);
+    this.#world.start(host);
+    return host;
   }
 
-  #askUntilDone(random: Random, change: MemberChange): void {
+  #requestUntilDone(random: Random, change: MemberChange): void {
     const { checks, time } = this.#world;
     if (!this.#world.isFaulty || membersOf(checks.reference.now.conf).includes(change.id)) return;
-    this.#ask(random, change);
-    time.after(longTail(random, ASK_AGAIN_MS.from, ASK_AGAIN_MS.to), () => this.#askUntilDone(random, change));
+    this.#request(random, change);
+    time.after(longTail(random, RETRY_MS.from, RETRY_MS.to), () => this.#requestUntilDone(random, change));
   }
 
-  #ask(random: Random, change: MemberChange): void {
+  #request(random: Random, change: MemberChange): void {
     const { running, trace, faults } = this.#world;
     if (running.length === 0) return;
-    const { slot, running: asked } = pick(random, running);
-    const told = (outcome: string): void =>
-      trace.event(() => `${change.change} of m${change.id} through m${slot.id}: ${outcome}`, Number(change.id), 13);
-    asked.door.admin.changeMember(change).then(
+    const { host, running: target } = pick(random, running);
+    const record = (outcome: string): void =>
+      trace.event(() => `${change.change} of m${change.id} through m${host.id}: ${outcome}`, Number(change.id), 13);
+    target.kvEndpoint.admin.changeMember(change).then(
       () => {
         if (change.change !== 'replace') faults.add('membershipChange');
-        told('done');
+        record('done');
       },
-      (error: unknown) => told(String(error)),
+      (error: unknown) => record(String(error)),
     );
   }
 }

@@ -21,8 +21,8 @@ import type { RequestGate } from '../../../server/rpc/call/request-limiter.js';
 import { StreamEnds } from '../../../server/rpc/call/stream-ends.js';
 import { UnaryCalls } from '../../../server/rpc/call/unary-calls.js';
 import { serveWatches } from '../../../server/rpc/watch/watch-service.js';
-import type { ServedStream, StreamOutlet } from './client-line.js';
-import type { MemberProcess } from './member-clock.js';
+import type { ServedStream, StreamOutlet } from './client-stream.js';
+import type { SimProcess } from './member-clock.js';
 import { memberAuth, memberDoor, noCredentials } from '../../server/rpc/open-auth.js';
 
 const OK: CallStatus = { name: 'OK', text: '', wasSent: true };
@@ -41,7 +41,7 @@ export interface SdkStreamsParts extends SdkStreamsOptions {
   readonly member: KvMember;
   readonly leases: LeaseMember;
   readonly grants: GrantMember;
-  readonly process: MemberProcess;
+  readonly process: SimProcess;
   readonly gate: RequestGate;
   readonly longCalls: LongCalls;
 }

@@ -5,16 +5,16 @@ import { EngineError } from '../../../server/storage/engine/engine.js';
 import { metaPut } from '../../../server/storage/codec/record-ops.js';
 import { drive } from './event-loop.js';
 import { Entries } from '../checks/entries.js';
-import { MemberProcess } from './member-clock.js';
-import { type CutKind, type DiskWeather, SimDisk, type WriteMoment } from './sim-disk.js';
+import { SimProcess } from './member-clock.js';
+import { type CutKind, type DiskBehavior, SimDisk, type WriteMoment } from './sim-disk.js';
 import { simEngine } from './sim-engine.js';
 import { VirtualTime } from './virtual-time.js';
 
 interface Fixture {
   readonly time: VirtualTime;
   readonly disk: SimDisk;
-  readonly weather: { -readonly [K in keyof DiskWeather]: DiskWeather[K] };
-  process: MemberProcess;
+  readonly behavior: { -readonly [K in keyof DiskBehavior]: DiskBehavior[K] };
+  process: SimProcess;
   engine: Engine;
 }
 
@@ -22,7 +22,7 @@ const put = (name: string, value: string): EngineOp => metaPut(Buffer.from(`m${n
 
 async function fixture(): Promise<Fixture> {
   const time = new VirtualTime();
-  const weather = {
+  const behavior = {
     writeMs: () => 1,
     syncMs: () => 10,
     readMs: () => 1,
@@ -33,15 +33,15 @@ async function fixture(): Promise<Fixture> {
   };
   const report = (): void => undefined;
   const events = { synced: report, cut: report, mix: report };
-  const disk = new SimDisk(time, weather, events, new Entries(report));
+  const disk = new SimDisk(time, behavior, events, new Entries(report));
   const process = newProcess(time);
-  const made = { time, disk, weather, process, engine: simEngine(disk, process) };
+  const made = { time, disk, behavior, process, engine: simEngine(disk, process) };
   await runFor(made, made.engine.open());
   return made;
 }
 
-function newProcess(time: VirtualTime): MemberProcess {
-  return new MemberProcess(time, { ran: () => undefined }, { rate: 1000, start: 0 });
+function newProcess(time: VirtualTime): SimProcess {
+  return new SimProcess(time, { ran: () => undefined }, { rate: 1000, start: 0 });
 }
 
 /** Runs the simulation until `work` settles or `maxMs` has passed. */
@@ -142,7 +142,7 @@ describe('a power cut', () => {
       const moments: WriteMoment[] = ['beforeWrite', 'beforeSync', 'afterSync'];
       const moment = moments[seed % 3];
       let left = seed % 11;
-      made.weather.reached = (now) => {
+      made.behavior.reached = (now) => {
         if (now !== moment) return;
         left -= 1;
         if (left < 0) made.process.end();
@@ -205,7 +205,7 @@ describe('a process that ends', () => {
 describe('a disk that fails', () => {
   it('to write changes nothing', async () => {
     const made = await fixture();
-    made.weather.writeError = () => new EngineError('NO_SPACE', 'full');
+    made.behavior.writeError = () => new EngineError('NO_SPACE', 'full');
     await expect(write(made, 'a', '1', true)).rejects.toThrow(expect.objectContaining({ code: 'NO_SPACE' }));
     expect(await values(made, 'a')).toBe('-');
     expect(made.disk.hasFailed).toBe(true);
@@ -214,7 +214,7 @@ describe('a disk that fails', () => {
   it('to sync makes nothing durable, and no later sync makes up for it', async () => {
     const made = await fixture();
     let errors = 1;
-    made.weather.syncError = () => {
+    made.behavior.syncError = () => {
       errors -= 1;
       return errors === 0 ? new EngineError('IO', 'broken') : undefined;
     };
@@ -237,8 +237,8 @@ describe('reads', () => {
     const made = await fixture();
     const delays = [20, 1];
     let overtaken = 0;
-    made.weather.readMs = () => delays.shift() ?? 1;
-    made.weather.readOvertaken = () => {
+    made.behavior.readMs = () => delays.shift() ?? 1;
+    made.behavior.readOvertaken = () => {
       overtaken += 1;
     };
     const order: number[] = [];

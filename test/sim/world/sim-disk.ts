@@ -9,15 +9,15 @@ import { createDeferred } from '../../../server/lib/deferred.js';
 import type { Random } from '../../../server/lib/random.js';
 import { EngineError, type EngineOp } from '../../../server/storage/engine/engine.js';
 import { chance, pick } from '../plan/draws.js';
-import { DurableImage, type EntryBook } from '../checks/durable-image.js';
-import type { MemberProcess } from './member-clock.js';
+import { DurableImage, type EntryDecoder } from '../checks/durable-image.js';
+import type { SimProcess } from './member-clock.js';
 import type { VirtualTime } from './virtual-time.js';
 
 /** The points in a write at which a process may crash. */
 export type WriteMoment = 'beforeWrite' | 'beforeSync' | 'afterSync';
 
 /** The latencies and faults of one disk. Times are in true ms. */
-export interface DiskWeather {
+export interface DiskBehavior {
   writeMs(): number;
   syncMs(): number;
   readMs(): number;
@@ -53,9 +53,9 @@ interface Block {
 
 export class SimDisk {
   readonly #time: VirtualTime;
-  readonly #weather: DiskWeather;
+  readonly #behavior: DiskBehavior;
   readonly #events: DiskEvents;
-  readonly #book: EntryBook;
+  readonly #decoder: EntryDecoder;
   /** The current contents, including unsynced writes. */
   readonly #table = new Map<ByteString, Buffer>();
   #sortedKeys: ByteString[] | undefined;
@@ -63,21 +63,21 @@ export class SimDisk {
   #image: DurableImage;
   #bytes = 0;
   /** A bit was flipped on purpose, so the contents are no longer checked. */
-  #isRotten = false;
+  #isCorrupt = false;
   /** Sequence number of the latest read or write, used to detect reordering. */
-  #asked = 0;
-  #lastAnswered = 0;
+  #issued = 0;
+  #lastCompleted = 0;
   /** An operation has failed since the disk was last opened. */
   #hasFailed = false;
-  #user: MemberProcess | undefined;
+  #user: SimProcess | undefined;
   #openIterators = 0;
 
-  constructor(time: VirtualTime, weather: DiskWeather, events: DiskEvents, book: EntryBook) {
+  constructor(time: VirtualTime, behavior: DiskBehavior, events: DiskEvents, decoder: EntryDecoder) {
     this.#time = time;
-    this.#weather = weather;
+    this.#behavior = behavior;
     this.#events = events;
-    this.#book = book;
-    this.#image = new DurableImage(book);
+    this.#decoder = decoder;
+    this.#image = new DurableImage(decoder);
   }
 
   /** The contents that are certain to survive a power cut. */
@@ -99,7 +99,7 @@ export class SimDisk {
   }
 
   /** Opens the disk for a process. Like engine recovery, this makes everything that it finds durable. */
-  open(process: MemberProcess): void {
+  open(process: SimProcess): void {
     if (this.#user?.isEnded === false) throw new EngineError('LOCKED', 'the disk is in use by another process');
     this.#user = process;
     this.#hasFailed = false;
@@ -120,32 +120,32 @@ export class SimDisk {
     const kept = keptBlocks(blocks, random, kind);
     for (const block of [...blocks].reverse()) this.#undo(block);
     for (const block of kept) this.#put(block.ops);
-    if (this.#isRotten) return blocks.length - kept.length;
+    if (this.#isCorrupt) return blocks.length - kept.length;
     const before = this.#image;
-    this.#image = DurableImage.of(this.#table, this.#book);
+    this.#image = DurableImage.of(this.#table, this.#decoder);
     this.#events.cut(this.#image, before);
     return blocks.length - kept.length;
   }
 
-  write(process: MemberProcess, batches: readonly (readonly EngineOp[])[], sync: boolean): Promise<void> {
+  write(process: SimProcess, batches: readonly (readonly EngineOp[])[], sync: boolean): Promise<void> {
     const ops = batches.length === 1 ? (batches[0] ?? []) : batches.flat();
     const done = createDeferred<void>();
-    this.#asked += 1;
-    const number = this.#asked;
-    this.#weather.reached('beforeWrite');
-    this.#later(process, this.#weather.writeMs(), done.reject, () => {
-      this.#fail(this.#weather.writeError());
+    this.#issued += 1;
+    const number = this.#issued;
+    this.#behavior.reached('beforeWrite');
+    this.#later(process, this.#behavior.writeMs(), done.reject, () => {
+      this.#fail(this.#behavior.writeError());
       this.#takeEffect(ops);
-      this.#lastAnswered = Math.max(this.#lastAnswered, number);
-      this.#weather.reached('beforeSync');
+      this.#lastCompleted = Math.max(this.#lastCompleted, number);
+      this.#behavior.reached('beforeSync');
       if (sync)
-        this.#later(process, this.#weather.syncMs(), done.reject, () => this.#finishSync(process, done.resolve));
+        this.#later(process, this.#behavior.syncMs(), done.reject, () => this.#finishSync(process, done.resolve));
       else process.run(done.resolve);
     });
     return done.promise;
   }
 
-  getMany(process: MemberProcess, keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
+  getMany(process: SimProcess, keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
     return this.read(process, () => keys.map((key) => this.#table.get(byteStringFrom(key))));
   }
 
@@ -168,13 +168,13 @@ export class SimDisk {
   }
 
   /** Silently flips one random bit of the value stored under `key`. */
-  rot(key: ByteString, random: Random): void {
-    const rotten = Buffer.from(this.#table.get(key) ?? []);
-    if (rotten.length === 0) return;
-    this.#isRotten = true;
-    const at = random.below(rotten.length);
-    rotten.writeUInt8(rotten.readUInt8(at) ^ (1 << random.below(8)), at);
-    this.#set(key, rotten);
+  flipBit(key: ByteString, random: Random): void {
+    const corrupt = Buffer.from(this.#table.get(key) ?? []);
+    if (corrupt.length === 0) return;
+    this.#isCorrupt = true;
+    const at = random.below(corrupt.length);
+    corrupt.writeUInt8(corrupt.readUInt8(at) ^ (1 << random.below(8)), at);
+    this.#set(key, corrupt);
   }
 
   iteratorOpened(): void {
@@ -185,33 +185,33 @@ export class SimDisk {
   }
 
   /** Resolves with `answer()` after a random read latency. Reads may complete out of order. */
-  read<T>(process: MemberProcess, answer: () => T): Promise<T> {
+  read<T>(process: SimProcess, answer: () => T): Promise<T> {
     const done = createDeferred<T>();
-    this.#asked += 1;
-    const number = this.#asked;
-    this.#later(process, this.#weather.readMs(), done.reject, () => {
+    this.#issued += 1;
+    const number = this.#issued;
+    this.#later(process, this.#behavior.readMs(), done.reject, () => {
       const found = answer();
-      if (number < this.#lastAnswered) this.#weather.readOvertaken();
-      this.#lastAnswered = Math.max(this.#lastAnswered, number);
+      if (number < this.#lastCompleted) this.#behavior.readOvertaken();
+      this.#lastCompleted = Math.max(this.#lastCompleted, number);
       process.run(() => done.resolve(found));
     });
     return done.promise;
   }
 
-  #finishSync(process: MemberProcess, tell: () => void): void {
-    const error = this.#weather.syncError();
+  #finishSync(process: SimProcess, resolve: () => void): void {
+    const error = this.#behavior.syncError();
     if (error !== undefined) for (const block of this.#unsynced) block.isForgotten = true;
     this.#fail(error);
     this.sync();
-    this.#weather.reached('afterSync');
-    process.run(tell);
+    this.#behavior.reached('afterSync');
+    process.run(resolve);
   }
 
   /**
    * Runs `work` after `ms`, unless the process has ended. The disk keeps working while the process is paused. If `work`
    * throws an EngineError, the operation is rejected with it.
    */
-  #later(process: MemberProcess, ms: number, reject: (error: Error) => void, work: () => void): void {
+  #later(process: SimProcess, ms: number, reject: (error: Error) => void, work: () => void): void {
     this.#time.after(ms, () => {
       if (process.isEnded) return;
       try {

@@ -3,19 +3,19 @@ import { type ByteString, byteStringFrom, bytesFrom } from '../../../server/lib/
 import type { BindingIterator, EngineBinding } from '../../../server/storage/engine/engine-binding.js';
 import { type Engine, engineLimits, type EngineOp, type KeyRange } from '../../../server/storage/engine/engine.js';
 import { GuardedEngine } from '../../../server/storage/engine/guarded-engine.js';
-import type { MemberProcess } from './member-clock.js';
+import type { SimProcess } from './member-clock.js';
 import type { SimDisk } from './sim-disk.js';
 
-export function simEngine(disk: SimDisk, process: MemberProcess): Engine {
+export function simEngine(disk: SimDisk, process: SimProcess): Engine {
   return new GuardedEngine(new SimBinding(disk, process));
 }
 
 class SimBinding implements EngineBinding {
   readonly name = 'memory';
   readonly #disk: SimDisk;
-  readonly #process: MemberProcess;
+  readonly #process: SimProcess;
 
-  constructor(disk: SimDisk, process: MemberProcess) {
+  constructor(disk: SimDisk, process: SimProcess) {
     this.#disk = disk;
     this.#process = process;
   }
@@ -55,11 +55,11 @@ class SimBinding implements EngineBinding {
 
 class SimIterator implements BindingIterator {
   readonly #disk: SimDisk;
-  readonly #process: MemberProcess;
+  readonly #process: SimProcess;
   readonly #entries: readonly (readonly [ByteString, Buffer])[];
   #position = 0;
 
-  constructor(disk: SimDisk, process: MemberProcess, range: KeyRange) {
+  constructor(disk: SimDisk, process: SimProcess, range: KeyRange) {
     this.#disk = disk;
     this.#process = process;
     this.#entries = disk.entries(byteStringFrom(range.gte), byteStringFrom(range.lt));

@@ -2,13 +2,13 @@
  * The identity file of a simulated member. A write has latency and is atomic: a crash leaves the old or the new text.
  */
 import type { IdentityFile } from '../../../server/storage/data-dir/identity.js';
-import type { MemberProcess } from './member-clock.js';
+import type { SimProcess } from './member-clock.js';
 import type { SimDisk } from './sim-disk.js';
 
 export class SimIdentityFile {
   #text: string | undefined;
 
-  as(process: MemberProcess, disk: SimDisk): IdentityFile {
+  as(process: SimProcess, disk: SimDisk): IdentityFile {
     return {
       read: () => disk.read(process, () => this.#text),
       write: (text) =>

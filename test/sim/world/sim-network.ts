@@ -10,7 +10,7 @@ import type { Message, NodeId } from '../../../server/raft/types.js';
 import { encodeFrames, laneOf, messagesFrom, type PeerLane } from '../../../server/rpc/peer/peer-frames.js';
 import { between, chance, longTail, pick, streamOf } from '../plan/draws.js';
 import type { FaultCounts } from './fault-counts.js';
-import type { Life } from './life.js';
+import type { Incarnation } from './host.js';
 import type { FaultKind, Plan } from '../plan/plan-types.js';
 import type { Trace } from './trace.js';
 import { UNITS_PER_MS, type VirtualTime } from './virtual-time.js';
@@ -19,9 +19,9 @@ export interface NetworkPorts {
   readonly time: VirtualTime;
   readonly trace: Trace;
   readonly counts: FaultCounts;
-  lifeOf(id: NodeId): Life | undefined;
+  incarnationOf(id: NodeId): Incarnation | undefined;
   /** Called after a member's process has handled a message. */
-  received(life: Life, message: PeerMessage): void;
+  received(incarnation: Incarnation, message: PeerMessage): void;
 }
 
 type TracedMessage = Exclude<PeerMessage, StateCheck>;
@@ -52,7 +52,7 @@ export class SimNetwork {
   readonly #plan: Plan;
   readonly #random: Random;
   /** A separate random stream for state hash messages, so that they do not change the runs of existing seeds. */
-  readonly #aside: Random;
+  readonly #hashRandom: Random;
   /** Whether this run encodes and decodes every message. That is slow, so only a quarter of the runs do it. */
   readonly #isOnWire: boolean;
   readonly #links = new Map<number, Link>();
@@ -64,14 +64,14 @@ export class SimNetwork {
     this.#plan = plan;
     this.#ports = ports;
     this.#random = streamOf(plan.seed, 'network');
-    this.#aside = streamOf(plan.seed, 'state checks');
+    this.#hashRandom = streamOf(plan.seed, 'state checks');
     this.#isOnWire = streamOf(plan.seed, 'wire').below(4) === 0;
   }
 
   send(from: NodeId, to: NodeId, message: PeerMessage): void {
     const link = this.#link(from, to);
     if (message.kind === 'stateCheck') {
-      this.#postAside({ from, to, message }, link);
+      this.#postStateCheck({ from, to, message }, link);
       return;
     }
     this.#traceMessage('->', from, to, message);
@@ -90,7 +90,7 @@ export class SimNetwork {
   cut(from: NodeId, to: NodeId): void {
     this.#link(from, to).cuts += 1;
   }
-  mend(from: NodeId, to: NodeId): void {
+  reconnect(from: NodeId, to: NodeId): void {
     this.#link(from, to).cuts -= 1;
   }
 
@@ -125,32 +125,38 @@ export class SimNetwork {
   }
 
   /** Sends a state hash message with the same faults as other messages, but drawn from the separate random stream. */
-  #postAside({ from, to, message }: Envelope<StateCheck>, link: Link): void {
+  #postStateCheck({ from, to, message }: Envelope<StateCheck>, link: Link): void {
     const { time, trace } = this.#ports;
     const { messageLoss = 0, messageDelay = 0, messageDuplication = 0 } = this.isFaulty ? this.#plan.faults : {};
     trace.note(() => `m${from} -> m${to} ${describePeerMessage(message)}`);
-    if (link.cuts > 0 || chance(this.#aside, messageLoss * WORST.loss)) return;
-    for (let copies = chance(this.#aside, messageDuplication * WORST.duplication) ? 2 : 1; copies > 0; copies -= 1) {
-      const delayMs = chance(this.#aside, messageDelay * WORST.delay) ? longTail(this.#aside, 0, WORST.delayMs) : 0;
-      const ms = between(this.#aside, LATENCY_MS.from, LATENCY_MS.to) + link.slowMs + delayMs;
+    if (link.cuts > 0 || chance(this.#hashRandom, messageLoss * WORST.loss)) return;
+    for (
+      let copies = chance(this.#hashRandom, messageDuplication * WORST.duplication) ? 2 : 1;
+      copies > 0;
+      copies -= 1
+    ) {
+      const delayMs = chance(this.#hashRandom, messageDelay * WORST.delay)
+        ? longTail(this.#hashRandom, 0, WORST.delayMs)
+        : 0;
+      const ms = between(this.#hashRandom, LATENCY_MS.from, LATENCY_MS.to) + link.slowMs + delayMs;
       time.after(ms, () => {
-        const life = this.#ports.lifeOf(to);
-        if (life?.receiver === undefined || this.isCut(from, to)) return;
-        const { receiver, process } = life;
+        const incarnation = this.#ports.incarnationOf(to);
+        if (incarnation?.receiver === undefined || this.isCut(from, to)) return;
+        const { receiver, process } = incarnation;
         process.run(() => receiver.receive(from, this.#isOnWire ? overTheWire(message) : message));
       });
     }
   }
 
   #deliver({ from, to, message }: Envelope): void {
-    const life = this.#ports.lifeOf(to);
-    if (life?.receiver === undefined || this.isCut(from, to)) return;
-    const { receiver, process } = life;
+    const incarnation = this.#ports.incarnationOf(to);
+    if (incarnation?.receiver === undefined || this.isCut(from, to)) return;
+    const { receiver, process } = incarnation;
     this.#ports.trace.mix(this.#ports.time.now);
     this.#ports.trace.mix(codeOf(message));
     process.run(() => {
       receiver.receive(from, this.#isOnWire ? overTheWire(message) : message);
-      this.#ports.received(life, message);
+      this.#ports.received(incarnation, message);
     });
   }
 

@@ -5,7 +5,7 @@
 import { createDeferred, type Deferred } from '../../../server/lib/deferred.js';
 import type { OutgoingSnapshot } from '../../../server/node/ports.js';
 import type { NodeId } from '../../../server/raft/types.js';
-import type { Life } from './life.js';
+import type { Incarnation } from './host.js';
 import type { VirtualTime } from './virtual-time.js';
 
 /** A transfer that makes no progress for this long fails, as in the real transport. */
@@ -13,17 +13,17 @@ const STALL_MS = 30_000;
 
 export interface StreamPorts {
   readonly time: VirtualTime;
-  lifeOf(id: NodeId): Life | undefined;
+  incarnationOf(id: NodeId): Incarnation | undefined;
   isCut(from: NodeId, to: NodeId): boolean;
   latencyMs(from: NodeId, to: NodeId): number;
   /** Called before a chunk arrives. The transfer may be cut here, and the receiver may crash. */
-  chunkDue(from: Life, to: Life): 'arrives' | 'cut';
+  chunkDue(from: Incarnation, to: Incarnation): 'arrives' | 'cut';
   installed(from: NodeId, to: NodeId, index: number): void;
 }
 
 interface Stream {
-  readonly from: Life;
-  readonly to: Life;
+  readonly from: Incarnation;
+  readonly to: Incarnation;
   readonly inbox: ChunkInbox;
   /** Rejects in the sender's process when the transfer fails. */
   readonly broken: Deferred<never>;
@@ -41,8 +41,8 @@ export class SnapshotStreams {
    * Sends a snapshot. Must be called in the sender's process, and resolves there with the index that the receiver
    * reports.
    */
-  async send(from: Life, toId: NodeId, snapshot: OutgoingSnapshot): Promise<number> {
-    const to = this.#ports.lifeOf(toId);
+  async send(from: Incarnation, toId: NodeId, snapshot: OutgoingSnapshot): Promise<number> {
+    const to = this.#ports.incarnationOf(toId);
     if (to?.receiver === undefined || this.#isCut(from, to)) throw new Error('unreachable');
     const stream: Stream = { from, to, inbox: new ChunkInbox(), broken: createDeferred<never>() };
     stream.broken.promise.catch(() => undefined);
@@ -70,13 +70,14 @@ export class SnapshotStreams {
   }
 
   /** Fails all transfers from or to a process that has ended. */
-  lifeEnded(life: Life): void {
-    for (const stream of this.#streams) if (stream.from === life || stream.to === life) this.#break(stream);
+  processEnded(incarnation: Incarnation): void {
+    for (const stream of this.#streams)
+      if (stream.from === incarnation || stream.to === incarnation) this.#break(stream);
   }
 
   linkCut(from: NodeId, to: NodeId): void {
     for (const stream of this.#streams) {
-      const ends = [stream.from.slot.id, stream.to.slot.id];
+      const ends = [stream.from.host.id, stream.to.host.id];
       if (ends.includes(from) && ends.includes(to)) this.#break(stream);
     }
   }
@@ -106,14 +107,14 @@ export class SnapshotStreams {
   #open({ from, to, inbox }: Stream, term: number, answer: Deferred<number>): void {
     const { receiver } = to;
     if (receiver === undefined) return;
-    const { id } = from.slot;
+    const { id } = from.host;
     const reply = (settle: () => void): void => {
       if (to.process.isEnded) return;
-      this.#ports.time.after(this.#ports.latencyMs(to.slot.id, id), () => from.process.run(settle));
+      this.#ports.time.after(this.#ports.latencyMs(to.host.id, id), () => from.process.run(settle));
     };
     receiver.receiveSnapshot({ from: id, term, chunks: inbox }).then(
       (index) => {
-        this.#ports.installed(id, to.slot.id, index);
+        this.#ports.installed(id, to.host.id, index);
         reply(() => answer.resolve(index));
       },
       (error: unknown) => reply(() => answer.reject(error instanceof Error ? error : new Error(String(error)))),
@@ -123,7 +124,7 @@ export class SnapshotStreams {
 
   #later(stream: Stream, work: () => void): void {
     const { from, to } = stream;
-    this.#ports.time.after(this.#ports.latencyMs(from.slot.id, to.slot.id), () => {
+    this.#ports.time.after(this.#ports.latencyMs(from.host.id, to.host.id), () => {
       if (!this.#streams.has(stream)) return;
       if (this.#isCut(from, to)) this.#break(stream);
       else work();
@@ -142,8 +143,8 @@ export class SnapshotStreams {
     return stream.from.process.setTimer(() => this.#break(stream), STALL_MS);
   }
 
-  #isCut(a: Life, b: Life): boolean {
-    return this.#ports.isCut(a.slot.id, b.slot.id) || this.#ports.isCut(b.slot.id, a.slot.id);
+  #isCut(a: Incarnation, b: Incarnation): boolean {
+    return this.#ports.isCut(a.host.id, b.host.id) || this.#ports.isCut(b.host.id, a.host.id);
   }
 }
 

@@ -43,13 +43,13 @@ export class UserChanges {
   #change(change: AuthChange): void {
     const { running, trace } = this.#world;
     if (running.length === 0) return;
-    const { slot, process, running: asked } = pick(this.#random, running);
-    const told = (outcome: string): void =>
-      trace.event(() => `${change.kind} of users through m${slot.id}: ${outcome}`, Number(slot.id), 15);
+    const { host, process, running: target } = pick(this.#random, running);
+    const record = (outcome: string): void =>
+      trace.event(() => `${change.kind} of users through m${host.id}: ${outcome}`, Number(host.id), 15);
     process.run(() => {
-      asked.auth.change(change, AS_MEMBER).then(
-        () => told('done'),
-        (error: unknown) => told(String(error)),
+      target.auth.change(change, AS_MEMBER).then(
+        () => record('done'),
+        (error: unknown) => record(String(error)),
       );
     });
   }

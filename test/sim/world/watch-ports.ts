@@ -54,7 +54,7 @@ export interface WatchConnection {
 
 /** A running member that accepts watch streams. */
 export interface WatchTarget {
-  open(listener: WatchListener, wish: WatchWish): WatchConnection;
+  open(listener: WatchListener, options: WatchWish): WatchConnection;
   /** The current number of watchers on the member. */
   readonly watchers: number;
 }

@@ -12,7 +12,7 @@ import type { GrantLife } from '../../checkers/grant-spec.js';
 import type { ToldQueue } from '../../checkers/grant-operation.js';
 import type { LeaseHistory } from '../../checkers/lease-checker.js';
 import type { LeaseLife } from '../../checkers/lease-life.js';
-import type { GrantTarget } from './grant-door.js';
+import type { GrantTarget } from './grant-endpoint.js';
 import type { Plan } from '../plan/plan-types.js';
 import type { WatchTarget } from './watch-ports.js';
 

@@ -31,7 +31,7 @@ import { drawLeaseCheckpointMs } from '../plan/draw-lease-checkpoint.js';
 import { drawMemberAheadMs } from '../plan/draw-member-clocks.js';
 import { addressOfMember, ClientNetwork } from './client-network.js';
 import { DiskConditions } from './disk-conditions.js';
-import { Door } from './door.js';
+import { KvEndpoint } from './kv-endpoint.js';
 import { drawSessionTtlMs } from '../plan/draw-session-ttl.js';
 import { drawQuotaBytes } from '../plan/draw-quota.js';
 import { drawFirstNumber } from '../plan/draw-first-number.js';
@@ -39,31 +39,36 @@ import { drawDeletionSliceKeys } from '../plan/draw-deletion-slices.js';
 import { drawWatchLimits } from '../plan/draw-watch-limits.js';
 import { between, chance, longTail, streamOf } from '../plan/draws.js';
 import { FaultCounts } from './fault-counts.js';
-import { GrantDoor } from './grant-door.js';
+import { GrantEndpoint } from './grant-endpoint.js';
 import { GrantWaits } from '../checks/grant-waits.js';
-import { LeaseDoor } from './lease-door.js';
-import { hear } from './hearing.js';
-import type { CrashMoment, Heard, Life, Running, Slot } from './life.js';
-import { MemberProcess } from './member-clock.js';
+import { LeaseEndpoint } from './lease-endpoint.js';
+import { discoverMembers } from './discover-members.js';
+import type { CrashMoment, DiscoveredMembers, Incarnation, Running, Host } from './host.js';
+import { SimProcess } from './member-clock.js';
 import { leaseHolders, type Plan } from '../plan/plan-types.js';
 import type { Violation } from '../runner/seed-result.js';
-import { type CutKind, type DiskEvents, type DiskWeather, drawCut, SimDisk } from './sim-disk.js';
+import { type CutKind, type DiskEvents, type DiskBehavior, drawCut, SimDisk } from './sim-disk.js';
 import { simEngine } from './sim-engine.js';
-import { ServedGrants } from '../checks/served-grants.js';
+import { ServedGrants } from './served-grants.js';
 import { Releases } from './releases.js';
-import { SessionDoor } from './session-door.js';
+import { SessionEndpoint } from './session-endpoint.js';
 import { SimIdentityFile } from './sim-identity-file.js';
 import { SimNetwork } from './sim-network.js';
 import { SnapshotStreams } from './snapshot-streams.js';
 import { StepChecks } from '../checks/step-checks.js';
 import type { LeaseChecksOptions } from '../checks/leases.js';
-import type { EntryBook } from '../checks/durable-image.js';
+import type { EntryDecoder } from '../checks/durable-image.js';
 import { Trace } from './trace.js';
 import { UNITS_PER_MS, VirtualTime } from './virtual-time.js';
-import { WatchDoor } from './watch-door.js';
+import { WatchEndpoint } from './watch-endpoint.js';
 import type { Target } from './workload-ports.js';
 
-export type MakeDisk = (time: VirtualTime, weather: DiskWeather, events: DiskEvents, book: EntryBook) => SimDisk;
+export type MakeDisk = (
+  time: VirtualTime,
+  behavior: DiskBehavior,
+  events: DiskEvents,
+  decoder: EntryDecoder,
+) => SimDisk;
 
 export interface WorldOptions {
   readonly trace?: (line: string) => void;
@@ -94,19 +99,19 @@ export class World {
   readonly streams: SnapshotStreams;
   readonly checks: StepChecks;
   readonly conditions: DiskConditions;
-  readonly slots = new Map<NodeId, Slot>();
+  readonly hosts = new Map<NodeId, Host>();
   readonly releases: Releases;
   readonly counts = { boots: 0, snapshotsInstalled: 0, fatals: 0 };
   /** True during the fault phase. */
   isFaulty = true;
   violation: Violation | undefined;
   /** Called after a member has crashed, stopped or failed, so that a restart can be scheduled. */
-  onEnded: (slot: Slot) => void = () => undefined;
+  onEnded: (host: Host) => void = () => undefined;
   events = 0;
   readonly #options: WorldOptions;
   readonly #random: Random;
   readonly #bootstrap: MemberBootstrap;
-  readonly #touched: Life[] = [];
+  readonly #touched: Incarnation[] = [];
   #eventsAtOnce = 0;
   #lastNow = 0;
   #stepsAtThorough = 0;
@@ -121,37 +126,37 @@ export class World {
     this.#bootstrap = { conf: { voters, learners: [] }, members: voters.map(memberInfo), firstNumber };
     this.checks = new StepChecks(
       this.report,
-      (id) => this.slots.get(id)?.disk.image,
+      (id) => this.hosts.get(id)?.disk.image,
       this.#bootstrap,
       () => this.time.nowMs,
       hasLeases(plan) ? this.#leaseChecks() : undefined,
     );
     const { time, trace, faults: counts } = this;
-    const lifeOf = (id: NodeId): Life | undefined => this.slots.get(id)?.life;
-    const received = ({ running }: Life, message: PeerMessage): void => {
+    const incarnationOf = (id: NodeId): Incarnation | undefined => this.hosts.get(id)?.incarnation;
+    const received = ({ running }: Incarnation, message: PeerMessage): void => {
       if (running === undefined) return;
       if (message.kind === 'raft') this.checks.received(running.watched, message.message);
       this.checks.leases?.received(running.node.id, message);
     };
-    this.network = new SimNetwork(plan, { time, trace, counts, lifeOf, received });
+    this.network = new SimNetwork(plan, { time, trace, counts, incarnationOf, received });
     this.clients = new ClientNetwork(plan, {
       time,
       trace,
       memberOf: (id) => this.#servedBy(id),
-      ids: () => this.slots.keys(),
+      ids: () => this.hosts.keys(),
       fastestRate: () => this.fastestRate,
     });
     this.conditions = new DiskConditions(plan, counts);
     this.streams = new SnapshotStreams({
       time,
-      lifeOf,
+      incarnationOf,
       isCut: (from, to) => this.network.isCut(from, to),
       latencyMs: (from, to) => this.network.latencyMs(from, to) + this.#chunkDelayMs(),
       chunkDue: (from, to) => this.#chunkDue(from, to),
       installed: (from, to, index) => this.#snapshotInstalled(from, to, index),
     });
     this.releases = new Releases(this);
-    for (const id of voters) this.addSlot(id);
+    for (const id of voters) this.addHost(id);
   }
 
   readonly report = (checker: string, message: string): void => {
@@ -163,7 +168,7 @@ export class World {
 
   /** Checks the effects of the previous event, then runs the next one. Returns false after a violation. */
   step(): boolean {
-    this.#lookAtTouched();
+    this.#checkTouched();
     if (this.violation !== undefined) return false;
     const event = this.time.take();
     if (event === undefined) {
@@ -184,106 +189,115 @@ export class World {
 
   /** The fastest clock rate of any member so far, in thousandths of true time. */
   get fastestRate(): number {
-    return Math.max(...[...this.slots.values()].map(({ clockRate }) => clockRate));
+    return Math.max(...[...this.hosts.values()].map(({ clockRate }) => clockRate));
   }
 
-  addSlot(id: NodeId, rateMax = Infinity): Slot {
+  addHost(id: NodeId, rateMax = Infinity): Host {
     const random = streamOf(this.plan.seed, `slot ${id}`);
     const drift = this.plan.faults.clockRate ?? 0;
     const clockRate = Math.min(rateMax, Math.round(between(random, 1000 - 100 * drift, 1000 + 100 * drift)));
     if (clockRate !== 1000) this.faults.add('clockRate');
-    const weather = this.conditions.weatherOf(id, (moment) => this.reached(id, moment));
-    const parts: Parameters<MakeDisk> = [this.time, weather, this.#diskEvents(id), this.checks.entries];
+    const behavior = this.conditions.behaviorOf(id, (moment) => this.reached(id, moment));
+    const parts: Parameters<MakeDisk> = [this.time, behavior, this.#diskEvents(id), this.checks.entries];
     const disk = this.#options.diskOf?.(id, ...parts) ?? new SimDisk(...parts);
-    const slot: Slot = {
+    const host: Host = {
       id,
       disk,
       identityFile: new SimIdentityFile(),
       clockRate,
-      heard: undefined,
-      life: undefined,
+      discovered: undefined,
+      incarnation: undefined,
       crashAt: undefined,
       level: this.releases.firstLevel(id),
       isGone: false,
     };
-    this.slots.set(id, slot);
-    return slot;
+    this.hosts.set(id, host);
+    return host;
   }
 
   /** The members that have completed startup, including paused ones. */
-  get running(): readonly (Life & { readonly running: Running })[] {
-    return [...this.slots.values()].flatMap(({ life }) => (life !== undefined && isRunning(life) ? [life] : []));
+  get running(): readonly (Incarnation & { readonly running: Running })[] {
+    return [...this.hosts.values()].flatMap(({ incarnation }) =>
+      incarnation !== undefined && isRunning(incarnation) ? [incarnation] : [],
+    );
   }
 
   get targets(): readonly Target[] {
-    return this.running.map(({ slot: { id }, running }) => {
-      const { door, leaseDoor, grantDoor, watches } = running;
-      return { id, kv: door, leases: leaseDoor, grants: grantDoor, watches };
+    return this.running.map(({ host: { id }, running }) => {
+      const { kvEndpoint, leaseEndpoint, grantEndpoint, watches } = running;
+      return { id, kv: kvEndpoint, leases: leaseEndpoint, grants: grantEndpoint, watches };
     });
   }
 
   /** The leader with the highest term, if any. */
-  get leader(): (Life & { readonly running: Running }) | undefined {
+  get leader(): (Incarnation & { readonly running: Running }) | undefined {
     return this.running
       .filter(({ running }) => running.node.core.role === 'leader')
       .sort((a, b) => b.running.node.core.term - a.running.node.core.term)[0];
   }
 
-  start(slot: Slot): void {
-    if (slot.life !== undefined || slot.isGone) return;
-    const touched = { ran: () => this.#touched.push(life) };
-    const start = -Math.floor((this.time.now * slot.clockRate) / 1000);
-    const wallAheadMs = drawMemberAheadMs(this.plan, slot.id);
-    const process = new MemberProcess(this.time, touched, { rate: slot.clockRate, start, wallAheadMs });
-    const features = this.releases.atStart(slot);
-    const life: Life = { slot, features, process, stage: 'booting', receiver: undefined, running: undefined };
-    slot.life = life;
-    slot.crashAt = undefined;
+  start(host: Host): void {
+    if (host.incarnation !== undefined || host.isGone) return;
+    const touched = { ran: () => this.#touched.push(incarnation) };
+    const start = -Math.floor((this.time.now * host.clockRate) / 1000);
+    const wallAheadMs = drawMemberAheadMs(this.plan, host.id);
+    const process = new SimProcess(this.time, touched, { rate: host.clockRate, start, wallAheadMs });
+    const features = this.releases.atStart(host);
+    const incarnation: Incarnation = {
+      host,
+      features,
+      process,
+      stage: 'booting',
+      receiver: undefined,
+      running: undefined,
+    };
+    host.incarnation = incarnation;
+    host.crashAt = undefined;
     this.counts.boots += 1;
-    this.trace.event(() => `m${slot.id} starts`, Number(slot.id), 1);
+    this.trace.event(() => `m${host.id} starts`, Number(host.id), 1);
     process.run(() => {
-      this.#boot(life).catch((error: unknown) => this.#bootFailed(life, error));
+      this.#boot(incarnation).catch((error: unknown) => this.#bootFailed(incarnation, error));
     });
   }
 
   /** Kills a member's process. With `cut`, its disk also loses power. Without it, unsynced writes survive. */
-  end(life: Life, cut: CutKind | undefined, why: string): void {
-    const { slot, process } = life;
+  end(incarnation: Incarnation, cut: CutKind | undefined, why: string): void {
+    const { host, process } = incarnation;
     if (process.isEnded) return;
     process.end();
-    life.running?.watches.end();
+    incarnation.running?.watches.end();
     this.clients.processEnded(process);
-    slot.life = undefined;
-    slot.crashAt = undefined;
-    const lost = cut === undefined ? 0 : slot.disk.cut(this.#random, cut);
+    host.incarnation = undefined;
+    host.crashAt = undefined;
+    const lost = cut === undefined ? 0 : host.disk.cut(this.#random, cut);
     this.trace.event(
-      () => `m${slot.id} ${why}${lost > 0 ? ` (${lost} unsynced blocks lost)` : ''}`,
-      Number(slot.id),
+      () => `m${host.id} ${why}${lost > 0 ? ` (${lost} unsynced blocks lost)` : ''}`,
+      Number(host.id),
       lost,
     );
-    this.streams.lifeEnded(life);
+    this.streams.processEnded(incarnation);
     // Each peer sees a connection reset with probability 2/3. The others see silence, as after a power loss.
     for (const other of this.running) {
       if (this.#random.below(3) === 0) continue;
-      this.time.after(this.network.latencyMs(slot.id, other.slot.id), () =>
-        other.process.run(() => other.receiver?.unreachable(slot.id)),
+      this.time.after(this.network.latencyMs(host.id, other.host.id), () =>
+        other.process.run(() => other.receiver?.unreachable(host.id)),
       );
     }
   }
 
-  crash(life: Life): void {
+  crash(incarnation: Incarnation): void {
     this.faults.add('crash');
-    this.end(life, drawCut(this.#random), 'crashes');
-    this.onEnded(life.slot);
+    this.end(incarnation, drawCut(this.#random), 'crashes');
+    this.onEnded(incarnation.host);
   }
 
   /** Shuts a member down gracefully, then ends its process. */
-  stop(life: Life): void {
-    const { running, process } = life;
-    if (running === undefined || life.stage !== 'running') return;
-    life.stage = 'stopping';
+  stop(incarnation: Incarnation): void {
+    const { running, process } = incarnation;
+    if (running === undefined || incarnation.stage !== 'running') return;
+    incarnation.stage = 'stopping';
     this.faults.add('gracefulStop');
-    this.trace.event(() => `m${life.slot.id} is asked to stop`, Number(life.slot.id), 2);
+    this.trace.event(() => `m${incarnation.host.id} is asked to stop`, Number(incarnation.host.id), 2);
     const stop = async (): Promise<void> => {
       running.watches.stop();
       running.sessions.stop();
@@ -296,17 +310,17 @@ export class World {
     process.run(() => {
       void stop().then(() => {
         if (process.isEnded) return;
-        this.end(life, undefined, 'has stopped');
-        this.onEnded(life.slot);
+        this.end(incarnation, undefined, 'has stopped');
+        this.onEnded(incarnation.host);
       });
     });
   }
 
   /** Crashes the member if a crash is scheduled for this crash point. */
   reached(id: NodeId, moment: CrashMoment): void {
-    const slot = this.slots.get(id);
-    if (slot?.life === undefined || slot.crashAt !== moment) return;
-    this.crash(slot.life);
+    const host = this.hosts.get(id);
+    if (host?.incarnation === undefined || host.crashAt !== moment) return;
+    this.crash(host.incarnation);
   }
 
   nodeOptions(): NodeOptions {
@@ -371,17 +385,17 @@ export class World {
    * Returns the member list that a joining member starts with, which is kept across its restarts. Without disk loss,
    * `Operator` changes only the Raft configuration, so no member would ever list the new one.
    */
-  async #heardBy({ slot, process }: Life): Promise<Heard> {
+  async #discoveredBy({ host, process }: Incarnation): Promise<DiscoveredMembers> {
     const hasCommands = this.plan.faults.diskLoss !== undefined;
-    slot.heard ??= hasCommands
-      ? await hear(slot.id, process, () => this.running)
+    host.discovered ??= hasCommands
+      ? await discoverMembers(host.id, process, () => this.running)
       : { members: this.#bootstrap.members, index: 0 };
-    return slot.heard;
+    return host.discovered;
   }
 
-  async #boot(life: Life): Promise<void> {
-    const { slot, process } = life;
-    const { id, disk, identityFile } = slot;
+  async #boot(incarnation: Incarnation): Promise<void> {
+    const { host, process } = incarnation;
+    const { id, disk, identityFile } = host;
     const isFirst = this.#bootstrap.conf.voters.includes(id);
     const noConf: ConfState = { voters: [], learners: [] };
     const store = await openMemberStore({
@@ -391,13 +405,13 @@ export class World {
       // A joining member starts with the discovered member list and an empty configuration, and waits to be added.
       bootstrap: isFirst
         ? this.#bootstrap
-        : { conf: noConf, members: (await this.#heardBy(life)).members, firstNumber: 1 },
-      knownLevel: life.features.known,
+        : { conf: noConf, members: (await this.#discoveredBy(incarnation)).members, firstNumber: 1 },
+      knownLevel: incarnation.features.known,
     });
     const loaded = await store.load();
     // The older release stores no state hash, so this member restarts its hash and later adopts the leader's.
-    if (life.features.known === 0) store.sums.restart(loaded.applied, { origin: newOrigin(loaded), sum: 0 });
-    const transport = this.#transport(life);
+    if (incarnation.features.known === 0) store.sums.restart(loaded.applied, { origin: newOrigin(loaded), sum: 0 });
+    const transport = this.#transport(incarnation);
     const rebuild = () => rebuildState(store);
     const node = new RaftNode({
       store,
@@ -408,7 +422,7 @@ export class World {
       clock: process,
       random: streamOf(this.plan.seed, `member ${id} ${loaded.boot}`),
       logger: this.#logger(id),
-      options: { ...this.nodeOptions(), features: life.features },
+      options: { ...this.nodeOptions(), features: incarnation.features },
     });
     if (process.isEnded) return;
     const limits = drawWatchLimits(this.plan.seed);
@@ -424,18 +438,19 @@ export class World {
       time: this.time,
       trace: this.trace,
       checks: this.checks.answers,
-      answering: (): void => {
+      beforeResponse: (): void => {
         // Update the checks first, so that they know everything that this member knows to be committed.
-        this.#look(life);
+        this.#checkMember(incarnation);
         this.reached(id, 'beforeAnswer');
       },
     };
+    // The labels seed the random streams. Renaming one changes the run of every seed.
     const random = (what: string): Random => streamOf(this.plan.seed, `${what} ${id} ${loaded.boot}`);
-    const door = new Door({ ...parts, random: random('door'), isLost: () => this.#isCallLost() });
+    const kvEndpoint = new KvEndpoint({ ...parts, random: random('door'), isLost: () => this.#isCallLost() });
     const { report } = this;
-    const weather = random('stream weather');
-    const isLost = (): boolean => this.#isStreamBroken(weather);
-    const watches = new WatchDoor({ ...parts, random: random('watch door'), isLost, limits, report });
+    const streamFaults = random('stream weather');
+    const isLost = (): boolean => this.#isStreamBroken(streamFaults);
+    const watches = new WatchEndpoint({ ...parts, random: random('watch door'), isLost, limits, report });
     const leases = new NodeLeaseMember({
       node,
       clock: process,
@@ -444,7 +459,7 @@ export class World {
       electionMs: this.plan.electionMs,
     });
     const renewing = (lease: bigint): (() => void) => this.checks.leases?.renewing(id, lease) ?? (() => undefined);
-    const leaseDoor = new LeaseDoor({ door, leases, renewing });
+    const leaseEndpoint = new LeaseEndpoint({ kvEndpoint, leases, renewing });
     const grants = new GrantWaits({
       node,
       grants: new NodeGrantMember({ node, clock: process, clusterId: CLUSTER_ID }),
@@ -458,11 +473,11 @@ export class World {
     const { electionMs } = this.plan;
     const streams =
       leaseHolders(this.plan) === 0 ? undefined : { renewing, electionMs, random: random('client watches') };
-    const sessions = new SessionDoor({ ...parts, leases, grants, sessions: memberSessions, streams });
-    void node.fatal.then((fatal) => this.#fatal(life, fatal));
+    const sessions = new SessionEndpoint({ ...parts, leases, grants, sessions: memberSessions, streams });
+    void node.fatal.then((fatal) => this.#fatal(incarnation, fatal));
     this.checks.starting(id, node);
     await node.start();
-    const grantDoor = new GrantDoor(door, grants, servedGrants);
+    const grantEndpoint = new GrantEndpoint(kvEndpoint, grants, servedGrants);
     const watched = this.checks.started(id, node);
     const hasRepairs = this.plan.faults.diskLoss !== undefined;
     const promotions = hasRepairs ? new LearnerPromotion(node, kv.admin, process) : undefined;
@@ -479,23 +494,23 @@ export class World {
         electionMs,
       }).start();
     }
-    life.running = {
+    incarnation.running = {
       node,
       kv,
       auth,
-      door,
-      leaseDoor,
-      grantDoor,
+      kvEndpoint,
+      leaseEndpoint,
+      grantEndpoint,
       servedGrants,
       grantWaits: grants,
       watches,
       sessions,
       watched,
-      sums: { id, sums: store.sums, seenTo: loaded.applied.index, heardTo: slot.heard?.index ?? 0 },
+      sums: { id, sums: store.sums, checkedTo: loaded.applied.index, discoveredAt: host.discovered?.index ?? 0 },
       promotions,
       space,
     };
-    life.stage = 'running';
+    incarnation.stage = 'running';
     const { index } = loaded.applied;
     this.trace.event(
       () => `m${id} runs, applied ${index} of ${loaded.hardState.commit}`,
@@ -509,7 +524,7 @@ export class World {
   }
 
   /** Starts the space alarm in runs with a quota. The quota is lifted when the fault phase ends. */
-  #watchSpace(kv: KvMember, node: RaftNode, store: MemberStore, clock: MemberProcess): SpaceAlarm | undefined {
+  #watchSpace(kv: KvMember, node: RaftNode, store: MemberStore, clock: SimProcess): SpaceAlarm | undefined {
     const bytes = drawQuotaBytes(this.plan.seed);
     if (bytes === 0) return undefined;
     const isFaulty = (): boolean => this.isFaulty;
@@ -525,36 +540,36 @@ export class World {
   }
 
   /** Returns the member's endpoint for SDK streams, or undefined if it is down, starting or stopping. */
-  #servedBy(id: NodeId): SessionDoor | undefined {
-    const life = this.slots.get(id)?.life;
-    return life?.stage === 'running' ? life.running?.sessions : undefined;
+  #servedBy(id: NodeId): SessionEndpoint | undefined {
+    const incarnation = this.hosts.get(id)?.incarnation;
+    return incarnation?.stage === 'running' ? incarnation.running?.sessions : undefined;
   }
 
   #leaseChecks(): LeaseChecksOptions {
     const { heartbeatMs, electionMs, seed } = this.plan;
     return {
-      clockRateOf: (id) => this.slots.get(id)?.clockRate ?? 1000,
-      resumedAtMs: (id) => this.slots.get(id)?.life?.process.resumedAtMs ?? -Infinity,
+      clockRateOf: (id) => this.hosts.get(id)?.clockRate ?? 1000,
+      resumedAtMs: (id) => this.hosts.get(id)?.incarnation?.process.resumedAtMs ?? -Infinity,
       heartbeatMs,
       electionMs,
       checkpointMs: drawLeaseCheckpointMs(seed),
     };
   }
 
-  #bootFailed(life: Life, error: unknown): void {
-    const { slot, process } = life;
+  #bootFailed(incarnation: Incarnation, error: unknown): void {
+    const { host, process } = incarnation;
     if (process.isEnded) return;
-    if (this.releases.isTooOld(life, error)) {
-      this.end(life, undefined, 'is too old for its data');
-      this.onEnded(slot);
+    if (this.releases.isTooOld(incarnation, error)) {
+      this.end(incarnation, undefined, 'is too old for its data');
+      this.onEnded(host);
       return;
     }
-    if (!(error instanceof EngineError) || !slot.disk.hasFailed) {
-      this.report('start', `m${slot.id} cannot start: ${describeError(error)}`);
+    if (!(error instanceof EngineError) || !host.disk.hasFailed) {
+      this.report('start', `m${host.id} cannot start: ${describeError(error)}`);
       return;
     }
-    this.end(life, drawCut(this.#random), `cannot start: ${error.message}`);
-    this.onEnded(slot);
+    this.end(incarnation, drawCut(this.#random), `cannot start: ${error.message}`);
+    this.onEnded(host);
   }
 
   /** Returns a logger that writes the member's log messages to the trace. */
@@ -566,64 +581,64 @@ export class World {
     return { debug: log, info: log, warn: log, error: log };
   }
 
-  #transport(life: Life): PeerTransport {
-    const { slot, process } = life;
+  #transport(incarnation: Incarnation): PeerTransport {
+    const { host, process } = incarnation;
     return {
       start: async (receiver) => {
-        life.receiver = receiver;
+        incarnation.receiver = receiver;
       },
       send: (to, message) => {
         if (message.kind === 'stateCheck') {
-          if (!process.isEnded) this.network.send(slot.id, to, message);
+          if (!process.isEnded) this.network.send(host.id, to, message);
           return;
         }
-        this.reached(slot.id, 'beforeSend');
+        this.reached(host.id, 'beforeSend');
         if (process.isEnded) return;
         if (message.kind === 'raft') this.checks.sent(message.message);
-        this.network.send(slot.id, to, message);
-        this.reached(slot.id, 'afterSend');
+        this.network.send(host.id, to, message);
+        this.reached(host.id, 'afterSend');
       },
       levelOf: (to) => {
-        const peer = this.slots.get(to)?.life;
-        const isConnected = peer?.receiver !== undefined && !this.network.isCut(slot.id, to);
+        const peer = this.hosts.get(to)?.incarnation;
+        const isConnected = peer?.receiver !== undefined && !this.network.isCut(host.id, to);
         return isConnected ? peer.features.known : undefined;
       },
       sendSnapshot: (to, snapshot) => {
-        this.trace.event(() => `m${slot.id} sends a snapshot to m${to}`, Number(slot.id), Number(to), 3);
-        return this.streams.send(life, to, snapshot);
+        this.trace.event(() => `m${host.id} sends a snapshot to m${to}`, Number(host.id), Number(to), 3);
+        return this.streams.send(incarnation, to, snapshot);
       },
       stop: async () => {
-        life.receiver = undefined;
+        incarnation.receiver = undefined;
       },
     };
   }
 
-  #fatal(life: Life, { cause, error }: Fatal): void {
-    const { slot, process } = life;
+  #fatal(incarnation: Incarnation, { cause, error }: Fatal): void {
+    const { host, process } = incarnation;
     if (process.isEnded) return;
-    if (cause === 'newerRelease' && this.releases.isTooOld(life, error)) {
-      this.end(life, undefined, 'is too old for its cluster');
-      this.onEnded(slot);
+    if (cause === 'newerRelease' && this.releases.isTooOld(incarnation, error)) {
+      this.end(incarnation, undefined, 'is too old for its cluster');
+      this.onEnded(host);
       return;
     }
     if (cause === 'stateDiffers') {
-      this.report('state-refuted', `m${slot.id} stopped: ${describeError(error)}`);
+      this.report('no-false-divergence', `m${host.id} stopped: ${describeError(error)}`);
       return;
     }
     if (cause === 'invariant') {
-      this.report('invariant', `m${slot.id} stopped: ${describeError(error)}`);
+      this.report('invariant', `m${host.id} stopped: ${describeError(error)}`);
       return;
     }
-    if (!slot.disk.hasFailed) {
-      this.report('unexplained-fatal', `m${slot.id} stopped although its disk has not failed: ${describeError(error)}`);
+    if (!host.disk.hasFailed) {
+      this.report('unexplained-fatal', `m${host.id} stopped although its disk has not failed: ${describeError(error)}`);
       return;
     }
     this.counts.fatals += 1;
-    this.trace.event(() => `m${slot.id} stops with a fatal error: ${String(error)}`, Number(slot.id), 4);
+    this.trace.event(() => `m${host.id} stops with a fatal error: ${String(error)}`, Number(host.id), 4);
     this.time.after(between(this.#random, 0, RESTART_AFTER_FATAL_MS), () => {
       if (process.isEnded) return;
-      this.end(life, drawCut(this.#random), 'has ended');
-      this.onEnded(slot);
+      this.end(incarnation, drawCut(this.#random), 'has ended');
+      this.onEnded(host);
     });
   }
 
@@ -647,12 +662,12 @@ export class World {
     return longTail(this.#random, 0, SLOW_CHUNK_MS);
   }
 
-  #chunkDue(from: Life, to: Life): 'arrives' | 'cut' {
-    this.reached(to.slot.id, 'atChunk');
+  #chunkDue(from: Incarnation, to: Incarnation): 'arrives' | 'cut' {
+    this.reached(to.host.id, 'atChunk');
     const strength = this.plan.faults.snapshotCut;
     if (!this.isFaulty || strength === undefined || !chance(this.#random, 0.15 * strength)) return 'arrives';
     this.faults.add('snapshotCut');
-    this.trace.event(() => `the snapshot from m${from.slot.id} to m${to.slot.id} is cut`, Number(from.slot.id), 5);
+    this.trace.event(() => `the snapshot from m${from.host.id} to m${to.host.id} is cut`, Number(from.host.id), 5);
     return 'cut';
   }
 
@@ -673,22 +688,22 @@ export class World {
     return this.isFaulty && strength !== undefined && chance(random, 0.01 * strength);
   }
 
-  #lookAtTouched(): void {
+  #checkTouched(): void {
     if (this.#touched.length === 0) return;
-    for (const life of this.#touched) {
-      this.#look(life);
-      life.running?.grantWaits.check();
+    for (const incarnation of this.#touched) {
+      this.#checkMember(incarnation);
+      incarnation.running?.grantWaits.check();
     }
     this.#touched.length = 0;
     if (this.checks.steps - this.#stepsAtThorough >= THOROUGH_EVERY) this.thorough();
   }
 
-  #look({ running }: Life): void {
+  #checkMember({ running }: Incarnation): void {
     if (running === undefined) return;
     const { watched } = running;
     const { role, term } = watched;
     this.checks.step(watched);
-    this.checks.sums.look(running.sums);
+    this.checks.sums.check(running.sums);
     if (watched.role === role && watched.term === term) return;
     const text = (): string => `m${watched.id} is ${watched.role} in term ${watched.term}`;
     this.trace.event(text, Number(watched.id), watched.role.length, watched.term);
@@ -702,7 +717,10 @@ export class World {
     }
     this.#eventsAtOnce += 1;
     if (this.#eventsAtOnce > EVENTS_AT_ONCE_MAX) {
-      this.report('livelock', `${EVENTS_AT_ONCE_MAX} events at ${this.time.now / UNITS_PER_MS} ms without time advancing`);
+      this.report(
+        'livelock',
+        `${EVENTS_AT_ONCE_MAX} events at ${this.time.now / UNITS_PER_MS} ms without time advancing`,
+      );
     }
   }
 }
@@ -711,8 +729,8 @@ function hasLeases(plan: Plan): boolean {
   return plan.leaseClients + plan.grantClients + leaseHolders(plan) > 0;
 }
 
-function isRunning(life: Life): life is Life & { readonly running: Running } {
-  return life.running !== undefined;
+function isRunning(incarnation: Incarnation): incarnation is Incarnation & { readonly running: Running } {
+  return incarnation.running !== undefined;
 }
 
 function memberInfo(id: NodeId): MemberInfo {

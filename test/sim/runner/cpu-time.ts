@@ -8,7 +8,7 @@ const USER_TICKS = 11;
 const SYSTEM_TICKS = 12;
 
 /** Returns the CPU time of a process in ms, or undefined if the process is gone or the system has no /proc. */
-export function processorMs(pid: number): number | undefined {
+export function cpuTimeMs(pid: number): number | undefined {
   let stat: string;
   try {
     stat = readFileSync(`/proc/${pid}/stat`, 'utf8');

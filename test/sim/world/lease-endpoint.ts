@@ -7,39 +7,39 @@ import type {
   LeaseTimeToLiveReply,
 } from '../../../server/member/lease-member.js';
 import type { Header, RequestOptions } from '../../../server/member/member.js';
-import type { Door } from './door.js';
+import type { KvEndpoint } from './kv-endpoint.js';
 
 const headerOf = ({ header }: { readonly header: Header }): Header => header;
 
-export interface LeaseDoorParts {
-  readonly door: Door;
+export interface LeaseEndpointParts {
+  readonly kvEndpoint: KvEndpoint;
   readonly leases: LeaseMember;
   /** Records that the member is handling a keepalive for this lease. Call the returned function when it is done. */
   readonly renewing: (id: bigint) => () => void;
 }
 
-export class LeaseDoor implements LeaseMember {
-  readonly #parts: LeaseDoorParts;
+export class LeaseEndpoint implements LeaseMember {
+  readonly #parts: LeaseEndpointParts;
 
-  constructor(parts: LeaseDoorParts) {
+  constructor(parts: LeaseEndpointParts) {
     this.#parts = parts;
   }
 
   grant(request: { id: bigint; ttl: bigint }, options?: RequestOptions): Promise<LeaseGrantReply> {
-    const { door, leases } = this.#parts;
+    const { kvEndpoint, leases } = this.#parts;
     const make = (_: unknown, local: RequestOptions): Promise<LeaseGrantReply> => leases.grant(request, local);
-    return door.call(options, { name: 'leaseGrant', isLinearizable: true, make, headerOf });
+    return kvEndpoint.call(options, { name: 'leaseGrant', isLinearizable: true, make, headerOf });
   }
 
   revoke(id: bigint, options?: RequestOptions): Promise<{ readonly header: Header }> {
-    const { door, leases } = this.#parts;
+    const { kvEndpoint, leases } = this.#parts;
     const make = (_: unknown, local: RequestOptions): Promise<{ header: Header }> => leases.revoke(id, local);
-    return door.call(options, { name: 'leaseRevoke', isLinearizable: true, make, headerOf });
+    return kvEndpoint.call(options, { name: 'leaseRevoke', isLinearizable: true, make, headerOf });
   }
 
   /** Not linearizable: the member builds the header from its own state, before it responds. */
   keepAlive(id: bigint, options?: RequestOptions): Promise<LeaseKeepAliveReply> {
-    const { door, leases, renewing } = this.#parts;
+    const { kvEndpoint, leases, renewing } = this.#parts;
     const make = async (_: unknown, local: RequestOptions): Promise<LeaseKeepAliveReply> => {
       const renewed = renewing(id);
       try {
@@ -48,24 +48,24 @@ export class LeaseDoor implements LeaseMember {
         renewed();
       }
     };
-    return door.call(options, { name: 'leaseKeepAlive', isLinearizable: false, make, headerOf });
+    return kvEndpoint.call(options, { name: 'leaseKeepAlive', isLinearizable: false, make, headerOf });
   }
 
   timeToLive(
     request: { readonly id: bigint; readonly keys: boolean },
     options?: RequestOptions,
   ): Promise<LeaseTimeToLiveReply> {
-    const { door, leases } = this.#parts;
+    const { kvEndpoint, leases } = this.#parts;
     const make = (_: unknown, local: RequestOptions): Promise<LeaseTimeToLiveReply> =>
       leases.timeToLive(request, local);
     // Not checked for linearizability: the remaining time comes from the leader and has no revision. The keys are read
     // on this member and are never stale.
-    return door.call(options, { name: 'leaseTimeToLive', isLinearizable: false, make, headerOf });
+    return kvEndpoint.call(options, { name: 'leaseTimeToLive', isLinearizable: false, make, headerOf });
   }
 
   leases(options?: RequestOptions): Promise<LeaseListReply> {
-    const { door, leases } = this.#parts;
+    const { kvEndpoint, leases } = this.#parts;
     const make = (_: unknown, local: RequestOptions): Promise<LeaseListReply> => leases.leases(local);
-    return door.call(options, { name: 'leases', isLinearizable: false, make, headerOf });
+    return kvEndpoint.call(options, { name: 'leases', isLinearizable: false, make, headerOf });
   }
 }

@@ -43,7 +43,7 @@ import type {
   GrantReleaseCommand,
 } from '../../../server/state/model/command.js';
 import type { GrantEntry } from '../../../server/state/model/grant-entry.js';
-import type { MemberProcess } from '../world/member-clock.js';
+import type { SimProcess } from './member-clock.js';
 import { noCredentials, memberAuth, memberDoor } from '../../server/rpc/open-auth.js';
 
 const LIMITS = { maxRequestBytes: 1_572_864, maxTxnOps: 128 };
@@ -51,13 +51,13 @@ const LIMITS = { maxRequestBytes: 1_572_864, maxTxnOps: 128 };
 export interface ServedGrantsParts {
   readonly kv: KvMember;
   readonly grants: GrantMember;
-  readonly process: MemberProcess;
+  readonly process: SimProcess;
   readonly electionMs: number;
 }
 
 /** All methods must be called inside the member's process. */
 export class ServedGrants {
-  readonly #process: MemberProcess;
+  readonly #process: SimProcess;
   readonly #longCalls = new LongCalls();
   readonly #methods = new MethodRegistry();
 

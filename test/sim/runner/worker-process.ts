@@ -3,7 +3,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { createDeferred, type Deferred } from '../../../server/lib/deferred.js';
 import { failedRun } from './failed-run.js';
 import type { Plan } from '../plan/plan-types.js';
-import { processorMs } from './processor-time.js';
+import { cpuTimeMs } from './cpu-time.js';
 import type { SeedResult } from './seed-result.js';
 
 export interface WorkerProgram {
@@ -28,23 +28,23 @@ export class WorkerStartError extends Error {
 /** Runs TypeScript directly, and resolves our own packages to their sources. */
 const NODE_ARGS = ['--conditions=quorate-source', '--import', 'tsx'];
 const START_MS_MAX = 60_000;
-const LATE_LOOK_MS = 1_000;
+const DEADLINE_POLL_MS = 1_000;
 /** On a busy machine, a worker may take up to this many times its CPU time limit in real time. */
 const STARVED_FACTOR = 10;
 /** How much of the end of a worker's stderr is kept for error messages. */
 const STDERR_CHARS_MAX = 4_000;
 
-type Happening =
+type WorkerEvent =
   | { readonly kind: 'message'; readonly message: WorkerMessage }
   | { readonly kind: 'ended'; readonly how: string }
   | { readonly kind: 'late' };
 
-export class RunManyProcess {
+export class WorkerProcess {
   readonly #child: ChildProcess;
   readonly #closed = createDeferred<void>();
-  #waiting: Deferred<Happening> | undefined;
+  #waiting: Deferred<WorkerEvent> | undefined;
   /** An event that arrived before `#next` was called. */
-  #early: Happening | undefined;
+  #early: WorkerEvent | undefined;
   #stderr = '';
   #isRunning = true;
 
@@ -53,7 +53,7 @@ export class RunManyProcess {
     this.#child.stderr?.on('data', (chunk: Buffer) => {
       this.#stderr = (this.#stderr + chunk.toString()).slice(-STDERR_CHARS_MAX);
     });
-    this.#child.on('message', (message) => this.#happened({ kind: 'message', message: message as WorkerMessage }));
+    this.#child.on('message', (message) => this.#emit({ kind: 'message', message: message as WorkerMessage }));
     this.#child.on('error', (error) => this.#ended(String(error)));
     this.#child.on('close', (code, signal) => this.#ended(signal === null ? `exit code ${code}` : `${signal}`));
   }
@@ -73,11 +73,11 @@ export class RunManyProcess {
   async run(plan: Plan, msMax: number): Promise<SeedResult> {
     const request: RunRequest = { plan };
     this.#child.send(request, () => undefined);
-    const happening = await this.#next(msMax);
-    if (happening.kind === 'message' && happening.message.kind === 'result') return happening.message.result;
+    const event = await this.#next(msMax);
+    if (event.kind === 'message' && event.message.kind === 'result') return event.message.result;
     await this.end();
-    const checker = happening.kind === 'late' ? 'time limit' : 'process';
-    return failedRun(plan, checker, this.#described(happening, msMax));
+    const checker = event.kind === 'late' ? 'time limit' : 'process';
+    return failedRun(plan, checker, this.#described(event, msMax));
   }
 
   /** Kills the worker and resolves when it has exited. Safe to call more than once. */
@@ -86,19 +86,19 @@ export class RunManyProcess {
     return this.#closed.promise;
   }
 
-  #next(msMax: number): Promise<Happening> {
+  #next(msMax: number): Promise<WorkerEvent> {
     const early = this.#early;
     this.#early = undefined;
     if (early !== undefined) return Promise.resolve(early);
     if (!this.#isRunning) return Promise.resolve({ kind: 'ended', how: 'gone already' });
-    const waiting = createDeferred<Happening>();
+    const waiting = createDeferred<WorkerEvent>();
     this.#waiting = waiting;
     const isLate = this.#deadline(msMax);
     const timer = setInterval(
       () => {
-        if (isLate()) this.#happened({ kind: 'late' });
+        if (isLate()) this.#emit({ kind: 'late' });
       },
-      Math.min(LATE_LOOK_MS, msMax / 4),
+      Math.min(DEADLINE_POLL_MS, msMax / 4),
     );
     void waiting.promise.then(() => clearInterval(timer));
     return waiting.promise;
@@ -111,39 +111,39 @@ export class RunManyProcess {
   #deadline(msMax: number): () => boolean {
     const { pid = 0 } = this.#child;
     const startedAt = performance.now();
-    const usedBefore = processorMs(pid) ?? 0;
+    const usedBefore = cpuTimeMs(pid) ?? 0;
     return () => {
       const realMs = performance.now() - startedAt;
-      const usedMs = (processorMs(pid) ?? usedBefore + realMs) - usedBefore;
+      const usedMs = (cpuTimeMs(pid) ?? usedBefore + realMs) - usedBefore;
       return usedMs >= msMax || realMs >= STARVED_FACTOR * msMax;
     };
   }
 
-  #happened(happening: Happening): void {
+  #emit(event: WorkerEvent): void {
     if (this.#waiting === undefined) {
-      this.#early = happening;
+      this.#early = event;
       return;
     }
-    this.#waiting.resolve(happening);
+    this.#waiting.resolve(event);
     this.#waiting = undefined;
   }
 
   #ended(how: string): void {
     if (!this.#isRunning) return;
     this.#isRunning = false;
-    this.#happened({ kind: 'ended', how });
+    this.#emit({ kind: 'ended', how });
     this.#closed.resolve();
   }
 
-  #described(happening: Happening, msMax: number): string {
-    const said = this.#stderr.trim() === '' ? '' : `\n${this.#stderr.trim()}`;
-    switch (happening.kind) {
+  #described(event: WorkerEvent, msMax: number): string {
+    const stderr = this.#stderr.trim() === '' ? '' : `\n${this.#stderr.trim()}`;
+    switch (event.kind) {
       case 'late':
-        return `no result after ${msMax / 1000} s of CPU time or ${STARVED_FACTOR} times that in real time${said}`;
+        return `no result after ${msMax / 1000} s of CPU time or ${STARVED_FACTOR} times that in real time${stderr}`;
       case 'ended':
-        return `the process ended: ${happening.how}${said}`;
+        return `the process ended: ${event.how}${stderr}`;
       case 'message':
-        return `an unexpected message: ${happening.message.kind}`;
+        return `an unexpected message: ${event.message.kind}`;
     }
   }
 }

@@ -34,17 +34,17 @@ import type {
 import { isReadOnlyTxn, isSerializableTxn } from '../../../server/state/read-only-txn.js';
 import type { MemberInfo } from '../../../server/state/model/result.js';
 import { longTail } from '../plan/draws.js';
-import type { MemberProcess } from './member-clock.js';
+import type { SimProcess } from './member-clock.js';
 import type { AnswerChecks } from '../checks/answers.js';
 import type { Trace } from './trace.js';
 import type { VirtualTime } from './virtual-time.js';
 
 const CLIENT_LATENCY_MS = { from: 0.1, to: 2 } as const;
 
-export interface DoorParts {
+export interface KvEndpointParts {
   readonly id: bigint;
   readonly kv: KvMember;
-  readonly process: MemberProcess;
+  readonly process: SimProcess;
   readonly time: VirtualTime;
   readonly trace: Trace;
   readonly random: Random;
@@ -52,7 +52,7 @@ export interface DoorParts {
   /** Randomly decides whether a request or response is lost. */
   isLost(): boolean;
   /** Called just before a response is sent. The member may crash here. */
-  answering(): void;
+  beforeResponse(): void;
 }
 
 export interface Call<T> {
@@ -61,14 +61,14 @@ export interface Call<T> {
   readonly isLinearizable: boolean;
   readonly make: (kv: KvMember, options: RequestOptions) => Promise<T>;
   /** Returns the header of the response, or undefined if this kind of response has none. */
-  readonly headerOf: (answer: T) => Header | undefined;
+  readonly headerOf: (response: T) => Header | undefined;
 }
 
-export class Door implements Member, Admin {
+export class KvEndpoint implements Member, Admin {
   readonly admin: Admin = this;
-  readonly #parts: DoorParts;
+  readonly #parts: KvEndpointParts;
 
-  constructor(parts: DoorParts) {
+  constructor(parts: KvEndpointParts) {
     this.#parts = parts;
   }
 
@@ -213,37 +213,37 @@ export class Door implements Member, Admin {
     const { process, kv, checks } = this.#parts;
     const floor = call.isLinearizable ? checks.floor : undefined;
     return new Promise<T>((resolve, reject) => {
-      this.#travel(() =>
+      this.#transmit(() =>
         process.run(() => {
           call.make(kv, this.#local(options)).then(
-            (answer) => this.#leave(call, answer, floor, () => resolve(answer)),
-            (error: unknown) => this.#refuse(call.name, error, () => reject(asError(error))),
+            (response) => this.#respond(call, response, floor, () => resolve(response)),
+            (error: unknown) => this.#reject(call.name, error, () => reject(asError(error))),
           );
         }),
       );
     });
   }
 
-  #leave<T>(call: Call<T>, answer: T, floor: number | undefined, arrive: () => void): void {
+  #respond<T>(call: Call<T>, response: T, floor: number | undefined, arrive: () => void): void {
     const { process, id, checks, trace } = this.#parts;
-    this.#parts.answering();
+    this.#parts.beforeResponse();
     if (process.isEnded) return;
-    const header = call.headerOf(answer);
+    const header = call.headerOf(response);
     const revision = header?.revision ?? 0;
     trace.event(() => `m${id} answers ${call.name} at revision ${revision}`, Number(id), revision);
     if (header !== undefined) checks.answered(id, call.name, revision, floor);
-    this.#travel(arrive);
+    this.#transmit(arrive);
   }
 
-  #refuse(name: string, error: unknown, arrive: () => void): void {
+  #reject(name: string, error: unknown, arrive: () => void): void {
     const { process, id, trace } = this.#parts;
     if (process.isEnded) return;
     const code = error instanceof QuorateError ? error.code : String(error);
     trace.event(() => `m${id} refuses ${name}: ${code}`, Number(id), code.length);
-    this.#travel(arrive);
+    this.#transmit(arrive);
   }
 
-  #travel(arrive: () => void): void {
+  #transmit(arrive: () => void): void {
     if (this.#parts.isLost()) return;
     this.#parts.time.after(longTail(this.#parts.random, CLIENT_LATENCY_MS.from, CLIENT_LATENCY_MS.to), arrive);
   }

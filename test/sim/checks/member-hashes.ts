@@ -8,18 +8,18 @@ import type { Report } from './check-report.js';
 import type { ReferenceState } from './reference-state.js';
 
 /** What the state hash check tracks for one process of a member. */
-export interface WatchedSums {
+export interface WatchedHashes {
   readonly id: NodeId;
   readonly sums: StateSums;
   /** The last index that was checked. */
-  seenTo: LogIndex;
+  checkedTo: LogIndex;
   /**
    * The index of the member list that this member discovered when it joined. Up to there, its entries may write less.
    */
-  readonly heardTo: LogIndex;
+  readonly discoveredAt: LogIndex;
 }
 
-export class SumChecks {
+export class MemberHashChecks {
   readonly #report: Report;
   readonly #reference: ReferenceState;
   /** The first hash seen for each hash origin and log index. */
@@ -35,24 +35,24 @@ export class SumChecks {
   }
 
   /** Checks the hashes of all entries that the member has applied since the last call. */
-  look(watched: WatchedSums): void {
+  check(watched: WatchedHashes): void {
     const { sums } = watched;
-    if (watched.seenTo === sums.index) return;
+    if (watched.checkedTo === sums.index) return;
     this.#reference.at(sums.index);
-    for (let index = watched.seenTo + 1; index <= sums.index; index += 1) this.#check(watched, index);
-    watched.seenTo = sums.index;
+    for (let index = watched.checkedTo + 1; index <= sums.index; index += 1) this.#check(watched, index);
+    watched.checkedTo = sums.index;
   }
 
-  #check({ id, sums, heardTo }: WatchedSums, index: LogIndex): void {
+  #check({ id, sums, discoveredAt }: WatchedHashes, index: LogIndex): void {
     const now = sums.at(index);
     // The member skipped this index by installing a snapshot.
     if (now === undefined) return;
     const key = `${now.origin} ${index}`;
     const known = this.#known.get(key) ?? now.sum;
     this.#known.set(key, known);
-    if (known !== now.sum) this.#report('sums-equal', `m${id} has ${now.sum} at ${index}, another member ${known}`);
-    if (index > heardTo && this.#writing.has(index) && sums.at(index - 1)?.sum === now.sum) {
-      this.#report('sums-see-all', `entry ${index} writes, and m${id} has ${now.sum} before and after it`);
+    if (known !== now.sum) this.#report('hashes-equal', `m${id} has ${now.sum} at ${index}, another member ${known}`);
+    if (index > discoveredAt && this.#writing.has(index) && sums.at(index - 1)?.sum === now.sum) {
+      this.#report('hash-covers-writes', `entry ${index} writes, and m${id} has ${now.sum} before and after it`);
     }
   }
 }

@@ -6,7 +6,7 @@ import type { Violation } from '../runner/seed-result.js';
 import type { Mutant } from './mutant.js';
 import { copyWith, removeCopy } from './mutant-copy.js';
 
-export interface Hunt {
+export interface MutantResult {
   readonly mutant: Mutant;
   /** The number of seeds run, including the one that caught the mutant. */
   readonly seeds: number;
@@ -19,7 +19,11 @@ export interface Found {
 }
 
 /** Runs `plans` until one catches the mutant. Calls `onMiss` for each seed that does not. */
-export async function hunt(mutant: Mutant, plans: Iterable<Plan>, tell: (seed: number) => void): Promise<Hunt> {
+export async function runMutant(
+  mutant: Mutant,
+  plans: Iterable<Plan>,
+  onMiss: (seed: number) => void,
+): Promise<MutantResult> {
   const folder = await copyWith(mutant);
   let seeds = 0;
   let found: Found | undefined;
@@ -31,7 +35,7 @@ export async function hunt(mutant: Mutant, plans: Iterable<Plan>, tell: (seed: n
       onResult: ({ plan, violation }) => {
         seeds += 1;
         // A timeout does not count as catching the mutant, because the machine may just be slow.
-        if (violation === undefined || violation.checker === 'time limit') tell(plan.seed);
+        if (violation === undefined || violation.checker === 'time limit') onMiss(plan.seed);
         else found = { seed: plan.seed, violation };
         return found === undefined;
       },

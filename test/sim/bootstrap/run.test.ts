@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { BootstrapRounds, type Question, verdictOf } from '../../../server/bootstrap/new-cluster.js';
 import { areSameFounders, type Founders } from '../../../server/storage/data-dir/bootstrap-disks.js';
-import { type FoundingOptions, type Rounds, runFounding } from './run.js';
+import { type BootstrapOptions, type Rounds, runBootstrap } from './run.js';
 
 const SEEDS = 20_000;
 
-function isFound(text: string, options: FoundingOptions, from: number): boolean {
+function isFound(text: string, options: BootstrapOptions, from: number): boolean {
   for (let seed = from; seed < from + SEEDS; seed += 1) {
-    if (runFounding(seed, options).violation?.includes(text) === true) return true;
+    if (runBootstrap(seed, options).violation?.includes(text) === true) return true;
   }
   return false;
 }
@@ -33,16 +33,16 @@ describe('bootstrap in any order, while members crash and lose their disks', () 
   it(`has no violation in ${SEEDS} seeds`, () => {
     const counts = { withoutLoss: 0, afterLoss: 0, stranded: 0 };
     for (let seed = 1; seed <= SEEDS; seed += 1) {
-      const { violation, disksLost, founded, members } = runFounding(seed);
+      const { violation, disksLost, voting, members } = runBootstrap(seed);
       expect(violation, `seed ${seed}`).toBeUndefined();
       if (disksLost === 0) counts.withoutLoss += 1;
-      else if (founded > members / 2) counts.afterLoss += 1;
+      else if (voting > members / 2) counts.afterLoss += 1;
       else counts.stranded += 1;
     }
     expect(Math.min(...Object.values(counts))).toBeGreaterThan(1000);
   });
 
-  it.each<[string, string, FoundingOptions['roundsOf'], number?]>([
+  it.each<[string, string, BootstrapOptions['roundsOf'], number?]>([
     [
       'silence is taken for an empty disk',
       'may have seen it vote',

@@ -1,9 +1,9 @@
 /** A watch stream that reads directly from the member, without gRPC, as in-process consumers do. */
 import type { StreamReader, WatchOutput, WatchSource, WatchStream } from '../../../server/member/member.js';
-import type { Outlet, ServedWatch } from './watch-line.js';
+import type { Outlet, ServedWatch } from './watch-stream.js';
 import type { WatchAsk, WatchTold } from './watch-ports.js';
 
-export class PlainWatch implements ServedWatch, StreamReader {
+export class DirectWatch implements ServedWatch, StreamReader {
   readonly #outlet: Outlet;
   readonly #stream: WatchStream;
   #isOver = false;
@@ -39,7 +39,7 @@ export class PlainWatch implements ServedWatch, StreamReader {
     while (this.#outlet.hasRoom) {
       const output = this.#stream.take();
       if (output === undefined) return;
-      this.#outlet.say(toldBy(output));
+      this.#outlet.send(responseFrom(output));
     }
   }
 
@@ -49,7 +49,7 @@ export class PlainWatch implements ServedWatch, StreamReader {
   }
 }
 
-function toldBy(output: WatchOutput): WatchTold {
+function responseFrom(output: WatchOutput): WatchTold {
   if (output.kind !== 'events') return output;
   const { kind, watchId, revision, events } = output;
   return { kind, watchId, revision, events, isFragment: false };

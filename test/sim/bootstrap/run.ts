@@ -17,17 +17,17 @@ export interface Rounds {
   evaluate(answers: Answers): Verdict;
 }
 
-export interface FoundingOptions {
+export interface BootstrapOptions {
   readonly roundsOf?: ((question: Question) => Rounds) | undefined;
   /** Receives a line of text for each event. */
   readonly trace?: (line: string) => void;
 }
 
-export interface FoundingResult {
+export interface BootstrapResult {
   readonly violation: string | undefined;
   readonly disksLost: number;
   /** How many of the `members` ended up voting in the new cluster. */
-  readonly founded: number;
+  readonly voting: number;
   readonly members: number;
 }
 
@@ -40,16 +40,16 @@ interface Disk {
   lostAt: number | undefined;
 }
 
-interface Player {
+interface SimMember {
   readonly id: NodeId;
   /** The older release has no creation time in its disk IDs, and reports only its own disk. */
   readonly isOldRelease: boolean;
   readonly disks: Disk[];
   /** Undefined while the member is down. */
-  life: Life | undefined;
+  incarnation: Incarnation | undefined;
 }
 
-interface Life {
+interface Incarnation {
   readonly rounds: Rounds;
   answers: Map<string, Description | string>;
   /** The step until which the member waits for a slow response. It keeps responding to its peers meanwhile. */
@@ -66,14 +66,14 @@ const SLOW_STEPS_MAX = 60;
 /** Fault-free query rounds at the end of a run, enough for every member to reach a decision. */
 const QUIET_ROUNDS = 12;
 
-export function runFounding(seed: number, options: FoundingOptions = {}): FoundingResult {
-  return new FoundingRun(seed, options).run();
+export function runBootstrap(seed: number, options: BootstrapOptions = {}): BootstrapResult {
+  return new BootstrapRun(seed, options).run();
 }
 
-class FoundingRun {
+class BootstrapRun {
   readonly #random: Random;
-  readonly #options: FoundingOptions;
-  readonly #players: readonly Player[];
+  readonly #options: BootstrapOptions;
+  readonly #members: readonly SimMember[];
   #slow: number;
   readonly #crash: number;
   readonly #loss: number;
@@ -81,92 +81,93 @@ class FoundingRun {
   #disksLost = 0;
   #violation: string | undefined;
 
-  constructor(seed: number, options: FoundingOptions) {
+  constructor(seed: number, options: BootstrapOptions) {
     this.#options = options;
     this.#random = streamOf(seed, 'founding');
     const size = 2 + this.#random.below(4);
     const oldReleases = pick(this.#random, [0, 0.3, 1]);
-    this.#players = Array.from({ length: size }, (_, place) => ({
+    this.#members = Array.from({ length: size }, (_, place) => ({
       id: BigInt(place + 1),
       isOldRelease: chance(this.#random, oldReleases),
       disks: [],
-      life: undefined,
+      incarnation: undefined,
     }));
     this.#slow = pick(this.#random, [0, 0.1, 0.3]);
     this.#crash = pick(this.#random, [0, 0.02, 0.1]);
     this.#loss = pick(this.#random, [0, 0.01, 0.05, 0.1]);
   }
 
-  run(): FoundingResult {
+  run(): BootstrapResult {
     for (; this.#step < FAULTY_STEPS && this.#violation === undefined; this.#step += 1) {
-      const player = pick(this.#random, this.#players);
-      if (player.life !== undefined && chance(this.#random, this.#crash)) this.#end(player, 'dies');
-      else if (player.disks.length > 0 && chance(this.#random, this.#loss)) this.#loseDisk(player);
-      else this.#advance(player);
+      const member = pick(this.#random, this.#members);
+      if (member.incarnation !== undefined && chance(this.#random, this.#crash)) this.#end(member, 'dies');
+      else if (member.disks.length > 0 && chance(this.#random, this.#loss)) this.#loseDisk(member);
+      else this.#advance(member);
     }
     this.#slow = 0;
     this.#step += SLOW_STEPS_MAX;
-    const steps = QUIET_ROUNDS * this.#players.length;
+    const steps = QUIET_ROUNDS * this.#members.length;
     for (let round = 0; round < steps && this.#violation === undefined; round += 1) {
-      for (const player of this.#players) this.#advance(player);
+      for (const member of this.#members) this.#advance(member);
       this.#step += 1;
     }
-    const founded = this.#players.filter((player) => diskOf(player).votesFrom !== undefined).length;
-    const isLost = (player: Player): boolean => founded > 0 && player.life?.isLost === true;
-    const waiting = this.#players.filter((player) => diskOf(player).votesFrom === undefined && !isLost(player));
+    const voting = this.#members.filter((member) => diskOf(member).votesFrom !== undefined).length;
+    const isLost = (member: SimMember): boolean => voting > 0 && member.incarnation?.isLost === true;
+    const waiting = this.#members.filter((member) => diskOf(member).votesFrom === undefined && !isLost(member));
     if (waiting.length > 0) this.#violation ??= `m${waiting[0]?.id} is still waiting although all peers respond`;
-    if (this.#disksLost === 0 && founded < this.#players.length) this.#violation ??= 'not all members joined the cluster';
-    return { violation: this.#violation, disksLost: this.#disksLost, founded, members: this.#players.length };
+    if (this.#disksLost === 0 && voting < this.#members.length)
+      this.#violation ??= 'not all members joined the cluster';
+    return { violation: this.#violation, disksLost: this.#disksLost, voting, members: this.#members.length };
   }
 
   /** Performs the member's next action: start, query one peer, decide or vote. */
-  #advance(player: Player): void {
-    if (player.life === undefined) {
-      this.#start(player);
+  #advance(member: SimMember): void {
+    if (member.incarnation === undefined) {
+      this.#start(member);
       return;
     }
-    const { life } = player;
-    const disk = diskOf(player);
-    if (disk.votesFrom !== undefined || this.#step < life.waitsUntil) return;
+    const { incarnation } = member;
+    const disk = diskOf(member);
+    if (disk.votesFrom !== undefined || this.#step < incarnation.waitsUntil) return;
     if (disk.decided !== undefined) {
-      this.#vote(player, disk);
+      this.#vote(member, disk);
       return;
     }
-    const next = this.#players.find((other) => other !== player && !life.answers.has(`m${other.id}`));
+    const next = this.#members.find((other) => other !== member && !incarnation.answers.has(`m${other.id}`));
     if (next !== undefined) {
-      life.answers.set(`m${next.id}`, describe(next));
-      if (chance(this.#random, this.#slow)) life.waitsUntil = this.#step + this.#random.below(SLOW_STEPS_MAX);
+      incarnation.answers.set(`m${next.id}`, describe(next));
+      if (chance(this.#random, this.#slow)) incarnation.waitsUntil = this.#step + this.#random.below(SLOW_STEPS_MAX);
       return;
     }
-    const { answers } = life;
-    life.answers = new Map();
-    if (life.isLost) {
-      const heard = [...answers.values()].filter((answer) => typeof answer === 'object');
-      if (noPeerHasData(heard)) this.#start(player);
+    const { answers } = incarnation;
+    incarnation.answers = new Map();
+    if (incarnation.isLost) {
+      const responses = [...answers.values()].filter((answer) => typeof answer === 'object');
+      if (noPeerHasData(responses)) this.#start(member);
       return;
     }
-    const verdict = life.rounds.evaluate(answers);
+    const verdict = incarnation.rounds.evaluate(answers);
     if (verdict.kind === 'wait') return;
-    this.#say(`m${player.id} concludes: ${verdict.kind}`);
-    if (verdict.kind === 'lost') life.isLost = true;
+    this.#trace(`m${member.id} concludes: ${verdict.kind}`);
+    if (verdict.kind === 'lost') incarnation.isLost = true;
     else disk.decided = verdict.founders;
   }
 
-  #start(player: Player): void {
-    const { id, disks } = player;
+  #start(member: SimMember): void {
+    const { id, disks } = member;
     if (disks.length === 0 || disks.at(-1)?.lostAt !== undefined) {
       const plain = `d${id}.${disks.length + 1}`;
-      const name = player.isOldRelease ? plain : datedDisk(plain, FIRST_STEP_MS + this.#step);
+      const name = member.isOldRelease ? plain : datedDisk(plain, FIRST_STEP_MS + this.#step);
       disks.push({ name, decided: undefined, votesFrom: undefined, lostAt: undefined });
     }
-    const { name: disk } = diskOf(player);
-    const others = this.#players
-      .filter((other) => other !== player)
+    const { name: disk } = diskOf(member);
+    const others = this.#members
+      .filter((other) => other !== member)
       .map((other) => ({ id: other.id, name: `m${other.id}`, peerUrls: [], clientUrls: [] }));
     const question = { clusterId: CLUSTER_ID, memberId: id, name: `m${id}`, peerUrls: [], disk, others };
     const rounds = this.#options.roundsOf?.(question) ?? new BootstrapRounds(question);
-    player.life = { rounds, answers: new Map(), waitsUntil: 0, isLost: false };
-    this.#say(`m${id} starts with disk ${disk}`);
+    member.incarnation = { rounds, answers: new Map(), waitsUntil: 0, isLost: false };
+    this.#trace(`m${id} starts with disk ${disk}`);
   }
 
   /**
@@ -174,28 +175,28 @@ class FoundingRun {
    * and a peer that was voting at that time still has its disk: the member would have forgotten its promises to that
    * peer.
    */
-  #vote(player: Player, disk: Disk): void {
+  #vote(member: SimMember, disk: Disk): void {
     disk.votesFrom = this.#step;
-    this.#say(`m${player.id} votes`);
-    this.#checkNumbers(player, disk);
-    for (const { name, votesFrom, lostAt } of player.disks) {
+    this.#trace(`m${member.id} votes`);
+    this.#checkNumbers(member, disk);
+    for (const { name, votesFrom, lostAt } of member.disks) {
       if (votesFrom === undefined || lostAt === undefined) continue;
-      const witness = this.#players.find((other) => {
-        const theirs = other === player ? undefined : other.disks.at(-1);
+      const witness = this.#members.find((other) => {
+        const theirs = other === member ? undefined : other.disks.at(-1);
         return theirs?.votesFrom !== undefined && theirs.lostAt === undefined && theirs.votesFrom <= lostAt;
       });
       if (witness === undefined) continue;
-      this.#violation = `m${player.id} votes with ${disk.name}, and m${witness.id} may have seen it vote with ${name}`;
+      this.#violation = `m${member.id} votes with ${disk.name}, and m${witness.id} may have seen it vote with ${name}`;
     }
   }
 
   /** Checks that all voters start at the same first revision, and above anything that a lost disk may have reached. */
-  #checkNumbers(player: Player, disk: Disk): void {
+  #checkNumbers(member: SimMember, disk: Disk): void {
     const first = numberOf(disk);
-    for (const { id, disks } of this.#players) {
+    for (const { id, disks } of this.#members) {
       for (const other of disks) {
         if (other.votesFrom === undefined || numberOf(other) === first) continue;
-        const who = `m${player.id} begins at ${first}, m${id}`;
+        const who = `m${member.id} begins at ${first}, m${id}`;
         if (other.lostAt === undefined) this.#violation = `${who} at ${numberOf(other)}`;
         const isCounted = [disk, other].every(({ decided }) => [...(decided ?? [])].every(([, name]) => isDated(name)));
         if (!isCounted || other.lostAt === undefined) continue;
@@ -205,20 +206,20 @@ class FoundingRun {
     }
   }
 
-  #loseDisk(player: Player): void {
-    const disk = diskOf(player);
+  #loseDisk(member: SimMember): void {
+    const disk = diskOf(member);
     if (disk.lostAt !== undefined) return;
-    this.#end(player, 'loses its disk');
+    this.#end(member, 'loses its disk');
     disk.lostAt = this.#step;
     this.#disksLost += 1;
   }
 
-  #end(player: Player, why: string): void {
-    player.life = undefined;
-    this.#say(`m${player.id} ${why}`);
+  #end(member: SimMember, why: string): void {
+    member.incarnation = undefined;
+    this.#trace(`m${member.id} ${why}`);
   }
 
-  #say(line: string): void {
+  #trace(line: string): void {
     this.#options.trace?.(`${this.#step} ${line}`);
   }
 }
@@ -227,19 +228,19 @@ function numberOf({ decided }: Disk): number {
   return firstNumberOf(decided ?? new Map());
 }
 
-function diskOf({ disks }: Player): Disk {
+function diskOf({ disks }: SimMember): Disk {
   const disk = disks.at(-1);
   if (disk === undefined) throw new Error('the member was never started');
   return disk;
 }
 
 /** Returns the member's current response to a bootstrap query. It does not respond while it opens its store. */
-function describe(player: Player): Description | string {
-  if (player.life === undefined) return 'no answer';
-  const { name, decided, votesFrom } = diskOf(player);
-  const member = { id: player.id, name: `m${player.id}`, peerUrls: [], clientUrls: [] };
-  if (votesFrom !== undefined) return { clusterId: CLUSTER_ID, members: [member], founders: decided ?? new Map() };
-  if (decided !== undefined || player.life.isLost) return 'no answer';
-  const founders = player.isOldRelease ? new Map([[player.id, name]]) : player.life.rounds.founders;
+function describe(member: SimMember): Description | string {
+  if (member.incarnation === undefined) return 'no answer';
+  const { name, decided, votesFrom } = diskOf(member);
+  const info = { id: member.id, name: `m${member.id}`, peerUrls: [], clientUrls: [] };
+  if (votesFrom !== undefined) return { clusterId: CLUSTER_ID, members: [info], founders: decided ?? new Map() };
+  if (decided !== undefined || member.incarnation.isLost) return 'no answer';
+  const founders = member.isOldRelease ? new Map([[member.id, name]]) : member.incarnation.rounds.founders;
   return { clusterId: CLUSTER_ID, members: [], founders };
 }

@@ -8,12 +8,12 @@ import type { World } from './world.js';
 const REMOVED_RUNS_MS = 20_000;
 
 /** Shuts a member down for good after a random delay, but only if its removal has committed by then. */
-export function switchOffLater(world: World, random: Random, id: NodeId): void {
+export function decommissionLater(world: World, random: Random, id: NodeId): void {
   world.time.after(longTail(random, 100, REMOVED_RUNS_MS), () => {
     if (!world.isFaulty) return;
-    const slot = world.slots.get(id);
-    if (slot === undefined || slot.isGone || membersOf(world.checks.reference.now.conf).includes(id)) return;
-    slot.isGone = true;
-    if (slot.life !== undefined) world.end(slot.life, undefined, 'is switched off');
+    const host = world.hosts.get(id);
+    if (host === undefined || host.isGone || membersOf(world.checks.reference.now.conf).includes(id)) return;
+    host.isGone = true;
+    if (host.incarnation !== undefined) world.end(host.incarnation, undefined, 'is switched off');
   });
 }

@@ -8,19 +8,19 @@ import type { KvMember } from '../../../server/member/kv-member.js';
 import type { StreamReader, WatchSource, WatchStream } from '../../../server/member/member.js';
 import type { WatchLimits } from '../../../server/watch/watch-limits.js';
 import type { Report } from '../checks/check-report.js';
-import type { MemberProcess } from './member-clock.js';
-import { PlainWatch } from './plain-watch.js';
+import type { SimProcess } from './member-clock.js';
+import { DirectWatch } from './direct-watch.js';
 import type { AnswerChecks } from '../checks/answers.js';
 import type { Trace } from './trace.js';
 import type { VirtualTime } from './virtual-time.js';
-import { type Outlet, type ServedWatch, WatchLine } from './watch-line.js';
+import { type Outlet, type ServedWatch, SimWatchStream } from './watch-stream.js';
 import type { WatchConnection, WatchListener, WatchTarget, WatchTold, WatchWish } from './watch-ports.js';
-import { WireWatch } from './wire-watch.js';
+import { GrpcWatch } from './grpc-watch.js';
 
-export interface WatchDoorParts {
+export interface WatchEndpointParts {
   readonly id: bigint;
   readonly kv: KvMember;
-  readonly process: MemberProcess;
+  readonly process: SimProcess;
   readonly time: VirtualTime;
   readonly trace: Trace;
   readonly random: Random;
@@ -30,14 +30,14 @@ export interface WatchDoorParts {
   /** Randomly decides whether a stream breaks at the current message. */
   readonly isLost: () => boolean;
   /** Called just before a response is sent. The member may crash here. */
-  readonly answering: () => void;
+  readonly beforeResponse: () => void;
 }
 
-export class WatchDoor implements WatchTarget {
-  readonly #parts: WatchDoorParts;
-  readonly #lines = new Set<WatchLine>();
+export class WatchEndpoint implements WatchTarget {
+  readonly #parts: WatchEndpointParts;
+  readonly #streams = new Set<SimWatchStream>();
 
-  constructor(parts: WatchDoorParts) {
+  constructor(parts: WatchEndpointParts) {
     this.#parts = parts;
   }
 
@@ -45,42 +45,42 @@ export class WatchDoor implements WatchTarget {
     return this.#parts.kv.watchers;
   }
 
-  open(listener: WatchListener, wish: WatchWish): WatchConnection {
+  open(listener: WatchListener, options: WatchWish): WatchConnection {
     const { process, time, random, isLost } = this.#parts;
-    const line = new WatchLine(listener, {
+    const stream = new SimWatchStream(listener, {
       process,
       time,
       random,
-      window: wish.window,
+      window: options.window,
       isLost,
-      leaving: (told) => this.#leaving(told),
-      over: (each) => this.#lines.delete(each),
+      beforeSend: (response) => this.#beforeSend(response),
+      over: (each) => this.#streams.delete(each),
     });
-    this.#lines.add(line);
-    line.open((outlet) => this.#serve(outlet, wish));
-    return line;
+    this.#streams.add(stream);
+    stream.open((outlet) => this.#serve(outlet, options));
+    return stream;
   }
 
   /** Ends every stream because the member is shutting down. */
   stop(): void {
-    for (const line of this.#lines) line.stopped();
+    for (const stream of this.#streams) stream.stopped();
   }
 
   /** Breaks every stream because the member's process has ended. */
   end(): void {
-    for (const line of this.#lines) line.processEnded();
-    this.#lines.clear();
+    for (const stream of this.#streams) stream.processEnded();
+    this.#streams.clear();
   }
 
-  #serve(outlet: Outlet, wish: WatchWish): ServedWatch {
+  #serve(outlet: Outlet, options: WatchWish): ServedWatch {
     const { process, random } = this.#parts;
     const stream = new CheckedStream(this.#parts);
-    const served = wish.isWire
-      ? new WireWatch({ source: stream, outlet, process, random, wish })
-      : new PlainWatch(stream, outlet);
+    const served = options.isWire
+      ? new GrpcWatch({ source: stream, outlet, process, random, options })
+      : new DirectWatch(stream, outlet);
     return {
       ask: (ask) => {
-        stream.asks += 1;
+        stream.requests += 1;
         served.ask(ask);
       },
       drained: () => {
@@ -92,15 +92,21 @@ export class WatchDoor implements WatchTarget {
     };
   }
 
-  #leaving(told: WatchTold): boolean {
-    const { process, answering, checks, id, trace } = this.#parts;
+  #beforeSend(response: WatchTold): boolean {
+    const { process, beforeResponse, checks, id, trace } = this.#parts;
     if (process.isEnded) return false;
-    answering();
+    beforeResponse();
     if (process.isEnded) return false;
-    const { revision, kind } = told;
+    const { revision, kind } = response;
     checks.answered(id, `a watch's ${kind}`, revision, undefined);
-    const count = told.kind === 'events' ? told.events.length : 0;
-    trace.event(() => `m${id} sends a watch response: ${describeTold(told)}`, Number(id), kind.length, revision, count);
+    const count = response.kind === 'events' ? response.events.length : 0;
+    trace.event(
+      () => `m${id} sends a watch response: ${describeResponse(response)}`,
+      Number(id),
+      kind.length,
+      revision,
+      count,
+    );
     return true;
   }
 }
@@ -108,11 +114,11 @@ export class WatchDoor implements WatchTarget {
 /** A watch source for exactly one stream, which checks that the stream's buffer stays bounded. */
 class CheckedStream implements WatchSource {
   /** The number of requests that the client has sent on the stream. */
-  asks = 0;
-  readonly #parts: WatchDoorParts;
+  requests = 0;
+  readonly #parts: WatchEndpointParts;
   #stream: WatchStream | undefined;
 
-  constructor(parts: WatchDoorParts) {
+  constructor(parts: WatchEndpointParts) {
     this.#parts = parts;
   }
 
@@ -133,8 +139,11 @@ class CheckedStream implements WatchSource {
     const { limits, report, id } = this.#parts;
     const { streamBatchesMax } = limits;
     const outputs = this.#stream?.queued.outputs ?? 0;
-    if (outputs <= streamBatchesMax + 2 * this.asks) return;
-    report('watch-bounded', `m${id} buffers ${outputs} responses for one stream; the limit is ${streamBatchesMax} batches`);
+    if (outputs <= streamBatchesMax + 2 * this.requests) return;
+    report(
+      'watch-bounded',
+      `m${id} buffers ${outputs} responses for one stream; the limit is ${streamBatchesMax} batches`,
+    );
   }
 
   header(revision: number): ReturnType<WatchSource['header']> {
@@ -148,16 +157,17 @@ class CheckedStream implements WatchSource {
   }
 }
 
-function describeTold(told: WatchTold): string {
-  const { kind, revision } = told;
-  if (kind === 'refused') return `refused, ${told.reason}`;
+function describeResponse(response: WatchTold): string {
+  const { kind, revision } = response;
+  if (kind === 'refused') return `refused, ${response.reason}`;
   const rest = {
     created: () => '',
     progress: () => '',
-    canceled: () => (told.kind === 'canceled' && told.compactRevision > 0 ? ` compacted ${told.compactRevision}` : ''),
-    events: () => (told.kind === 'events' ? ` ${told.events.map(describeEvent).join(' ')}` : ''),
+    canceled: () =>
+      response.kind === 'canceled' && response.compactRevision > 0 ? ` compacted ${response.compactRevision}` : '',
+    events: () => (response.kind === 'events' ? ` ${response.events.map(describeEvent).join(' ')}` : ''),
   }[kind]();
-  return `${told.watchId} ${kind} at revision ${revision}${rest}`;
+  return `${response.watchId} ${kind} at revision ${revision}${rest}`;
 }
 
 function describeEvent({ type, kv }: Extract<WatchTold, { kind: 'events' }>['events'][number]): string {

@@ -18,8 +18,8 @@ import type {
   GrantProclaimCommand,
   GrantReleaseCommand,
 } from '../../../server/state/model/command.js';
-import type { Call, Door } from './door.js';
-import type { ServedGrants } from '../checks/served-grants.js';
+import type { Call, KvEndpoint } from './kv-endpoint.js';
+import type { ServedGrants } from './served-grants.js';
 
 interface Answer {
   readonly header: Header;
@@ -31,13 +31,13 @@ export interface GrantTarget
   attain: GrantMember['acquire'];
 }
 
-export class GrantDoor implements GrantTarget {
-  readonly #door: Door;
+export class GrantEndpoint implements GrantTarget {
+  readonly #kvEndpoint: KvEndpoint;
   readonly #grants: GrantMember;
   readonly #served: ServedGrants;
 
-  constructor(door: Door, grants: GrantMember, served: ServedGrants) {
-    this.#door = door;
+  constructor(kvEndpoint: KvEndpoint, grants: GrantMember, served: ServedGrants) {
+    this.#kvEndpoint = kvEndpoint;
     this.#grants = grants;
     this.#served = served;
   }
@@ -69,12 +69,22 @@ export class GrantDoor implements GrantTarget {
   /** Waits for a queued request. Not linearizable: the header reflects this member's state, which may lag. */
   granted(place: AwaitRequest, options?: RequestOptions): Promise<AwaitReply> {
     const make: Call<AwaitReply>['make'] = (_, local) => this.#grants.granted(place, local);
-    return this.#door.call(options, { name: 'granted', isLinearizable: false, make, headerOf: ({ header }) => header });
+    return this.#kvEndpoint.call(options, {
+      name: 'granted',
+      isLinearizable: false,
+      make,
+      headerOf: ({ header }) => header,
+    });
   }
 
   next(name: string, change: number, options: RequestOptions): Promise<QueueReply> {
     const make: Call<QueueReply>['make'] = (_, local) => this.#served.next(name, change, local.signal);
-    return this.#door.call(options, { name: 'grantNext', isLinearizable: false, make, headerOf: () => undefined });
+    return this.#kvEndpoint.call(options, {
+      name: 'grantNext',
+      isLinearizable: false,
+      make,
+      headerOf: () => undefined,
+    });
   }
 
   #call<T extends Answer>(
@@ -82,7 +92,7 @@ export class GrantDoor implements GrantTarget {
     options: RequestOptions | undefined,
     make: (local: RequestOptions) => Promise<T>,
   ): Promise<T> {
-    return this.#door.call(options, {
+    return this.#kvEndpoint.call(options, {
       name,
       isLinearizable: true,
       make: (_, local) => make(local),

@@ -10,8 +10,8 @@ import { LongCalls } from '../../../server/rpc/call/long-calls.js';
 import { RequestGate } from '../../../server/rpc/call/request-limiter.js';
 import { CallStats } from '../../../server/stats/call-stats.js';
 import { MemberSessions } from '../../../server/rpc/session/session-source.js';
-import type { ServedStream, StreamMember, StreamOutlet } from './client-line.js';
-import type { MemberProcess } from './member-clock.js';
+import type { ServedStream, StreamMember, StreamOutlet } from './client-stream.js';
+import type { SimProcess } from './member-clock.js';
 import { SdkStreams, type SdkStreamsOptions } from './sdk-streams.js';
 
 const EXCHANGE = '/quorate.v1.Session/Exchange';
@@ -19,27 +19,27 @@ const OK: CallStatus = { name: 'OK', text: '', wasSent: true };
 const LIMITS = { maxRequestBytes: 1_572_864, maxTxnOps: 128 };
 const nothing = (): void => undefined;
 
-export interface SessionDoorParts {
+export interface SessionEndpointParts {
   readonly kv: KvMember;
   readonly leases: LeaseMember;
   readonly grants: GrantMember;
   readonly sessions: SessionMember;
-  readonly process: MemberProcess;
+  readonly process: SimProcess;
   /** Called just before a response is sent. The member may crash here. */
-  readonly answering: () => void;
+  readonly beforeResponse: () => void;
   /** Undefined if the clients of this run open only session streams. */
   readonly streams: SdkStreamsOptions | undefined;
 }
 
-export class SessionDoor implements StreamMember {
-  readonly process: MemberProcess;
-  readonly #parts: SessionDoorParts;
+export class SessionEndpoint implements StreamMember {
+  readonly process: SimProcess;
+  readonly #parts: SessionEndpointParts;
   readonly #gate = new RequestGate();
   readonly #longCalls = new LongCalls();
   readonly #exchanges: MemberSessions;
   readonly #streams: SdkStreams | undefined;
 
-  constructor(parts: SessionDoorParts) {
+  constructor(parts: SessionEndpointParts) {
     const { kv: member, leases, grants, sessions, process: clock } = parts;
     this.process = clock;
     this.#parts = parts;
@@ -75,8 +75,8 @@ export class SessionDoor implements StreamMember {
     };
   }
 
-  leaving(): boolean {
-    if (!this.process.isEnded) this.#parts.answering();
+  beforeSend(): boolean {
+    if (!this.process.isEnded) this.#parts.beforeResponse();
     return !this.process.isEnded;
   }
 

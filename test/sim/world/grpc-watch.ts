@@ -21,25 +21,25 @@ import { WatchEncoder } from '../../../server/rpc/watch/watch-answer.js';
 import { WatchCall } from '../../../server/rpc/watch/watch-call.js';
 import type { DeleteCause, Event, KeyValue } from '../../../server/state/model/result.js';
 import { noCredentials } from '../../server/rpc/open-auth.js';
-import type { MemberProcess } from './member-clock.js';
-import type { Outlet, ServedWatch } from './watch-line.js';
+import type { SimProcess } from './member-clock.js';
+import type { Outlet, ServedWatch } from './watch-stream.js';
 import { UNKNOWN_SUB, type WatchAsk, type WatchTold, type WatchWish } from './watch-ports.js';
 
-export interface WireParts {
+export interface GrpcWatchParts {
   readonly source: WatchSource;
   readonly outlet: Outlet;
-  readonly process: MemberProcess;
+  readonly process: SimProcess;
   readonly random: Random;
-  readonly wish: WatchWish;
+  readonly options: WatchWish;
 }
 
-export class WireWatch implements ServedWatch {
-  readonly #call: HeldCall;
+export class GrpcWatch implements ServedWatch {
+  readonly #call: FlowControlledCall;
   readonly #watchCall: WatchCall;
 
-  constructor({ source, outlet, process, random, wish }: WireParts) {
-    this.#call = new HeldCall(process, outlet, wish.writesMax);
-    const { progressIntervalMs, fragmentBytes } = wish;
+  constructor({ source, outlet, process, random, options }: GrpcWatchParts) {
+    this.#call = new FlowControlledCall(process, outlet, options.writesMax);
+    const { progressIntervalMs, fragmentBytes } = options;
     const over = (): void => undefined;
     const encoder = new WatchEncoder({ headerAt: (revision) => source.header(revision), fragmentBytes });
     this.#watchCall = new WatchCall(this.#call, {
@@ -56,7 +56,7 @@ export class WireWatch implements ServedWatch {
   }
 
   ask(ask: WatchAsk): void {
-    this.#call.receive(Buffer.from(WatchRequest.encode({ requestUnion: wireAsk(ask) }).finish()));
+    this.#call.receive(Buffer.from(WatchRequest.encode({ requestUnion: encodeRequest(ask) }).finish()));
   }
 
   drained(): void {
@@ -73,19 +73,19 @@ export class WireWatch implements ServedWatch {
 }
 
 /** A stream that holds back what the simulated client has no room for. */
-class HeldCall implements MessageStream {
+class FlowControlledCall implements MessageStream {
   readonly credentials = noCredentials;
   readonly requiresLeader = false;
   reader = IGNORING_READER;
   #isBlocked = false;
-  readonly #process: MemberProcess;
+  readonly #process: SimProcess;
   readonly #outlet: Outlet;
   readonly #writesMax: number;
   readonly #writes: MessageBundle[] = [];
   readonly #requests: Buffer[] = [];
   #isPaused = false;
 
-  constructor(process: MemberProcess, outlet: Outlet, writesMax: number) {
+  constructor(process: SimProcess, outlet: Outlet, writesMax: number) {
     this.#process = process;
     this.#outlet = outlet;
     this.#writesMax = writesMax;
@@ -120,7 +120,7 @@ class HeldCall implements MessageStream {
     while (this.#outlet.hasRoom) {
       const write = this.#writes.shift();
       if (write === undefined) break;
-      for (const message of messagesOf(write)) this.#outlet.say(toldBy(WatchResponse.decode(message)));
+      for (const message of messagesOf(write)) this.#outlet.send(responseFrom(WatchResponse.decode(message)));
     }
     if (!this.#isBlocked || this.#writes.length > 0) return;
     this.#process.defer(() => {
@@ -152,7 +152,7 @@ function messagesOf(bundle: MessageBundle): readonly Buffer[] {
   return messages;
 }
 
-function wireAsk(ask: WatchAsk): WatchRequest['requestUnion'] {
+function encodeRequest(ask: WatchAsk): WatchRequest['requestUnion'] {
   if (ask.kind === 'create') return { $case: 'createRequest', value: wireCreation(ask.spec, ask.id) };
   if (ask.kind === 'cancel') return { $case: 'cancelRequest', value: { watchId: ask.id } };
   return { $case: 'progressRequest', value: {} };
@@ -183,7 +183,7 @@ const REFUSALS: Readonly<Record<string, WatchRefusal>> = {
 };
 
 /** Converts a gRPC watch response to plain data. Throws if the response violates the protocol. */
-function toldBy(response: WatchResponse): WatchTold {
+function responseFrom(response: WatchResponse): WatchTold {
   const { watchId, created, canceled, compactRevision, cancelReason, fragment, events, header } = response;
   if (header === undefined) throw new Error('a watch response without a header');
   const revision = Number(header.revision);

@@ -1,14 +1,14 @@
 /** Formats the results of mutant runs: one line per mutant, a Markdown table and a summary. */
-import type { Hunt } from './hunt.js';
+import type { MutantResult } from './run-mutant.js';
 
-export function hunted({ mutant, seeds, found }: Hunt): string {
+export function resultLine({ mutant, seeds, found }: MutantResult): string {
   if (found === undefined) return `NOT FOUND in ${seeds} seeds: ${mutant.name}`;
   const { seed, violation } = found;
   return `found by seed ${seed}: ${mutant.name}: ${violation.checker}: ${violation.message.split('\n')[0]}`;
 }
 
-export function huntTable(hunts: readonly Hunt[]): string {
-  const rows = hunts.map(({ mutant, seeds, found }) => [
+export function resultTable(results: readonly MutantResult[]): string {
+  const rows = results.map(({ mutant, seeds, found }) => [
     mutant.name,
     found === undefined ? `none of ${seeds}` : String(seeds),
     found?.violation.checker ?? '',
@@ -17,11 +17,11 @@ export function huntTable(hunts: readonly Hunt[]): string {
 }
 
 /** Returns the summary line. For the median, a mutant that was not caught counts as needing infinitely many seeds. */
-export function huntTotals(hunts: readonly Hunt[]): string {
-  const needed = hunts.map(({ seeds, found }) => (found === undefined ? Infinity : seeds)).sort((a, b) => a - b);
+export function resultTotals(results: readonly MutantResult[]): string {
+  const needed = results.map(({ seeds, found }) => (found === undefined ? Infinity : seeds)).sort((a, b) => a - b);
   const found = needed.filter((seeds) => seeds < Infinity).length;
   const median = needed[Math.floor((needed.length - 1) / 2)] ?? 0;
-  return `found ${found} of ${hunts.length}, median ${median === Infinity ? 'unknown' : median} seeds`;
+  return `found ${found} of ${results.length}, median ${median === Infinity ? 'unknown' : median} seeds`;
 }
 
 function markdown(rows: readonly (readonly string[])[]): string {

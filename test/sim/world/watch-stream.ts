@@ -4,7 +4,7 @@
  */
 import type { Random } from '../../../server/lib/random.js';
 import { longTail } from '../plan/draws.js';
-import type { MemberProcess } from './member-clock.js';
+import type { SimProcess } from './member-clock.js';
 import { UNITS_PER_MS, type VirtualTime } from './virtual-time.js';
 import type { WatchAsk, WatchConnection, WatchListener, WatchTold } from './watch-ports.js';
 
@@ -25,25 +25,25 @@ export interface ServedWatch {
 export interface Outlet {
   readonly hasRoom: boolean;
   /** Sends a response even if the window is full, so that a batch is never cut short. */
-  say(told: WatchTold): void;
+  send(told: WatchTold): void;
   /** Ends the stream from the member's side. */
   end(why: string): void;
 }
 
-export interface KeyQueueParts {
-  readonly process: MemberProcess;
+export interface SimWatchStreamParts {
+  readonly process: SimProcess;
   readonly time: VirtualTime;
   readonly random: Random;
   readonly window: number;
   /** Randomly decides whether the stream breaks at the current message. */
   isLost(): boolean;
   /** Called before the member sends a response. Returns false if the member crashed at that point. */
-  leaving(told: WatchTold): boolean;
-  readonly over: (line: WatchLine) => void;
+  beforeSend(told: WatchTold): boolean;
+  readonly over: (stream: SimWatchStream) => void;
 }
 
-export class WatchLine implements WatchConnection, Outlet {
-  readonly #parts: KeyQueueParts;
+export class SimWatchStream implements WatchConnection, Outlet {
+  readonly #parts: SimWatchStreamParts;
   readonly #listener: WatchListener;
   #served: ServedWatch | undefined;
   #isReading = true;
@@ -59,7 +59,7 @@ export class WatchLine implements WatchConnection, Outlet {
   /** The number of responses that the client has read since its last window update. */
   #taken = 0;
 
-  constructor(listener: WatchListener, parts: KeyQueueParts) {
+  constructor(listener: WatchListener, parts: SimWatchStreamParts) {
     this.#listener = listener;
     this.#parts = parts;
   }
@@ -99,15 +99,15 @@ export class WatchLine implements WatchConnection, Outlet {
     return this.#unread < this.#parts.window;
   }
 
-  say(told: WatchTold): void {
-    if (!this.#parts.leaving(told) || this.#isClosed || this.#isBroken) return;
+  send(told: WatchTold): void {
+    if (!this.#parts.beforeSend(told) || this.#isClosed || this.#isBroken) return;
     this.#unread += 1;
     if (this.#parts.isLost()) this.#break();
     else this.#down(() => this.#arrive(told));
   }
 
   end(why: string): void {
-    this.#down(() => this.#tellBroken(why));
+    this.#down(() => this.#notifyBroken(why));
     this.#parts.over(this);
   }
 
@@ -120,7 +120,7 @@ export class WatchLine implements WatchConnection, Outlet {
    * loss.
    */
   processEnded(): void {
-    if (this.#parts.random.below(3) > 0) this.#down(() => this.#tellBroken('its member is gone'));
+    if (this.#parts.random.below(3) > 0) this.#down(() => this.#notifyBroken('its member is gone'));
     this.#isBroken = true;
   }
 
@@ -129,7 +129,7 @@ export class WatchLine implements WatchConnection, Outlet {
   #break(): void {
     this.#isBroken = true;
     this.#leave();
-    this.#down(() => this.#tellBroken('the connection broke'));
+    this.#down(() => this.#notifyBroken('the connection broke'));
   }
 
   #leave(): void {
@@ -146,13 +146,13 @@ export class WatchLine implements WatchConnection, Outlet {
     while (this.#isReading && !this.#isClosed) {
       const told = this.#waiting.shift();
       if (told === undefined) return;
-      this.#took();
+      this.#consumed();
       this.#listener.told(told);
     }
   }
 
   /** Counts a read response, and sends a window update once half of the window is consumed, as HTTP/2 does. */
-  #took(): void {
+  #consumed(): void {
     this.#taken += 1;
     if (this.#taken * 2 < this.#parts.window) return;
     const taken = this.#taken;
@@ -163,21 +163,21 @@ export class WatchLine implements WatchConnection, Outlet {
     });
   }
 
-  #tellBroken(why: string): void {
+  #notifyBroken(why: string): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#listener.broken(why);
   }
 
   #up(arrive: () => void): void {
-    this.#travel('up', () => this.#parts.process.run(arrive));
+    this.#transmit('up', () => this.#parts.process.run(arrive));
   }
 
   #down(arrive: () => void): void {
-    this.#travel('down', arrive);
+    this.#transmit('down', arrive);
   }
 
-  #travel(way: 'up' | 'down', arrive: () => void): void {
+  #transmit(way: 'up' | 'down', arrive: () => void): void {
     const { time, random } = this.#parts;
     const latency = Math.ceil(longTail(random, LATENCY_MS.from, LATENCY_MS.to) * UNITS_PER_MS);
     const at = Math.max(time.now + latency, this.#arrivals[way]);

@@ -13,22 +13,22 @@ import type { PeerReceiver } from '../../../server/node/ports.js';
 import type { LogIndex, NodeId } from '../../../server/raft/types.js';
 import type { MemberRecord } from '../../../server/state/model/result.js';
 import type { Member } from '../../../server/member/member.js';
-import type { GrantTarget } from './grant-door.js';
+import type { GrantTarget } from './grant-endpoint.js';
 import type { GrantWaits } from '../checks/grant-waits.js';
-import type { MemberProcess } from './member-clock.js';
-import type { ServedGrants } from '../checks/served-grants.js';
-import type { SessionDoor } from './session-door.js';
+import type { SimProcess } from './member-clock.js';
+import type { ServedGrants } from './served-grants.js';
+import type { SessionEndpoint } from './session-endpoint.js';
 import type { SimDisk, WriteMoment } from './sim-disk.js';
 import type { SimIdentityFile } from './sim-identity-file.js';
 import type { Watched } from '../checks/step-checks.js';
-import type { WatchedSums } from '../checks/sums.js';
-import type { WatchDoor } from './watch-door.js';
+import type { WatchedHashes } from '../checks/member-hashes.js';
+import type { WatchEndpoint } from './watch-endpoint.js';
 
-export interface Life {
-  readonly slot: Slot;
+export interface Incarnation {
+  readonly host: Host;
   /** The features that this process's release supports. */
   readonly features: Features;
-  readonly process: MemberProcess;
+  readonly process: SimProcess;
   stage: 'booting' | 'running' | 'stopping';
   /** Receives peer messages. Defined from the start of the node until its stop. */
   receiver: PeerReceiver | undefined;
@@ -40,17 +40,17 @@ export interface Running {
   readonly node: RaftNode;
   readonly kv: KvMember;
   readonly auth: NodeAuthMember;
-  readonly door: Member;
-  readonly watches: WatchDoor;
-  readonly leaseDoor: LeaseMember;
-  readonly grantDoor: GrantTarget;
+  readonly kvEndpoint: Member;
+  readonly watches: WatchEndpoint;
+  readonly leaseEndpoint: LeaseMember;
+  readonly grantEndpoint: GrantTarget;
   readonly servedGrants: ServedGrants;
   /** Checks that this member wakes its waiters and observers. */
   readonly grantWaits: GrantWaits;
   /** Serves the streams of SDK clients. */
-  readonly sessions: SessionDoor;
+  readonly sessions: SessionEndpoint;
   readonly watched: Watched;
-  readonly sums: WatchedSums;
+  readonly sums: WatchedHashes;
   /** Defined only in runs with disk loss, which change membership through the real admin API. */
   readonly promotions: LearnerPromotion | undefined;
   /** Defined only in runs with a storage quota. */
@@ -60,15 +60,15 @@ export interface Running {
 /** A crash point. A scheduled crash happens when the member next reaches that point. */
 export type CrashMoment = WriteMoment | 'beforeSend' | 'afterSend' | 'beforeAnswer' | 'atChunk' | 'anywhere';
 
-export interface Slot {
+export interface Host {
   readonly id: NodeId;
   readonly disk: SimDisk;
   readonly identityFile: SimIdentityFile;
   /** Rate of the host's monotonic clock, in thousandths of true time. */
   readonly clockRate: number;
   /** The member list that this member discovered when it joined. Undefined for initial members. */
-  heard: Heard | undefined;
-  life: Life | undefined;
+  discovered: DiscoveredMembers | undefined;
+  incarnation: Incarnation | undefined;
   crashAt: CrashMoment | undefined;
   /** The feature level of the installed release. A change takes effect at the next start. */
   level: number;
@@ -77,7 +77,7 @@ export interface Slot {
 }
 
 /** The member list as of a log index. */
-export interface Heard {
+export interface DiscoveredMembers {
   readonly members: readonly MemberRecord[];
   readonly index: LogIndex;
 }

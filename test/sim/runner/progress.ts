@@ -1,5 +1,5 @@
 /** Shows the progress of a batch of runs on stderr. On a terminal it rewrites one line; otherwise it appends lines. */
-import type { Totals } from '../runner/report-totals.js';
+import type { Totals } from './report-totals.js';
 
 const TERMINAL_MS = 1_000;
 /** Update interval when stderr is not a terminal. */
@@ -29,7 +29,7 @@ export class Progress {
   }
 
   /** Clears the progress line and prints `line` to stderr. */
-  say(line: string): void {
+  printError(line: string): void {
     this.#clear();
     console.error(line);
   }

@@ -6,7 +6,7 @@
 import type { CallStatus, Metadata, Stream, StreamHandler } from '../../../client/transport/transport.js';
 import type { Random } from '../../../server/lib/random.js';
 import { between, longTail } from '../plan/draws.js';
-import type { MemberProcess } from './member-clock.js';
+import type { SimProcess } from './member-clock.js';
 import { UNITS_PER_MS, type VirtualTime } from './virtual-time.js';
 
 const LATENCY_MS = { from: 0.1, to: 2 } as const;
@@ -40,14 +40,14 @@ export interface StreamOutlet {
 
 /** A member that accepts client streams. */
 export interface StreamMember {
-  readonly process: MemberProcess;
+  readonly process: SimProcess;
   open(method: string, metadata: Metadata, outlet: StreamOutlet): ServedStream;
   /** Called before the member sends a frame. Returns false if the member crashed at that point. */
-  leaving(): boolean;
+  beforeSend(): boolean;
 }
 
-export interface ClientLineParts {
-  readonly client: MemberProcess;
+export interface ClientStreamParts {
+  readonly client: SimProcess;
   readonly time: VirtualTime;
   readonly random: Random;
   /** Flow-control window: the number of unread frames at which the member must stop writing. */
@@ -59,13 +59,13 @@ export interface ClientLineParts {
   /** Randomly decides whether the stream breaks at the current frame. */
   readonly isLost: () => boolean;
   readonly delayMs: () => number;
-  readonly over: (line: ClientLine) => void;
+  readonly over: (stream: ClientStream) => void;
   /** Adds a line to the trace text. */
   readonly note: (what: string) => void;
 }
 
-export class ClientLine implements Stream {
-  readonly #parts: ClientLineParts;
+export class ClientStream implements Stream {
+  readonly #parts: ClientStreamParts;
   readonly #handler: StreamHandler;
   #member: StreamMember | undefined;
   #served: ServedStream | undefined;
@@ -80,13 +80,13 @@ export class ClientLine implements Stream {
   #waiting: (() => void)[] = [];
   #isReading = true;
   #unread: Buffer[] = [];
-  #underway = 0;
+  #inFlight = 0;
   #isBlocked = false;
 
-  constructor(method: string, metadata: Metadata, handler: StreamHandler, parts: ClientLineParts) {
+  constructor(method: string, metadata: Metadata, handler: StreamHandler, parts: ClientStreamParts) {
     this.#handler = handler;
     this.#parts = parts;
-    this.#travel('up', () => this.#open(method, metadata));
+    this.#transmit('up', () => this.#open(method, metadata));
   }
 
   get member(): StreamMember | undefined {
@@ -99,7 +99,7 @@ export class ClientLine implements Stream {
     if (this.#isClosed) return;
     // A stream can break on a request, as here, or on a response, in #write.
     if (this.#parts.isLost()) this.break();
-    this.#travel('up', () => {
+    this.#transmit('up', () => {
       if (this.#isMemberPaused && !this.#isBroken && done !== undefined) this.#waiting.push(done);
       // A write to a broken connection appears to succeed.
       else if (done !== undefined) this.#parts.client.run(done);
@@ -121,40 +121,40 @@ export class ClientLine implements Stream {
     this.#isClosed = true;
     this.#parts.note('is canceled by its client');
     this.#parts.client.defer(() => this.#handler.onEnd(CANCELLED));
-    this.#tellMember(0);
+    this.#notifyMember(0);
   }
 
   /** Handles the death of the client's process. The member notices at once, or only after a keepalive timeout. */
   clientEnded(): void {
     this.#isClosed = true;
-    this.#tellMember(this.#parts.random.below(2) === 0 ? 0 : this.#keepaliveMs());
+    this.#notifyMember(this.#parts.random.below(2) === 0 ? 0 : this.#keepaliveMs());
   }
 
   // Member side
 
   #write(frame: Buffer): boolean {
     const { isLost, window } = this.#parts;
-    const isGone = this.#member === undefined || !this.#member.leaving();
+    const isGone = this.#member === undefined || !this.#member.beforeSend();
     if (isGone || this.#isBroken || this.#isClosed) return true;
     if (isLost()) {
       this.break();
       return true;
     }
-    this.#underway += 1;
-    this.#travel('down', () => {
+    this.#inFlight += 1;
+    this.#transmit('down', () => {
       if (this.#isBroken) return;
       this.#parts.client.run(() => {
         this.#unread.push(frame);
         this.#read();
       });
     });
-    this.#isBlocked = this.#underway >= window;
+    this.#isBlocked = this.#inFlight >= window;
     return !this.#isBlocked;
   }
 
   #end(status: CallStatus): void {
     if (this.#isBroken || this.#member?.process.isEnded === true) return;
-    this.#travel('down', () => this.#tellClient(status));
+    this.#transmit('down', () => this.#notifyClient(status));
     this.#parts.over(this);
   }
 
@@ -176,7 +176,7 @@ export class ClientLine implements Stream {
   break(): void {
     if (this.#isBroken) return;
     this.#break();
-    this.#tellMember(this.#parts.random.below(3) > 0 ? 0 : this.#keepaliveMs());
+    this.#notifyMember(this.#parts.random.below(3) > 0 ? 0 : this.#keepaliveMs());
   }
 
   #break(): void {
@@ -185,7 +185,7 @@ export class ClientLine implements Stream {
     this.#parts.note('breaks');
     this.#parts.over(this);
     // In a third of the cases the client is not notified and must rely on its own timeout.
-    if (this.#parts.random.below(3) > 0) this.#travel('down', () => this.#tellClient(BROKEN));
+    if (this.#parts.random.below(3) > 0) this.#transmit('down', () => this.#notifyClient(BROKEN));
   }
 
   #open(method: string, metadata: Metadata): void {
@@ -199,7 +199,7 @@ export class ClientLine implements Stream {
     this.#parts.note(member === undefined ? 'is refused' : 'is open');
     if (member === undefined) {
       this.#isBroken = true;
-      this.#travel('down', () => this.#tellClient(NOT_THERE));
+      this.#transmit('down', () => this.#notifyClient(NOT_THERE));
       this.#parts.over(this);
       return;
     }
@@ -220,26 +220,26 @@ export class ClientLine implements Stream {
     while (this.#isReading && !this.#isClosed) {
       const frame = this.#unread.shift();
       if (frame === undefined) break;
-      this.#underway -= 1;
+      this.#inFlight -= 1;
       this.#handler.onMessage(frame);
     }
-    if (!this.#isBlocked || this.#underway > 0) return;
+    if (!this.#isBlocked || this.#inFlight > 0) return;
     this.#isBlocked = false;
-    this.#travel('up', () => {
+    this.#transmit('up', () => {
       if (!this.#isBroken) this.#member?.process.run(() => this.#served?.drained());
     });
   }
 
-  #tellMember(afterMs: number): void {
+  #notifyMember(afterMs: number): void {
     this.#parts.time.after(afterMs, () => {
-      this.#travel('up', () => {
+      this.#transmit('up', () => {
         this.#member?.process.run(() => this.#served?.gone());
         this.#parts.over(this);
       });
     });
   }
 
-  #tellClient(status: CallStatus): void {
+  #notifyClient(status: CallStatus): void {
     this.#parts.client.run(() => {
       if (this.#isClosed) return;
       this.#isClosed = true;
@@ -252,7 +252,7 @@ export class ClientLine implements Stream {
     return between(this.#parts.random, KEEPALIVE_MS.from, KEEPALIVE_MS.to);
   }
 
-  #travel(way: 'up' | 'down', arrive: () => void): void {
+  #transmit(way: 'up' | 'down', arrive: () => void): void {
     const { time, random, delayMs } = this.#parts;
     const ms = longTail(random, LATENCY_MS.from, LATENCY_MS.to) + delayMs();
     const at = Math.max(time.now + Math.ceil(ms * UNITS_PER_MS), this.#arrivals[way]);
