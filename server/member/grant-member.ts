@@ -74,9 +74,7 @@ export interface AwaitRequest {
   readonly name: ByteString;
   /** The grant table's change counter that this member must reach before its state is valid for the attempt. */
   readonly change: number;
-  /**
-   * What to wait for. `granted`: the grant. `wanted`: a waiter for the held name. `lost`: only the end of the attempt.
-   */
+  /** The awaited event. `granted`: the grant. `wanted`: a waiter for the held name. `lost`: the attempt's end. */
   readonly until: 'granted' | 'wanted' | 'lost';
 }
 
@@ -112,9 +110,7 @@ export interface GrantMember {
   ): Promise<QueuesReply>;
   /** Like `describe`, but sorted by `ranking` and paginated. Queues can change, and so move, between pages. */
   ranked(ranking: Ranking, limit: number, options?: RequestOptions, consistency?: Consistency): Promise<RankedReply>;
-  /**
-   * Resolves with the queue of `name` once the change counter exceeds `change`. Rejects with the signal's abort reason.
-   */
+  /** Resolves with the queue of `name` once the change counter exceeds `change`. Rejects if the signal aborts. */
   next(name: ByteString, change: number, options: RequestOptions): Promise<QueueReply>;
   readonly timeMs: number;
   header(): Header;
@@ -172,7 +168,7 @@ export class NodeGrantMember implements GrantMember {
     const action = { kind: 'awaitGrant', attempt, name } as const;
     await this.#requests.allow(action, options);
     let holder = '';
-    const answer = (entry: Pick<GrantEntry, 'token' | 'slots'>): AwaitReply => {
+    const reply = (entry: Pick<GrantEntry, 'token' | 'slots'>): AwaitReply => {
       const { grants } = this.#node.machine;
       const isWanted = entry.token > 0 && grants.queue(name)?.waiting[0] !== undefined;
       const { changes } = grants.clock;
@@ -185,10 +181,10 @@ export class NodeGrantMember implements GrantMember {
       if (entry === undefined) throw new QuorateError('GRANT_NOT_FOUND', `attempt ${attempt} was lost or released`);
       if (entry.token === 0) holder = this.blockingHolder(attempt, options);
       if (entry.token === 0 || until === 'lost') return undefined;
-      const now = answer(entry);
+      const now = reply(entry);
       return until === 'granted' || now.isWanted ? now : undefined;
     };
-    const late = (): AwaitReply => answer(this.#node.machine.grants.find(attempt) ?? { token: 0, slots: [] });
+    const late = (): AwaitReply => reply(this.#node.machine.grants.find(attempt) ?? { token: 0, slots: [] });
     return this.#until({ name, action, options, check, end: { at: deadline, late } });
   }
 
@@ -214,7 +210,7 @@ export class NodeGrantMember implements GrantMember {
       // Fetch one extra name to find out whether there are more.
       const names = namesIn(this.#node.machine.grants, range, max + 1);
       const listed = names.slice(0, max);
-      const queues = listed.map((name) => this.#queueAnswer(name, options));
+      const queues = listed.map((name) => this.#queueReply(name, options));
       return { header: this.header(), queues, more: names.length > listed.length, timeMs: this.timeMs };
     });
   }
@@ -228,7 +224,7 @@ export class NodeGrantMember implements GrantMember {
       this.#requests.assertAllowed(action, options);
       const listed = found.slice(0, max);
       const more = found.length > listed.length;
-      const queues = listed.map(({ name }) => this.#queueAnswer(name, options));
+      const queues = listed.map(({ name }) => this.#queueReply(name, options));
       return { header: this.header(), queues, more, timeMs: this.timeMs, last: more ? listed.at(-1) : undefined };
     });
   }
@@ -237,7 +233,7 @@ export class NodeGrantMember implements GrantMember {
     const action = { kind: 'readGrants', key: name, rangeEnd: '' } as const;
     await this.#requests.allow(action, options);
     const check = (): QueueReply | undefined =>
-      this.#isFresh(change + 1) ? this.#queueAnswer(name, options) : undefined;
+      this.#isFresh(change + 1) ? this.#queueReply(name, options) : undefined;
     return this.#until({ name, action, options, check });
   }
 
@@ -246,9 +242,7 @@ export class NodeGrantMember implements GrantMember {
     return this.#node.isServing && this.#node.machine.grants.clock.changes >= change;
   }
 
-  /**
-   * Runs `check` now and after each change to `name` until it returns a value. Rejects if the caller loses permission.
-   */
+  /** Runs `check` now and on each change to `name` until it returns a value. Rejects if permission is revoked. */
   #until<T>({ name, action, options, check, end }: GrantWait<T>): Promise<T> {
     const signal = options?.signal;
     const allowed = (): T | undefined => {
@@ -288,7 +282,7 @@ export class NodeGrantMember implements GrantMember {
     });
   }
 
-  #queueAnswer(name: ByteString, options: RequestOptions | undefined): QueueReply {
+  #queueReply(name: ByteString, options: RequestOptions | undefined): QueueReply {
     const { grants } = this.#node.machine;
     const seen = (entry: GrantEntry): GrantEntry => this.#redact(entry, options);
     const queue = grants.queue(name);

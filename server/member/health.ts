@@ -1,6 +1,4 @@
-/**
- * A member's health checks. The member probes the quorum in the background, so frequent polling adds no cluster load.
- */
+/** A member's health checks. It probes the quorum in the background, so frequent polling adds no cluster load. */
 import type { Clock, Timer } from '../lib/clock.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { isVoter } from '../raft/membership.js';

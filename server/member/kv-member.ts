@@ -1,6 +1,4 @@
-/**
- * Serves the KV and watch APIs: turns requests into proposals and reads on the node, and their results into responses.
- */
+/** Serves the KV and watch APIs: converts requests to proposals and reads, and their results to responses. */
 import type { Clock } from '../lib/clock.js';
 import type { MeasuredHeap } from '../lib/heap-usage.js';
 import { isLearner } from '../raft/membership.js';
@@ -113,11 +111,11 @@ export class KvMember implements Member, WatchSource {
 
   async compact(command: CompactCommand, physical: boolean, options?: RequestOptions): Promise<{ header: Header }> {
     const deadline = this.#requests.deadline(options);
-    const answer = await this.#requests.propose(command, options, (applied) => ({
+    const reply = await this.#requests.propose(command, options, (applied) => ({
       header: this.header(applied.revision),
     }));
     if (physical) await this.#requests.within(deadline, 'OUTCOME_UNKNOWN', this.#node.compacted(command.revision));
-    return answer;
+    return reply;
   }
 
   watch(reader: StreamReader, caller?: Caller): WatchStream {

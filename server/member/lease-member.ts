@@ -119,10 +119,7 @@ export class NodeLeaseMember implements LeaseMember {
     return { kind: 'leaseGrant', id: id === 0n ? this.#randomId() : id, ttlMs: Number(granted) * SECOND_MS };
   }
 
-  /**
-   * Throws TOO_MANY_LEASES at the count limit or if the heap is full. A NOSPACE alarm does not block leases: locks need
-   * them.
-   */
+  /** Throws TOO_MANY_LEASES at the count or heap limit. A NOSPACE alarm does not block leases: locks need them. */
   #assertRoom(): void {
     const { node, heap } = this.#parts;
     const { size } = node.machine.leases;
@@ -159,13 +156,13 @@ export class NodeLeaseMember implements LeaseMember {
       const time = { id, ttl: seconds(leftMs), grantedTtl: seconds(ttlMs) };
       if (!keys) return { header: this.#headerNow(), ...time, keys: [] };
       // The keys come from local state. Retry if the id was reused for another lease since the leader responded.
-      const answer = await this.#requests.read({ kind: 'readLease', id }, LINEARIZABLE, within, () => {
+      const reply = await this.#requests.read({ kind: 'readLease', id }, LINEARIZABLE, within, () => {
         const grant = this.#grantOf(id);
         if (grant === undefined) return this.#noLease(id);
         if (grant !== before) return undefined;
         return { header: this.#headerNow(), ...time, keys: this.#parts.node.machine.leases.keysOf(id) };
       });
-      if (answer !== undefined) return answer;
+      if (reply !== undefined) return reply;
     }
   }
 

@@ -141,9 +141,7 @@ export interface Admin {
   /** Transfers leadership to `to`, and resolves once another member leads. Must be called on the leader. */
   moveLeader(to: bigint, options?: RequestOptions): Promise<void>;
   status(): Promise<MemberStatus>;
-  /**
-   * Returns the CRC-32 of the retained history up to `revision` (0: current). All members agree for the same revision.
-   */
+  /** Returns the CRC-32 of the retained history up to `revision` (0: current). It is equal on all members. */
   hashKv(revision: number, options?: RequestOptions): Promise<HashReply>;
   /** Returns the CRC-32 of all retained history. */
   hash(options?: RequestOptions): Promise<HashReply>;

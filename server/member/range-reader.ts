@@ -12,10 +12,7 @@ import type { MemberStore, StoredRevision } from '../storage/member-store.js';
 import { LIMITS } from '../node/limits.js';
 import type { RaftNode } from '../node/raft-node.js';
 
-/**
- * Heap limit per key that reads may select. A key costs about 30 bytes, so all reads together get a quarter of the
- * heap.
- */
+/** Reads may select one key per this many heap bytes. A key costs about 30, so reads get a quarter of the heap. */
 const HEAP_BYTES_PER_KEY = 128;
 /** The heap limit assumed before the first measurement: the Node.js default on a large machine. */
 const HEAP_BYTES_USUAL = 4 * 1024 ** 3;
@@ -83,10 +80,7 @@ export class RangeReader {
     }
   }
 
-  /**
-   * Loads the old versions that the cursor needs. `count` receives each chunk's size, and throws if a limit is
-   * exceeded.
-   */
+  /** Loads the old versions that the cursor needs. `count` gets each chunk's size and throws above a limit. */
   async #supply(cursor: RangeCursor, machine: StateMachine, count: (bytes: number) => void): Promise<void> {
     await this.#node.written();
     const revisions = cursor.missing();

@@ -32,7 +32,7 @@ export class Replies {
   txn(applied: Applied): Maybe<TxnReply> {
     const { succeeded, results } = resultOf(applied, 'txn');
     const header = this.#header(applied.revision);
-    return map(this.#ops(results), (answers) => ({ header, succeeded, results: answers }));
+    return map(this.#ops(results), (replies) => ({ header, succeeded, results: replies }));
   }
 
   #ops(results: readonly TxnOpResult[]): Maybe<readonly TxnOpReply[]> {

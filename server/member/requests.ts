@@ -97,10 +97,7 @@ export class Requests {
     }
   }
 
-  /**
-   * Throws TOO_MANY_OPS if a transaction's compares would block the event loop too long. A write would block all
-   * members.
-   */
+  /** Throws TOO_MANY_OPS if the compares would block the event loop too long (for a write, on all members). */
   assertCompareCost(txn: TxnCommand): void {
     const keys = Math.round(this.#node.machine.comparedKeys(txn));
     if (keys <= LIMITS.comparedKeysMax) return;
@@ -118,9 +115,7 @@ export class Requests {
     if (this.#needsFreshState(action, options)) await this.read(action, LINEARIZABLE, options, () => undefined);
   }
 
-  /**
-   * Throws unless local state allows `action`. Use it on fresh state, or to recheck a caller that `allow` has admitted.
-   */
+  /** Throws unless local state allows `action`. Use it on fresh state, or to recheck a caller after `allow`. */
   assertAllowed(action: Action, options: RequestOptions | undefined): void {
     const refusal = this.#refusalOf(action, options);
     if (refusal?.code === 'PERMISSION_DENIED') {

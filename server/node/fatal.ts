@@ -19,9 +19,7 @@ export function diskFailure(error: unknown): Fatal {
   return { cause: error instanceof InvariantError ? 'invariant' : causeOf(error, 'storage'), error };
 }
 
-/**
- * Classifies an exception from the node's loop. It is a bug, unless it reports lost entries, memory or a newer release.
- */
+/** Classifies an exception from the node's loop: a bug, unless it is about lost entries, memory or a newer release. */
 export function loopFailure(error: unknown): Fatal {
   if (error instanceof LostEntriesError) return { cause: 'storage', error: lostEntriesError(error) };
   return { cause: causeOf(error, 'invariant'), error };

@@ -26,9 +26,7 @@ export const LIMITS = {
   pendingWriteBytesMax: 64 * 1024 * 1024,
   /** Compaction deletes per disk batch. A batch is encoded synchronously, and client writes wait behind it. */
   pendingRemovalsMax: 4_000,
-  /**
-   * The slowest disk throughput that a leader tolerates. A large batch is slow on every member, so it gets extra time.
-   */
+  /** The slowest disk throughput that a leader tolerates. It determines the extra time allowed for a large batch. */
   slowWritesPerMs: 50,
   slowWriteBytesPerMs: 10 * 1024,
   /** How long applied state may wait to share a disk batch with a write that is needed anyway. */

@@ -62,10 +62,7 @@ export interface ForwardedProposal {
   readonly data: Uint8Array;
 }
 
-/**
- * The leader's response to a Forward. Each proposal gets a log index, or a rejection that guarantees it was not
- * appended.
- */
+/** The leader's response to a Forward: a log index per proposal, or a rejection if it was certainly not appended. */
 export interface ForwardResult {
   readonly kind: 'forwardResult';
   readonly term: Term;

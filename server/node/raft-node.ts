@@ -102,8 +102,7 @@ export class RaftNode implements PeerReceiver {
       publish: (events) => this.#listeners.forEach(({ applied }) => applied(events)),
       changes: this.stateListeners,
     });
-    // A follower's read takes two round trips. With a shorter retry timeout, a distant leader could never respond in
-    // time.
+    // A follower's read takes two round trips. With a shorter retry timeout, a distant leader would always be late.
     this.#reads = new Reads(this.#raft, options.electionMs);
     this.#router = new ProposalRouter({
       raft: this.#raft,
@@ -114,27 +113,20 @@ export class RaftNode implements PeerReceiver {
       level: new ClusterLevel({ raft: this.#raft, transport, features: this.#features, state, encode, logger }),
       machine: () => this.machine,
     });
-    this.#commitNotifier = new CommitNotifier({
-      raft: this.#raft,
-      clock: parts.clock,
-      schedule: () => this.#scheduler.schedule(),
-    });
+    const schedule = (): void => this.#scheduler.schedule();
+    this.#commitNotifier = new CommitNotifier({ raft: this.#raft, clock: parts.clock, schedule });
     this.#statusNotifier = new StatusNotifier(this.#raft, logger, options.checkInvariants);
     this.#conditions = new Conditions(parts.clock);
     this.#diskWaits = new DiskWaits({
       saveQueue: this.#saveQueue,
       applier: this.#applier,
-      schedule: () => this.#scheduler.schedule(),
+      schedule,
       until: (holds) => this.#until(holds),
       isStopped: () => this.#isStopped,
     });
-    this.#snapshots = new Snapshots(store, transport, logger, (error) => this.#stopFor(diskFailure(error)));
-    this.#housekeeping = new Housekeeping({
-      ...parts,
-      raft: this.#raft,
-      saveQueue: this.#saveQueue,
-      snapshots: this.#snapshots,
-    });
+    const snapshots = new Snapshots(store, transport, logger, (error) => this.#stopFor(diskFailure(error)));
+    this.#snapshots = snapshots;
+    this.#housekeeping = new Housekeeping({ ...parts, raft: this.#raft, saveQueue: this.#saveQueue, snapshots });
     const compared = { raft: this.#raft, state: () => this.machine, stop: (fatal: Fatal) => this.#stopFor(fatal) };
     this.#hashCheck = new HashCheck({ ...parts, ...compared });
     this.#ticker = new Ticker(parts.clock, tickMs(options), (...tick) => this.#guard(() => this.#tick(...tick)));
@@ -176,10 +168,7 @@ export class RaftNode implements PeerReceiver {
     const [proposals, reads, leases] = [this.#proposals.size, this.#reads.size, this.#leases.size];
     return { proposals, reads, leases, writes: this.#saveQueue.pendingWrites };
   }
-  /**
-   * Subscribes to watch events. `reloaded` is called when a snapshot replaces the state, which skips the events in
-   * between.
-   */
+  /** Subscribes to watch events. `reloaded` is called when a snapshot replaces the state and so skips events. */
   onEvents(applied: (events: readonly Event[]) => void, reloaded: () => void = () => undefined): void {
     this.#listeners.push({ applied, reloaded });
   }
@@ -190,7 +179,6 @@ export class RaftNode implements PeerReceiver {
   onLeadershipChange(listener: (leadership: Leadership) => void): () => void {
     return this.#statusNotifier.onLeadershipChange(listener);
   }
-  /** Starts an election, beginning with a pre-vote. */
   campaign(): void {
     this.#callCore(() => this.#raft.campaign(), undefined);
   }
@@ -238,10 +226,7 @@ export class RaftNode implements PeerReceiver {
     this.#scheduler.schedule();
   }
 
-  /**
-   * Returns a lease's deadline and last renewal. Undefined if the lease does not exist or this member is not the
-   * leader.
-   */
+  /** Returns a lease's deadline and last renewal, or undefined unless this member leads and the lease exists. */
   timedLease(id: bigint): Readonly<TimedLease> | undefined {
     return this.#leases.timed(id);
   }
@@ -261,10 +246,7 @@ export class RaftNode implements PeerReceiver {
     return this.#diskWaits.compacted(revision);
   }
 
-  /**
-   * Proposes a single-member configuration change on a leader that is not stopping. Success means appended, not
-   * committed.
-   */
+  /** Proposes a configuration change, on a leader that is not stopping. Success means appended, not committed. */
   proposeConfChange(change: ConfChange): ProposeResult {
     const refused: ProposeResult = { ok: false, reason: 'notLeader' };
     return this.#stopping
@@ -374,7 +356,7 @@ export class RaftNode implements PeerReceiver {
     if (this.#leases.wantsIteration) this.#scheduler.schedule();
     this.#leases.flush();
     this.#commitNotifier.update();
-    // Let the appends go out before the leader's own write competes for CPU: the followers' path is the longer one.
+    // Send the appends before the leader's own write competes for CPU: the followers' path is the longer one.
     if (hasAppended) clock.defer(() => this.#guard(() => this.#saveQueue.flush(clock.now())));
     else this.#saveQueue.flush(clock.now());
     this.#statusNotifier.update(this.isReady, this.machine.members());
@@ -402,10 +384,7 @@ export class RaftNode implements PeerReceiver {
     if (!this.#isReloading) this.#reads.release(this.#raft.appliedIndex, this.machine.revision);
   }
 
-  /**
-   * Queues a Ready's writes. Its `afterSave` messages wait for its own and all earlier syncs, or go out now if none is
-   * due.
-   */
+  /** Queues a Ready's writes. Its `afterSave` messages wait for all pending syncs, or go out now if there is none. */
   #save(ready: Ready): void {
     const { afterSave } = ready;
     const mustWait = ready.mustSync || this.#saveQueue.isSyncing;
@@ -491,10 +470,7 @@ export class RaftNode implements PeerReceiver {
     return result;
   }
 
-  /**
-   * Runs `work` unless the node has stopped. An exception is fatal: the node stops and leaves its durable state as it
-   * is.
-   */
+  /** Runs `work` unless the node has stopped. An exception stops the node and leaves its durable state as it is. */
   #guard(work: () => void): void {
     if (this.#isStopped) return;
     try {

@@ -34,9 +34,7 @@ export interface AuthStatus {
 export type PasswordChange = {
   readonly kind: 'addUser' | 'setPassword';
   readonly name: string;
-  /**
-   * A plaintext password, or a hash to store unchanged. Undefined for a user that authenticates only by certificate.
-   */
+  /** A plaintext password, or a hash to store unchanged. Undefined for a certificate-only user. */
   readonly password: string | { readonly hash: string } | undefined;
 };
 
@@ -77,10 +75,7 @@ export interface AuthMemberParts {
   readonly logger: Logger;
 }
 
-/**
- * How long `allowLocally` waits for the leader, in case the caller has a permission that this member has not applied
- * yet.
- */
+/** How long `allowLocally` waits to catch up with the leader, in case a permission was only just granted. */
 const CATCH_UP_TIMEOUT_MS = 500;
 const ANY_USER = { kind: 'anyUser' } as const;
 const ADMINISTER = { kind: 'administer' } as const;

@@ -7,9 +7,7 @@ const PERIOD_MS = 60_000;
 export const FAILURES_OF_USER_MAX = 20;
 /** High, because many clients can share one address behind NAT. */
 export const FAILURES_OF_HOST_MAX = 1_000;
-/**
- * With more counters than this, all are reset. That takes a distributed attack, which these limits cannot stop anyway.
- */
+/** Above this many counters all are reset. Only a distributed attack gets there, and no limit here stops one. */
 const COUNTED_MAX = 65_536;
 
 export class LoginLimits {

@@ -102,10 +102,7 @@ export class Logins {
     });
   }
 
-  /**
-   * Logs the reason and returns an error without it. Unknown user names are not logged, as they may be mistyped
-   * passwords.
-   */
+  /** Logs the reason and returns an error without it. An unknown user name is not logged: it may be a password. */
   #refusal(
     { address: caller }: Login,
     user: UserRecord | undefined,

@@ -92,9 +92,7 @@ export class KeyQueue {
     return { header: response.header, kv: result?.kind === 'range' ? result.kvs[0] : undefined };
   }
 
-  /**
-   * Creates or reuses the caller's key. It cannot be aborted, because cleanup needs to know whether a key was created.
-   */
+  /** Creates or reuses the caller's key. It is not abortable, because cleanup must know if a key was created. */
   async #take({ key, lease, value }: Entry, caller: RequestOptions): Promise<Entered> {
     const entering: TxnCommand = {
       kind: 'txn',
@@ -123,10 +121,7 @@ export class KeyQueue {
     }
   }
 
-  /**
-   * Resolves when one of `keys` is deleted or its watch is canceled. In both cases the caller should read the queue
-   * again.
-   */
+  /** Resolves when one of `keys` is deleted or its watch is canceled, so the queue should be read again. */
   async #untilDeleted(keys: readonly ByteString[], from: number, options: RequestOptions): Promise<void> {
     const specs = keys.map((key) => ({ ...watchOf(key, '', from), noPut: true }));
     for await (const { kind } of watchOutputs(this.#parts.watches, specs, options)) if (kind !== 'created') return;
@@ -145,9 +140,7 @@ export class KeyQueue {
     return { ...this.#oldest(), sortOrder: 'descend', maxCreateRevision: createRevision - 1, keysOnly: true };
   }
 
-  /**
-   * Deletes the key of a failed call, unless a later call has reused it. If this fails, the key expires with its lease.
-   */
+  /** Deletes a failed call's key, unless a later call reused it. If that fails, the key expires with its lease. */
   async #leave({ key, createRevision }: Place, caller: RequestOptions): Promise<void> {
     const compares = [unchangedSince(key, createRevision)];
     try {
@@ -158,9 +151,7 @@ export class KeyQueue {
   }
 }
 
-/**
- * Returns options with only the caller's identity, for a request that must ignore the deadline and the abort signal.
- */
+/** Keeps only the caller's identity, for a request that must ignore the deadline and the abort signal. */
 export function callerIn({ caller }: RequestOptions): RequestOptions {
   return caller === undefined ? {} : { caller };
 }

@@ -85,14 +85,9 @@ export const RENEWALS_MAX = 1_000;
 
 export interface Diagnosis {
   report(caller: Caller): Promise<MemberReport>;
-  /**
-   * Returns the newest `max` events with a number above `after`. `names` is empty unless `caller` is an administrator.
-   */
+  /** Returns the newest `max` events numbered above `after`. `names` is empty unless `caller` is an administrator. */
   events(after: number, max: number, caller: Caller): readonly ClusterEvent[];
-  /**
-   * Returns the last renewal of each lease, which only the leader knows. Throws INVALID_LEASE above RENEWALS_MAX
-   * leases.
-   */
+  /** Returns each lease's last renewal, known only on the leader. Throws INVALID_LEASE above RENEWALS_MAX leases. */
   renewals(leases: readonly bigint[]): { readonly isLeader: boolean; readonly renewals: readonly Renewal[] };
   /** Returns problems that an operator should know about, even though the member is running. */
   warnings(): readonly string[];

@@ -1,7 +1,4 @@
-/**
- * Observes Raft messages to record leader changes and this member's election attempts, and to explain why there is no
- * leader.
- */
+/** Observes Raft messages to record leader changes and election attempts, and to explain a missing leader. */
 import type { Clock } from '../../lib/clock.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { isVoter } from '../../raft/membership.js';
@@ -168,9 +165,7 @@ export class Elections {
     return round;
   }
 
-  /**
-   * Records a failed round, unless it failed like the previous one. Without a quorum, a round fails about every second.
-   */
+  /** Records a failed round unless it failed like the previous one. Without a quorum, rounds fail constantly. */
   #failed({ votes }: Round): void {
     const { events, nameOf } = this.#parts;
     const named = (wanted: string): string =>

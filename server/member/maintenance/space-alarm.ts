@@ -100,10 +100,7 @@ export class SpaceAlarm {
     return bytes - liveBytes >= Math.max(liveBytes, HISTORY_BYTES_MIN);
   }
 
-  /**
-   * Triggers a check right after the write that fills the quota or the heap. Much could be written before the next
-   * timer.
-   */
+  /** Triggers a check right after the write that fills the quota or the heap, without waiting for the timer. */
   #grown(): void {
     if (this.#isReached || this.#space.grownShare < 1) return;
     this.#isReached = true;
@@ -137,9 +134,7 @@ export class SpaceAlarm {
     return raised.isOwn && this.#space.hasEnough ? { change: 'clear', alarm } : undefined;
   }
 
-  /**
-   * On the leader, returns a change that clears an unreachable member's alarm. That member raises it again if needed.
-   */
+  /** On the leader, returns a change that clears an unreachable member's alarm. The member can raise it again. */
   #missingChange(): AlarmChange | undefined {
     const { node, clock } = this.#parts;
     const alarms = node.machine.alarms.all().filter(({ member, isOwn }) => isOwn && member !== node.id);

@@ -123,10 +123,7 @@ export class Space {
     };
   }
 
-  /**
-   * Returns the free space required. An engine reclaims space by rewriting live data and log before it deletes old
-   * files.
-   */
+  /** Returns the free space needed: to reclaim space, an engine copies live data before it deletes old files. */
   #neededBytes({ size }: DiskUsage): number {
     const least = Math.min(FREE_BYTES_MIN, size * FREE_SHARE_MIN);
     return Math.round(Math.min(Math.max(this.#keptBytes, least), REWRITTEN_BYTES_MAX));

@@ -44,9 +44,7 @@ export async function* watchOutputs(
   }
 }
 
-/**
- * Maps a watch rejection to an error. These internal watches are well-formed, so a fault can only be the watcher limit.
- */
+/** Maps a watch rejection to an error. Internal watches are well-formed, so a fault must be the watcher limit. */
 function errorOf(reason: WatchRefusal): QuorateError {
   return isWatchFault(reason) ? new QuorateError('TOO_MANY_REQUESTS', 'too many watchers') : new QuorateError(reason);
 }

@@ -164,9 +164,7 @@ export class Applier {
     throw new NewerReleaseError(`the cluster uses feature level ${level}, this release knows ${knownLevel}`);
   }
 
-  /**
-   * Returns the proposal's sequence number if this process proposed it. Proposals from before a restart have no waiter.
-   */
+  /** Returns the proposal's sequence number if this member proposed it since its last restart. */
   #ownSeq(id: ProposalId): number | undefined {
     const { memberId, boot } = this.#parts.loaded;
     return id.member === memberId && id.boot === boot ? id.seq : undefined;

@@ -181,10 +181,7 @@ export class LeaseKeeper {
     }
   }
 
-  /**
-   * Serves a request. A quorum has confirmed leadership since it arrived, and all entries committed by then are
-   * applied.
-   */
+  /** Serves a request after a quorum has confirmed leadership and all entries committed by then are applied. */
   #serve(request: KeeperRequest): void {
     if (!this.#open.has(request)) return;
     const { id, renew } = request;
@@ -238,9 +235,7 @@ export class LeaseKeeper {
     return timed ?? this.#deadlines.add(lease.id, this.#since + (lease.remainingMs || lease.ttlMs));
   }
 
-  /**
-   * Extends an unexpired lease as soon as a renewal arrives, since a large entry can delay the confirmation for long.
-   */
+  /** Extends an unexpired lease as soon as a renewal arrives, since a large entry can delay its confirmation. */
   #postponeExpiry(id: bigint): void {
     const lease = this.#parts.leases.get(id);
     if (lease === undefined) return;
@@ -332,10 +327,7 @@ export class LeaseKeeper {
     }
   }
 
-  /**
-   * Checkpoints the remaining time of long leases that are not being renewed, so a new leader does not restart their
-   * TTL.
-   */
+  /** Checkpoints the remaining time of long, unrenewed leases, so that a new leader does not restart their TTL. */
   #checkpointIdleLeases(now: number): void {
     if (this.#checkpoint !== undefined) return;
     if (this.#checkpointScan === undefined && now >= this.#nextCheckpointAt) {

@@ -13,9 +13,7 @@ export interface LeaseWaiter {
 }
 
 interface Pending extends LeaseRequest {
-  /**
-   * The request number. It changes on each resend, because a response to an earlier send may predate a process pause.
-   */
+  /** The request number. Each resend gets a new one, because an earlier response may predate a process pause. */
   number: number;
   /** In monotonic milliseconds. */
   readonly deadline: number;

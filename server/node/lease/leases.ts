@@ -168,9 +168,7 @@ export class Leases {
     }
   }
 
-  /**
-   * Passes a request to the keeper. `outbox` collects the response for a follower, and is omitted for local requests.
-   */
+  /** Passes a request to the keeper. `outbox` collects a follower's responses; local requests have none. */
   #serve({ number, id, renew, caller }: LeaseRequest, outbox?: () => Outbox): void {
     const request = {
       id,

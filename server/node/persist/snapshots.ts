@@ -55,10 +55,7 @@ export class Snapshots {
     return this.#sending.has(to);
   }
 
-  /**
-   * Sends a snapshot; only one per peer may be in progress. Resolves with the peer's new index, or undefined on
-   * failure.
-   */
+  /** Sends a snapshot (one at a time per peer). Resolves with the peer's new index, or undefined on failure. */
   async send(to: NodeId, term: Term, atLeast: LogIndex): Promise<LogIndex | undefined> {
     this.#sending.set(to, atLeast);
     try {
@@ -99,9 +96,7 @@ export class Snapshots {
     }
   }
 
-  /**
-   * Runs a local store call and reports disk failures. Transport calls are not wrapped: their errors may be the peer's.
-   */
+  /** Runs a store call and reports disk failures. Transport calls bypass it: their errors may be the peer's. */
   async #onDisk<T>(work: () => Promise<T>): Promise<T> {
     try {
       return await work();

@@ -24,9 +24,7 @@ export interface ClusterLevelParts {
 /** The message that the leader logs when it raises the feature level. */
 export const LEVEL_RAISED = 'feature level raised: older releases cannot join this cluster any more';
 
-/**
- * `reached`: the command may be appended. `later`: retry. `refusal`: a readable reason why the level cannot be raised.
- */
+/** `reached`: the command may be appended. `later`: retry. `refusal`: why the level cannot be raised. */
 export type LevelResult = 'reached' | 'later' | { readonly refusal: string };
 
 export class ClusterLevel {
@@ -57,9 +55,7 @@ export class ClusterLevel {
     return 'reached';
   }
 
-  /**
-   * Returns why the level cannot be raised, if so. Learners count too, and a disconnected member may run any release.
-   */
+  /** Returns why the level cannot be raised, if so. Learners count, and a disconnected member may run any release. */
   #whyNot(level: number, isRepair: boolean): string | undefined {
     const { raft, transport, features } = this.#parts;
     for (const id of [...raft.conf.voters, ...raft.conf.learners]) {

@@ -20,9 +20,7 @@ import type { PeerTransport } from '../ports.js';
 export interface ConfChangesParts {
   readonly raft: Pick<Raft, 'id' | 'conf' | 'isConfKnown' | 'propose' | 'proposeConfChange' | 'status'>;
   readonly transport: Pick<PeerTransport, 'levelOf'>;
-  /**
-   * Returns the state machine. Its member list is current, because a change waits until the previous one is applied.
-   */
+  /** Returns the state machine. Its member list is current, since a change waits for the previous one to apply. */
   readonly machine: () => Pick<StateMachine, 'memberRecords' | 'authorize'>;
 }
 
@@ -206,9 +204,7 @@ export class ConfChanges {
   }
 }
 
-/**
- * Returns the membership change in `data`, if any. Commands with a lower feature level, nearly all, are not decoded.
- */
+/** Returns the membership change in `data`, if any. It skips decoding when the feature level rules one out. */
 function changeIn(data: Uint8Array, level: number): { command: ChangeMemberCommand; caller: Caller } | undefined {
   if (level < CHANGES_LEVEL) return undefined;
   const { command, caller } = decodeCommand(data);

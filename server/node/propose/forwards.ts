@@ -51,9 +51,7 @@ export class SeenForwards {
     this.#senderOf(key)?.refused.add(key.attempt);
   }
 
-  /**
-   * Returns whether a duplicate attempt was rejected before, so the rejection can be resent. Call only while leading.
-   */
+  /** Returns whether a duplicate attempt was rejected before, so the rejection can be resent. Leader only. */
   wasRefused(key: ForwardKey): boolean {
     return this.#senderOf(key)?.refused.has(key.attempt) === true;
   }

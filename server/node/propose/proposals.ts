@@ -104,9 +104,7 @@ export class Proposals {
     return this.#waiting.size > 0;
   }
 
-  /**
-   * Removes and returns the proposals that wait for a leader. The caller must place, forward, put back or fail each.
-   */
+  /** Takes the proposals that wait for a leader. The caller must place, forward, put back or fail each one. */
   takeWaiting(): readonly Proposal[] {
     const waiting = [...this.#waiting];
     this.#waiting.clear();
@@ -125,10 +123,7 @@ export class Proposals {
     return this.#lastAttempt;
   }
 
-  /**
-   * Returns the unacknowledged attempts sent to the leader of `term` at or before `before`, and marks them as sent
-   * `now`.
-   */
+  /** Returns the unacknowledged attempts sent in `term` by the time `before`, and marks them as resent at `now`. */
   resend(term: Term, before: number, now: number): readonly Attempt[] {
     const silent: Attempt[] = [];
     for (const [attempt, proposal] of this.#byAttempt) {
@@ -164,16 +159,12 @@ export class Proposals {
     this.#refused.push(proposal);
   }
 
-  /**
-   * Requeues rejected proposals. Called once per tick, because an immediate retry would spin on the same former leader.
-   */
+  /** Requeues rejected proposals. It runs once per tick, since immediate retries would spin on a former leader. */
   retryRefused(): void {
     for (const proposal of this.#refused.splice(0)) if (this.#bySeq.has(proposal.seq)) this.#waiting.add(proposal);
   }
 
-  /**
-   * Completes the proposal `seq`, if this process proposed the applied entry, and settles proposals of earlier terms.
-   */
+  /** Completes the proposal `seq` if this process proposed the entry, and settles proposals of earlier terms. */
   entryApplied(term: Term, seq: number | undefined, applied: Applied | undefined): void {
     if (term > this.#appliedTerm) this.#endTermsBefore(term);
     if (seq === undefined || applied === undefined) return;

@@ -29,9 +29,7 @@ export class ProposalRouter {
   readonly #seen: SeenForwards;
   readonly #changes: ConfChanges;
 
-  /**
-   * Must be created at startup, when `raft.term` is the last term in which this member may have led before restarting.
-   */
+  /** Must run at startup, when `raft.term` is the last term in which this member may have led before restarting. */
   constructor(parts: ProposalRouterParts) {
     this.#parts = parts;
     this.#changes = new ConfChanges(parts);

@@ -73,9 +73,7 @@ export class Reads implements Freshness {
     return this.#confirmedAt;
   }
 
-  /**
-   * Queues a linearizable read, or one that waits only for `revision`. Throws TOO_MANY_REQUESTS if the queue is full.
-   */
+  /** Queues a linearizable read, or one that waits only for `revision`. Throws TOO_MANY_REQUESTS when full. */
   add(waiter: ReadWaiter, revision?: number): void {
     if (this.size >= LIMITS.readsMax) {
       throw new QuorateError('TOO_MANY_REQUESTS', `${LIMITS.readsMax} reads are already pending`);

@@ -234,7 +234,7 @@ describe('the events of a cluster', () => {
         ['users-changed', '"al\\"ice"'],
         ['leases-expired', ''],
       ]);
-      expect(eventTexts(member, 'leases-expired')).toEqual([expect.stringMatching(/^12 leases ended/)]);
+      expect(eventTexts(member, 'leases-expired')).toEqual([expect.stringMatching(/^12 leases expired/)]);
       expect(JSON.stringify(events(member))).not.toContain('secret');
     }
   });
