@@ -1,4 +1,4 @@
-import type { ClientDoor } from '../rpc/call/in-process.js';
+import type { InProcessTransport } from '../rpc/call/in-process.js';
 import type { SessionSource } from '../rpc/session/session-port.js';
 import type { ExitReason } from './exit-codes.js';
 
@@ -13,9 +13,9 @@ export interface RunningServer {
   /** Opens session streams (exactly-once writes) in this process, without gRPC. */
   readonly sessions: SessionSource;
   /** Calls any client service of the member in this process, without a socket. `connect(server)` uses it. */
-  readonly inProcess: ClientDoor;
+  readonly inProcess: InProcessTransport;
   /** @deprecated Use `inProcess`. */
-  readonly door: ClientDoor;
+  readonly door: InProcessTransport;
   /** Resolves with the exit reason when the member has stopped, on request or after a failure. Never rejects. */
   readonly done: Promise<ExitReason>;
   /** Lets requests in flight finish, then closes the ports and the store. Idempotent. */
