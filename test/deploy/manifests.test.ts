@@ -112,7 +112,7 @@ it('compose starts three members that know each other', async () => {
   }
 });
 
-it('systemd waits as long as a member waits for others, and hears of it from a child', async () => {
+it('the systemd unit waits without a timeout for a notification from a child process', async () => {
   const unit = await read('systemd/quorate.service');
   for (const line of ['Type=notify', 'NotifyAccess=all', 'TimeoutStartSec=infinity']) {
     expect(unit.split('\n')).toContain(line);

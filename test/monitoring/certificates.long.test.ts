@@ -5,7 +5,7 @@ import { runRuleTest } from './rule-test.js';
 
 const DAY_SECONDS = 86_400;
 
-it.skipIf(!requirePeer('promtool'))('a certificate that has ended goes on to ring, and the text says so', async () => {
+it.skipIf(!requirePeer('promtool'))('the certificate alert keeps firing after expiry', async () => {
   const labels = { job: 'quorate-etcd', instance: 'm1', port: 'client' };
   const alertAt = (eval_time: string, text: string) => ({
     eval_time,

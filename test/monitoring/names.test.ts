@@ -70,7 +70,7 @@ interface Dashboard {
   readonly panels: readonly { readonly title: string; readonly targets?: readonly { readonly expr: string }[] }[];
 }
 
-describe('a member tells what is read by', () => {
+describe('a member exports the metrics used by', () => {
   it('the alerts that are published for etcd', async () => {
     const expressions = await expressionsIn(resolve(import.meta.dirname, '../testdata/monitoring/etcd-alerts.yaml'));
     expect(expressions.flatMap(metricsIn).length).toBeGreaterThan(15);
@@ -88,7 +88,7 @@ describe('a member tells what is read by', () => {
     expect(unknownIn(expressions)).toEqual([]);
   });
 
-  it('people who an alert of Quorate wakes: each says what to do', async () => {
+  it('operators: every Quorate alert has a summary and a description', async () => {
     const { groups } = parse(await readFile(join(monitoring, 'quorate-alerts.yaml'), 'utf8'));
     const texts = groups[0].rules.map(({ annotations }: { annotations: object }) => Object.keys(annotations));
     expect(new Set(texts.map(String))).toEqual(new Set(['summary,description']));
@@ -137,7 +137,7 @@ it('both ports answer the same, to several readers at once', async () => {
   for (const { types } of pages) expect([...types]).toEqual([...page.types]);
 });
 
-it('the page is small, and tells no names', async () => {
+it('/metrics is small and has no label for a key, lock or user name', async () => {
   const text = [...page.series].map(([series, value]) => `${series} ${value}\n`).join('');
   expect(text.length).toBeLessThan(200_000);
   const labels = new Set([...text.matchAll(/[{,](\w+)="/g)].map(([, label = '']) => label));

@@ -67,7 +67,7 @@ async function copyCheckout(target: string): Promise<void> {
   const built = ignored.filter((path) => /(^|\/)dist\/$|\.tsbuildinfo$/.test(path) && !path.startsWith('test/'));
   // With the original timestamps, `tsc -b` has nothing to rebuild.
   const options = { recursive: true, preserveTimestamps: true, verbatimSymlinks: true };
-  for (const path of [...sources, ...built]) await cp(join(root, path), join(target, path), options);
+  await Promise.all([...sources, ...built].map((path) => cp(join(root, path), join(target, path), options)));
 
   for (const folder of ignored.filter((path) => path.endsWith('node_modules/'))) {
     await mkdir(join(target, folder), { recursive: true });
