@@ -10,7 +10,7 @@ import { type GrantEntry, hasToken, isHeld } from '../../../server/state/model/g
 import type { Applied } from '../../../server/state/model/result.js';
 import type { Report } from './check-report.js';
 import type { ReferenceEntry, ReferenceState } from './reference-state.js';
-import type { GuardedTxn, HeldRecords, HeldEnd, Holding, Room } from '../world/workload-ports.js';
+import type { GuardedTxn, HeldRecords, HeldEnd, Holding, AccessRequest } from '../world/workload-ports.js';
 
 /** Matches the name prefixes that the SDK's recipes use. Cron names are in their own namespace. */
 const KINDS = /^(?:mutex|rwLock|semaphore|election|\0cron)\//;
@@ -60,7 +60,7 @@ export class HeldChecks implements HeldRecords {
 
   // Reports from the workload
 
-  hold(holding: Holding): void {
+  track(holding: Holding): void {
     const { who, names, grant } = holding;
     const entry = this.#entries.get(grant.attempt);
     if (entry === undefined || !hasToken(entry, grant.token)) {
@@ -68,26 +68,26 @@ export class HeldChecks implements HeldRecords {
       this.#report('held-token', `${who} was granted ${names.join()} with token ${grant.token}, ${detail}`);
     } else if (entry.token < grant.token) this.counts['sdk grants reused from a cached mutex'] += 1;
     this.#holdings.set(grant.attempt, holding);
-    this.look(holding);
+    this.check(holding);
   }
 
-  letGo({ grant }: Holding): void {
+  untrack({ grant }: Holding): void {
     this.#holdings.delete(grant.attempt);
   }
 
   processEnded(process: string): void {
-    for (const holding of this.#holdings.values()) if (holding.process === process) this.letGo(holding);
+    for (const holding of this.#holdings.values()) if (holding.process === process) this.untrack(holding);
   }
 
   resumed(process: string): void {
     for (const holding of this.#holdings.values()) {
       if (holding.process !== process) continue;
       this.counts['sdk holdings looked at after a pause'] += 1;
-      this.look(holding);
+      this.check(holding);
     }
   }
 
-  look(holding: Holding): void {
+  check(holding: Holding): void {
     if (holding.isAsleep()) return;
     const { who, names, grant } = holding;
     const ended = this.#ends.get(grant.attempt);
@@ -121,7 +121,7 @@ export class HeldChecks implements HeldRecords {
     return entry !== undefined && this.#machine?.leases.get(entry.lease) === undefined;
   }
 
-  wasTaken(names: readonly string[], room: Room, fromMs: number, toMs = Infinity): boolean {
+  wasTaken(names: readonly string[], room: AccessRequest, fromMs: number, toMs = Infinity): boolean {
     return names.some((name) => {
       const states = this.#states.get(name) ?? [];
       const first = states.findLastIndex(({ atMs }) => atMs <= fromMs);
@@ -139,7 +139,7 @@ export class HeldChecks implements HeldRecords {
   }
 
   /** Position 0 is the initial state, in which the name has no holder. */
-  placeOf(name: string, text: string, from: number): number | undefined {
+  positionOf(name: string, text: string, from: number): number | undefined {
     if (from === 0 && text === '') return 0;
     const states = this.#states.get(name) ?? [];
     for (let place = Math.max(from, 1); place <= states.length; place += 1) {
@@ -174,7 +174,7 @@ export class HeldChecks implements HeldRecords {
       const holding = this.#holdings.get(attempt);
       if (holding === undefined) continue;
       this.counts['sdk holdings checked when their grant ended'] += 1;
-      this.look(holding);
+      this.check(holding);
       if (command.kind !== 'grantRelease' || !holding.isBusy) continue;
       this.#report(
         'held-until-settled',
@@ -266,7 +266,7 @@ function endBy({ kind }: Command): HeldEnd {
   return kind === 'grantForce' ? 'forced' : 'lost';
 }
 
-function isTaken({ isExclusive, taken, hasWaiters }: NameState, { mode, weight, capacity }: Room): boolean {
+function isTaken({ isExclusive, taken, hasWaiters }: NameState, { mode, weight, capacity }: AccessRequest): boolean {
   if (isExclusive || hasWaiters) return true;
   if (mode === 'exclusive') return taken > 0;
   return capacity > 0 && taken + weight > capacity;

@@ -24,7 +24,7 @@ interface AuthState {
   readonly users: ReadonlyMap<Caller, UserRights>;
 }
 
-export type Judged = RangeQuery | TxnCommand | Exclude<TxnOp, TxnCommand>;
+export type CheckedRequest = RangeQuery | TxnCommand | Exclude<TxnOp, TxnCommand>;
 
 const REFUSALS: ReadonlySet<string> = new Set(['PERMISSION_DENIED', 'USER_EMPTY', 'INVALID_AUTH_TOKEN']);
 
@@ -63,7 +63,11 @@ export class RightsChecks {
   /**
    * Returns whether the request was permitted in any auth state since number `from`, and whether it was denied in any.
    */
-  since(from: number, caller: Caller, request: Judged): { readonly allowed: boolean; readonly refused: boolean } {
+  since(
+    from: number,
+    caller: Caller,
+    request: CheckedRequest,
+  ): { readonly allowed: boolean; readonly refused: boolean } {
     this.#reference.catchUp();
     const answers = this.#states.slice(from).map((state) => mayDo(state, caller, request));
     return { allowed: answers.includes(true), refused: answers.includes(false) };
@@ -94,14 +98,14 @@ function authStateOf({ auth }: StateMachine): AuthState {
   return { isEnabled: auth.isEnabled, users };
 }
 
-function mayDo({ isEnabled, users }: AuthState, caller: Caller, request: Judged): boolean {
+function mayDo({ isEnabled, users }: AuthState, caller: Caller, request: CheckedRequest): boolean {
   if (!isEnabled || caller === MEMBER) return true;
   const rights = users.get(caller);
   if (rights === undefined) return false;
   return rights.isRoot || allows(rights.permissions, request);
 }
 
-function allows(permissions: readonly Permission[], request: Judged): boolean {
+function allows(permissions: readonly Permission[], request: CheckedRequest): boolean {
   const may = (right: 'read' | 'write', range: KeyRange): boolean =>
     isCovered(
       range,
@@ -149,7 +153,7 @@ function isBefore(key: string, end: string | undefined): boolean {
  * Returns whether the request attaches a key to a lease. That also depends on the lease's other keys, which this check
  * does not model.
  */
-function hasLease(request: Judged): boolean {
+function hasLease(request: CheckedRequest): boolean {
   if (request.kind === 'put') return request.lease !== 0n;
   return request.kind === 'txn' && [...request.success, ...request.failure].some(hasLease);
 }

@@ -8,11 +8,13 @@ const SKEW_MS = 20;
 /**
  * Returns whether the members' wall clocks are synchronized: true in 7 of 8 runs with cron clients, and in no others.
  */
-export function areMembersInTime({ seed, cronClients }: Plan): boolean {
+export function areMemberClocksSynchronized({ seed, cronClients }: Plan): boolean {
   return cronClients > 0 && streamOf(seed, 'member wall clocks').below(8) > 0;
 }
 
 /** Returns how far a member's wall clock is ahead of true time, or undefined if it is not synchronized. */
 export function drawMemberAheadMs(plan: Plan, id: bigint): number | undefined {
-  return areMembersInTime(plan) ? between(streamOf(plan.seed, `wall clock ${id}`), -SKEW_MS, SKEW_MS) : undefined;
+  return areMemberClocksSynchronized(plan)
+    ? between(streamOf(plan.seed, `wall clock ${id}`), -SKEW_MS, SKEW_MS)
+    : undefined;
 }

@@ -93,13 +93,13 @@ export class CronLife {
     tally.add('cron runs');
     if (attempt > 1) tally.add('cron runs again');
     const running = told.starts({ schedule, slot: scheduledAt.getTime(), attempt, token, by, at }, holding, ports.held);
-    ports.held.hold(holding);
+    ports.held.track(holding);
     this.#mayDie('begins');
     await this.#work(longTail(this.#random, 0, jobMsMax));
-    ports.held.look(holding);
+    ports.held.check(holding);
     this.#mayDie('ends');
     holding.isBusy = false;
-    ports.held.letGo(holding);
+    ports.held.untrack(holding);
     told.over(running);
     if (!chance(this.#random, failedPercent)) return;
     tally.add('cron runs failed');

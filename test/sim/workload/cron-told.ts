@@ -3,7 +3,7 @@ import { checkCalm } from '../../checkers/cron-calm.js';
 import { checkSchedule, type CronContext } from '../../checkers/cron-checker.js';
 import type { CronCalm, CronInstance, CronStart } from '../../checkers/cron-record.js';
 import { storyFrom } from '../../checkers/cron-story.js';
-import { areMembersInTime } from '../plan/draw-member-clocks.js';
+import { areMemberClocksSynchronized } from '../plan/draw-member-clocks.js';
 import { WALL_START } from '../world/member-clock.js';
 import type { Plan } from '../plan/plan-types.js';
 import type { CronRecords, HeldRecords, Holding } from '../world/workload-ports.js';
@@ -65,7 +65,7 @@ export class CronTold {
       const starts = this.#starts.filter((start) => start.schedule === schedule);
       const context = contextOf(plan, instances, held, schedule);
       for (const { checker, message } of checkSchedule(story, starts, context)) findings.add(checker, message);
-      if (this.calm === undefined || !areMembersInTime(plan)) continue;
+      if (this.calm === undefined || !areMemberClocksSynchronized(plan)) continue;
       for (const message of checkCalm(story, starts, instances, this.calm)) findings.add('cron-idle', message);
     }
     const left = leftIn(cron);
@@ -76,7 +76,7 @@ export class CronTold {
 function contextOf(plan: Plan, instances: readonly CronInstance[], held: HeldRecords, schedule: string): CronContext {
   return {
     earlyMs(by, at) {
-      if (!areMembersInTime(plan)) return undefined;
+      if (!areMemberClocksSynchronized(plan)) return undefined;
       // What a member has said of the time is as old as the process at most, and its clock has gone on from there.
       const ageMs = at - (instances.find(({ name }) => name === by)?.from ?? WALL_START);
       return EARLY_MS + (DRIFT + MEMBER_DRIFT * (plan.faults.clockRate ?? 0)) * ageMs;

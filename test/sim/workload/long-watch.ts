@@ -6,7 +6,7 @@ import type { WatchSpec } from '../../../server/member/member.js';
 import type { Event } from '../../../server/state/model/result.js';
 import type { WatchHistory, WatchRecord, WatchSaid } from '../../checkers/watch-record.js';
 import { wantsEvent } from '../../checkers/watch-checker.js';
-import { UNKNOWN_SUB, type WatchTold } from '../world/watch-ports.js';
+import { UNKNOWN_SUB, type SimWatchResponse } from '../world/watch-ports.js';
 
 interface Stretch {
   readonly name: string;
@@ -67,7 +67,7 @@ export class LongWatch {
     return spec;
   }
 
-  take(told: Exclude<WatchTold, { readonly kind: 'refused' }>, compactedRevision: number): void {
+  take(told: Exclude<SimWatchResponse, { readonly kind: 'refused' }>, compactedRevision: number): void {
     const said: WatchSaid = { ...told, compactedRevision };
     this.#stretches.at(-1)?.said.push(said);
     switch (told.kind) {
@@ -123,7 +123,7 @@ export class LongWatch {
     return [...records, { name: `${this.name} as a whole`, spec: this.spec, said: this.#whole, ...demand }];
   }
 
-  #takeEvents(told: Extract<WatchTold, { kind: 'events' }>, compactedRevision: number): void {
+  #takeEvents(told: Extract<SimWatchResponse, { kind: 'events' }>, compactedRevision: number): void {
     const events = [...this.#fragments, ...told.events];
     this.#fragments = told.isFragment ? events : [];
     if (told.isFragment) return;

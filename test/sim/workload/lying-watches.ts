@@ -1,17 +1,17 @@
 /** Watch streams of members that break their word now and then, one way each: what a judge must find out. */
-import type { WatchTarget, WatchTold } from '../world/watch-ports.js';
+import type { WatchTarget, SimWatchResponse } from '../world/watch-ports.js';
 
 /** What reaches the client of each thing that was said. One for each stream. */
-export type WatchLie = () => (told: WatchTold) => readonly WatchTold[];
+export type WatchLie = () => (told: SimWatchResponse) => readonly SimWatchResponse[];
 
-type Batch = Extract<WatchTold, { kind: 'events' }>;
+type Batch = Extract<SimWatchResponse, { kind: 'events' }>;
 
 export function lyingWatches(honest: WatchTarget, lie: WatchLie): WatchTarget {
   return {
     open: (listener, wish) => {
       const change = lie();
-      const told = (one: WatchTold): void => change(one).forEach((each) => listener.told(each));
-      return honest.open({ told, broken: (why) => listener.broken(why) }, wish);
+      const told = (one: SimWatchResponse): void => change(one).forEach((each) => listener.onResponse(each));
+      return honest.open({ onResponse: told, onBroken: (why) => listener.onBroken(why) }, wish);
     },
     get watchers() {
       return honest.watchers;
@@ -21,7 +21,7 @@ export function lyingWatches(honest: WatchTarget, lie: WatchLie): WatchTarget {
 
 /** Of batches alone, every third of each stream. */
 const ofBatches =
-  (change: (batch: Batch) => readonly WatchTold[]): WatchLie =>
+  (change: (batch: Batch) => readonly SimWatchResponse[]): WatchLie =>
   () => {
     let batches = 0;
     return (told) => {

@@ -19,7 +19,7 @@ import type {
   RangeAnswer,
   TxnOp,
 } from '../../checkers/operation.js';
-import type { Judged } from '../checks/rights.js';
+import type { CheckedRequest } from '../checks/rights.js';
 import { compact, del, get, put, txn } from '../../server/node/requests.js';
 
 export interface Received {
@@ -68,7 +68,7 @@ export function send(
 }
 
 /** What a call asks for, in the words of its member. Undefined: that is for root alone. */
-export function askedOf(call: Call): Judged | undefined {
+export function askedOf(call: Call): CheckedRequest | undefined {
   switch (call.kind) {
     case 'range':
       return queryOf(call, isStale(call));

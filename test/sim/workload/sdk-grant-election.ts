@@ -34,7 +34,7 @@ async function lead(lane: SdkGrantLane, election: Election, terms: { open: numbe
   const isOverrun = terms.open > 0;
   try {
     await election.lead(async (term) => {
-      if (last !== undefined) ports.held.letGo(last);
+      if (last !== undefined) ports.held.untrack(last);
       if (terms.open > 0)
         findings.add('sdk-lead', `${who}: term ${term.token} begins, and the work of the last one goes on`);
       terms.open += 1;
@@ -57,7 +57,7 @@ async function lead(lane: SdkGrantLane, election: Election, terms: { open: numbe
     if (error instanceof TermFailed && isFailure) tally.add('sdk terms failed');
     else judge(lane, error, { isOverrun, open: terms.open });
   }
-  if (last !== undefined) ports.held.letGo(last);
+  if (last !== undefined) ports.held.untrack(last);
 }
 
 function judge(
@@ -86,7 +86,7 @@ export async function observe(lane: SdkGrantLane): Promise<void> {
       const text = seen === null ? '' : `${seen.term} ${Buffer.from(seen.leader.value).toString('latin1')}`;
       tally.add('sdk observations');
       ports.trace(`${who} sees ${text}`);
-      const found = ports.held.placeOf(NAMES[0], text, place + 1);
+      const found = ports.held.positionOf(NAMES[0], text, place + 1);
       if (found === undefined)
         findings.add('sdk-observed', `${who}: is told "${text}", which did not come after place ${place}`);
       place = found ?? place;

@@ -7,7 +7,7 @@ import type { Term } from '../../../client/recipes/election.js';
 import type { Grant } from '../../../client/grant/grant.js';
 import type { Mutex } from '../../../client/recipes/mutex.js';
 import type { Random } from '../../../server/lib/random.js';
-import type { Room } from '../world/workload-ports.js';
+import type { AccessRequest } from '../world/workload-ports.js';
 import { between, chance, pick } from './draw.js';
 import type { GuardedAsk } from './sdk-grant-told.js';
 import type { SdkGrantLife, SdkHolding } from './sdk-grant-life.js';
@@ -25,7 +25,7 @@ const TOLD_PAUSE_MS = 500;
 export interface Wanted {
   readonly what: string;
   readonly names: readonly string[];
-  readonly room: Room;
+  readonly room: AccessRequest;
   readonly ask: (options: AcquireOptions) => Promise<Grant | null>;
 }
 
@@ -83,7 +83,7 @@ export class SdkGrantLane {
     await this.#write(holding, grant);
     holding.isBusy = false;
     await this.#release(holding, grant);
-    this.life.parts.ports.held.letGo(holding);
+    this.life.parts.ports.held.untrack(holding);
     return true;
   }
 
@@ -97,7 +97,7 @@ export class SdkGrantLane {
     holding.isBusy = false;
     if (options.lease !== undefined && chance(this.random, 30)) await this.#revoke(holding, options.lease);
     else await this.#release(holding, grant);
-    this.life.parts.ports.held.letGo(holding);
+    this.life.parts.ports.held.untrack(holding);
   }
 
   /** Rounds of what somebody does who holds something, until it is done, or lost and noticed. */

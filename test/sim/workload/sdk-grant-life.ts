@@ -101,7 +101,7 @@ export class SdkGrantLife {
     for (const name of names) known.push({ name, token: grant.token });
     if (known.length > KNOWN_MAX) known.splice(0, known.length - KNOWN_MAX);
     if (isExclusive && ports.held.endOf(grant.attempt) !== 'forced') this.#rises(who, names, grant.token);
-    ports.held.hold(holding);
+    ports.held.track(holding);
     this.#listen(holding);
     this.see(holding);
     return holding;
@@ -111,7 +111,7 @@ export class SdkGrantLife {
   see(holding: SdkHolding): void {
     const { ports, tally } = this.parts;
     const { grant } = holding;
-    ports.held.look(holding);
+    ports.held.check(holding);
     tally.add('sdk looks at a holding');
     if (grant.state === 'jeopardy') tally.add('sdk looks at a holding in jeopardy');
     holding.goodUntilMs = Math.max(holding.goodUntilMs, this.process.clock.now() + grant.remainingMs);

@@ -1,6 +1,6 @@
 /** What one seed has drawn for its clients that watch: what they ask for, how they read, and what they do besides. */
 import type { Random } from '../../../server/lib/random.js';
-import type { WatchWish } from '../world/watch-ports.js';
+import type { SimWatchOptions } from '../world/watch-ports.js';
 import { between, chance, pick, type Weighted } from './draw.js';
 
 /** Where a watcher begins. */
@@ -48,7 +48,7 @@ export interface WatchMix {
   readonly prevKvPercent: number;
   readonly progressNotifyPercent: number;
   readonly fragmentPercent: number;
-  readonly wish: Omit<WatchWish, 'isWire'>;
+  readonly wish: Omit<SimWatchOptions, 'isWire'>;
 }
 
 export function drawWatchMix(random: Random): WatchMix {

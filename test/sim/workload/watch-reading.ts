@@ -3,7 +3,7 @@
  * that is told fits. Answers come in the order of what was asked.
  */
 import type { WatchRefusal } from '../../../server/member/member.js';
-import type { WatchConnection, WatchTarget, WatchTold, WatchWish } from '../world/watch-ports.js';
+import type { WatchConnection, WatchTarget, SimWatchResponse, SimWatchOptions } from '../world/watch-ports.js';
 import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import type { Findings } from './findings.js';
 import type { LongWatch } from './long-watch.js';
@@ -49,12 +49,12 @@ export class WatchReading {
   /** Asked for and not answered, if it ever will be. */
   #progressAsks = 0;
 
-  constructor({ id, watches }: Target, wish: WatchWish, parts: WatchReadingParts) {
+  constructor({ id, watches }: Target, wish: SimWatchOptions, parts: WatchReadingParts) {
     this.member = id;
     this.door = watches;
     this.#parts = parts;
     this.lastHeardMs = parts.ports.clock.now();
-    const listener = { told: (told: WatchTold) => this.#told(told), broken: (why: string) => parts.broken(why) };
+    const listener = { told: (told: SimWatchResponse) => this.#told(told), broken: (why: string) => parts.broken(why) };
     this.#connection = watches.open(listener, wish);
   }
 
@@ -93,17 +93,17 @@ export class WatchReading {
   cancel(id: bigint, watch: LongWatch): void {
     watch.isCanceling = true;
     this.#cancels.add(id);
-    this.#connection.ask({ kind: 'cancel', id });
+    this.#connection.request({ kind: 'cancel', id });
   }
 
   /** No answer comes to that. */
   cancelNobody(): void {
-    this.#connection.ask({ kind: 'cancel', id: 1_000n });
+    this.#connection.request({ kind: 'cancel', id: 1_000n });
   }
 
   askProgress(): void {
     this.#progressAsks += 1;
-    this.#connection.ask({ kind: 'progress' });
+    this.#connection.request({ kind: 'progress' });
   }
 
   /** All that was on it goes on elsewhere, if at all. */
@@ -119,12 +119,12 @@ export class WatchReading {
   #create(creation: Creation): void {
     const { watch, id } = creation;
     this.#creations.push(creation);
-    this.#connection.ask({ kind: 'create', spec: watch.begin(this.member), id });
+    this.#connection.request({ kind: 'create', spec: watch.begin(this.member), id });
   }
 
   // What is told
 
-  #told(told: WatchTold): void {
+  #told(told: SimWatchResponse): void {
     const { ports, tally, heard } = this.#parts;
     this.lastHeardMs = ports.clock.now();
     if (told.kind === 'created' || told.kind === 'refused') this.#answered(told);
@@ -134,7 +134,7 @@ export class WatchReading {
     heard();
   }
 
-  #answered(told: Extract<WatchTold, { kind: 'created' | 'refused' }>): void {
+  #answered(told: Extract<SimWatchResponse, { kind: 'created' | 'refused' }>): void {
     const creation = this.#creations.shift();
     if (creation === undefined) {
       this.#complain(`${told.kind}, and nothing was asked for`);
@@ -155,7 +155,7 @@ export class WatchReading {
     watch.take(told, this.#compactedRevision);
   }
 
-  #toldAll(told: Extract<WatchTold, { kind: 'progress' }>): void {
+  #toldAll(told: Extract<SimWatchResponse, { kind: 'progress' }>): void {
     this.#progressAsks -= 1;
     if (this.#progressAsks < 0) this.#complain('told of its progress, and nobody asked');
     if (this.#watches.size === 0) this.#complain('told of the progress of nobody');
@@ -164,7 +164,7 @@ export class WatchReading {
     for (const watch of this.#watches.values()) watch.take(told, this.#compactedRevision);
   }
 
-  #toldOne(told: Extract<WatchTold, { kind: 'events' | 'progress' | 'canceled' }>): void {
+  #toldOne(told: Extract<SimWatchResponse, { kind: 'events' | 'progress' | 'canceled' }>): void {
     const { tally } = this.#parts;
     const watch = this.#watches.get(told.watchId);
     if (watch === undefined) {
@@ -180,7 +180,7 @@ export class WatchReading {
     if (told.kind === 'canceled') this.#canceled(watch, told);
   }
 
-  #canceled(watch: LongWatch, { watchId, compactRevision }: Extract<WatchTold, { kind: 'canceled' }>): void {
+  #canceled(watch: LongWatch, { watchId, compactRevision }: Extract<SimWatchResponse, { kind: 'canceled' }>): void {
     const { tally, compacted } = this.#parts;
     this.#watches.delete(watchId);
     if (compactRevision > 0) compacted(watch, compactRevision);

@@ -1,7 +1,7 @@
 /** A watch stream that reads directly from the member, without gRPC, as in-process consumers do. */
 import type { StreamReader, WatchOutput, WatchSource, WatchStream } from '../../../server/member/member.js';
 import type { Outlet, ServedWatch } from './watch-stream.js';
-import type { WatchAsk, WatchTold } from './watch-ports.js';
+import type { SimWatchRequest, SimWatchResponse } from './watch-ports.js';
 
 export class DirectWatch implements ServedWatch, StreamReader {
   readonly #outlet: Outlet;
@@ -13,7 +13,7 @@ export class DirectWatch implements ServedWatch, StreamReader {
     this.#stream = source.watch(this);
   }
 
-  ask(ask: WatchAsk): void {
+  request(ask: SimWatchRequest): void {
     if (this.#isOver) return;
     if (ask.kind === 'create') this.#stream.create(ask.spec, ask.id);
     else if (ask.kind === 'cancel') this.#stream.cancel(ask.id);
@@ -49,7 +49,7 @@ export class DirectWatch implements ServedWatch, StreamReader {
   }
 }
 
-function responseFrom(output: WatchOutput): WatchTold {
+function responseFrom(output: WatchOutput): SimWatchResponse {
   if (output.kind !== 'events') return output;
   const { kind, watchId, revision, events } = output;
   return { kind, watchId, revision, events, isFragment: false };

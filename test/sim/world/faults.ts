@@ -4,7 +4,7 @@
  */
 import type { Random } from '../../../server/lib/random.js';
 import type { NodeId } from '../../../server/raft/types.js';
-import { areMembersInTime } from '../plan/draw-member-clocks.js';
+import { areMemberClocksSynchronized } from '../plan/draw-member-clocks.js';
 import { between, longTail, pick, shuffled, streamOf } from '../plan/draws.js';
 import type { CrashMoment, Incarnation, Host } from './host.js';
 import { Operator } from './operator.js';
@@ -306,7 +306,7 @@ export class Faults {
   }
 
   #jumpClock(random: Random): void {
-    if (areMembersInTime(this.#world.plan)) return;
+    if (areMemberClocksSynchronized(this.#world.plan)) return;
     this.#withRandomMember(random, ({ process }) => {
       this.#world.faults.add('wallClockJump');
       process.jumpWallClock(between(random, -DAY_MS, DAY_MS));

@@ -23,14 +23,14 @@ import type { DeleteCause, Event, KeyValue } from '../../../server/state/model/r
 import { noCredentials } from '../../server/rpc/open-auth.js';
 import type { SimProcess } from './member-clock.js';
 import type { Outlet, ServedWatch } from './watch-stream.js';
-import { UNKNOWN_SUB, type WatchAsk, type WatchTold, type WatchWish } from './watch-ports.js';
+import { UNKNOWN_SUB, type SimWatchRequest, type SimWatchResponse, type SimWatchOptions } from './watch-ports.js';
 
 export interface GrpcWatchParts {
   readonly source: WatchSource;
   readonly outlet: Outlet;
   readonly process: SimProcess;
   readonly random: Random;
-  readonly options: WatchWish;
+  readonly options: SimWatchOptions;
 }
 
 export class GrpcWatch implements ServedWatch {
@@ -55,7 +55,7 @@ export class GrpcWatch implements ServedWatch {
     this.#call.reader = this.#watchCall;
   }
 
-  ask(ask: WatchAsk): void {
+  request(ask: SimWatchRequest): void {
     this.#call.receive(Buffer.from(WatchRequest.encode({ requestUnion: encodeRequest(ask) }).finish()));
   }
 
@@ -152,7 +152,7 @@ function messagesOf(bundle: MessageBundle): readonly Buffer[] {
   return messages;
 }
 
-function encodeRequest(ask: WatchAsk): WatchRequest['requestUnion'] {
+function encodeRequest(ask: SimWatchRequest): WatchRequest['requestUnion'] {
   if (ask.kind === 'create') return { $case: 'createRequest', value: wireCreation(ask.spec, ask.id) };
   if (ask.kind === 'cancel') return { $case: 'cancelRequest', value: { watchId: ask.id } };
   return { $case: 'progressRequest', value: {} };
@@ -183,7 +183,7 @@ const REFUSALS: Readonly<Record<string, WatchRefusal>> = {
 };
 
 /** Converts a gRPC watch response to plain data. Throws if the response violates the protocol. */
-function responseFrom(response: WatchResponse): WatchTold {
+function responseFrom(response: WatchResponse): SimWatchResponse {
   const { watchId, created, canceled, compactRevision, cancelReason, fragment, events, header } = response;
   if (header === undefined) throw new Error('a watch response without a header');
   const revision = Number(header.revision);

@@ -14,7 +14,7 @@ import type { AnswerChecks } from '../checks/answers.js';
 import type { Trace } from './trace.js';
 import type { VirtualTime } from './virtual-time.js';
 import { type Outlet, type ServedWatch, SimWatchStream } from './watch-stream.js';
-import type { WatchConnection, WatchListener, WatchTarget, WatchTold, WatchWish } from './watch-ports.js';
+import type { WatchConnection, WatchListener, WatchTarget, SimWatchResponse, SimWatchOptions } from './watch-ports.js';
 import { GrpcWatch } from './grpc-watch.js';
 
 export interface WatchEndpointParts {
@@ -45,7 +45,7 @@ export class WatchEndpoint implements WatchTarget {
     return this.#parts.kv.watchers;
   }
 
-  open(listener: WatchListener, options: WatchWish): WatchConnection {
+  open(listener: WatchListener, options: SimWatchOptions): WatchConnection {
     const { process, time, random, isLost } = this.#parts;
     const stream = new SimWatchStream(listener, {
       process,
@@ -72,16 +72,16 @@ export class WatchEndpoint implements WatchTarget {
     this.#streams.clear();
   }
 
-  #serve(outlet: Outlet, options: WatchWish): ServedWatch {
+  #serve(outlet: Outlet, options: SimWatchOptions): ServedWatch {
     const { process, random } = this.#parts;
     const stream = new CheckedStream(this.#parts);
     const served = options.isWire
       ? new GrpcWatch({ source: stream, outlet, process, random, options })
       : new DirectWatch(stream, outlet);
     return {
-      ask: (ask) => {
+      request: (ask) => {
         stream.requests += 1;
-        served.ask(ask);
+        served.request(ask);
       },
       drained: () => {
         stream.check();
@@ -92,7 +92,7 @@ export class WatchEndpoint implements WatchTarget {
     };
   }
 
-  #beforeSend(response: WatchTold): boolean {
+  #beforeSend(response: SimWatchResponse): boolean {
     const { process, beforeResponse, checks, id, trace } = this.#parts;
     if (process.isEnded) return false;
     beforeResponse();
@@ -157,7 +157,7 @@ class CheckedStream implements WatchSource {
   }
 }
 
-function describeResponse(response: WatchTold): string {
+function describeResponse(response: SimWatchResponse): string {
   const { kind, revision } = response;
   if (kind === 'refused') return `refused, ${response.reason}`;
   const rest = {
@@ -170,6 +170,6 @@ function describeResponse(response: WatchTold): string {
   return `${response.watchId} ${kind} at revision ${revision}${rest}`;
 }
 
-function describeEvent({ type, kv }: Extract<WatchTold, { kind: 'events' }>['events'][number]): string {
+function describeEvent({ type, kv }: Extract<SimWatchResponse, { kind: 'events' }>['events'][number]): string {
   return `${type} ${JSON.stringify(kv.key)}@${kv.modRevision}`;
 }

@@ -4,13 +4,13 @@
 import type { WatchOutput, WatchRefusal, WatchSpec } from '../../../server/member/member.js';
 import type { Event } from '../../../server/state/model/result.js';
 
-export type WatchAsk =
+export type SimWatchRequest =
   /** If `id` is 0n, the member assigns the watch ID. */
   | { readonly kind: 'create'; readonly spec: WatchSpec; readonly id: bigint }
   | { readonly kind: 'cancel'; readonly id: bigint }
   | { readonly kind: 'progress' };
 
-export type WatchTold =
+export type SimWatchResponse =
   | Extract<WatchOutput, { readonly kind: 'created' | 'progress' | 'canceled' }>
   | { readonly kind: 'refused'; readonly reason: WatchRefusal; readonly revision: number }
   | {
@@ -26,7 +26,7 @@ export type WatchTold =
 export const UNKNOWN_SUB = -1;
 
 /** Transport settings of one simulated watch stream. */
-export interface WatchWish {
+export interface SimWatchOptions {
   /** If true, the stream goes through the gRPC Watch service. Otherwise it reads directly from the member. */
   readonly isWire: boolean;
   /** Flow-control window: the member stops sending when this many responses are in flight or unread. */
@@ -38,14 +38,14 @@ export interface WatchWish {
 }
 
 export interface WatchListener {
-  told(told: WatchTold): void;
+  onResponse(told: SimWatchResponse): void;
   /** Called when the stream has ended. No more responses follow. */
-  broken(why: string): void;
+  onBroken(why: string): void;
 }
 
 /** The client's end of a watch stream. The caller that opened it must close it. */
 export interface WatchConnection {
-  ask(ask: WatchAsk): void;
+  request(ask: SimWatchRequest): void;
   /** Set to false to stop reading responses, which causes backpressure. */
   isReading: boolean;
   /** Closes the stream. The client gets no more callbacks; the member learns of it later, or never. */
@@ -54,7 +54,7 @@ export interface WatchConnection {
 
 /** A running member that accepts watch streams. */
 export interface WatchTarget {
-  open(listener: WatchListener, options: WatchWish): WatchConnection;
+  open(listener: WatchListener, options: SimWatchOptions): WatchConnection;
   /** The current number of watchers on the member. */
   readonly watchers: number;
 }

@@ -6,13 +6,13 @@ import type { Random } from '../../../server/lib/random.js';
 import { longTail } from '../plan/draws.js';
 import type { SimProcess } from './member-clock.js';
 import { UNITS_PER_MS, type VirtualTime } from './virtual-time.js';
-import type { WatchAsk, WatchConnection, WatchListener, WatchTold } from './watch-ports.js';
+import type { SimWatchRequest, WatchConnection, WatchListener, SimWatchResponse } from './watch-ports.js';
 
 const LATENCY_MS = { from: 0.1, to: 2 } as const;
 
 /** The member's end of a watch stream. Its methods must be called inside the member's process. */
 export interface ServedWatch {
-  ask(ask: WatchAsk): void;
+  request(ask: SimWatchRequest): void;
   /** Signals that the flow-control window has room again. */
   drained(): void;
   /** Signals that the client has disconnected. */
@@ -25,7 +25,7 @@ export interface ServedWatch {
 export interface Outlet {
   readonly hasRoom: boolean;
   /** Sends a response even if the window is full, so that a batch is never cut short. */
-  send(told: WatchTold): void;
+  send(told: SimWatchResponse): void;
   /** Ends the stream from the member's side. */
   end(why: string): void;
 }
@@ -38,7 +38,7 @@ export interface SimWatchStreamParts {
   /** Randomly decides whether the stream breaks at the current message. */
   isLost(): boolean;
   /** Called before the member sends a response. Returns false if the member crashed at that point. */
-  beforeSend(told: WatchTold): boolean;
+  beforeSend(told: SimWatchResponse): boolean;
   readonly over: (stream: SimWatchStream) => void;
 }
 
@@ -54,7 +54,7 @@ export class SimWatchStream implements WatchConnection, Outlet {
   /** Arrival time of the latest message in each direction. Later messages never arrive before it. */
   readonly #arrivals = { up: 0, down: 0 };
   /** Responses that have arrived and that the client has not read yet. */
-  readonly #waiting: WatchTold[] = [];
+  readonly #waiting: SimWatchResponse[] = [];
   #unread = 0;
   /** The number of responses that the client has read since its last window update. */
   #taken = 0;
@@ -73,10 +73,10 @@ export class SimWatchStream implements WatchConnection, Outlet {
 
   // Client side
 
-  ask(ask: WatchAsk): void {
+  request(ask: SimWatchRequest): void {
     if (this.#isClosed || this.#isBroken) return;
     if (this.#parts.isLost()) this.#break();
-    else this.#up(() => this.#served?.ask(ask));
+    else this.#up(() => this.#served?.request(ask));
   }
 
   get isReading(): boolean {
@@ -99,7 +99,7 @@ export class SimWatchStream implements WatchConnection, Outlet {
     return this.#unread < this.#parts.window;
   }
 
-  send(told: WatchTold): void {
+  send(told: SimWatchResponse): void {
     if (!this.#parts.beforeSend(told) || this.#isClosed || this.#isBroken) return;
     this.#unread += 1;
     if (this.#parts.isLost()) this.#break();
@@ -137,7 +137,7 @@ export class SimWatchStream implements WatchConnection, Outlet {
     this.#parts.over(this);
   }
 
-  #arrive(told: WatchTold): void {
+  #arrive(told: SimWatchResponse): void {
     this.#waiting.push(told);
     this.#read();
   }
@@ -147,7 +147,7 @@ export class SimWatchStream implements WatchConnection, Outlet {
       const told = this.#waiting.shift();
       if (told === undefined) return;
       this.#consumed();
-      this.#listener.told(told);
+      this.#listener.onResponse(told);
     }
   }
 
@@ -166,7 +166,7 @@ export class SimWatchStream implements WatchConnection, Outlet {
   #notifyBroken(why: string): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#listener.broken(why);
+    this.#listener.onBroken(why);
   }
 
   #up(arrive: () => void): void {

@@ -97,7 +97,7 @@ export interface Holding {
 export type HeldEnd = 'released' | 'forced' | 'lost';
 
 /** The access that an acquire request needs on one name. */
-export interface Room {
+export interface AccessRequest {
   readonly mode: 'exclusive' | 'shared';
   readonly weight: number;
   /** The total number of permits, or 0 for unlimited. */
@@ -114,11 +114,11 @@ export interface GuardedTxn {
 /** Compares what SDK clients believe they hold with the committed log, and answers queries about the true history. */
 export interface HeldRecords {
   /** Starts tracking a holding. It is checked as soon as the log ends its grant. */
-  hold(holding: Holding): void;
+  track(holding: Holding): void;
   /** Stops tracking a holding that its client no longer uses. */
-  letGo(holding: Holding): void;
+  untrack(holding: Holding): void;
   /** Checks now that the state which the SDK reports for the grant is safe and self-consistent. */
-  look(holding: Holding): void;
+  check(holding: Holding): void;
   /** Checks the holdings of a process that has just resumed, before any of its overdue timers run. */
   resumed(process: string): void;
   processEnded(process: string): void;
@@ -130,7 +130,7 @@ export interface HeldRecords {
    * Returns whether any of the names was unavailable or had waiters at some time from `fromMs` to `toMs` (default:
    * now).
    */
-  wasTaken(names: readonly string[], room: Room, fromMs: number, toMs?: number): boolean;
+  wasTaken(names: readonly string[], room: AccessRequest, fromMs: number, toMs?: number): boolean;
   /** Returns the attempt and names that got this fencing token, or undefined if it was never issued. */
   grantOf(token: number): { readonly attempt: string; readonly names: readonly string[] } | undefined;
   /** Returns whether the SDK currently reports that the holder may rely on the grant. */
@@ -139,7 +139,7 @@ export interface HeldRecords {
    * Returns the first position at or after `from` where the name's sequence of observable states equals `text`, or
    * undefined if there is none yet.
    */
-  placeOf(name: string, text: string, from: number): number | undefined;
+  positionOf(name: string, text: string, from: number): number | undefined;
   /** Looks up a guarded transaction by the unique value that it puts. Returns undefined if it is not in the log. */
   guardedTxn(value: string): GuardedTxn | undefined;
   isGuardedWrite(revision: number): boolean;
