@@ -9,7 +9,7 @@ import { endOfPrefix, prefixRange, type WireRange } from './ranges.js';
 
 const SCAN_PAGE_KEYS = 1_000;
 const SCAN_PAGES_MAX = 50;
-/** Each namespace takes a connection of its own, one after another. */
+/** Limits the work of `cron ls`, which opens one connection per namespace, one after another. */
 const NAMESPACES_MAX = 100;
 const SCHEDULE_KEY = /^(.+)cron\/[^/]+\/(?:spec|last)$/s;
 
@@ -79,18 +79,18 @@ export async function scanNamespaces(
 }
 
 /**
- * Splits the rest of a range after the page from `first` to `last`. If one folder fills the page, the folder's `cron/` and the
- * keys after the folder get their own turns, so that a large folder does not use up the scan.
+ * Splits the rest of a range after the page from `first` to `last`. If one prefix fills the page, its `cron/` keys and
+ * the keys after the prefix are queued as separate ranges, so that a large prefix does not use up the scan.
  */
 function remainingRanges(first: Buffer, last: Buffer, rangeEnd: Buffer): readonly WireRange[] {
   const common = last.subarray(
     0,
     last.findIndex((byte, index) => byte !== first[index]),
   );
-  const folder = common.subarray(0, common.lastIndexOf('/') + 1);
+  const prefix = common.subarray(0, common.lastIndexOf('/') + 1);
   const next = Buffer.concat([last, Buffer.from([0])]);
   const isOpenEnded = rangeEnd.equals(Buffer.from([0]));
-  const cuts = [Buffer.concat([folder, Buffer.from('cron/')]), endOfPrefix(folder)].filter(
+  const cuts = [Buffer.concat([prefix, Buffer.from('cron/')]), endOfPrefix(prefix)].filter(
     (cut) => cut.compare(next) > 0 && (isOpenEnded || cut.compare(rangeEnd) < 0),
   );
   return [next, ...cuts].map((key, index) => ({ key, rangeEnd: cuts[index] ?? rangeEnd }));

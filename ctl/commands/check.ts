@@ -41,12 +41,12 @@ interface Verdict {
 export const load: Command = async ({ opts, output, cluster, signal }) => {
   const name = opts.oneOf('load', ['s', 'm', 'l', 'xl']) ?? 's';
   const asked = { ...loads[name], ms: opts.duration('time', 1_000) ?? LOAD_MS };
-  const folder = `${opts.text('key-prefix') ?? '/quoratectl-check'}/${randomUUID()}/`;
+  const prefix = `${opts.text('key-prefix') ?? '/quoratectl-check'}/${randomUUID()}/`;
   const target = await cluster();
   const client = await target.client();
   // The keys are attached to a lease, so they are deleted even if this command is killed.
   const lease = await client.lease.grant({ ttl: LEASE_MS });
-  const write = (number: number): Promise<unknown> => client.kv.put(`${folder}${number % KEYS}`, VALUE, { lease });
+  const write = (number: number): Promise<unknown> => client.kv.put(`${prefix}${number % KEYS}`, VALUE, { lease });
   // A first write reports errors such as missing permissions at once, instead of after the whole test.
   await write(0);
   const result = await applyLoad(asked, write, signal);
@@ -66,8 +66,8 @@ export const load: Command = async ({ opts, output, cluster, signal }) => {
   });
 };
 
-export const disk: Command = async ({ args: [folder = ''], opts, output, signal }) => {
-  const result = await probeDisk(folder, opts.duration('time', 1_000) ?? DISK_MS, signal).catch((error: unknown) => {
+export const disk: Command = async ({ args: [directory = ''], opts, output, signal }) => {
+  const result = await probeDisk(directory, opts.duration('time', 1_000) ?? DISK_MS, signal).catch((error: unknown) => {
     signal.throwIfAborted();
     throw new Failure('failed', `cannot write a test file: ${error instanceof Error ? error.message : String(error)}`);
   });
