@@ -1,7 +1,7 @@
 /**
- * Which storage engine a start uses. The prebuilt binding of RocksDB aborts the whole process when it is imported on a
- * Node release it was not built for, and no catch can help: so whether it can load is decided here, from facts that
- * need no import. Nothing here opens or changes anything.
+ * Chooses the storage engine at startup, without opening or changing anything. Importing RocksDB's prebuilt binding on
+ * an unsupported Node.js version aborts the process and cannot be caught, so this file decides whether the binding can
+ * load without importing it.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -14,14 +14,14 @@ import { DataDirectoryError } from './storage-errors.js';
 
 export type ProductionEngine = Exclude<EngineName, 'memory'>;
 
-/** What the choice depends on, so that a test can stand on any platform. */
+/** The platform facts that the choice of engine depends on. Tests pass fake ones. */
 export interface EngineHost {
   readonly platform: string;
   readonly arch: string;
-  /** As process.versions.node: 20.20.2. */
+  /** In the format of `process.versions.node`, such as "20.20.2". */
   readonly nodeVersion: string;
   readonly isMusl: boolean;
-  /** The folder of the package `rocksdb`; undefined when it is not installed. */
+  /** The directory of the `rocksdb` package, or undefined if it is not installed. */
   readonly rocksdbFolder: string | undefined;
   listFiles(folder: string): readonly string[];
 }
@@ -31,7 +31,7 @@ export function thisHost(): EngineHost {
     platform: process.platform,
     arch: process.arch,
     nodeVersion: process.versions.node,
-    // The test by which the binding's loader picks a prebuilt file.
+    // The binding's loader uses the same check to pick a prebuilt binary.
     isMusl: existsSync('/etc/alpine-release'),
     rocksdbFolder: rocksdbFolder(),
     listFiles,
@@ -40,14 +40,15 @@ export function thisHost(): EngineHost {
 
 export interface EngineChoice {
   readonly engine: ProductionEngine;
-  /** For the log line of a start. */
+  /** Why this engine was chosen, for the startup log. */
   readonly reason: string;
 }
 
 /**
- * `madeBy`: the engine that made the data directory, undefined for a new one. `auto` stays with it; in a new directory
- * it takes RocksDB where that can load, else classic-level. Throws EngineError UNSUPPORTED for an engine that cannot
- * load here, and DataDirectoryError WRONG_ENGINE for one that did not make the directory.
+ * Chooses the engine. `createdBy` is the engine that created the data directory, or undefined for a new directory.
+ * `auto` keeps that engine. For a new directory it picks RocksDB if that can load, and classic-level otherwise. Throws
+ * EngineError UNSUPPORTED if the engine cannot load, and DataDirectoryError WRONG_ENGINE if another engine created the
+ * directory.
  */
 export function chooseEngine(
   requested: 'auto' | ProductionEngine,
@@ -67,7 +68,10 @@ export function chooseEngine(
   return { engine: wanted, reason: requested === 'auto' ? 'it made the data directory' : 'it was asked for' };
 }
 
-/** `location`: see DataDirectory.engineLocation. Choose first: making RocksDB where it cannot load ends the process. */
+/**
+ * Creates an engine for the directory `location`. Call `chooseEngine` first: opening RocksDB on an unsupported platform
+ * aborts the process.
+ */
 export function createEngine(engine: ProductionEngine, location: string, options?: EngineOptions): Engine {
   switch (engine) {
     case 'rocksdb':
@@ -77,10 +81,10 @@ export function createEngine(engine: ProductionEngine, location: string, options
   }
 }
 
-/** Why RocksDB cannot load here, as the end of a sentence; undefined when it can. */
+/** Returns the reason why RocksDB cannot load on this host, or undefined if it can. */
 export function rocksdbRefusal(host: EngineHost): string | undefined {
   if (host.rocksdbFolder === undefined) return 'the package rocksdb is not installed';
-  // Built from source on this machine: one such file runs on every Node release from 18 on.
+  // A binding that was built from source runs on every Node.js version from 18 on.
   if (host.listFiles(join(host.rocksdbFolder, 'build', 'Release')).some(isBinding)) return undefined;
   const { platform, arch } = host;
   if (platform !== 'linux' || arch !== 'x64' || host.isMusl) {
@@ -96,7 +100,7 @@ export function rocksdbRefusal(host: EngineHost): string | undefined {
   return undefined;
 }
 
-/** Node 20.12 and every release from 21 on abort on the prebuilt binding. */
+/** Node.js 20.12, and all versions from 21 on, abort when they load the prebuilt binding. */
 function isTestedNode(version: string): boolean {
   const [major = 0, minor = 0] = version.split('.').map(Number);
   return major === 20 && minor >= 15;
@@ -110,7 +114,7 @@ function rocksdbFolder(): string | undefined {
   try {
     return dirname(createRequire(import.meta.url).resolve('rocksdb/package.json'));
   } catch {
-    return undefined; // Not installed: it is optional.
+    return undefined; // The optional dependency is not installed.
   }
 }
 
@@ -118,7 +122,7 @@ function listFiles(folder: string): readonly string[] {
   try {
     return readdirSync(folder);
   } catch {
-    return []; // No such folder holds no binding.
+    return []; // A missing directory contains no binding.
   }
 }
 

@@ -1,34 +1,34 @@
 /**
- * Writes, syncs and reads that the disk has not finished. One that never ends leaves a process that still answers, and is of no use to
- * anybody: only this shows it from outside.
+ * Tracks the writes, fsyncs and reads that are in flight, to detect a stalled disk. A member whose disk hangs still
+ * responds on the network, so the stall is not visible in any other way.
  */
 import type { Clock } from '../lib/clock.js';
 
-/** `isSynced`: what was written survives a power cut now. */
+/** Receives the duration of a completed write, and whether the write included an fsync. */
 type Ended = (ms: number, isSynced: boolean) => void;
 
 export class DiskCalls {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #ended: Ended;
-  /** The oldest first. */
+  /** The calls in flight, oldest first. */
   readonly #running = new Set<{ readonly sinceMs: number }>();
 
-  /** Of writes that an engine was given. */
+  /** The total bytes of keys and values that were passed to the engine. */
   writtenBytes = 0;
 
-  /** `ended` hears of each write of an engine that has ended well. */
+  /** `ended` is called after each successful engine write. */
   constructor(clock: Pick<Clock, 'now'>, ended: Ended = () => undefined) {
     this.#clock = clock;
     this.#ended = ended;
   }
 
-  /** For how long the oldest one has been running; 0 when none is. */
+  /** The age of the oldest call in flight, or 0 if there is none. */
   get longestMs(): number {
     const [oldest] = this.#running;
     return oldest === undefined ? 0 : this.#clock.now() - oldest.sinceMs;
   }
 
-  /** Answers with the call itself. */
+  /** Tracks `call` until it settles, and returns the same promise. */
   watch<T>(call: Promise<T>): Promise<T> {
     const running = { sinceMs: this.#clock.now() };
     this.#running.add(running);
@@ -37,7 +37,7 @@ export class DiskCalls {
     return call;
   }
 
-  /** The same for a write of an engine. */
+  /** Tracks an engine write, and reports its duration if it succeeds. */
   async write(call: Promise<void>, isSynced: boolean): Promise<void> {
     const begunAt = this.#clock.now();
     await this.watch(call);

@@ -1,8 +1,8 @@
 /**
- * MemberStore on an Engine. It knows where every record stands and that records which belong together share a batch;
- * the engine keeps the batches in order. open-member-store.ts makes it, on a data directory that has been checked.
+ * Implements MemberStore on an Engine. It puts records that must change atomically into one batch, and relies on the
+ * engine to keep batches in order. open-member-store.ts creates it after validating the data directory.
  *
- * Invariant: logStart.index <= applied.index <= lastIndex, on disk and here, after every batch.
+ * Invariant: logStart.index <= applied.index <= lastIndex, on disk and in memory, after every batch.
  */
 import { assert } from '../lib/assert.js';
 import type { Entry, HardState, LogIndex, SnapshotMeta } from '../raft/types.js';
@@ -29,20 +29,22 @@ import { decodeRevisionRecord, StateScan } from './state-scan.js';
 import { newOrigin, StateSums, type StateSum } from './state-hash.js';
 import { isDamage, SnapshotError, StorageCorruptionError } from './storage-errors.js';
 
-/** What open-member-store.ts has read and checked already. */
+/** The metadata that open-member-store.ts has already read and validated. */
 export interface OpenedMember extends MemberIdentity {
   readonly boot: number;
   readonly hardState: HardState;
   readonly active: ActiveGeneration;
   readonly version: StoreVersion;
-  /** The highest feature level that this release knows. */
+  /** The highest feature level that this release supports. */
   readonly knownLevel: number;
 }
 
-/** Records behind the log start that one save deletes on the side; a long trim takes several saves. */
+/** The most trimmed log entries that one save deletes. A long trim is spread over several saves. */
 const TRIM_ENTRIES_PER_SAVE = 1000;
 const COPIED_ENTRIES_PER_WRITE = 1000;
-/** A new cluster begins after this index at most, and its first entry writes nothing. */
+/**
+ * A newly bootstrapped cluster's log starts after an index no higher than this, and its first entry changes no state.
+ */
 const FOUNDING_INDEX_MAX = 1;
 
 export class EngineMemberStore implements MemberStore {
@@ -54,23 +56,23 @@ export class EngineMemberStore implements MemberStore {
   #version: StoreVersion;
   #isLoaded = false;
   #generation: number;
-  /** Higher than every generation that the engine holds anything of. */
+  /** The generation for the next received snapshot. It is higher than any generation that has keys in the engine. */
   #nextGeneration: number;
   #hardState: HardState;
   #logStart: SnapshotMeta;
-  /** Log records up to here are gone from the engine. Behind logStart while a long trim is under way. */
+  /** Log entries up to this index are deleted from the engine. It lags behind `logStart` during a long trim. */
   #trimmedTo: LogIndex;
   #lastIndex: LogIndex = 0;
   #applied: AppliedPoint = { index: 0, term: 0, conf: { voters: [], learners: [] }, revision: 0, level: 0 };
-  /** Said in this life. */
+  /** The index passed to `markDiverged` since the store was opened, or 0. */
   #refutedIndex: LogIndex = 0;
-  /** What a crash surely leaves: the log may be trimmed up to here. */
+  /** The highest applied index that is known to be fsynced. The log may be trimmed up to it. */
   #durableAppliedIndex: LogIndex = 0;
   #writer: EngineSnapshotWriter | undefined;
   #staged: StagedSnapshot | undefined;
   #savesInFlight = 0;
   #lastSave: Promise<void> = Promise.resolve();
-  /** A save that is encoded in slices, and those that came after it: one begins when the one before has ended. */
+  /** The tail of the queue of saves that starts with a large, sliced save. Queued saves run one at a time, in order. */
   #lastAfterLarge: Promise<void> | undefined;
 
   constructor(engine: Engine, opened: OpenedMember, host: StateHost = {}) {
@@ -94,7 +96,7 @@ export class EngineMemberStore implements MemberStore {
     this.#applied = applied;
     this.#lastIndex = entries.at(-1)?.index ?? this.#logStart.index;
     this.#checkPointers(entries);
-    // The engine has written everything it recovered to new, synced files.
+    // When it opened, the engine wrote all that it recovered to new, fsynced files.
     this.#durableAppliedIndex = this.#applied.index;
     this.#isLoaded = true;
     const { clusterId, memberId, boot } = this.#opened;
@@ -108,7 +110,7 @@ export class EngineMemberStore implements MemberStore {
     const content = { entries: batch.entries ?? [], writes: batch.state?.writes ?? [] };
     const isSliced = isLarge(content);
     if (!isSliced && this.#lastAfterLarge === undefined) return this.#save(batch, sync);
-    // Nothing of the batch counts before all of it is encoded.
+    // The store's state does not change until the whole batch is encoded.
     const encoded = async (): Promise<EncodedBatch> => encodeInSlices(this.#generation, content, this.#host.pause);
     const before = this.#lastAfterLarge ?? Promise.resolve();
     const save = before.then(async () => this.#save(batch, sync, isSliced ? await encoded() : undefined));
@@ -121,7 +123,7 @@ export class EngineMemberStore implements MemberStore {
     return save;
   }
 
-  /** `encoded`: of a large batch. */
+  /** Writes one batch. `encoded` holds the operations of a large batch that was encoded in advance. */
   async #save(batch: SaveBatch, sync: boolean, encoded?: EncodedBatch): Promise<void> {
     assert(this.#isLoaded, 'save before load');
     const ops: EngineOp[] = [];
@@ -288,7 +290,9 @@ export class EngineMemberStore implements MemberStore {
     await this.#engine.close();
   }
 
-  /** State, log and log start switch together. `lastIndex`: of the log that stands there already. */
+  /**
+   * Switches state, log and log start to the snapshot's generation atomically. `lastIndex` ends that generation's log.
+   */
   async #install(
     { generation, applied, sum }: StagedSnapshot,
     hardState: HardState,
@@ -310,12 +314,12 @@ export class EngineMemberStore implements MemberStore {
     this.#cleaner.cleanLater(keys.logRange(old, 0));
   }
 
-  /** Every batch carries it whole: a block that the engine loses cannot bring an older vote back behind newer entries. */
+  /** Adds the full hard state to every batch, so that a lost WAL block cannot pair newer entries with an older vote. */
   #saveHardState(ops: EngineOp[], hardState: HardState = this.#hardState): void {
     const { term, vote, commit } = this.#hardState;
-    assert(hardState.term >= term, 'the term goes back', { from: term, to: hardState.term });
+    assert(hardState.term >= term, 'the term must not decrease', { from: term, to: hardState.term });
     assert(hardState.term > term || vote === 0n || hardState.vote === vote, 'a second vote in one term', { term });
-    assert(hardState.commit >= commit, 'the commit index goes back', { from: commit, to: hardState.commit });
+    assert(hardState.commit >= commit, 'the commit index must not decrease', { from: commit, to: hardState.commit });
     this.#hardState = hardState;
     ops.push(hardStateOp(hardState));
   }
@@ -327,7 +331,7 @@ export class EngineMemberStore implements MemberStore {
       first: first.index,
       lastIndex: this.#lastIndex,
     });
-    assert(first.index > this.#applied.index, 'entries replace what is applied', {
+    assert(first.index > this.#applied.index, 'entries would overwrite applied entries', {
       first: first.index,
       applied: this.#applied.index,
     });
@@ -369,7 +373,9 @@ export class EngineMemberStore implements MemberStore {
     return statePut(this.#generation, keys.appliedSubkey, codec.encodeApplied(this.#applied, mark));
   }
 
-  /** In the batch that first holds the state of the level: an older release must never open it. */
+  /**
+   * Stores a raised feature level in the same batch as the first state at that level, so no older release can open it.
+   */
   #saveLevel(ops: EngineOp[], level: number): void {
     if (level <= this.#version.level) return;
     this.#version = { level, format: Math.max(this.#version.format, formatAt(level)) };
@@ -377,7 +383,7 @@ export class EngineMemberStore implements MemberStore {
   }
 
   #saveTrim(ops: EngineOp[], trimTo: SnapshotMeta): void {
-    assert(trimTo.index >= this.#logStart.index, 'the log start goes back', { to: trimTo.index });
+    assert(trimTo.index >= this.#logStart.index, 'the log start must not decrease', { to: trimTo.index });
     assert(trimTo.index <= this.#durableAppliedIndex, 'a trim beyond the durable state', {
       to: trimTo.index,
       durable: this.#durableAppliedIndex,
@@ -407,7 +413,7 @@ export class EngineMemberStore implements MemberStore {
     return this.#savesInFlight > 0 || this.#lastAfterLarge !== undefined;
   }
 
-  /** Resolves when reads see all that was saved up to now. */
+  /** Resolves when all earlier saves are visible to reads. */
   async #saved(): Promise<void> {
     await this.#lastAfterLarge;
     await this.#lastSave;
@@ -424,7 +430,7 @@ export class EngineMemberStore implements MemberStore {
     }
   }
 
-  /** What an interrupted snapshot, install or trim left behind. */
+  /** Deletes the keys that an interrupted snapshot transfer, snapshot install or log trim left behind. */
   async #dropLeftovers(): Promise<void> {
     const state = keys.stateRange(this.#generation);
     const log = keys.logRange(this.#generation, this.#logStart.index + 1);
@@ -449,8 +455,9 @@ export class EngineMemberStore implements MemberStore {
   }
 
   /**
-   * An older release wrote the state, or nothing was applied yet. Whoever joins has heard who the members are before it applies how they
-   * came, and writes less than the others did.
+   * Returns the initial hash for a state without one: an older release wrote it, or nothing was applied yet. Only
+   * initial members share origin 0. A joining member knows the membership before it applies the entries that created
+   * it, so it writes fewer records than its peers did and needs its own origin.
    */
   #firstSum({ index, conf }: AppliedPoint): StateSum {
     const isFounding = index <= FOUNDING_INDEX_MAX && conf.voters.length > 0;
@@ -475,7 +482,7 @@ export class EngineMemberStore implements MemberStore {
   }
 }
 
-/** Too many for the arguments of one push. */
+/** Appends in a loop, because `push(...more)` could exceed the limit on function arguments. */
 function pushAll(ops: EngineOp[], more: readonly EngineOp[]): void {
   for (const op of more) ops.push(op);
 }
@@ -484,11 +491,11 @@ function refuse(message: string, index: LogIndex): never {
   throw new StorageCorruptionError(message, index);
 }
 
-/** What of the log follows on a state that came from elsewhere. What contradicts it was never committed. */
+/** Returns the log entries after a received state, or none if the log conflicts with it: those were never committed. */
 function entriesAfter({ index, term }: AppliedPoint, { logStart, entries }: LoadedMember): readonly Entry[] {
   const place = index - logStart.index;
   if (place < 0) {
-    throw new SnapshotError('TOO_OLD', `a state of index ${index}, and the log begins after ${logStart.index}`);
+    throw new SnapshotError('TOO_OLD', `the snapshot is at index ${index}, but the log begins after ${logStart.index}`);
   }
   const own = place === 0 ? logStart : entries[place - 1];
   return own?.term === term ? entries.slice(place) : [];

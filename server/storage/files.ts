@@ -1,8 +1,8 @@
-/** The file calls that storage makes itself, beside those of the engines. */
+/** File system helpers of the storage layer. */
 import { open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** The sizes of the files in a folder, together. A file that goes away meanwhile counts as gone. */
+/** Returns the total size of the files in a directory. A file that is deleted meanwhile counts as 0 bytes. */
 export async function directoryBytes(folder: string): Promise<number> {
   const names = await readdir(folder);
   const sizes = await Promise.all(names.map((name) => fileBytes(join(folder, name))));
@@ -13,7 +13,7 @@ async function fileBytes(path: string): Promise<number> {
   return (await ifThere(stat(path)))?.size ?? 0;
 }
 
-/** Syncs every file of a folder, and the folder itself. */
+/** Fsyncs every file in a directory, and then the directory itself. */
 export async function syncFolder(folder: string): Promise<void> {
   // Windows syncs a file only through a handle with write access.
   const flags = process.platform === 'win32' ? 'r+' : 'r';
@@ -35,7 +35,7 @@ async function syncPath(path: string, flags: 'r' | 'r+'): Promise<void> {
   }
 }
 
-/** What `reading` answers; undefined when the file or folder is missing. */
+/** Returns the result of `reading`, or undefined if it fails with ENOENT. */
 export async function ifThere<T>(reading: Promise<T>): Promise<T | undefined> {
   try {
     return await reading;
@@ -54,7 +54,7 @@ export function isDiskFull(error: unknown): boolean {
   return code === 'ENOSPC' || code === 'EDQUOT';
 }
 
-/** As the system names it: ENOENT. */
+/** Returns the system error code of `error`, such as ENOENT. */
 export function codeOf(error: unknown): unknown {
   return error instanceof Error && 'code' in error ? error.code : undefined;
 }

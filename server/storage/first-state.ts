@@ -1,4 +1,4 @@
-/** What the disk of a member holds before its first entry. */
+/** The records that a new member writes before its first log entry. */
 import type { MemberRecord, StateWrite } from '../state/model/result.js';
 import * as codec from './codec/codec.js';
 import { appliedSubkey, metaKey } from './codec/keys.js';
@@ -10,10 +10,13 @@ import type { AppliedPoint } from './member-store.js';
 
 export const FIRST_GENERATION = 1;
 
-/** The log begins after an entry that nobody has: a member without the first state gets it as a snapshot, whatever its release. */
+/**
+ * The log start of a cluster whose initial state is not empty. No log has entry 1, so a new member of any release
+ * receives that state as a snapshot.
+ */
 export const COUNTED_START = { index: 1, term: 0 } as const;
 
-/** All but the state itself. */
+/** Returns the operations that write a new member's metadata and applied point, but not the rest of its state. */
 export function firstRecords(identity: MemberIdentity, applied: AppliedPoint): readonly EngineOp[] {
   const { index, term, conf, level } = applied;
   return [
@@ -29,7 +32,10 @@ export function memberWrite(member: MemberRecord): StateWrite {
   return { kind: 'member', member };
 }
 
-/** Whatever the state numbers, clients may still know from before. */
+/**
+ * Returns the writes that start all counters at `number`, because clients may know lower values from an earlier
+ * cluster.
+ */
 export function countedOn(number: number): readonly StateWrite[] {
   return [
     { kind: 'compacted', revision: number },

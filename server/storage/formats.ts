@@ -1,46 +1,46 @@
 /**
- * The formats of data directories and snapshots, and the migrations from one to the next. A release reads all older formats
- * and refuses newer ones.
+ * The format versions of data directories and snapshots, and the migrations between them. A release reads all older
+ * formats and rejects newer ones.
  *
- *   store 1, snapshot 1   commit ab26b6b
- *   store 2, snapshot 2   name the cluster's feature level: a release that does not know it refuses the rest. Written from
- *                         level 1 on, so that ab26b6b refuses them, too
+ *   store 1, snapshot 1   written by commit ab26b6b
+ *   store 2, snapshot 2   include the cluster's feature level, and a release rejects a level that it does not support.
+ *                         Written from level 1 on, so that ab26b6b rejects the data too
  *
- * A change of format is a feature like any other: it waits for its level, because no older release comes back after that.
+ * A format change is gated by a feature level like any other feature, because it rules out a downgrade.
  */
 import type { Engine } from './engine/engine.js';
 
 export const FIRST_FORMAT = 1;
 const LEVEL_FORMAT = 2;
 
-/** Of the state, as another member gets it. */
+/** The newest snapshot format that this release reads. */
 export const SNAPSHOT_FORMAT: number = LEVEL_FORMAT;
 
-/** The format that data of this level needs at least. */
+/** Returns the oldest format that can hold data of this feature level. */
 export function formatAt(level: number): number {
   return level === 0 ? FIRST_FORMAT : LEVEL_FORMAT;
 }
 
-/** A release that does not know both must not read the data. */
+/** The version of stored data. A release may read the data only if it supports both the format and the level. */
 export interface StoreVersion {
   readonly format: number;
-  /** The cluster's feature level, as this member last applied it. */
+  /** The cluster's feature level, as last applied by this member. */
   readonly level: number;
 }
 
 export interface Migration {
-  /** The format that it makes of the one before. */
+  /** The resulting format. The migration reads format `to - 1`. */
   readonly to: number;
-  /** The least level of the cluster at which it runs. */
+  /** The minimum feature level at which the migration runs. */
   readonly level: number;
-  /** Changes what is stored, at the start of a member. A crash may end it anywhere: then it runs again from its beginning. */
+  /** Rewrites the stored data at startup. After a crash it runs again from the beginning, so it must be idempotent. */
   readonly run: (engine: Engine) => Promise<void>;
 }
 
-/** Ascending by format, each one more than the one before. The first would make format 3. */
+/** The migrations in order of consecutive formats. The first one would produce format 3. */
 export const MIGRATIONS: readonly Migration[] = [];
 
-/** The newest store format that a release with these migrations reads. */
+/** Returns the newest store format that a release with these migrations can read. */
 export function newestFormat(migrations: readonly Migration[]): number {
   return migrations.at(-1)?.to ?? LEVEL_FORMAT;
 }

@@ -1,7 +1,7 @@
 /**
- * Reads the log of one generation at a start and checks all of it. The engines skip a damaged block of their own log
- * and keep what stands behind it, so a hole is possible; it is never taken for the end of the log, because cutting
- * there would forget entries that a quorum counts on.
+ * Reads and verifies the Raft log at startup. The engines skip a corrupt WAL block and keep the later ones, so the log
+ * can have a hole. A hole is reported as corruption and never treated as the end of the log, because truncating there
+ * would drop entries that a quorum relies on.
  */
 import type { Entry, LogIndex, SnapshotMeta } from '../raft/types.js';
 import { decodeStored } from './codec/codec.js';
@@ -13,7 +13,7 @@ import { StorageCorruptionError } from './storage-errors.js';
 
 const SLICE_ENTRIES = 1000;
 
-/** The entries after `logStart`. Throws StorageCorruptionError with the index of the first one missing or damaged. */
+/** Returns the entries after `logStart`. Throws StorageCorruptionError with the first missing or corrupt index. */
 export async function scanLog(engine: Engine, generation: number, logStart: SnapshotMeta): Promise<readonly Entry[]> {
   const entries: Entry[] = [];
   let previous: { readonly index: LogIndex; readonly term: number } = logStart;
@@ -45,7 +45,7 @@ function openEntry(key: Buffer, record: Buffer, expected: LogIndex): Entry {
   const what = `log entry ${index}`;
   const entry = decodeStored(decodeEntry, openRecord(key, record, what, index), what, index);
   if (entry.index !== index) {
-    throw new StorageCorruptionError(`${what} is corrupt: it says it is entry ${entry.index}`, index);
+    throw new StorageCorruptionError(`${what} is corrupt: it holds entry ${entry.index}`, index);
   }
   return entry;
 }

@@ -1,6 +1,6 @@
 /**
- * Everything one member keeps on disk, on top of an Engine: identity, hard state, log, replicated state, snapshots.
- * Interface first; ARCHITECTURE.md draws the key layout.
+ * The interface to a member's persistent data: identity, hard state, Raft log, replicated state and snapshots.
+ * codec/keys.ts describes the key layout.
  */
 import type { ConfState, Entry, HardState, LogIndex, SnapshotMeta } from '../raft/types.js';
 import type { DeleteCause, KeyValue, LeaseInfo, MemberRecord, Revision, StateWrite } from '../state/model/result.js';
@@ -11,48 +11,50 @@ import type { SessionRecord } from '../state/session/session-table.js';
 import type { EntryEnd, StateSums } from './state-hash.js';
 import type { Pause } from './engine/engine.js';
 
-/** What a start finds on disk, checked: CRC of every record, contiguous log, pointers in order, identity agreeing. */
+/** The data that is loaded at startup, after checking record CRCs, log continuity, index order and identity. */
 export interface LoadedMember {
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** How often this data directory was opened, this time included: unique among all lives of this member. */
+  /** How many times the data directory has been opened, including this time. It identifies this run of the member. */
   readonly boot: number;
   readonly hardState: HardState;
-  /** The entry before the first one kept, with the configuration in force there. {0, 0} for a fresh log. */
+  /**
+   * The entry before the first retained one, with the configuration at that point. Index and term are 0 for a new log.
+   */
   readonly logStart: SnapshotMeta;
   readonly entries: readonly Entry[];
   readonly applied: AppliedPoint;
-  /** Other members had another state there: this one must not be served. */
+  /** Set if the state was found to differ from the peers' at this index. Such a state must not be served. */
   readonly refutedIndex?: LogIndex;
 }
 
-/** Written in one atomic batch with the state it stands for. */
+/** Identifies the last applied log entry. It is written in the same atomic batch as the state that it describes. */
 export interface AppliedPoint {
   readonly index: LogIndex;
   readonly term: number;
-  /** The configuration in force at `index`. */
+  /** The Raft configuration at `index`. */
   readonly conf: ConfState;
-  /** The store revision at `index`. */
+  /** The MVCC revision at `index`. */
   readonly revision: number;
-  /** The cluster's feature level at `index`: a release that does not know it must not read the state. */
+  /** The cluster's feature level at `index`. A release that does not support it must not read the state. */
   readonly level: number;
 }
 
-/** One Ready, or several merged ones: a single engine batch. */
+/** The changes of one or more Raft Readys, which are written as a single engine batch. */
 export interface SaveBatch {
   readonly hardState?: HardState;
-  /** Contiguous. Whatever stands in the log at or after the first one is replaced. */
+  /** Consecutive entries to append. They replace all stored entries from the first one's index on. */
   readonly entries?: readonly Entry[];
   readonly state?: AppliedBatch;
-  /** State writes that belong to no entry: the slices of a compaction. */
+  /** State writes that belong to no log entry, namely the incremental deletes of an MVCC compaction. */
   readonly maintenance?: readonly StateWrite[];
-  /** Drop the log up to this point, inclusive. Only behind an applied point that is already durable. */
+  /** Discards the log up to and including this entry. The state applied up to it must already be durable. */
   readonly trimTo?: SnapshotMeta;
 }
 
 export interface AppliedBatch {
   readonly writes: readonly StateWrite[];
-  /** One for each entry, up to `applied`. Without them the sum is known at the last one alone. */
+  /** The entry boundaries in `writes`, one per entry. Without them the state hash is recorded only at `applied`. */
   readonly ends?: readonly EntryEnd[];
   readonly applied: AppliedPoint;
 }
@@ -61,105 +63,111 @@ export interface StoredRevision {
   readonly revision: Revision;
   readonly tombstone: boolean;
   readonly kv: KeyValue;
-  /** Of a tombstone, unless an earlier release wrote it. */
+  /** Why the key was deleted. Set only on tombstones, and missing on those of older releases. */
   readonly cause?: DeleteCause;
 }
 
-/** What the state machine is rebuilt from, in slices. */
+/**
+ * A cursor over the stored state, from which the state machine is rebuilt. Read the kinds of records in the order of
+ * the methods. Each method returns up to `maxRecords` records, and an empty array when its kind is exhausted.
+ */
 export interface StateRecords {
   readonly applied: AppliedPoint;
-  /** -1 when never compacted. */
+  /** -1 if the state was never compacted. */
   readonly compactedRevision: number;
   readonly members: readonly MemberRecord[];
   /**
-   * Revision records in ascending order, up to `maxRecords` at a time; empty only at the end. Rejects with
-   * StorageCorruptionError on a damaged record and on a missing one: after the compacted revision there are no gaps.
+   * Returns the next revisions in ascending order. Rejects with StorageCorruptionError if a record is corrupt, or is
+   * missing after the compacted revision.
    */
   nextRevisions(maxRecords: number): Promise<readonly StoredRevision[]>;
-  /** The leases, up to `maxRecords` at a time; empty only at the end. They come after the last revision. */
   nextLeases(maxRecords: number): Promise<readonly LeaseInfo[]>;
-  /** All of sessions, after the last lease: each one before its replies. As many at a time; empty only at the end. */
+  /** Returns the next session records. A session comes before its replies. */
   nextSessions(maxRecords: number): Promise<readonly SessionRecord[]>;
-  /** All of grants, after the last record of sessions. As many at a time; empty only at the end. */
   nextGrants(maxRecords: number): Promise<readonly GrantRecord[]>;
-  /** Users and roles, after the last grant. As many at a time; empty only at the end. */
   nextAuth(maxRecords: number): Promise<readonly AuthRecord[]>;
-  /** The alarms, after the last record of users and roles. As many at a time; empty only at the end. */
   nextAlarms(maxRecords: number): Promise<readonly Alarm[]>;
   close(): Promise<void>;
 }
 
-/** A consistent cut of the replicated state, to stream to a member that is far behind. */
+/** A consistent snapshot of the replicated state, to be streamed to a peer that is too far behind for the log. */
 export interface SnapshotReader {
   readonly meta: SnapshotMeta;
-  /** The next chunk, already framed and checksummed, at most `chunkBytesMax` plus one record; undefined at the end. */
+  /** Returns the next framed and checksummed chunk of at most CHUNK_BYTES_MAX bytes, or undefined at the end. */
   nextChunk(): Promise<Buffer | undefined>;
   close(): Promise<void>;
 }
 
-/** The replicated state as the file that etcd restores. */
+/** A backup of the replicated state in etcd's snapshot file format. */
 export interface BackupReader {
-  /** Of the store, as of the backup. */
+  /** The MVCC revision of the backup. */
   readonly revision: number;
-  /** Of the file, without the checksum at its end. */
+  /** The size of the file without its trailing checksum. */
   readonly bytes: number;
-  /** Each becomes a message, and is there until the next one is asked for. */
+  /** The file in chunks, one per response message. A chunk is valid until the next one is requested. */
   readonly pieces: AsyncIterable<Buffer>;
   close(): Promise<void>;
 }
 
-/** Receives a snapshot beside the live state. Nothing is visible before `SaveBatch`-like installation by the store. */
+/** Stages an incoming snapshot next to the live state. Nothing becomes visible until the store installs it. */
 export interface SnapshotWriter {
   /**
-   * Chunks in order; a chunk belongs to the writer from the call on. Rejects with SnapshotError on a bad checksum, a gap,
-   * an unknown format or a size lie, and from then on every later call does.
+   * Writes the next chunk and takes ownership of its buffer. Rejects with SnapshotError on a bad checksum, a missing
+   * chunk, an unknown format or a wrong size. After that, all later calls reject too.
    */
   writeChunk(chunk: Buffer): Promise<void>;
-  /** Verifies the whole and makes it durable. After it the snapshot waits to be installed. */
+  /** Verifies that the snapshot is complete and makes it durable. It is then ready to be installed. */
   finish(): Promise<SnapshotMeta>;
-  /** Throws the received part away. Safe after any failure; after `finish` too, and without effect once installed. */
+  /**
+   * Discards the received data. Safe after a failure or after `finish`. Does nothing once the snapshot is installed.
+   */
   abort(): Promise<void>;
 }
 
-/** Reads see every save that was called before them, whether it has resolved or not. */
+/** A member's persistent storage. Reads see every earlier `save`, even one that has not resolved yet. */
 export interface MemberStore {
-  /** Once, before everything else. Rejects with StorageCorruptionError, naming the log index where there is one. */
+  /** Loads the hard state and the log. Call it once, before any other method. Rejects with StorageCorruptionError. */
   load(): Promise<LoadedMember>;
-  /** One atomic batch; synced when `sync`. Calls take effect in order. A rejection is fatal for the member. */
+  /** Writes one atomic batch, with fsync if `sync` is set. Saves take effect in call order. A failure is fatal. */
   save(batch: SaveBatch, options: { readonly sync: boolean }): Promise<void>;
-  /** Opens the replicated state for a rebuild. */
+  /** Opens a cursor over the whole replicated state, to rebuild the state machine. */
   openState(): Promise<StateRecords>;
-  /** Values of older revisions; undefined for one that a compaction has removed. Positional. */
+  /** Returns the records of `revisions` in the same order, with undefined for those that a compaction has removed. */
   readRevisions(revisions: readonly Revision[]): Promise<readonly (StoredRevision | undefined)[]>;
   /**
-   * Every revision record up to and including main revision `upTo`, ascending, at the moment of the call. With `from`,
-   * which is at least 1, only those from that main revision on; it takes no longer for what stands before.
+   * Opens a cursor over the revisions up to and including main revision `upTo`, as of this call. With `from` (at least
+   * 1), the scan seeks directly to that main revision.
    */
   scanRevisions(upTo: number, from?: number): Promise<StateRecords>;
   openSnapshot(): Promise<SnapshotReader>;
-  /** Reads the whole state once before it resolves. */
+  /** Opens a backup. It scans the whole state once before it resolves, to compute the layout of the file. */
   openBackup(): Promise<BackupReader>;
-  /** One at a time; a second one aborts the first. */
+  /** Starts to receive a snapshot, and aborts any previous one that is not installed yet. */
   receiveSnapshot(): Promise<SnapshotWriter>;
   /**
-   * Makes the finished snapshot the state of this member, in one synced batch with `hardState`: state, applied point
-   * and log start switch together; log entries beyond it are gone. A crash leaves the old or the new state.
+   * Installs the finished snapshot and `hardState` in one fsynced batch, and discards the whole log. State, applied
+   * point and log start switch atomically, so a crash leaves either the old or the new state.
    */
   installSnapshot(meta: SnapshotMeta, hardState: HardState): Promise<void>;
-  /** What the engine takes on its disk. */
+  /** Returns the engine's disk usage in bytes. */
   allocatedBytes(): Promise<number>;
-  /** As Engine.checkFiles. */
+  /** Scrubs the engine's table files. See `Engine.checkFiles`. */
   checkFiles(pause: Pause): Promise<void>;
-  /** Gives the disk back what was deleted. By itself an engine does that while it writes, and on a full disk nobody writes. */
+  /**
+   * Compacts the engine to free the space of deleted data. Engines compact only while writing, so not on a full disk.
+   */
   reclaim(): Promise<void>;
-  /** Sums up what `save` was given: they are ahead of the disk. */
+  /** The state hashes of recent log indexes. They include saves that have not reached the disk yet. */
   readonly sums: StateSums;
   /**
-   * Before the member runs: makes the finished snapshot its state, whatever it has applied itself. The log beyond it stays, and so
-   * does the vote, because the cluster counts on both. Rejects with SnapshotError when the log begins later than it ends.
+   * Replaces the state with the finished snapshot before the member starts, even if the member has applied more. The
+   * vote and the log entries after the snapshot are kept, because the cluster relies on both. Rejects with
+   * SnapshotError if the snapshot is older than the start of the log.
    */
   replaceState(loaded: LoadedMember): Promise<LoadedMember>;
-  /** Notes, synced, that other members have another state at `index`. It stays with this state, and goes with it. 0 takes it back. */
+  /**
+   * Durably marks the state as diverged from the peers' at `index`. Replacing the state, or passing 0, clears the mark.
+   */
   refute(index: LogIndex): Promise<void>;
   close(): Promise<void>;
 }

@@ -1,11 +1,11 @@
-/** Refuses data that this release cannot read, and brings older data to the newest format. */
+/** Rejects data that this release cannot read, and migrates older data to the newest format. */
 import { identityOp } from './codec/record-ops.js';
 import type { Engine } from './engine/engine.js';
 import type { Migration, StoreVersion } from './formats.js';
 import type { MemberIdentity } from './data-dir/identity.js';
 import { DataDirectoryError } from './storage-errors.js';
 
-/** Before any other record is read: their bytes may mean something else. */
+/** Throws if the data is too new. Call it before decoding any other record, whose encoding may have changed. */
 export function checkVersion({ format, level }: StoreVersion, known: StoreVersion): void {
   if (format > known.format) refuse(`format ${format}`, `format ${known.format}`);
   if (level > known.level) refuse(`feature level ${level}`, `level ${known.level}`);
@@ -17,7 +17,7 @@ or a newer one`;
   throw new DataDirectoryError('FORMAT_UNKNOWN', message);
 }
 
-/** Returns the format that the data has then. */
+/** Runs the pending migrations that the stored feature level allows, and returns the resulting format. */
 export async function migrate(
   engine: Engine,
   stored: MemberIdentity & StoreVersion,

@@ -1,10 +1,11 @@
 /**
- * Opens a member's store: checks whose data directory it is before and after the engine is open, runs the first boot,
- * and counts the boots. A directory that does not fit is refused and left as it is.
+ * Opens a member's store: verifies that the data directory belongs to this member and engine, initializes it on the
+ * first boot, and increments the boot count. A directory that does not match is rejected and left unchanged.
  *
- * First boot, and what a crash leaves:   identity `creating`   nothing was promised: the next start begins anew
- *                                        first state in engine  the next start finds it whole and goes on
- *                                        identity `ready`       from here on the engine must never be found empty
+ * The steps of the first boot, and the effect of a crash after each:
+ *   identity `creating`       nothing was acknowledged, so the next start initializes again
+ *   initial state in engine   the next start finds it complete and continues
+ *   identity `ready`          from now on, an empty engine means data loss
  */
 import { FEATURE_LEVEL } from '../lib/feature-level.js';
 import type { ConfState, HardState } from '../raft/types.js';
@@ -26,32 +27,32 @@ import { metaPut, stateOp } from './codec/record-ops.js';
 import { DAMAGE_ADVICE, DataDirectoryError, StorageCorruptionError } from './storage-errors.js';
 
 export interface OpenMemberStoreOptions extends StateHost {
-  /** Not opened yet. It is closed again when this rejects. */
+  /** An unopened engine. If `openMemberStore` rejects, it leaves the engine closed. */
   readonly engine: Engine;
   readonly identityFile: IdentityFile;
-  /** The ids that the founding flags give. The first boot takes them; later boots take those on the disk. */
+  /** The IDs derived from the bootstrap flags. The first boot stores them, and later boots use the stored IDs. */
   readonly identity: MemberIdentity;
-  /** What this start calls the member. A directory whose ids differ opens for the member of this name alone. */
+  /** The configured member name. If the stored IDs differ from `identity`, the stored name must match this one. */
   readonly name?: string;
-  /** What the first boot begins with; later boots ignore it. */
+  /** The initial configuration and members. Only the first boot uses them. */
   readonly bootstrap: MemberBootstrap;
-  /** Data of a higher feature level is refused. Default: the level of this release. */
+  /** Data of a higher feature level is rejected. Default: the level of this release. */
   readonly knownLevel?: number;
-  /** Default: those of this release. */
+  /** Default: the migrations of this release. */
   readonly migrations?: readonly Migration[];
 }
 
 export interface MemberBootstrap {
-  /** Empty for a member that waits for its cluster to add it. */
+  /** The initial Raft configuration. Empty for a member that joins an existing cluster. */
   readonly conf: ConfState;
   readonly members: readonly MemberInfo[];
-  /** The cluster counts on from here, as if it had done and compacted so much. Default: it begins as etcd's. */
+  /** The initial value of the revision and the other counters. Lower revisions count as compacted. Default: 1. */
   readonly firstNumber?: number;
 }
 
 const NO_FOUNDERS: Founders = new Map();
 
-/** Rejects with DataDirectoryError, StorageCorruptionError or EngineError. */
+/** Opens the engine and returns the store. Rejects with DataDirectoryError, StorageCorruptionError or EngineError. */
 export async function openMemberStore(options: OpenMemberStoreOptions): Promise<MemberStore> {
   const { engine, identityFile } = options;
   const stored = await readIdentity(identityFile);
@@ -78,7 +79,7 @@ function checkEngine(stored: StoredIdentity, engine: Engine): void {
   throw new DataDirectoryError('WRONG_ENGINE', message);
 }
 
-/** Undefined when both are of the same member. */
+/** Returns the error code for the first ID that differs, or undefined if the identities are equal. */
 function differenceOf(a: MemberIdentity, b: MemberIdentity): 'WRONG_CLUSTER' | 'WRONG_MEMBER' | undefined {
   if (a.clusterId !== b.clusterId) return 'WRONG_CLUSTER';
   return a.memberId === b.memberId ? undefined : 'WRONG_MEMBER';
@@ -88,20 +89,20 @@ function describeIds({ clusterId, memberId }: MemberIdentity): string {
   return `member ${hexId(memberId)} of cluster ${hexId(clusterId)}`;
 }
 
-/** The identity file and the database were made together: anything else is a mix of two directories. */
+/** Throws if the identity file and the database name different members, which means that two directories were mixed. */
 function checkFile(file: StoredIdentity | undefined, database: MemberIdentity): void {
-  // Nothing was promised from a directory whose first boot never ended.
+  // Until the first boot has finished, nothing was acknowledged, so a mismatch is harmless.
   if (file?.phase !== 'ready') return;
   const difference = differenceOf(file, database);
   if (difference === undefined) return;
-  const message = `identity.json is of ${describeIds(file)}, but the database beside it is of ${describeIds(database)}. \
+  const message = `identity.json belongs to ${describeIds(file)}, but the database beside it belongs to ${describeIds(database)}. \
 ${DAMAGE_ADVICE}`;
   throw new DataDirectoryError(difference, message);
 }
 
 /**
- * The ids come from flags that may change once there is data: URLs, the token, the list of members. The name tells
- * whether the directory is still this member's.
+ * Throws if the directory belongs to another member. The configured IDs derive from flags that may change later (URLs,
+ * cluster token, member list), so if the IDs differ, the member name decides.
  */
 async function checkOwner(options: OpenMemberStoreOptions, generation: number, stored: MemberIdentity): Promise<void> {
   const difference = differenceOf(stored, options.identity);
@@ -113,7 +114,7 @@ async function checkOwner(options: OpenMemberStoreOptions, generation: number, s
     record === undefined
       ? { name: '', peerUrls: [] }
       : codec.decodeStored(codec.decodeMember, openRecord(subkey, record, what), what);
-  // One that stopped before it could tell its name has none, or its address instead.
+  // A member that stopped before it published its name is stored without a name, or with its address as the name.
   const isNamed = found !== '' && !peerUrls.some((url) => url.endsWith(`://${found}`));
   if (options.name !== undefined && (options.name === found || !isNamed)) return;
   const message = `the data directory belongs to "${found}", ${describeIds(stored)}; this start is for \
@@ -124,7 +125,7 @@ async function checkOwner(options: OpenMemberStoreOptions, generation: number, s
 async function isFirstBoot(engine: Engine, stored: StoredIdentity | undefined): Promise<boolean> {
   const isEmpty = await isEngineEmpty(engine);
   if (isEmpty && stored?.phase === 'ready') {
-    const message = `the data directory is of member ${hexId(stored.memberId)}, but its ${engine.name} database is \
+    const message = `the data directory belongs to member ${hexId(stored.memberId)}, but its ${engine.name} database is \
 empty: its files were lost. ${DAMAGE_ADVICE}`;
     throw new DataDirectoryError('ENGINE_EMPTIED', message);
   }

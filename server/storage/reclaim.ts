@@ -1,11 +1,11 @@
-/** Gives the disk back what was deleted, on a disk that is nearly full. */
+/** Reclaims the space of deleted data on a nearly full disk, by compacting a key range in parts. */
 import type { Engine, KeyRange } from './engine/engine.js';
 
-/** What the engine writes anew in one go, before it deletes the old files. */
+/** The data per compaction. The engine needs this much free space, since it deletes the old files only afterwards. */
 const PART_BYTES = 64 * 1024 * 1024;
 const SLICE_ENTRIES = 1_000;
 
-/** Each part ends where so much has been read: how the keys are spread says nothing of what they take. */
+/** Compacts the range in parts of about `partBytes`. It scans for the boundaries, because keys do not predict sizes. */
 export async function compactInParts(engine: Engine, { gte, lt }: KeyRange, partBytes = PART_BYTES): Promise<void> {
   for (let from: Buffer | undefined = gte; from !== undefined; ) {
     const end: Buffer | undefined = await endOfPart(engine, { gte: from, lt }, partBytes);
@@ -14,9 +14,9 @@ export async function compactInParts(engine: Engine, { gte, lt }: KeyRange, part
   }
 }
 
-/** Undefined: the rest of the range is no more than a part. */
+/** Returns the key at which the first `partBytes` of the range end, or undefined if the range is smaller. */
 async function endOfPart(engine: Engine, range: KeyRange, partBytes: number): Promise<Buffer | undefined> {
-  // Closed before anything is compacted: it keeps the old files.
+  // The iterator must be closed before the compaction, because it keeps the old table files from being deleted.
   const iterator = engine.iterate(range);
   try {
     for (let bytes = 0; ; ) {

@@ -1,6 +1,7 @@
 /**
- * Reads the files of the data again and again, slowly: a disk can lose a bit that nobody asks for until the next start, when the other
- * members may have lost theirs as well. A member with damage has to stop, and its next start says what can be done.
+ * Scrubs the table files: verifies their checksums continuously and slowly in the background. Otherwise bit rot could
+ * go unnoticed until the next restart, when the peers' copies may be corrupt too. A member that finds corruption must
+ * stop, and its next start reports how to recover.
  */
 import type { Clock, Timer } from '../lib/clock.js';
 import { createDeferred } from '../lib/deferred.js';
@@ -8,9 +9,9 @@ import type { Logger } from '../lib/logger.js';
 import type { MemberStore } from './member-store.js';
 import { isDamage } from './storage-errors.js';
 
-/** Between two rounds. */
+/** The pause between two passes over the files. */
 const REST_MS = 15_000;
-/** Before each MiB, which takes 5 ms of processor time. So a round over 90 MiB ends within a minute. */
+/** The pause before each MiB, which takes 5 ms of CPU time to verify. A pass over 90 MiB takes under a minute. */
 const PAUSE_MS = 500;
 
 export interface FileCheckParts {
@@ -30,7 +31,7 @@ export class FileCheck {
     this.#parts = parts;
   }
 
-  /** Resolves with what is wrong, or never. */
+  /** Resolves with the error when corruption is found, and stays pending otherwise. */
   get damage(): Promise<unknown> {
     return this.#damage.promise;
   }
@@ -39,11 +40,11 @@ export class FileCheck {
     void this.#run();
   }
 
-  /** The engine can be closed then: whoever reads ends at its next pause. */
+  /** Stops scrubbing, so that the engine can be closed. A pass in progress ends at its next pause. */
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
-    this.#endPause?.(new Error('the member stops'));
+    this.#endPause?.(new Error('the member is stopping'));
   }
 
   async #run(): Promise<void> {
@@ -55,13 +56,13 @@ export class FileCheck {
       } catch (error) {
         if (this.#isStopped) return;
         if (isDamage(error)) return this.#damage.resolve(error);
-        logger.warn('cannot check the files of the data', { error });
+        logger.warn('failed to scrub the data files', { error });
       }
     }
   }
 
   async #pause(ms: number): Promise<void> {
-    if (this.#isStopped) throw new Error('the member stops');
+    if (this.#isStopped) throw new Error('the member is stopping');
     await new Promise<void>((resolve, reject) => {
       this.#endPause = reject;
       this.#timer = this.#parts.clock.setTimer(resolve, ms);

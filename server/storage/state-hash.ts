@@ -1,40 +1,43 @@
 /**
- * A rolling hash over the whole replicated state, for every applied index: a sum of what each write of each entry adds
- * (codec/write-term.ts).
+ * A rolling hash of the replicated state at each applied index. It is the 32-bit sum of one term per write (see
+ * codec/write-term.ts).
  *
- * Invariant: two members whose sums have one origin have the same sum at every index, as long as they apply the same. Batches, restarts, snapshots and the order of writes within an entry change nothing; and what a compaction
- * removes, which members do each at its own pace, is no part of it.
+ * Invariant: members that apply the same entries, and whose hashes have the same origin, have the same hash at every
+ * index. Batching, restarts, snapshots and the order of writes within an entry do not affect it. The deletes of a
+ * compaction are excluded, because each member performs them at its own pace.
  */
 import type { LogIndex } from '../raft/types.js';
 
-/** What has been applied, summed up. */
+/** The hash of all writes applied up to some log index. */
 export interface StateSum {
-  /** 0: counted since the cluster was founded. Else drawn by the member that began to count later. Others cannot be compared. */
+  /**
+   * Identifies where hashing began: 0 for cluster bootstrap, else see `newOrigin`. Only equal origins are comparable.
+   */
   readonly origin: number;
   readonly sum: number;
 }
 
-/** The state after one entry of a batch. */
+/** Marks the end of one log entry's writes in a batch. */
 export interface EntryEnd {
-  /** How many writes of the batch came up to here. */
+  /** The number of writes in the batch up to and including this entry. */
   readonly writes: number;
   readonly revision: number;
 }
 
-/** How many indexes back a sum is known: whoever asks may be behind by what was applied while its question travelled. */
+/** How many recent indexes keep their hash. A member may apply more entries while a hash request is in transit. */
 const RECENT = 8192;
 
 export class StateSums {
   #origin = 0;
   #sum = 0;
   #index: LogIndex = 0;
-  /** The first one of those without a gap that end at `index`. */
+  /** The start of the contiguous range of recorded indexes that ends at `#index`. */
   #oldest: LogIndex = 0;
-  /** By index, modulo RECENT. */
+  /** Ring buffers, indexed by log index modulo RECENT. */
   readonly #sums = new Uint32Array(RECENT);
   readonly #revisions = new Float64Array(RECENT);
 
-  /** The last one that is known. */
+  /** The latest log index with a hash. */
   get index(): LogIndex {
     return this.#index;
   }
@@ -43,17 +46,17 @@ export class StateSums {
     return { origin: this.#origin, sum: this.#sum };
   }
 
-  /** Undefined: not applied yet, or too long ago. */
+  /** Returns the hash at `index`, or undefined if that index is not applied yet or is too old. */
   at(index: LogIndex): StateSum | undefined {
     return this.#knows(index) ? { origin: this.#origin, sum: this.#sums[index % RECENT] ?? 0 } : undefined;
   }
 
-  /** The store revision there; 0 where `at` knows nothing. */
+  /** Returns the MVCC revision at `index`, or 0 if that index is not applied yet or is too old. */
   revisionAt(index: LogIndex): number {
     return this.#knows(index) ? (this.#revisions[index % RECENT] ?? 0) : 0;
   }
 
-  /** The state is one that was read or received. */
+  /** Resets the history to the hash of a state that was loaded from disk or received as a snapshot. */
   restart(
     { index, revision }: { readonly index: LogIndex; readonly revision: number },
     { origin, sum }: StateSum,
@@ -65,7 +68,7 @@ export class StateSums {
     this.#note(index, revision);
   }
 
-  /** The next entries, up to `last`. `terms`: one for each of their writes. */
+  /** Adds the applied entries that end at index `last`. `terms` has one hash term per write. */
   add(terms: readonly number[], ends: readonly EntryEnd[], last: LogIndex): void {
     let index = last - ends.length;
     if (index !== this.#index) this.#oldest = index + 1;
@@ -78,7 +81,10 @@ export class StateSums {
     this.#index = last;
   }
 
-  /** Counts on as a member does whose sum has another origin, and is this one at `index`: from now on the two can be compared. */
+  /**
+   * Adopts the origin of a peer's hash at `index`, by shifting all local hashes to match. Later hashes are then
+   * comparable.
+   */
   follow(index: LogIndex, { origin, sum }: StateSum): void {
     const own = this.at(index);
     if (own === undefined || origin === this.#origin) return;
@@ -98,7 +104,10 @@ export class StateSums {
   }
 }
 
-/** For a count that does not begin with the cluster. No other life of any member draws the same. */
+/**
+ * Returns an origin for a hash that does not start at bootstrap. It is derived from member ID and boot count to be
+ * unique.
+ */
 export function newOrigin({ memberId, boot }: { readonly memberId: bigint; readonly boot: number }): number {
   return Number(BigInt.asUintN(42, memberId)) * 1024 + 1 + (boot % 1023);
 }

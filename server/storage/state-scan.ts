@@ -1,5 +1,5 @@
 /**
- * Reads one cut of the replicated state, record by record, and checks it: every checksum, every decoding, and that no
+ * Reads a consistent view of the replicated state. It verifies the checksum and encoding of every record, and that no
  * revision after the compacted one is missing. It never writes.
  */
 import { assert } from '../lib/assert.js';
@@ -20,12 +20,12 @@ import { CRC_BYTES, damagedRecord, isIntact, openRecord } from './codec/record.j
 import { decodeSessionRecord } from './codec/session-records.js';
 import { StorageCorruptionError } from './storage-errors.js';
 
-/** Records of one engine read while the head of a cut is looked for. */
+/** Records per engine read while reading the head: the records that sort before the revisions. */
 const HEAD_SLICE = 64;
-/** The revision of a store in which nothing was ever written; it has no record. */
+/** The revision of an empty store. It has no record. */
 const FIRST_REVISION = 1;
 
-/** A revision as it is stored, with nothing checked but its checksum. */
+/** An undecoded revision record. */
 export interface PackedRevision {
   readonly revision: Revision;
   readonly record: Buffer;
@@ -35,11 +35,13 @@ export function decodeRevisionRecord(subkey: Buffer, record: Buffer): StoredRevi
   return unpacked(openRevision(subkey, 0, record, true));
 }
 
-/** `start`: where the subkey begins in `key`. A start reads millions of them, and a view of a part costs more than looking at it. */
+/**
+ * Parses the subkey at offset `start` of `key`. An offset avoids a subarray for each of millions of records at startup.
+ */
 function openRevision(key: Buffer, start: number, record: Buffer, isChecked: boolean): PackedRevision {
   const revision = revisionOf(key, start);
   if (revision === undefined) {
-    throw new StorageCorruptionError(`a state record stands under the unknown key ${hex(key.subarray(start))}`);
+    throw new StorageCorruptionError(`a state record is stored under the unknown key ${hex(key.subarray(start))}`);
   }
   if (isChecked && !isIntact(key, record, start)) throw damagedRecord(nameOf(revision));
   return { revision, record };
@@ -48,7 +50,7 @@ function openRevision(key: Buffer, start: number, record: Buffer, isChecked: boo
 export function unpacked({ revision, record }: PackedRevision): StoredRevision {
   const { tombstone, kv, cause } = decodedRevision(revision, record);
   if (kv.modRevision !== revision.main) {
-    throw new StorageCorruptionError(`${nameOf(revision)} is corrupt: it says it is ${kv.modRevision}`);
+    throw new StorageCorruptionError(`${nameOf(revision)} is corrupt: it holds revision ${kv.modRevision}`);
   }
   return cause === undefined ? { revision, tombstone, kv } : { revision, tombstone, kv, cause };
 }
@@ -69,7 +71,7 @@ export function decodeLeaseRecord(subkey: Buffer, record: Buffer): LeaseInfo {
   const what = `the lease ${hex(subkey)}`;
   const lease = decodeStored(decodeLease, openRecord(subkey, record, what), what);
   if (!subkey.equals(leaseSubkey(lease.id))) {
-    throw new StorageCorruptionError(`${what} is corrupt: it says it is ${lease.id}`);
+    throw new StorageCorruptionError(`${what} is corrupt: it holds lease ${lease.id}`);
   }
   return lease;
 }
@@ -86,9 +88,9 @@ export class StateScan implements StateRecords {
   readonly members: readonly MemberRecord[];
   readonly #iterator: EngineIterator;
   readonly #upTo: number;
-  /** Read already. */
+  /** Pairs that were read from the engine but not returned yet. */
   #ahead: readonly Pair[];
-  /** On its way while what was read before is looked at. */
+  /** The prefetch of the next pairs, which runs while the caller processes the current ones. */
   #coming: Promise<readonly Pair[]> | undefined;
   #last: Revision | undefined;
   #isAtEnd = false;
@@ -104,11 +106,11 @@ export class StateScan implements StateRecords {
     this.#iterator = source.iterator;
     this.#upTo = Math.min(source.upTo, head.applied.revision);
     this.#ahead = ahead;
-    // As if everything before had been read.
+    // Start the gap check as if all revisions before `from` had been read.
     if (source.from !== undefined) this.#last = { main: source.from - 1, sub: 0 };
   }
 
-  /** Takes the iterators over, also when it rejects. */
+  /** Reads the head of the state. Takes ownership of the iterators, and closes them on failure. */
   static async open(source: ScanSource): Promise<StateScan> {
     const { head: before, ...rest } = source;
     try {
@@ -126,7 +128,7 @@ export class StateScan implements StateRecords {
     return (await this.nextPacked(maxRecords)).map(unpacked);
   }
 
-  /** As nextRevisions, for whoever does not look into them. `isChecked` false: somebody reads the same records once more. */
+  /** Like `nextRevisions`, without decoding. Pass `isChecked` false to skip checksums that another pass verifies. */
   async nextPacked(maxRecords: number, isChecked = true): Promise<readonly PackedRevision[]> {
     if (this.#isAtEnd) return [];
     const pairs = await this.#nextPairs(maxRecords, stateTable.lease);
@@ -178,12 +180,12 @@ export class StateScan implements StateRecords {
     await this.#iterator.close();
   }
 
-  /** Those from the next one on that stand in a table before `endTable`. */
+  /** Returns up to `maxRecords` further pairs from the state tables before `endTable`. */
   async #nextPairs(maxRecords: number, endTable: number): Promise<readonly Pair[]> {
     if (this.#ahead.length === 0) {
       this.#ahead = await (this.#coming ?? this.#iterator.next(maxRecords));
       this.#coming = this.#ahead.length === 0 ? undefined : this.#iterator.next(maxRecords);
-      // Whoever asks next hears of it.
+      // Avoid an unhandled rejection. The call that awaits the prefetch reports the error.
       this.#coming?.catch(() => undefined);
     }
     const last = this.#ahead.at(-1);
@@ -199,8 +201,8 @@ export class StateScan implements StateRecords {
   }
 
   /**
-   * An engine that lost a block of its log holds the later ones all the same. Below the compacted revision gaps are
-   * normal; after it, each main revision has the records 0, 1, 2, ... and follows the one before.
+   * Throws if a revision is missing, as happens when the engine skips a lost WAL block. Gaps up to the compacted
+   * revision are normal. After it, main revisions are consecutive, and each has the sub revisions 0, 1, 2, ...
    */
   #checkNext(revision: Revision): void {
     const last = this.#last;
@@ -221,27 +223,29 @@ export class StateScan implements StateRecords {
     }
   }
 
-  /** Every revision after this one has its records. */
+  /** The history after this revision must be complete. */
   get #firstKept(): number {
     return Math.max(this.compactedRevision, FIRST_REVISION);
   }
 }
 
 interface StateSource {
-  /** Over the state of one generation: from its first key on, or with `from` the revisions from there on alone. */
+  /** Covers one generation's state from its first key, or, if `from` is set, only the revisions from `from` on. */
   readonly iterator: EngineIterator;
-  /** The first main revision that the iterator's range holds. */
+  /** The first main revision in the iterator's range. */
   readonly from?: number;
-  /** The last one. */
+  /** The last main revision to read. */
   readonly upTo: number;
 }
 
 export interface ScanSource extends StateSource {
-  /** With `from`: over what stands before all revisions. Opened after `iterator`, so that it is never the older one. */
+  /**
+   * With `from`: covers the records before the revisions. Create it after `iterator`, so that its view is not older.
+   */
   readonly head?: EngineIterator;
 }
 
-/** Reads up to the first revision, and answers with what it read of the revisions by then. */
+/** Reads the records before the first revision. Also returns, as `ahead`, the later pairs that were read with them. */
 async function readHead(
   iterator: EngineIterator,
 ): Promise<{ readonly head: Head & { applied: AppliedPoint }; readonly ahead: readonly Pair[] }> {
@@ -254,7 +258,7 @@ async function readHead(
   }
 }
 
-/** Answers how many of the pairs belong to the head: the revisions begin after them. */
+/** Decodes the leading pairs that sort before the revisions into `head`, and returns their count. */
 function takeHead(head: Head, pairs: readonly Pair[]): number {
   let taken = 0;
   for (const [key, record] of pairs) {
@@ -280,7 +284,7 @@ function takeHeadRecord(head: Head, subkey: Buffer, record: Buffer): void {
       head.members.push(decodeStored(decodeMember, openRecord(subkey, record, 'a member record'), 'a member record'));
       return;
     default:
-      throw new StorageCorruptionError(`a state record stands under the unknown key ${hex(subkey)}`);
+      throw new StorageCorruptionError(`a state record is stored under the unknown key ${hex(subkey)}`);
   }
 }
 

@@ -1,18 +1,20 @@
-/** Why a data directory, a record or a snapshot was refused. The texts are for the person who has to act on them. */
+/** Errors for rejected data directories, records, snapshots and backups. Their messages are written for operators. */
 import { EngineError } from './engine/engine.js';
 
-/** For data that cannot be used. An old copy of one member has forgotten votes and writes that its cluster counts on. */
+/**
+ * Recovery advice for unusable data. An old copy of a member is unsafe: it lacks votes and writes that peers rely on.
+ */
 export const DAMAGE_ADVICE = `If its cluster has a majority without this member, remove it there and add it again with an empty data \
-directory; never give it an old copy. If there is no majority, a member whose data is whole can go on alone: start it with \
---force-new-cluster. If there is no such member, keep this directory, and let \`quorate restore\` make another one from a backup`;
+directory; never start it from an old copy. If there is no majority, start a member whose data is intact with \
+--force-new-cluster. If there is no such member, keep this directory, and use \`quorate restore\` to create a new one from a backup`;
 
-/** A record that was written does not read back: the member must not serve from it. Never repaired by cutting. */
+/** A stored record is corrupt or missing. The member must not serve the data, and never repairs it by truncation. */
 export class StorageCorruptionError extends Error {
   override readonly name = 'StorageCorruptionError';
 
   constructor(
     message: string,
-    /** The log index at fault; undefined when the damage is elsewhere. */
+    /** The affected log index, or undefined if the corruption is not in the log. */
     readonly index?: number,
     options?: ErrorOptions,
   ) {
@@ -20,7 +22,7 @@ export class StorageCorruptionError extends Error {
   }
 }
 
-/** Something that was written does not read back. */
+/** Returns whether `error` reports corruption, either of a record or of the engine's files. */
 export function isDamage(error: unknown): error is StorageCorruptionError | EngineError {
   return error instanceof StorageCorruptionError || (error instanceof EngineError && error.code === 'CORRUPTION');
 }
@@ -38,7 +40,7 @@ export type DataDirectoryErrorCode =
   | 'IN_USE'
   | 'RESTORE_UNFINISHED';
 
-/** The data directory is not what this start expects. Nothing in it was changed. */
+/** The data directory cannot be used with this configuration or release. It was left unchanged. */
 export class DataDirectoryError extends Error {
   override readonly name = 'DataDirectoryError';
 
@@ -64,7 +66,7 @@ export type SnapshotErrorCode =
   | 'NO_SPACE'
   | 'ABORTED';
 
-/** The received snapshot is not whole or not ours. The live state is untouched; ask for another one. */
+/** A received snapshot cannot be used. The live state is unchanged, so the member can request another snapshot. */
 export class SnapshotError extends Error {
   override readonly name = 'SnapshotError';
 
@@ -79,7 +81,7 @@ export class SnapshotError extends Error {
 
 export type BackupErrorCode = 'UNREADABLE' | 'NO_CHECKSUM' | 'BAD_CHECKSUM' | 'DAMAGED' | 'NEWER_RELEASE' | 'TOO_LARGE';
 
-/** A backup cannot be restored. */
+/** A backup file cannot be restored. */
 export class BackupError extends Error {
   override readonly name = 'BackupError';
 

@@ -1,6 +1,6 @@
 /**
- * What every Engine promises, as one suite. Each implementation runs it with its own `EngineFixture`; a rule that only
- * one engine could keep does not belong here.
+ * The contract test suite of the Engine interface. Each implementation runs it with its own `EngineFixture`. Tests of
+ * engine-specific behavior belong elsewhere.
  */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { EngineError, engineLimits } from '../../server/storage/engine/engine.js';
@@ -13,7 +13,7 @@ import type {
 } from '../../server/storage/engine/engine.js';
 
 export interface EngineFixture {
-  /** A new engine object on the same disk each time; the first one finds it empty. */
+  /** Returns a new engine object on the same disk, which is initially empty. */
   create(): Engine;
   dispose(): Promise<void>;
 }
@@ -307,7 +307,7 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
     });
 
     describe('arguments', () => {
-      const notABuffer = new Uint8Array([1, 2, 3]) as Buffer; // What an untyped caller could pass.
+      const notABuffer = new Uint8Array([1, 2, 3]) as Buffer; // An untyped caller could pass this.
 
       test('refused ones change nothing and leave the engine usable', async () => {
         const tooLong = Buffer.alloc(engineLimits.keyBytesMax + 1);

@@ -1,4 +1,4 @@
-/** The three engines under one suite. */
+/** Runs the engine contract against the memory engine, classic-level and RocksDB. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,7 +15,7 @@ describeEngine('memory', async () => {
   const disk = new MemoryDisk();
   return { create: () => new MemoryEngine(disk), dispose: async () => undefined };
 });
-// Where its binding would abort the process, it is not even imported.
+// The RocksDB binding is never imported where it would abort the process.
 describe.skipIf(rocksdbRefusal(thisHost()) !== undefined)('where RocksDB loads', () => {
   describeEngine('rocksdb', () => onDisk((location) => new RocksdbEngine(location)));
 });
@@ -23,7 +23,7 @@ describeEngine('classic-level', () => onDisk((location) => new ClassicLevelEngin
 
 async function onDisk(create: (location: string) => Engine): Promise<EngineFixture> {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-engine-'));
-  // Two folders that do not exist yet: an engine makes what is missing.
+  // The engine must create both missing directories.
   const location = join(folder, 'missing', 'database');
   return { create: () => create(location), dispose: () => rm(folder, { recursive: true }) };
 }

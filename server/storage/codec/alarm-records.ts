@@ -1,4 +1,6 @@
-/** Alarms as records, checked: each must stand where it says it belongs. An alarm is the same in the log. */
+/**
+ * Encodes and decodes alarm records. Decoding checks that a record matches its key. Log entries use the same message.
+ */
 import * as wire from '@quorate/proto/quorate/internal/command.js';
 import type { Alarm, AlarmType } from '../../state/model/command.js';
 import { StorageCorruptionError } from '../storage-errors.js';
@@ -7,7 +9,7 @@ import { alarmSubkey } from './keys.js';
 import { wordAt } from './query-codec.js';
 import { openRecord } from './record.js';
 
-/** Where each word stands is its number on the wire. */
+/** Indexed by protobuf enum number. */
 const ALARM_TYPES: readonly AlarmType[] = ['noSpace', 'corrupt'];
 
 export function alarmToWire({ member, type, isOwn }: Alarm): wire.Alarm {
@@ -34,5 +36,5 @@ export function decodeAlarmRecord(subkey: Buffer, record: Buffer): Alarm {
     what,
   );
   if (subkey.equals(subkeyOfAlarm(alarm))) return alarm;
-  throw new StorageCorruptionError(`${what} is corrupt: it belongs elsewhere`);
+  throw new StorageCorruptionError(`${what} is corrupt: it is stored under the wrong key`);
 }

@@ -1,4 +1,4 @@
-/** Users and roles as records: our plain types to bytes and back. As in codec.ts. A permission is the same in the log. */
+/** Encodes and decodes the payloads of auth settings, users and roles. Log entries use the same permission message. */
 import type * as log from '@quorate/proto/quorate/internal/command.js';
 import * as wire from '@quorate/proto/quorate/internal/storage.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
@@ -40,7 +40,7 @@ export function decodeRole(payload: Buffer): RoleRecord {
   return { name, permissions: permissions.map(permissionFromWire) };
 }
 
-/** Where each word stands is its number on the wire. */
+/** Indexed by protobuf enum number. */
 const RIGHTS: readonly Right[] = ['read', 'write', 'readWrite'];
 
 export function permissionToWire({ key, rangeEnd, right }: Permission): log.Permission {

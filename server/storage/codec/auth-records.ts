@@ -1,4 +1,4 @@
-/** The records of users and roles, checked: each must stand where it says it belongs. */
+/** Decodes stored auth records, and checks that each record matches the key that it is stored under. */
 import type { AuthRecord } from '../../state/model/auth-records.js';
 import { StorageCorruptionError } from '../storage-errors.js';
 import { decodeAuthSettings, decodeRole, decodeUser } from './auth-codec.js';
@@ -11,11 +11,11 @@ export function isAuthTable(table: number | undefined): boolean {
 }
 
 export function decodeAuthRecord(subkey: Buffer, record: Buffer): AuthRecord {
-  const what = `the record of users and roles ${subkey.toString('hex')}`;
+  const what = `the auth record ${subkey.toString('hex')}`;
   const payload = openRecord(subkey, record, what);
   const decoded = decodeStored((bytes) => decodeAt(subkey, bytes), payload, what);
   if (subkey.equals(placeOf(decoded))) return decoded;
-  throw new StorageCorruptionError(`${what} is corrupt: it belongs elsewhere`);
+  throw new StorageCorruptionError(`${what} is corrupt: it is stored under the wrong key`);
 }
 
 function decodeAt(subkey: Buffer, payload: Buffer): AuthRecord {
@@ -27,7 +27,7 @@ function decodeAt(subkey: Buffer, payload: Buffer): AuthRecord {
     case stateTable.role:
       return { kind: 'putRole', role: decodeRole(payload) };
     default:
-      throw new RangeError('it stands under an unknown key');
+      throw new RangeError('it is stored under an unknown key');
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * The payloads of a member's records: our plain types to bytes and back. Protobuf types stop here. Decoders throw on
- * anything that these encoders cannot have written; `decodeStored` says where it stood.
+ * Encodes and decodes the payloads of stored records, so that protobuf types do not leak into the store. Decoders throw
+ * on input that the encoders cannot have produced, and `decodeStored` adds the record's name to the error.
  */
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
 import * as raftProto from '@quorate/proto/quorate/internal/raft.js';
@@ -14,17 +14,17 @@ import type { AppliedPoint } from '../member-store.js';
 import type { StateSum } from '../state-hash.js';
 import { StorageCorruptionError } from '../storage-errors.js';
 
-/** The generation that counts and the start of its log. */
+/** The generation of state and log that is in use (see keys.ts), and the entry after which its log starts. */
 export interface ActiveGeneration {
   readonly generation: number;
   readonly logStart: SnapshotMeta;
 }
 
-/** What is noted of a state besides its point. */
+/** The state hash and the divergence marker, which are stored in the same record as the applied point. */
 export interface StateMark {
-  /** Undefined: a release that does not count it wrote the state. */
+  /** Undefined if the state was written by a release that has no state hash. */
   readonly sum: StateSum | undefined;
-  /** Other members had another state there; 0: nobody has said so. */
+  /** The log index at which this member's state was found to differ from its peers', or 0 if it never was. */
   readonly refutedIndex: LogIndex;
 }
 
@@ -43,7 +43,7 @@ export interface SnapshotTrailer {
   readonly crc: number;
 }
 
-/** Runs a decoder on a payload whose checksum was right; what it still refuses is corruption too. */
+/** Decodes a payload whose checksum was valid, and reports a decoder error as corruption of the record `what`. */
 export function decodeStored<T>(decode: (payload: Buffer) => T, payload: Buffer, what: string, index?: number): T {
   try {
     return decode(payload);
@@ -52,7 +52,7 @@ export function decodeStored<T>(decode: (payload: Buffer) => T, payload: Buffer,
   }
 }
 
-/** For what is written with every request. */
+/** A reused encode buffer for the records that are written with every request. */
 const writer = new ReusedWriter(() => new BinaryWriter());
 
 export function encodeHardState({ term, vote, commit }: HardState): Uint8Array {
@@ -84,13 +84,13 @@ export function decodeApplied(payload: Buffer): AppliedPoint {
   return { index: safe(index), term: safe(term), conf: confFrom(conf), revision: safe(revision), level };
 }
 
-/** From the record of the applied point. */
+/** Decodes the state hash and the divergence marker from the applied point's record. */
 export function decodeMark(payload: Buffer): StateMark {
   const { sum, refutedIndex } = storageProto.AppliedPoint.decode(payload);
   return { sum: sum && sumFrom(sum), refutedIndex: safe(refutedIndex) };
 }
 
-/** As members exchange it, and as it is stored. */
+/** Converts a state hash to the protobuf message that is both stored and sent to peers. */
 export function sumMessage({ origin, sum }: StateSum): storageProto.StateSum {
   return { origin: BigInt(origin), sum };
 }
@@ -145,7 +145,7 @@ export function decodeActive(payload: Buffer): ActiveGeneration {
   };
 }
 
-/** In the first format there is no level. */
+/** The size of the identity record in store format 1, which has no feature level. */
 const FIRST_IDENTITY_BYTES = 20;
 
 export function encodeIdentity({ clusterId, memberId }: MemberIdentity, { format, level }: StoreVersion): Uint8Array {
@@ -162,7 +162,7 @@ export function decodeIdentity(payload: Buffer): MemberIdentity & StoreVersion {
   };
 }
 
-/** One number that is no message of its own: the boot count, the compacted revision. */
+/** Encodes a record that consists of one integer: the boot count or the compacted revision. */
 export function encodeNumber(value: number): Uint8Array {
   return uint64(BigInt(value));
 }
@@ -193,7 +193,7 @@ export function decodeSnapshotTrailer(payload: Buffer): SnapshotTrailer {
   };
 }
 
-/** As members exchange it, and as it is stored. */
+/** Converts snapshot metadata to the protobuf message that is both stored and sent to peers. */
 export function snapshotMetaMessage({ term, index, conf }: SnapshotMeta): raftProto.SnapshotMeta {
   return { term: BigInt(term), index: BigInt(index), conf: confMessage(conf) };
 }
@@ -212,7 +212,7 @@ export function confFrom(message: raftProto.ConfState | undefined): ConfState {
   return { voters: message.voters, learners: message.learners };
 }
 
-/** Every index, term and revision of ours is a safe integer from 0 on. */
+/** Converts an index, term or revision to a number. Throws RangeError unless it is a non-negative safe integer. */
 function safe(value: bigint): number {
   if (value < 0n || value > BigInt(Number.MAX_SAFE_INTEGER)) throw new RangeError(`${value} is not a safe integer`);
   return Number(value);

@@ -1,4 +1,4 @@
-/** What a member tells one that is about to join: the cluster, and its members as they are stored. */
+/** A member's description of its cluster, sent to a peer that is about to join or bootstrap. */
 import { DescribeReply } from '@quorate/proto/quorate/internal/peer.js';
 import type { MemberRecord } from '../../state/model/result.js';
 import type { Founders } from '../data-dir/bootstrap-disks.js';
@@ -6,7 +6,7 @@ import { memberFrom, memberMessage } from './codec.js';
 
 export interface Description {
   readonly clusterId: bigint;
-  /** Those that were removed as well. None: whoever answers is about to found the cluster. */
+  /** Includes removed members. Empty if the responding member has not bootstrapped the cluster yet. */
   readonly members: readonly MemberRecord[];
   readonly founders: Founders;
 }

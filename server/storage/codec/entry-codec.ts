@@ -1,7 +1,7 @@
 /**
- * Entries of the log as bytes: on the disk, and between members, where they travel as they are stored. Every write of a
- * client passes here several times on every member, so this is done by hand. What the generated code makes of the same
- * message is the measure, and the way for what is rare.
+ * Encodes Raft log entries, in the same format for the disk and for peers. The codec is hand-written because each
+ * client write passes through it several times on every member. It must match the generated protobuf code, which it
+ * falls back to for rare entries.
  */
 import * as raftProto from '@quorate/proto/quorate/internal/raft.js';
 import { safeInteger } from '../../lib/integers.js';
@@ -19,7 +19,7 @@ const kindCodes = {
   conf: raftProto.EntryKind.CONF,
 } as const;
 
-/** How many bytes writeEntry writes. */
+/** Returns the number of bytes that `writeEntry` writes. */
 export function entrySize(entry: Entry): number {
   const { term, index, data } = entry;
   const size = varintFieldSize(term) + varintFieldSize(index) + KIND_FIELD_BYTES + bytesFieldSize(data.length);
@@ -35,18 +35,20 @@ export function writeEntry(writer: WireWriter, entry: Entry): void {
   if (kind === 'conf') writer.raw(confField(entry.conf));
 }
 
-/** As the generated code writes it; it comes last. */
+/** Encodes the configuration, the last field of an entry, with the generated code. */
 function confField(conf: ConfState): Uint8Array {
   const nothingElse = { term: 0n, index: 0n, kind: raftProto.EntryKind.UNSPECIFIED, data: Buffer.alloc(0) };
   return raftProto.Entry.encode({ ...nothingElse, conf: confMessage(conf) }).finish();
 }
 
-/** `data` is a view: the payload belongs to the entry from now on. */
+/** Decodes an entry. Its `data` shares memory with `payload`, so the caller must not reuse the payload. */
 export function decodeEntry(payload: Buffer): Entry {
   return readEntry(new WireReader(payload), payload.length) ?? entryFrom(raftProto.Entry.decode(payload));
 }
 
-/** Up to `end`; `data` is a view. Undefined for what is not written as nearly all entries are. */
+/**
+ * Fast path: reads a normal entry that ends at `end`, without copying its data. Returns undefined for any other input.
+ */
 export function readEntry(reader: WireReader, end: number): Entry | undefined {
   reader.expect(tag.term);
   const term = reader.varint();
@@ -69,6 +71,6 @@ function entryFrom({ term, index, kind, data, conf }: raftProto.Entry): Entry {
     case raftProto.EntryKind.CONF:
       return { ...base, kind: 'conf', conf: confFrom(conf) };
     default:
-      throw new RangeError(`an entry of the unknown kind ${kind}`);
+      throw new RangeError(`unknown entry kind ${kind}`);
   }
 }

@@ -1,4 +1,4 @@
-/** Grants as records: our plain types to bytes and back. As in codec.ts. The wish is the same in the log. */
+/** Encodes and decodes the payloads of grant records. Log entries use the same message for the acquire request. */
 import type * as log from '@quorate/proto/quorate/internal/command.js';
 import * as wire from '@quorate/proto/quorate/internal/storage.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
@@ -46,7 +46,7 @@ export function decodeGrant(payload: Buffer): GrantEntry {
   };
 }
 
-/** Where each word stands is its number on the wire. */
+/** Indexed by protobuf enum number. */
 const GRANT_MODES: readonly GrantMode[] = ['exclusive', 'shared'];
 
 export function wishToWire(wish: AcquireRequest): log.GrantWish {
@@ -68,7 +68,7 @@ export function wishToWire(wish: AcquireRequest): log.GrantWish {
 }
 
 export function wishFromWire(wish: log.GrantWish | undefined): AcquireRequest {
-  if (wish === undefined) throw new RangeError('a grant without a wish');
+  if (wish === undefined) throw new RangeError('the grant has no acquire request');
   const { attempt, owner, lease, weight, capacity, priority, lockDelayMs } = wish;
   return {
     attempt,

@@ -1,4 +1,4 @@
-/** The records of grants, checked: each must stand where it says it belongs. */
+/** Decodes stored grant records, and checks that each record matches the key that it is stored under. */
 import type { GrantRecord } from '../../state/grant/grant-table.js';
 import { decodeStored } from './codec.js';
 import { decodeGrant, decodeGrantClock } from './grant-codec.js';
@@ -16,7 +16,7 @@ export function decodeGrantRecord(subkey: Buffer, record: Buffer): GrantRecord {
   const decoded = decodeStored((bytes) => decodeAt(subkey, bytes), payload, what);
   const belongs = decoded.kind === 'grantClock' ? grantClockSubkey : grantSubkey(decoded.entry.place);
   if (subkey.equals(belongs)) return decoded;
-  throw new StorageCorruptionError(`${what} is corrupt: it belongs elsewhere`);
+  throw new StorageCorruptionError(`${what} is corrupt: it is stored under the wrong key`);
 }
 
 function decodeAt(subkey: Buffer, payload: Buffer): GrantRecord {
@@ -26,6 +26,6 @@ function decodeAt(subkey: Buffer, payload: Buffer): GrantRecord {
     case stateTable.grant:
       return { kind: 'putGrant', entry: decodeGrant(payload) };
     default:
-      throw new RangeError('it stands under an unknown key');
+      throw new RangeError('it is stored under an unknown key');
   }
 }

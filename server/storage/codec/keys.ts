@@ -1,14 +1,14 @@
 /**
- * The key layout of a member's engine. All numbers are big-endian, so that byte order is number order.
+ * The key layout of a member's database. Numbers are big-endian, so that keys sort in numeric order.
  *
- *   'm' name                                  what this member alone knows: identity, hard state, boot, active, log start
- *   'l' generation u32, index u64             the log
- *   's' generation u32, table u8, ...         the replicated state: applied point, compacted, members, revisions, leases,
- *                                             sessions and their replies, grants, users and roles, alarms
+ *   'm' name                            local metadata: identity, hard state, boot count, active generation
+ *   'l' generation u32, index u64       the Raft log
+ *   's' generation u32, table u8, ...   the replicated state: applied point, compacted revision, members,
+ *                                       revisions, leases, sessions and replies, grants, users and roles, alarms
  *
- * A generation is one life of the replicated state and the log together: an installed snapshot begins a new one, and
- * the record 'active' says which one counts. All of one generation's state is one contiguous range with the applied
- * point first, so that one iterator is one consistent cut.
+ * A generation is one copy of the replicated state together with its log. Installing a snapshot starts a new
+ * generation, and the record 'mActive' names the one in use. The state of a generation is one contiguous key range that
+ * starts with the applied point, so a single iterator reads a consistent view of it.
  */
 import { WireWriter } from '../../lib/wire-writer.js';
 import type { LogIndex, NodeId } from '../../raft/types.js';
@@ -19,10 +19,10 @@ const LOG_PREFIX = 0x6c;
 const STATE_PREFIX = 0x73;
 const GENERATION_OFFSET = 1;
 const GENERATION_END = 5;
-/** Where the subkey begins in the key of a state record. */
+/** The offset of the subkey (the part after prefix and generation) in the key of a state record. */
 export const STATE_SUBKEY_START = GENERATION_END;
 
-/** The order is that of the tables in a cut; the rebuild of the state relies on it. */
+/** The table byte of state keys. A scan returns the tables in this order, and rebuilding the state relies on that. */
 export const stateTable = {
   applied: 1,
   compacted: 2,
@@ -45,7 +45,7 @@ export const metaKey = {
   identity: Buffer.from('mIdentity'),
   hardState: Buffer.from('mHardState'),
   boot: Buffer.from('mBoot'),
-  /** The generation that counts, with the start of its log: they always switch together. */
+  /** Holds the active generation and the start of its log in one record, so that they change atomically. */
   active: Buffer.from('mActive'),
 } as const;
 
@@ -53,7 +53,7 @@ export const everyKey: KeyRange = { gte: Buffer.from([0]), lt: Buffer.from([0xff
 export const everyStateKey: KeyRange = { gte: Buffer.from([STATE_PREFIX]), lt: Buffer.from([STATE_PREFIX + 1]) };
 export const everyLogKey: KeyRange = { gte: Buffer.from([LOG_PREFIX]), lt: Buffer.from([LOG_PREFIX + 1]) };
 
-/** For keys that are no part of a larger piece. */
+/** The buffer for keys that are encoded without their record. */
 const writer = new WireWriter();
 
 export const LOG_KEY_BYTES = GENERATION_END + 8;
@@ -74,20 +74,20 @@ export function logIndexOf(key: Buffer): LogIndex {
   return readUint64(key, GENERATION_END);
 }
 
-/** The log of one generation from `first` on. */
+/** Returns the key range of a generation's log entries from index `first` on. */
 export function logRange(generation: number, first: LogIndex): KeyRange {
   return { gte: logKey(generation, first), lt: logKey(generation + 1, 0) };
 }
 
 /**
- * A state record's key without its prefix and generation: table byte and the rest. Checksums and snapshots use this
- * part, so that a record means the same in every generation and on every member.
+ * Returns the key of a state record without prefix and generation. Checksums and snapshots use this subkey, so a record
+ * is valid in every generation and on every member.
  */
 export function stateSubkey(key: Buffer): Buffer {
   return key.subarray(GENERATION_END);
 }
 
-/** Which table of the state a record stands in. */
+/** Returns the `stateTable` number in the key of a state record. */
 export function tableOf(key: Buffer): number {
   return key.readUInt8(GENERATION_END);
 }
@@ -110,7 +110,7 @@ export function memberSubkey(id: NodeId): Buffer {
   return subkey;
 }
 
-/** Ids are signed; here they stand as their 64 bits. */
+/** Lease IDs are signed, and are stored in two's complement. */
 export function leaseSubkey(id: bigint): Buffer {
   const subkey = Buffer.allocUnsafe(9);
   subkey[0] = stateTable.lease;
@@ -146,7 +146,7 @@ export function roleSubkey(name: string): Buffer {
   return Buffer.concat([Buffer.from([stateTable.role]), Buffer.from(name)]);
 }
 
-/** `type`: its number on the wire. */
+/** `type` is the protobuf enum number of the alarm type. */
 export function alarmSubkey(member: NodeId, type: number): Buffer {
   const subkey = Buffer.allocUnsafe(10);
   subkey[0] = stateTable.alarm;
@@ -155,13 +155,13 @@ export function alarmSubkey(member: NodeId, type: number): Buffer {
   return subkey;
 }
 
-/** A session keeps no more replies at one time (WINDOW_REPLIES), so a new one takes the place of an old one. */
+/** A session's replies are stored in a ring of this many keys. It never retains more (WINDOW_REPLIES). */
 export const REPLY_SLOTS = 1024;
 
 const REPLY_SUBKEY_BYTES = 13;
 export const REPLY_KEY_BYTES = GENERATION_END + REPLY_SUBKEY_BYTES;
 
-/** The whole key, of which replySubkey is the end. */
+/** Writes the full key of a session reply: prefix, generation and subkey. */
 export function writeReplyKey(to: WireWriter, generation: number, session: number, sequence: number): void {
   to.byte(STATE_PREFIX);
   to.uint32BE(generation);
@@ -183,7 +183,7 @@ function writeReplySubkey(to: WireWriter, session: number, sequence: number): vo
 const REVISION_SUBKEY_BYTES = 13;
 export const REVISION_KEY_BYTES = GENERATION_END + REVISION_SUBKEY_BYTES;
 
-/** The whole key, of which revisionSubkey is the end. */
+/** Writes the full key of a revision record: prefix, generation and subkey. */
 export function writeRevisionKey(to: WireWriter, generation: number, revision: Revision): void {
   to.byte(STATE_PREFIX);
   to.uint32BE(generation);
@@ -202,18 +202,18 @@ export function revisionSubkey(revision: Revision): Buffer {
   return writer.take();
 }
 
-/** `start`: where the subkey begins in `key`. Undefined when it names no revision. */
+/** Parses the revision from the subkey at offset `start` of `key`. Returns undefined if it is not a revision subkey. */
 export function revisionOf(key: Buffer, start = 0): Revision | undefined {
   if (key.length - start !== REVISION_SUBKEY_BYTES || key[start] !== stateTable.revision) return undefined;
   return { main: readUint64(key, start + 1), sub: key.readUInt32BE(start + 9) };
 }
 
-/** The whole state of one generation. */
+/** Returns the key range of a generation's whole state. */
 export function stateRange(generation: number): KeyRange {
   return { gte: stateKey(generation, appliedSubkey), lt: stateKey(generation, Buffer.from([TABLE_END])) };
 }
 
-/** The state of one generation without revisions after main revision `upTo`. */
+/** Returns the key range from the start of a generation's state through main revision `upTo`. */
 export function stateRangeUpTo(generation: number, upTo: number): KeyRange {
   return {
     gte: stateKey(generation, appliedSubkey),
@@ -221,12 +221,12 @@ export function stateRangeUpTo(generation: number, upTo: number): KeyRange {
   };
 }
 
-/** The state of one generation without any revision. */
+/** Returns the key range of the records before the revisions: applied point, compacted revision and members. */
 export function stateHeadRange(generation: number): KeyRange {
   return stateRangeUpTo(generation, -1);
 }
 
-/** Nothing but revisions: from main revision `from` to `upTo`, both included. */
+/** Returns the key range of the main revisions `from` to `upTo`, inclusive. */
 export function revisionRange(generation: number, from: number, upTo: number): KeyRange {
   return {
     gte: stateKey(generation, revisionSubkey({ main: from, sub: 0 })),

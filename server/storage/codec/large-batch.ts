@@ -1,4 +1,4 @@
-/** A batch of many or large entries and writes is encoded in slices, and others run meanwhile. */
+/** Encodes a large batch of log entries and state writes in slices, so that it does not block the event loop. */
 import type { Entry } from '../../raft/types.js';
 import type { StateWrite } from '../../state/model/result.js';
 import type { EngineOp, Pause } from '../engine/engine.js';
@@ -12,7 +12,7 @@ export interface BatchContent {
 }
 
 export interface EncodedBatch {
-  /** One for each entry. */
+  /** One engine operation per log entry. */
   readonly entries: readonly EngineOp[];
   readonly state: StateOps;
 }

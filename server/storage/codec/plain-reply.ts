@@ -1,6 +1,7 @@
 /**
- * The record of the reply to a put that asked for nothing: up to one for each put of a session, on every member. That is why it
- * is written by hand; what session-codec.ts makes of it is the measure, and the way for every other reply.
+ * Encodes the stored reply to a plain put: a successful put that returns no previous value. The encoder is hand-written
+ * because every member may store one such reply per put. Its output must match session-codec.ts, which encodes all
+ * other replies.
  */
 import type { WireWriter } from '../../lib/wire-writer.js';
 import type { SessionReply } from '../../state/model/result.js';
@@ -9,14 +10,14 @@ const tag = { session: 0x08, sequence: 0x10, settled: 0x18, contactMs: 0x20, rev
 const beforeTag = 0x78;
 const putTag = 0x12;
 
-/** Tags and numbers. */
+/** An upper bound on the encoded size of a plain reply, which has only tags and integers. */
 export const PLAIN_REPLY_BYTES_MAX = 80;
 
 export function isPlain({ outcome }: SessionReply): boolean {
   return outcome.ok && outcome.result.kind === 'put' && outcome.result.prevKv === undefined;
 }
 
-/** `reply` is plain. */
+/** Encodes a reply for which `isPlain` is true. */
 export function writePlainReply(writer: WireWriter, reply: SessionReply): void {
   const { session, sequence, settled, contactMs, revision, before = 0 } = reply;
   if (session > 0) writer.varintField(tag.session, session);

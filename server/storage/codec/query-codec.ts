@@ -1,10 +1,10 @@
-/** Reads as they stand in the log and in kept replies: our plain type to the message of command.proto and back. */
+/** Converts range queries to and from the message in command.proto, which log entries and stored replies use. */
 import type * as wire from '@quorate/proto/quorate/internal/command.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { safeInteger } from '../../lib/integers.js';
 import type { RangeQuery, SortOrder, SortTarget } from '../../state/model/command.js';
 
-/** Where each word stands is its number in the message. */
+/** Both arrays are indexed by protobuf enum number. */
 const SORT_ORDERS: readonly SortOrder[] = ['none', 'ascend', 'descend'];
 const SORT_TARGETS: readonly SortTarget[] = ['key', 'version', 'create', 'mod', 'value'];
 
@@ -27,7 +27,7 @@ export function queryToWire(query: RangeQuery): wire.RangeQuery {
   };
 }
 
-/** Throws RangeError for what no member can have written. */
+/** Throws RangeError for an unknown enum number or an unsafe integer. */
 export function queryFromWire(query: wire.RangeQuery): RangeQuery {
   const { serializable, keysOnly, countOnly } = query;
   return {
@@ -48,9 +48,9 @@ export function queryFromWire(query: wire.RangeQuery): RangeQuery {
   };
 }
 
-/** The word that a number of an enum stands for. */
+/** Maps a protobuf enum number to its value in `values`. Throws RangeError for an unknown number. */
 export function wordAt<T>(words: readonly T[], number: number): T {
   const word = words[number];
-  if (word === undefined) throw new RangeError(`the unknown enum number ${number}`);
+  if (word === undefined) throw new RangeError(`unknown enum number ${number}`);
   return word;
 }

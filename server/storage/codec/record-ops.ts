@@ -1,4 +1,4 @@
-/** The engine operations that store or delete one record each: key, payload and frame together. */
+/** Builds the engine operation that puts or deletes one record, with its key, payload and checksum. */
 import { WireWriter } from '../../lib/wire-writer.js';
 import type { Entry, HardState, LogIndex } from '../../raft/types.js';
 import type { PutRevision, SessionReply, StateWrite } from '../../state/model/result.js';
@@ -17,7 +17,7 @@ import { CRC_BYTES, frameRecord, sealRecord } from './record.js';
 import { revisionSizeMax, writeRevision } from './revision-codec.js';
 import { encodeReply, encodeSession, encodeSessionClock } from './session-codec.js';
 
-/** Keys and records of one batch stand in memory together, and go together. */
+/** The keys and records of a batch share this writer's buffers, and are garbage collected together. */
 const writer = new WireWriter();
 
 export function hardStateOp(hardState: HardState): EngineOp {

@@ -1,6 +1,6 @@
 /**
- * The frame of every stored record: CRC-32 over key and payload, then the payload. Iterators of the engines do not
- * verify their own checksums, and a value under the wrong key is as wrong as a flipped bit; both end here.
+ * Frames every stored record as a CRC-32 of key and payload, followed by the payload. The engines' iterators do not
+ * verify their own checksums. The CRC detects both flipped bits and a value that is stored under the wrong key.
  */
 import { crc32 } from 'node:zlib';
 import { CRC32, CRC_START, crcOver } from '../../lib/crc.js';
@@ -9,29 +9,29 @@ import { StorageCorruptionError } from '../storage-errors.js';
 
 export const CRC_BYTES = 4;
 
-/** The code of Node.js takes less time for larger ones. */
+/** Above this record size, Node's native CRC-32 is faster than the JavaScript loop. */
 const SHORT_BYTES_MAX = 512;
 
-/** The largest record, frame included: the largest request that a member can be configured to take, and room around. */
+/** The maximum size of a framed record: the largest configurable request size, plus headroom. */
 export const RECORD_BYTES_MAX = 48 * 1024 * 1024;
 
-/** `key`: of a state record its subkey, else the whole key. */
+/** Prepends the checksum to `payload`. `key` is the subkey for a state record, and the full key otherwise. */
 export function frameRecord(key: Buffer, payload: Uint8Array): Buffer {
   const record = Buffer.allocUnsafe(CRC_BYTES + payload.length);
   record.set(payload, CRC_BYTES);
   return sealRecord(key, record);
 }
 
-/** Fills in the checksum, for which `record` has left room before its payload. */
+/** Writes the checksum into the first four bytes of `record`, which the caller has reserved. */
 export function sealRecord(key: Buffer, record: Buffer): Buffer {
   if (record.length > RECORD_BYTES_MAX) {
-    throw new RangeError(`a record of ${record.length} bytes was to be stored, the limit is ${RECORD_BYTES_MAX}`);
+    throw new RangeError(`cannot store a record of ${record.length} bytes, the limit is ${RECORD_BYTES_MAX}`);
   }
   writeUint32(record, 0, checksum(key, 0, record));
   return record;
 }
 
-/** The payload, a view into `record`. `what` names the record in the StorageCorruptionError. */
+/** Verifies the checksum and returns the payload without copying. `what` names the record in a corruption error. */
 export function openRecord(key: Buffer, record: Buffer, what: string, index?: number): Buffer {
   if (!isIntact(key, record)) throw damagedRecord(what, index);
   return record.subarray(CRC_BYTES);
@@ -41,7 +41,7 @@ export function damagedRecord(what: string, index?: number): StorageCorruptionEr
   return new StorageCorruptionError(`${what} is corrupt: its checksum does not match what is stored`, index);
 }
 
-/** `keyStart`: where the key begins in `key`. */
+/** Returns whether the record's checksum is valid. It covers `key` from offset `keyStart` on. */
 export function isIntact(key: Buffer, record: Buffer, keyStart = 0): boolean {
   return record.length >= CRC_BYTES && record.readUInt32BE(0) === checksum(key, keyStart, record);
 }

@@ -1,7 +1,7 @@
 /**
- * Replies of one session to plain puts that were applied one after the other, nothing between them: their numbers rise by
- * one, their revisions too, and all say the same. The last one stands for all of them, in one record. It stays until
- * another reply takes its slot, and by then its client has settled them all.
+ * Run-length encodes a session's replies to consecutive plain puts. Their sequence numbers and revisions each rise by
+ * one and their results are equal, so the last reply and a count represent the whole run in one record. The record
+ * stays until a later reply overwrites its slot, and by then the client has acknowledged the whole run.
  */
 import type { SessionReply, StateWrite } from '../../state/model/result.js';
 import { isPlain } from './plain-reply.js';
@@ -10,7 +10,7 @@ export class ReplyRun {
   #last: SessionReply | undefined;
   #before = 0;
 
-  /** False: the reply does not belong to the run. */
+  /** Adds the reply to the run. Returns false if it does not continue the run. */
   add(reply: SessionReply): boolean {
     const last = this.#last;
     if (last === undefined) {
@@ -26,7 +26,7 @@ export class ReplyRun {
     return true;
   }
 
-  /** What stands for the run, which is empty afterwards. Undefined: it was. */
+  /** Returns the write that represents the run, and resets the run. Returns undefined if the run is empty. */
   take(): StateWrite | undefined {
     const last = this.#last;
     if (last === undefined) return undefined;

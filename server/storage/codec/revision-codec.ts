@@ -1,6 +1,6 @@
 /**
- * Records of revisions: one for each key that a client writes, on every member, and all of them are read at a start. That is
- * why they are written and read by hand; what the generated code makes of the same message is the measure.
+ * Encodes and decodes MVCC revision records. The codec is hand-written because every member stores one record per
+ * changed key and reads all of them at startup. It must match the generated protobuf code.
  */
 import * as storageProto from '@quorate/proto/quorate/internal/storage.js';
 import { WireReader } from '../../lib/wire-reader.js';
@@ -20,10 +20,10 @@ const tag = {
   deleteCause: 0x40,
 } as const;
 
-/** Tags, lengths and numbers. */
+/** An upper bound on the bytes of a revision record besides its key and value. */
 const OVERHEAD_BYTES_MAX = 64;
 
-/** writeRevision writes no more than that. */
+/** Returns an upper bound on the number of bytes that `writeRevision` writes. */
 export function revisionSizeMax({ kv }: PutRevision): number {
   return kv.key.length + kv.value.length + OVERHEAD_BYTES_MAX;
 }
@@ -66,7 +66,7 @@ export const causeCodes = {
   leaseRevoked: storageProto.DeleteCause.LEASE_REVOKED,
 } as const satisfies Record<DeleteCause, storageProto.DeleteCause>;
 
-/** In the snapshot of a newer member there may be causes that this one does not know: those it cannot tell. */
+/** Returns undefined for an unknown delete cause, which a snapshot from a newer release may contain. */
 export function causeOf(code: storageProto.DeleteCause): DeleteCause | undefined {
   switch (code) {
     case storageProto.DeleteCause.DELETE:
@@ -84,7 +84,7 @@ export function causeOf(code: storageProto.DeleteCause): DeleteCause | undefined
 
 type DecodedRevision = Omit<StoredRevision, 'revision'>;
 
-/** As writeRevision writes it, from `start` on; whatever else there is, the generated code reads. */
+/** Decodes the revision at offset `start`. Puts take the fast path, and all else falls back to the generated code. */
 export function decodeRevision(bytes: Buffer, start = 0): DecodedRevision {
   const reader = new WireReader(bytes, start);
   const kv = {

@@ -1,4 +1,4 @@
-/** Sessions as records: our plain types to bytes and back, with every reply as it was told. As in codec.ts. */
+/** Encodes and decodes the payloads of session records, including the replies that are stored for retried writes. */
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
 import * as wire from '@quorate/proto/quorate/internal/storage.js';
 import { bytesFrom } from '../../lib/bytes.js';
@@ -82,9 +82,9 @@ function outcomeToWire(outcome: SessionOutcome): WireOutcome {
 }
 
 function outcomeFromWire(outcome: wire.StoredReply['outcome']): SessionOutcome {
-  if (outcome === undefined) throw new RangeError('a reply without an outcome');
+  if (outcome === undefined) throw new RangeError('the reply has no outcome');
   if (outcome.$case !== 'refusal') return { ok: true, result: resultFromWire(outcome) };
-  // A release that knows a code knows it for ever.
+  // The cast is safe because error codes are never removed in a later release.
   return { ok: false, code: outcome.value.code as ErrorCode, detail: outcome.value.detail };
 }
 
@@ -119,7 +119,7 @@ function resultFromWire(outcome: Exclude<WireOutcome, { $case: 'refusal' }>): Se
   switch (outcome.$case) {
     case 'operation': {
       const op = opFromWire(outcome.value);
-      if (op.kind === 'range') throw new RangeError('a read is no write of a session');
+      if (op.kind === 'range') throw new RangeError('the reply to a session write holds a range result');
       if (op.kind === 'put') return { kind: op.kind, prevKv: op.prevKv };
       return op.kind === 'txn' ? op : { kind: op.kind, deleted: op.deleted, prevKvs: op.prevKvs };
     }
@@ -174,14 +174,14 @@ function opFromWire({ revision: stored, result }: wire.StoredOpResult): TxnOpRes
     }
     case 'range': {
       const { query, atMain, atSub } = result.value;
-      if (query === undefined) throw new RangeError('a read of nothing');
+      if (query === undefined) throw new RangeError('the range result has no query');
       const at = { main: safeInteger(atMain), sub: safeInteger(atSub) };
       return { kind: 'range', revision, query: queryFromWire(query), at };
     }
     case 'txn':
       return { kind: 'txn', succeeded: result.value.succeeded, results: result.value.results.map(opFromWire) };
     case undefined:
-      throw new RangeError('an operation without a result');
+      throw new RangeError('the operation has no result');
   }
 }
 

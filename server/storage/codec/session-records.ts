@@ -1,4 +1,4 @@
-/** The records of sessions, checked: each must stand where it says it belongs. */
+/** Decodes stored session records, and checks that each record matches the key that it is stored under. */
 import type { SessionRecord } from '../../state/session/session-table.js';
 import { decodeStored } from './codec.js';
 import { replySubkey, sessionClockSubkey, sessionSubkey, stateTable } from './keys.js';
@@ -15,7 +15,7 @@ export function decodeSessionRecord(subkey: Buffer, record: Buffer): SessionReco
   const payload = openRecord(subkey, record, what);
   const decoded = decodeStored((bytes) => decodeAt(subkey, bytes), payload, what);
   if (subkey.equals(subkeyOf(decoded))) return decoded;
-  throw new StorageCorruptionError(`${what} is corrupt: it belongs elsewhere`);
+  throw new StorageCorruptionError(`${what} is corrupt: it is stored under the wrong key`);
 }
 
 function decodeAt(subkey: Buffer, payload: Buffer): SessionRecord {
@@ -27,7 +27,7 @@ function decodeAt(subkey: Buffer, payload: Buffer): SessionRecord {
     case stateTable.reply:
       return { kind: 'putReply', reply: decodeReply(payload) };
     default:
-      throw new RangeError('it stands under an unknown key');
+      throw new RangeError('it is stored under an unknown key');
   }
 }
 

@@ -1,4 +1,4 @@
-/** The engine operations of one batch of state writes, and what each write adds to the sum over the state. */
+/** Converts a batch of state writes to engine operations, and computes what each write adds to the state hash. */
 import type { StateWrite } from '../../state/model/result.js';
 import type { EngineOp } from '../engine/engine.js';
 import { stateOp } from './record-ops.js';
@@ -14,23 +14,24 @@ export function encode(generation: number, writes: readonly StateWrite[]): State
 
 export class StateOps {
   readonly ops: EngineOp[] = [];
-  /** One for each write. */
+  /** The value that each write adds to the state hash, in the order of the writes. */
   readonly terms: number[] = [];
   readonly #generation: number;
   readonly #run = new ReplyRun();
-  /** Each change of a grant writes it, and the last one stands for all. */
+  /**
+   * The batch's latest write of the grant counters. Every grant change writes them, but only the last write is stored.
+   */
   #grantClock: StateWrite | undefined;
 
   constructor(generation: number) {
     this.#generation = generation;
   }
 
-  /** The next writes. */
   add(writes: readonly StateWrite[]): void {
     for (const write of writes) this.#add(write);
   }
 
-  /** After the last write. */
+  /** Flushes the pending reply run and grant counters. Call it after the last `add`. */
   end(): void {
     this.#endRun();
     if (this.#grantClock !== undefined) this.ops.push(stateOp(this.#generation, this.#grantClock));
@@ -48,7 +49,7 @@ export class StateOps {
       this.#endRun();
       if (this.#run.add(write.reply)) return;
     } else if (write.kind !== 'putRevision') {
-      // It may be about one of these replies.
+      // Flush the run first, because this write may delete one of its replies.
       this.#endRun();
     }
     const op = stateOp(this.#generation, write);

@@ -1,4 +1,4 @@
-/** A key with its value, as all records of one hold it: our own and those of etcd. */
+/** The fields that Quorate's and etcd's protobuf messages for a key-value pair have in common. */
 import { byteStringFrom } from '../../lib/bytes.js';
 import { safeInteger } from '../../lib/integers.js';
 import type { KeyValue } from '../../state/model/result.js';

@@ -1,7 +1,7 @@
 /**
- * What one write adds to the sum over the state (state-sums.ts). Mostly that is the checksum that its record carries anyway, so it
- * costs next to nothing however large the value is. It must never depend on a batch, nor on words that a later release may
- * choose better: then members that are updated one after the other would seem to differ.
+ * Computes the hash term of a write: the value that it adds to the state hash (state-hash.ts). Most terms derive from
+ * the record's existing checksum, so large values cost nothing extra. A term must not depend on batching, or on message
+ * texts that a later release may reword. Otherwise members would appear to diverge during a rolling upgrade.
  */
 import { crc32 } from 'node:zlib';
 import type { MemberRecord, SessionReply, StateWrite } from '../../state/model/result.js';
@@ -10,7 +10,7 @@ import { stateSubkey } from './keys.js';
 import { isPlain } from './plain-reply.js';
 import { stateOp } from './record-ops.js';
 
-/** What is counted differently begins differently. */
+/** Hash seeds, one for each way of computing a term. */
 const RECORD = 1;
 const DELETED = 2;
 const GRANT_CLOCK = 3;
@@ -18,14 +18,17 @@ const PLAIN_REPLY = 4;
 const REFUSAL = 5;
 const MEMBER = 6;
 
-/** Of a write whose record says too much or too little; undefined: the record has it. */
+/**
+ * Returns the hash term of a write whose stored record may differ between members. Otherwise returns undefined, and
+ * `hashTermOfRecord` applies.
+ */
 export function termOfWrite(write: StateWrite): number | undefined {
-  // The last one of a batch stands for all.
+  // Only a batch's last write of the grant counters is stored, so the others have no record checksum.
   if (write.kind === 'grantClock') {
     const { lastPlace, lastToken, changes } = write.clock;
     return mixed(mixed(mixed(GRANT_CLOCK, lastPlace), lastToken), changes) >>> 0;
   }
-  // Older releases do not record the owner of a lease. The generation is no part of a record's checksum.
+  // Older releases do not store the lease owner, so it is excluded. Any generation gives the same checksum.
   if (write.kind === 'putLease' && write.lease.owner !== undefined) {
     return termOfRecord(stateOp(0, { ...write, lease: { ...write.lease, owner: 0 } }));
   }
@@ -39,15 +42,15 @@ export function termOfRecord(op: EngineOp): number {
 }
 
 /**
- * Founding members know each other from their flags, where names and the order of URLs may differ. Of one that was removed nothing
- * counts but that.
+ * Hashes a member without its name and with its peer URLs sorted: initial members take both from their own flags, which
+ * may differ. For a removed member, only the ID is hashed.
  */
 function termOfMember({ id, peerUrls, clientUrls, isRemoved, willVote }: MemberRecord): number {
   const told = isRemoved === true ? [] : [[...peerUrls].sort(), clientUrls, willVote === true];
   return mixed(MEMBER, crc32(JSON.stringify([`${id}`, ...told]))) >>> 0;
 }
 
-/** Replies to plain puts share records, and the text of a refusal is for people. */
+/** Hashes plain replies by their fields, because they share records, and refusals without their message text. */
 function termOfReply(reply: SessionReply): number | undefined {
   const { session, sequence, settled, contactMs, revision, outcome } = reply;
   if (outcome.ok && !isPlain(reply)) return undefined;
@@ -55,7 +58,7 @@ function termOfReply(reply: SessionReply): number | undefined {
   return mixed(mixed(mixed(mixed(mixed(begun, session), sequence), settled), contactMs), revision) >>> 0;
 }
 
-/** Spreads a difference in any bit over all others: in a plain sum of checksums, two equal faults could make up for each other. */
+/** Mixes the bits of `number` into `hash`. In a plain sum of CRCs, two equal errors could cancel each other out. */
 function mixed(hash: number, number: number): number {
   let mix = Math.imul(hash ^ number, 0x9e37_79b1);
   mix = Math.imul(mix ^ (mix >>> 15), 0x85eb_ca6b);

@@ -1,31 +1,33 @@
 /**
- * What the founding members of a cluster call their disks, and the number after which that cluster counts. When the disks of all members
- * are lost at once, they found their cluster anew. Revisions and fencing tokens of the lost one are still known outside, and must never
- * come again: so the name of a disk can tell when it was made, and the cluster counts on from a number that follows from the newest.
+ * The disk IDs of a cluster's initial members, and the first revision that is derived from them.
+ *
+ * If all members lose their disks at once, they bootstrap the cluster again. Clients may still know revisions and
+ * fencing tokens of the lost cluster, which must never be issued twice. A disk ID therefore can include its creation
+ * time, and the new cluster starts its counters at a number that is derived from the newest disk.
  */
 import type { NodeId } from '../../raft/types.js';
 
-/** What each founding member has called its disk. */
+/** The disk ID of each initial member. */
 export type Founders = ReadonlyMap<NodeId, string>;
 
-/** Where etcd's clusters begin, and those whose disks do not all tell their time. */
+/** The first revision in etcd. A cluster also starts here if one of its initial disks has no timestamp. */
 export const FIRST_NUMBER = 1;
 
 const ORIGIN_MS = Date.UTC(2026, 0);
 /**
- * Faster than any cluster counts: ten thousand grants a second with 256 tokens each take 2,560 numbers in a millisecond. The numbers
- * come to the end of the safe integers in 2097.
+ * How fast the first revision grows with the bootstrap time. No cluster counts faster: 10,000 grants per second with
+ * 256 tokens each use 2,560 numbers per millisecond. The safe integers run out in 2097.
  */
 const NUMBERS_PER_MS = 4_000;
-/** What a clock after 2088 leaves the cluster all the same: 14 years at that pace. */
+/** The range that stays available if the clock shows a date after 2088. It lasts 14 years at 2,560 numbers per ms. */
 const NUMBERS_LEFT_MIN = 2 ** 50;
 
-/** `name` is unlike that of any other disk. */
+/** Returns a disk ID that consists of the unique `name` and the creation time. */
 export function datedDisk(name: string, madeMs: number): string {
   return `${name}@${Math.max(0, madeMs)}`;
 }
 
-/** Undefined: the disk does not tell. */
+/** Returns the creation time in a disk ID, or undefined if it has none. */
 function madeMsOf(disk: string): number | undefined {
   const digits = /@(\d{1,16})$/.exec(disk)?.[1];
   return digits === undefined ? undefined : Number(digits);
@@ -35,7 +37,7 @@ export function isDated(disk: string): boolean {
   return madeMsOf(disk) !== undefined;
 }
 
-/** The same on every member that knows the same disks. */
+/** Returns the cluster's first revision. All members that know the same disks compute the same number. */
 export function firstNumberOf(founders: Founders): number {
   const made = [...founders.values()].map(madeMsOf);
   const newest = Math.max(...made.map((ms) => ms ?? Infinity));
@@ -43,7 +45,7 @@ export function firstNumberOf(founders: Founders): number {
   return numberAt(newest);
 }
 
-/** Above all that any cluster has counted by then, unless its clock was ahead. */
+/** Returns a number above any revision or token issued by time `ms`, unless the issuing cluster's clock was ahead. */
 export function numberAt(ms: number): number {
   const number = (ms - ORIGIN_MS) * NUMBERS_PER_MS;
   return Math.min(Math.max(FIRST_NUMBER, number), Number.MAX_SAFE_INTEGER - NUMBERS_LEFT_MIN);

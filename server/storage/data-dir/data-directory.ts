@@ -1,6 +1,6 @@
 /**
- * A member's data directory on a real disk: mode 0700, the identity file, and one folder for each engine's files, so
- * that an engine never opens what another one wrote. It never deletes anything.
+ * A member's data directory. It has mode 0700 and holds the identity file and one subdirectory per engine, so that an
+ * engine never opens another engine's files. This module never deletes anything.
  */
 import { constants, readFileSync } from 'node:fs';
 import { access, chmod, mkdir, open, readFile, rename, stat } from 'node:fs/promises';
@@ -16,7 +16,7 @@ const DIRECTORY_MODE = 0o700;
 const FILE_MODE = 0o600;
 const GROUP_AND_OTHER = 0o077;
 const ENGINES_ON_DISK = ['rocksdb', 'classic-level'] as const satisfies readonly EngineName[];
-/** The file has five short fields; whatever is larger is not ours. */
+/** A valid identity file is small, so a larger file is rejected without being read. */
 const IDENTITY_BYTES_MAX = 4096;
 
 export interface DataDirectory {
@@ -29,8 +29,9 @@ type ChangeMode = (path: string, mode: number) => Promise<void>;
 type Ask = (path: string, mode: number) => Promise<void>;
 
 /**
- * Makes the directory and its parents when missing. One that group or others may enter is closed to them, and refused
- * with PERMISSIONS where that is not allowed: mount points of volumes often belong to root, a folder inside one works.
+ * Opens the data directory, creating it and its parents if necessary. Removes any access by group and others, and
+ * rejects with PERMISSIONS if chmod fails. That is common for a volume's mount point, which root owns; a subdirectory
+ * of it works.
  */
 export async function openDataDirectory(
   directory: string,
@@ -52,31 +53,33 @@ export async function openDataDirectory(
 async function makeDurableDirectory(path: string): Promise<void> {
   const firstMade = await makeDirectory(path);
   if (firstMade === undefined) return;
-  // A new folder is an entry in its parent, and lost in a power cut until that one is synced.
+  // A new directory survives a power failure only after its parent directory has been fsynced.
   for (let made = path; made.length >= firstMade.length; made = dirname(made))
     await syncDirectoryEntries(dirname(made));
 }
 
-/** Answers the first folder that was missing. */
+/** Returns the topmost directory that had to be created, or undefined if `path` existed. */
 async function makeDirectory(path: string): Promise<string | undefined> {
   try {
     return await mkdir(path, { recursive: true, mode: DIRECTORY_MODE });
   } catch (error: unknown) {
-    // A file, or a link to a volume that is not there.
+    // These codes mean that the path leads to a file, or is a symlink to a volume that is not mounted.
     if (!['EEXIST', 'ENOTDIR', 'ENOENT', 'ELOOP'].includes(String(codeOf(error)))) throw error;
-    const message = `${path} is no folder, and none can be made there (${String(codeOf(error))}): check --data-dir, and that its volume is \
+    const message = `${path} is not a directory and cannot be created (${String(codeOf(error))}): check --data-dir, and that its volume is \
 mounted`;
     throw new DataDirectoryError('NO_FOLDER', message, { cause: error });
   }
 }
 
-/** A failed write, not a bad directory: service managers try again, and it may be writable by then. */
+/**
+ * Reports a read-only file system as an I/O error, not as a bad directory, so that service managers retry the start.
+ */
 async function refuseReadOnly(path: string, ask: Ask): Promise<void> {
   try {
     await ask(path, constants.W_OK);
   } catch (error: unknown) {
     if (codeOf(error) !== 'EROFS') return;
-    const message = `${path} is on a read-only file system: mount it writable. Linux makes one read-only when its disk fails: see dmesg`;
+    const message = `${path} is on a read-only file system: mount it writable. Linux remounts a file system read-only after a disk error: see dmesg`;
     throw new EngineError('IO', message, { cause: error });
   }
 }
@@ -88,13 +91,13 @@ async function closeToOthers(path: string, changeMode: ChangeMode): Promise<void
     await changeMode(path, DIRECTORY_MODE);
   } catch (error: unknown) {
     const found = (mode & 0o777).toString(8);
-    const message = `${path} has mode ${found} and cannot be closed to group and others: give it mode 700, or name a \
-folder inside it as data directory`;
+    const message = `${path} has mode ${found} and chmod failed: give it mode 700, or use a \
+subdirectory of it as the data directory`;
     throw new DataDirectoryError('PERMISSIONS', message, { cause: error });
   }
 }
 
-/** Without its identity file a member would look like a new one, for which another engine may be chosen. */
+/** Rejects engine data without an identity file. Such a member would look new, and might get another engine. */
 async function refuseLostIdentity(directory: string): Promise<void> {
   if ((await readSmallFile(join(directory, IDENTITY_FILE))) !== undefined) return;
   for (const engine of ENGINES_ON_DISK) {
@@ -103,8 +106,8 @@ async function refuseLostIdentity(directory: string): Promise<void> {
 }
 
 /**
- * Whether a member lives there: the flags that found one then count no more. Looks and changes nothing. Where the identity file cannot be
- * read, the start that follows says so, which matters more than the flags.
+ * Returns whether the directory holds an initialized member, in which case the bootstrap flags are ignored. An
+ * unreadable identity file counts as a member, so that startup reports that error instead of one about the flags.
  */
 export function holdsMember(directory: string): boolean {
   try {
@@ -132,7 +135,7 @@ ${DAMAGE_ADVICE}`;
   return ifThere(readFile(path, 'utf8'));
 }
 
-/** Written aside, synced, renamed, and the rename synced: a crash leaves the old content or the new one. */
+/** Replaces a file atomically: writes and fsyncs a temporary file, renames it, and fsyncs the directory. */
 async function replaceFile(path: string, text: string): Promise<void> {
   const aside = `${path}.tmp`;
   const file = await open(aside, 'w', FILE_MODE);

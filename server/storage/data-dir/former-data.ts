@@ -1,7 +1,7 @@
 /**
- * What a member leaves behind that was removed from its cluster, when a new one is to take its place on the same disk: kept beside the data
- * directory until the new member votes, because until then it may be needed. A data directory that is a link stays one: beside the folder that
- * it names, the files are on the same disk.
+ * Moves a removed member's data aside when a new member replaces it on the same disk. The data is kept next to the data
+ * directory until the new member is a voter, because it may be needed until then. If the data directory is a symlink,
+ * the link stays and its target is renamed, so the files remain on the same disk.
  */
 import { mkdir, realpath, rename, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -9,21 +9,21 @@ import { ifThere } from '../files.js';
 
 const formerOf = (path: string): string => `${path}.removed`;
 
-/** The root of a volume cannot be renamed. */
+/** Returns false if the directory is a mount point, which cannot be renamed. */
 export async function canSetDataAside(directory: string): Promise<boolean> {
   const path = await realpath(directory);
   const [own, parent] = await Promise.all([stat(path), stat(dirname(path))]);
   return own.dev === parent.dev;
 }
 
-/** The directory is empty afterwards. Nobody may have it open. Answers where its files are. */
+/** Moves the data aside, leaves an empty directory, and returns the data's new path. The store must be closed. */
 export async function setDataAside(directory: string): Promise<string> {
   const path = await realpath(directory);
   const former = formerOf(path);
-  // Of a member that was removed still earlier.
+  // Delete the data that an earlier removal left.
   await rm(former, { recursive: true, force: true });
   await rename(path, former);
-  // A link to nothing would look like a volume that is not there.
+  // Recreate the directory, because a dangling symlink would look like an unmounted volume.
   await mkdir(path, { mode: 0o700 });
   return former;
 }

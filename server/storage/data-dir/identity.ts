@@ -1,14 +1,14 @@
 /**
- * The identity file: a few lines of JSON beside the engine that say whose data directory this is and which engine made
- * it. An engine whose log files are gone opens without complaint and empty; only this file knows that it is no new
- * member. Never read for anything else.
+ * The identity file, identity.json, records which member owns the data directory and which engine created it. An engine
+ * that has lost its files opens as an empty database without an error. Only this file shows that such a member is not
+ * new.
  */
 import type { NodeId } from '../../raft/types.js';
 import type { EngineName } from '../engine/engine.js';
 import { type Founders, isDated } from './bootstrap-disks.js';
 import { DAMAGE_ADVICE, DataDirectoryError } from '../storage-errors.js';
 
-/** Of this file. The database has a format of its own: formats.ts. */
+/** The format version of the identity file. The database is versioned separately, in formats.ts. */
 const IDENTITY_FORMAT = 1;
 
 export interface MemberIdentity {
@@ -19,22 +19,25 @@ export interface MemberIdentity {
 export interface StoredIdentity extends MemberIdentity {
   readonly engine: EngineName;
   /**
-   * `founding`: other members know this disk by its name, and it holds nothing else. `creating` until the first state is durable in
-   * the engine. No promise was made from this directory before `ready`. `restoring`: part of a backup is there, and no member may start
-   * from it.
+   * How far the directory is initialized. The member casts no vote and acknowledges no write before `ready`.
+   * - `founding`: peers know this disk's ID, and the directory holds nothing else.
+   * - `creating`: the initial state may not be durable in the engine yet.
+   * - `restoring`: the directory holds part of a backup, and no member may start from it.
    */
   readonly phase: 'founding' | 'creating' | 'restoring' | 'ready';
-  /** Empty: the member founded its cluster alone, joined one, or comes from a release that did not ask. */
+  /**
+   * The initial members' disk IDs. Empty if the member bootstrapped alone, joined, or was created by an older release.
+   */
   readonly founders: Founders;
-  /** The member was made the only one of its cluster by an option that has not been taken away since. */
+  /** Whether `--force-new-cluster` made this the only member, and the flag has been set at every start since. */
   readonly isAlone: boolean;
 }
 
-/** Where the identity is kept. Memory and the file system stand behind it. */
+/** The storage of identity.json: a real file, or memory. */
 export interface IdentityFile {
-  /** Undefined when there is none. */
+  /** Resolves with undefined if the file does not exist. */
   read(): Promise<string | undefined>;
-  /** Replaces the whole text. Resolves when it survives a power cut; a crash leaves the old text or the new one. */
+  /** Replaces the content atomically, and resolves when the new content is durable. */
   write(text: string): Promise<void>;
 }
 
@@ -76,19 +79,20 @@ export async function writeIdentity(file: IdentityFile, identity: StoredIdentity
 }
 
 /**
- * A release that does not know dated disks would found its cluster at revision 1, and the others would not. It finds no name here, and
- * gives the disk a new one, which tells them.
+ * Returns the JSON key for the disk IDs. A release without timestamped disk IDs would bootstrap at revision 1 while its
+ * peers start higher. It does not know the key `datedFounders`, so it generates a new disk ID, and the peers notice
+ * that change.
  */
 function foundersField(founders: Founders): 'founders' | 'datedFounders' {
   return [...founders.values()].every(isDated) ? 'datedFounders' : 'founders';
 }
 
-/** As etcdctl prints ids. */
+/** Formats a member or cluster ID in hexadecimal, as etcdctl does. */
 export function hexId(id: bigint): string {
   return id.toString(16);
 }
 
-/** Throws DataDirectoryError. */
+/** Throws DataDirectoryError if the text is invalid or has an unknown format version. */
 export function parseIdentity(text: string): StoredIdentity {
   const fields = parseObject(text);
   const found = fields['formatVersion'];
@@ -149,15 +153,15 @@ function unreadable(reason: string, options?: ErrorOptions): DataDirectoryError 
   return new DataDirectoryError('IDENTITY_UNREADABLE', message, options);
 }
 
-/** A member that took part of a backup for all of it would serve it. */
+/** Throws if a restore was interrupted. Otherwise the member would serve part of a backup as if it were complete. */
 export function checkRestored(identity: StoredIdentity | undefined): void {
   if (identity?.phase !== 'restoring') return;
   const message =
-    'a backup was to be restored into the data directory, and that did not end well: restore it again, or empty the directory';
+    'a restore into the data directory did not finish: restore the backup again, or empty the directory';
   throw new DataDirectoryError('RESTORE_UNFINISHED', message);
 }
 
-/** `place`: where the data is. */
+/** Returns the error for member data without an identity file. `place` names where the data was found. */
 export function identityMissing(place: string): DataDirectoryError {
   const message = `${place} holds the data of a member, but identity.json is missing. ${DAMAGE_ADVICE}`;
   return new DataDirectoryError('IDENTITY_MISSING', message);

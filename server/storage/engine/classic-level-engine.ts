@@ -1,6 +1,6 @@
 /**
- * LevelDB behind the Engine port, by the package `classic-level`: prebuilt for every Node release and for arm64, the
- * default where RocksDB's binding cannot load. Nothing here guards arguments or order of calls: GuardedEngine does.
+ * The LevelDB engine, built on the `classic-level` package. It has prebuilt binaries for every Node.js version and for
+ * arm64, and is the default where RocksDB cannot load. GuardedEngine validates arguments and call order.
  */
 import { mkdir } from 'node:fs/promises';
 import type { ClassicLevel, Iterator as LevelIterator } from 'classic-level';
@@ -14,17 +14,17 @@ import { bytesOfOp, fillBatch, isOneSlice } from './slices.js';
 
 type Database = ClassicLevel<Buffer, Buffer>;
 
-/** Fewer and larger table files, as with RocksDB; a start replays at most this much of LevelDB's own log. */
+/** The memtable size. It yields fewer, larger table files, and bounds how much WAL is replayed at startup. */
 const WRITE_BUFFER_BYTES = 64 * 1024 * 1024;
-/** Reads are those of old revisions and of a start; the current state is in memory already. */
+/** The block cache can be small: the current state is in memory, so only startup and old revisions read the engine. */
 const CACHE_BYTES = 32 * 1024 * 1024;
-/** At the default of 2 MiB a large state is thousands of files. */
+/** With LevelDB's default of 2 MiB, a large state would need thousands of table files. */
 const TABLE_FILE_BYTES = 16 * 1024 * 1024;
-/** Well below the usual limit of 1024 descriptors, which the peers and clients need too. */
+/** Well below the usual limit of 1,024 file descriptors, which peer and client connections also use. */
 const OPEN_FILES_MAX = 500;
 
 export class ClassicLevelEngine extends GuardedEngine {
-  /** `location`: the folder of the database; made with its parents, mode 0700, when missing. */
+  /** `location` is the database directory. `open` creates it with mode 0700 if it is missing. */
   constructor(location: string, options?: EngineOptions) {
     super(new ClassicLevelBinding(location), options);
   }
@@ -129,7 +129,7 @@ async function translated<T>(work: Promise<T>): Promise<T> {
   }
 }
 
-/** The reason of a failed open stands in `cause`; LevelDB's own text is the only sign of a full disk. */
+/** Converts a classic-level error. A failed open has its reason in `cause`, and a full disk shows only in the text. */
 function engineErrorFrom(error: unknown): EngineError {
   const chain = errorChain(error);
   const text = chain.map(({ message }) => message).join(': ');

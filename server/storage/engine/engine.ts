@@ -1,27 +1,27 @@
 /**
- * The Engine port: an ordered store of byte keys and values with atomic batches. RocksDB, classic-level, the memory
- * engine of the tests and the simulated disk stand behind it; one contract suite runs on all of them.
+ * The Engine interface: an ordered key-value store with atomic batches. RocksDB, classic-level and the in-memory engine
+ * of tests and the simulator implement it, and one contract suite runs against all of them.
  */
 export type EngineOp =
   | { readonly type: 'put'; readonly key: Buffer; readonly value: Buffer }
   | { readonly type: 'del'; readonly key: Buffer };
 
-/** What one call may ask for. Beyond it, a call is refused with INVALID_ARGUMENT and changes nothing. */
+/** Limits on a single call. A call that exceeds one is rejected with INVALID_ARGUMENT and changes nothing. */
 export const engineLimits = {
   keyBytesMax: 64 * 1024,
   valueBytesMax: 64 * 1024 * 1024,
-  /** Keys and values of one batch together: far above what a Ready or a snapshot slice holds. */
+  /** The total size of a batch's keys and values. It is far above that of a Raft Ready or a snapshot chunk. */
   batchBytesMax: 256 * 1024 * 1024,
   batchOpsMax: 1_000_000,
-  /** Batches that wait behind the one in flight. The driver awaits its writes; only a runaway loop gets here. */
+  /** Batches queued behind the write in flight. Callers await their writes, so only a runaway loop reaches this. */
   waitingBatchesMax: 4096,
   getKeysMax: 10_000,
   iterateEntriesMax: 10_000,
-  /** One answer of an iterator ends after the entry that reaches this, so large values cannot pile up in memory. */
+  /** An iterator ends a page of results once it reaches this size, which bounds memory use with large values. */
   iterateBytesTarget: 256 * 1024,
 } as const;
 
-/** Half-open: gte <= key < lt, in byte order. Neither bound is empty. */
+/** A half-open range, gte <= key < lt in byte order. Neither bound may be empty. */
 export interface KeyRange {
   readonly gte: Buffer;
   readonly lt: Buffer;
@@ -29,54 +29,54 @@ export interface KeyRange {
 
 export type EngineName = 'rocksdb' | 'classic-level' | 'memory';
 
-/** Awaited before each MiB is read, by whoever has time. Once it rejects, so does the reading. */
+/** Throttles long-running work, which awaits it about once per MiB. If it rejects, the work is aborted. */
 export type Pause = () => Promise<void>;
 
 export interface Engine {
   readonly name: EngineName;
-  /** The folder of its files. Undefined: it has none. */
+  /** The directory of the database files, or undefined for an in-memory engine. */
   readonly location: string | undefined;
   /**
-   * Takes the lock of the data directory: a second opener fails with EngineError code LOCKED. An engine has one life:
-   * it is opened once, and what was closed stays closed.
+   * Opens and locks the database. Rejects with EngineError LOCKED if it is open elsewhere. An Engine object can be
+   * opened only once, and cannot be reopened after `close`.
    */
   open(): Promise<void>;
-  /** Waits for what is in flight, then closes. Every later call rejects with code CLOSED; none crashes. */
+  /** Waits for the calls in flight, then closes the database. Later calls reject with CLOSED. */
   close(): Promise<void>;
   /**
-   * One atomic batch. Batches take effect in the order of the calls. With `sync`, it resolves only when this batch and
-   * every earlier one survive a power cut; without, it resolves when reads see it. After a power cut the engine holds
-   * a prefix of the batches, in the order of the calls: never a later batch without an earlier one. A rejected write
-   * leaves the engine FAILED for good: later writes reject too, because a failed sync cannot be retried. Only a refused
-   * argument (INVALID_ARGUMENT) changes nothing and leaves it usable. The buffers belong to the engine from the call
-   * on: never change them.
+   * Writes one atomic batch. Batches take effect in call order. With `sync`, it resolves when this batch and all
+   * earlier ones are durable. Without, it resolves when reads see the batch. After a power failure the engine holds a
+   * prefix of the batches, never a later batch without an earlier one.
+   *
+   * After a failed write all later writes reject too, because a failed fsync cannot be retried. The exception is
+   * INVALID_ARGUMENT, which changes nothing. The engine takes ownership of the buffers, so do not modify them.
    */
   write(ops: readonly EngineOp[], options: { readonly sync: boolean }): Promise<void>;
   get(key: Buffer): Promise<Buffer | undefined>;
-  /** Positional: answer i belongs to key i. */
+  /** Returns the values in the order of `keys`, with undefined for a missing key. */
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]>;
   /**
-   * Iterates over the state at the moment of this call, whatever is written afterwards. A write that has not resolved
-   * yet may be in it, wholly or not at all. Throws EngineError, as the other calls reject.
+   * Iterates over a snapshot taken at this call, so later writes are not visible. A write that is still in flight is
+   * visible either completely or not at all. Throws EngineError synchronously.
    */
   iterate(range: KeyRange): EngineIterator;
-  /** Gives space back after large deletes. Never needed for correctness. */
+  /** Compacts the range to reclaim disk space after large deletes. Never needed for correctness. */
   compactRange(range: KeyRange): Promise<void>;
-  /** Bytes this engine takes on its disk, its own log included. */
+  /** Returns the disk usage of the engine in bytes, including its WAL. */
   allocatedBytes(): Promise<number>;
-  /**
-   * Reads back what the engine has written for good, while it works, and rejects with CORRUPTION where that has changed since.
-   */
+  /** Scrubs the open database: verifies the checksums of its table files, and rejects with CORRUPTION on a mismatch. */
   checkFiles(pause: Pause): Promise<void>;
 }
 
-/** An entry, as reads answer it. */
 export type Pair = readonly [key: Buffer, value: Buffer];
 
 export interface EngineIterator {
-  /** Up to `maxEntries` next pairs in key order, fewer when they are large; empty only at the end. One at a time. */
+  /**
+   * Returns up to `maxEntries` pairs in key order, fewer if they are large, and none at the end. Calls must not
+   * overlap.
+   */
   next(maxEntries: number): Promise<readonly Pair[]>;
-  /** Frees the pinned state. Idempotent; required on every path. */
+  /** Releases the snapshot. Idempotent, and required on every code path. */
   close(): Promise<void>;
 }
 

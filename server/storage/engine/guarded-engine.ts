@@ -1,7 +1,7 @@
 /**
- * Makes an Engine of an EngineBinding. The native bindings crash the process when they are called before open or after
- * close, write nonsense when a key is not a Buffer, and read an empty bound as none: nothing of that gets past here.
- * It never interprets keys or values and never retries.
+ * Wraps an EngineBinding and validates every call. The native bindings crash the process if called before open or after
+ * close, write garbage for a key that is not a Buffer, and treat an empty bound as no bound. The wrapper never
+ * interprets keys or values and never retries.
  */
 import type { BindingIterator, EngineBinding } from './engine-binding.js';
 import { EngineError, engineLimits } from './engine.js';
@@ -13,11 +13,11 @@ import { asEngineError, WriteLane } from './write-queue.js';
 type Status = 'new' | 'opening' | 'open' | 'closed';
 
 export interface EngineOptions {
-  /** Hears of every write, and of reads by key. */
+  /** Tracks all writes and point reads, to detect a stalled disk. */
   readonly calls?: DiskCalls;
   /**
-   * Whoever opens it fills it, and nothing in it counts before it has been closed. Then all of it is durable. Until then no batch waits for
-   * the disk unless it asks for that.
+   * Bulk load mode, for restores: batches are not fsynced unless they ask for it, and `close` makes all data durable.
+   * The data must not be relied on before that.
    */
   readonly isFilled?: boolean;
 }
@@ -27,7 +27,7 @@ export class GuardedEngine implements Engine {
   readonly #lane: WriteLane;
   readonly #calls: DiskCalls | undefined;
   readonly #isFilled: boolean;
-  /** Reads and compactions in flight: close waits for them. They never reject here. */
+  /** The reads and compactions in flight, which `close` waits for. These promises never reject. */
   readonly #inFlight = new Set<Promise<unknown>>();
   readonly #iterators = new Set<GuardedIterator>();
   #status: Status = 'new';
@@ -64,7 +64,7 @@ export class GuardedEngine implements Engine {
       this.#closing = Promise.resolve();
       throw asEngineError(error);
     }
-    // A close that came while the binding opened has moved on already.
+    // Keep the status if `close` was called while the binding was opening.
     if (this.#status === 'opening') this.#status = 'open';
   }
 
@@ -127,7 +127,7 @@ export class GuardedEngine implements Engine {
     try {
       await this.#opening;
     } catch {
-      return; // Nothing was opened; `open` has told its caller why.
+      return; // The open failed and reported its error, so there is nothing to close.
     }
     await this.#lane.idle();
     await Promise.all(this.#inFlight);
@@ -159,7 +159,9 @@ export class GuardedEngine implements Engine {
   }
 }
 
-/** One `next` at a time; `close` waits for it. After close, also by the engine's close, `next` rejects with CLOSED. */
+/**
+ * Allows one `next` at a time, which `close` waits for. Once it or its engine is closed, `next` rejects with CLOSED.
+ */
 class GuardedIterator implements EngineIterator {
   readonly #binding: BindingIterator;
   readonly #onClosed: () => void;
@@ -198,7 +200,7 @@ class GuardedIterator implements EngineIterator {
     try {
       await this.#nexting;
     } catch {
-      // The caller of `next` has the error; here only its end counts.
+      // The caller of `next` receives the error. `close` only waits for the call to end.
     }
     await this.#binding.close();
     this.#onClosed();
@@ -237,7 +239,7 @@ function checkKey(key: Buffer): void {
   checkLimit('bytes of a key', key.length, engineLimits.keyBytesMax);
 }
 
-/** A plain Uint8Array would be stored by the bindings as its decimal digits: "1,2,3". */
+/** Rejects a plain Uint8Array, which the bindings would store as the text "1,2,3". */
 function checkBuffer(what: string, bytes: unknown): void {
   if (!Buffer.isBuffer(bytes)) throw new EngineError('INVALID_ARGUMENT', `the ${what} is not a Buffer`);
 }

@@ -1,27 +1,26 @@
 /**
- * A disk that is a value in memory, for tests and the simulator. It knows what was written and what was synced, so a
- * power cut takes back exactly what a real one may take back: whole unsynced batches, newest first, never a part of
- * one. Nothing here outlives the process.
+ * An in-memory disk for tests and the simulator. It tracks which batches were fsynced, so a simulated power failure
+ * loses only what a real engine may lose: whole unsynced batches, newest first.
  */
 import { EngineError, type EngineOp } from './engine.js';
 import { SortedTable } from './sorted-table.js';
 
 type Batch = readonly EngineOp[];
 
-/** Where a test or a simulator stands beside the disk. Both may delay; a rejection fails the write and the engine. */
+/** Hooks for injecting delays and faults. A rejection fails the write, and with it the engine. */
 export interface MemoryDiskHooks {
-  /** Before the batches take effect. A crash meanwhile loses them. */
+  /** Runs before the batches take effect. A crash during the hook loses them. */
   readonly beforeWrite?: (batches: readonly Batch[], sync: boolean) => Promise<void> | void;
-  /** After they took effect and before they count as durable. A crash meanwhile may keep or lose them. */
+  /** Runs after the batches take effect and before they are durable. A crash during the hook may keep or lose them. */
   readonly beforeSync?: () => Promise<void> | void;
 }
 
-/** The disk of one member. Engines come and go on it: one at a time. */
+/** The simulated disk of one member. Only one engine can have it open at a time. */
 export class MemoryDisk {
-  /** What reads see. */
+  /** The current content as reads see it, including unsynced batches. */
   readonly table: SortedTable;
   readonly #hooks: MemoryDiskHooks;
-  /** What a power cut surely leaves. */
+  /** The fsynced content, which survives any crash. */
   readonly #durable: SortedTable;
   #unsynced: Batch[] = [];
   #isLocked = false;
@@ -35,25 +34,24 @@ export class MemoryDisk {
     this.#durable = content.clone();
   }
 
-  /** How many batches a power cut now could take back. */
+  /** The number of batches that a crash could lose now. */
   get unsyncedBatches(): number {
     return this.#unsynced.length;
   }
 
-  /** The next write changes nothing and rejects with `error`. */
+  /** Makes the next write reject with `error` without changing anything. */
   failNextWrite(error: EngineError): void {
     this.#nextWriteFailure = error;
   }
 
-  /** The next synced write takes effect, is not durable and rejects with `error`. */
+  /** Makes the next synced write reject with `error` after it has taken effect, but before it is durable. */
   failNextSync(error: EngineError): void {
     this.#nextSyncFailure = error;
   }
 
   /**
-   * The power goes out: answers the disk as the next start finds it, with the first `keepUnsynced` (default 0) of the
-   * unsynced batches. Writes on the old disk never settle from now on, for the process that made them is gone: leave
-   * it, its engine and whatever stood on them alone.
+   * Simulates a power failure. Returns a new disk with the fsynced content and the first `keepUnsynced` (default 0)
+   * unsynced batches. Writes to the old disk never settle afterwards, so stop using it and its engine.
    */
   crash({
     keepUnsynced = 0,

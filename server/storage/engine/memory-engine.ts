@@ -1,6 +1,5 @@
 /**
- * An engine on a MemoryDisk, for tests and the simulator: the same guards and the same lane as in production. It is
- * never chosen for production.
+ * An engine on a MemoryDisk, for tests and the simulator. It has the same validation and write queue as the real ones.
  */
 import { byteStringFrom, bytesFrom, type ByteString } from '../../lib/bytes.js';
 import type { BindingIterator, EngineBinding } from './engine-binding.js';
@@ -16,7 +15,7 @@ export class MemoryEngine extends GuardedEngine {
     this.disk = disk;
   }
 
-  /** A power cut: the engine that the next start would open. See MemoryDisk.crash. */
+  /** Simulates a power failure, and returns a new, unopened engine on the surviving data. See `MemoryDisk.crash`. */
   crash(options: { keepUnsynced?: number; hooks?: MemoryDiskHooks } = {}): MemoryEngine {
     return new MemoryEngine(this.disk.crash(options));
   }
@@ -51,7 +50,7 @@ class MemoryBinding implements EngineBinding {
   }
 
   async compactRange(): Promise<void> {
-    // Deleted entries hold no memory here.
+    // Deleted entries are freed at once, so there is nothing to compact.
   }
 
   async allocatedBytes(): Promise<number> {
@@ -59,7 +58,7 @@ class MemoryBinding implements EngineBinding {
   }
 
   async checkFiles(): Promise<void> {
-    // There are none.
+    // An in-memory engine has no files.
   }
 }
 

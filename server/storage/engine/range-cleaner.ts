@@ -1,14 +1,14 @@
 /**
- * Deletes ranges that nothing refers to any more, in slices, behind whatever else the engine has to write. It never
- * decides what is garbage, and losing its work in a crash loses nothing: the next start finds the leftovers.
+ * Deletes unreferenced key ranges in small batches, interleaved with the engine's other writes. The caller decides what
+ * is garbage. A crash during the cleanup is harmless, because the next startup finds the leftovers.
  */
 import { EngineError, type Engine, type EngineOp, type KeyRange } from './engine.js';
 
-/** One slice: deleting it takes the engine well under a millisecond of the main thread. */
+/** Keys deleted per batch. A batch of this size blocks the main thread for well under a millisecond. */
 const SLICE_KEYS = 500;
-/** From this many deletions on the engine is asked to give the space back; scans would step over every tombstone. */
+/** After this many deletes the range is compacted, because scans would otherwise have to skip all the tombstones. */
 const COMPACT_FROM_KEYS = 10_000;
-/** The same for few keys with large values: on a full disk nobody writes, and an engine gives nothing back by itself. */
+/** Deleting this many bytes also triggers a compaction. On a full disk there are no writes that would trigger one. */
 const COMPACT_FROM_BYTES = 16 * 1024 * 1024;
 
 export class RangeCleaner {
@@ -20,14 +20,14 @@ export class RangeCleaner {
     this.#engine = engine;
   }
 
-  /** Deletes the range after all earlier ones. Resolves when it is empty, or when the cleaner was stopped. */
+  /** Deletes the range after the ranges queued earlier. Resolves when it is empty or the cleaner is stopped. */
   clean(range: KeyRange): Promise<void> {
     const work = this.#work.then(() => this.#deleteAll(range));
     this.#work = work.catch(() => undefined);
     return work;
   }
 
-  /** Deletes the range in the background. A failed write fails the engine for good, so the next save reports it. */
+  /** Deletes the range in the background. An engine error is ignored: a failed write also makes the next save fail. */
   cleanLater(range: KeyRange): void {
     this.clean(range).catch((error: unknown) => {
       if (!(error instanceof EngineError)) throw error;

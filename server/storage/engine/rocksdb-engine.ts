@@ -1,7 +1,7 @@
 /**
- * RocksDB behind the Engine port, on the bare binding `rocksdb`. On a Node release it was not built for, importing the
- * binding aborts the process and no catch can help, so it is imported in `open` only: choose-engine.ts has to be asked
- * first. Nothing here guards arguments or order of calls: GuardedEngine does.
+ * The RocksDB engine, built on the `rocksdb` package. Importing that binding on an unsupported Node.js version aborts
+ * the process, so only `open` imports it, and callers must consult choose-engine.ts first. GuardedEngine validates
+ * arguments and call order.
  */
 import { mkdir } from 'node:fs/promises';
 import type { Database, Iterator as RocksdbIterator } from 'rocksdb';
@@ -14,17 +14,19 @@ import { type EngineOptions, GuardedEngine } from './guarded-engine.js';
 import { loadedValue, storedValue } from './rocksdb-values.js';
 import { fillBatch } from './slices.js';
 
-/** At the binding's default of 4 MiB a busy member stalls on memtable switches (batch p99 1.9 ms, here 0.35 ms). */
+/**
+ * The memtable size. At the default of 4 MiB a busy member stalls on memtable switches (batch p99 1.9 ms, now 0.35 ms).
+ */
 const WRITE_BUFFER_BYTES = 64 * 1024 * 1024;
-/** Of an engine that is filled at once. Each buffer is new memory, unless it is small enough for the last one to be used again. */
+/** The memtable size for a bulk load. It is small enough for the allocator to reuse the previous memtable's memory. */
 const FILL_BUFFER_BYTES = 16 * 1024 * 1024;
-/** Reads are those of old revisions and of a start; the current state is in memory already. */
+/** The block cache can be small: the current state is in memory, so only startup and old revisions read the engine. */
 const CACHE_BYTES = 32 * 1024 * 1024;
-/** Well below the usual limit of 1024 descriptors, which the peers and clients need too. */
+/** Well below the usual limit of 1,024 file descriptors, which peer and client connections also use. */
 const OPEN_FILES_MAX = 500;
 
 export class RocksdbEngine extends GuardedEngine {
-  /** `location`: the folder of the database; made with its parents, mode 0700, when missing. */
+  /** `location` is the database directory. `open` creates it with mode 0700 if it is missing. */
   constructor(location: string, options?: EngineOptions) {
     super(new RocksdbBinding(location, options?.isFilled ? FILL_BUFFER_BYTES : WRITE_BUFFER_BYTES), options);
   }
@@ -63,13 +65,13 @@ class RocksdbBinding implements EngineBinding {
   }
 
   async close(): Promise<void> {
-    // After a write that found a full disk RocksDB waits for space before it closes, and a process that exits waits for that.
+    // After a disk-full error, RocksDB's close waits for free space, which would keep the process from exiting.
     if (!this.#hasFoundDiskFull) await call<void>((done) => this.#database.close(done));
     this.#files.close();
   }
 
   async write(batches: readonly (readonly EngineOp[])[], sync: boolean, repeated: number): Promise<void> {
-    // Half the cost of handing over an array: the binding need not look into objects.
+    // A chained batch costs half as much as an array of operations, whose objects the binding would have to inspect.
     const batch = this.#database.batch();
     const operations = this.#files.operationsOf(batches, repeated);
     const filling = fillBatch(batch, operations, storedValue);
@@ -82,7 +84,7 @@ class RocksdbBinding implements EngineBinding {
   }
 
   async getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
-    // Unlike the binding's get, its getMany pins the state in the call itself.
+    // Unlike the binding's `get`, its `getMany` takes the snapshot synchronously.
     const values = await call<(Buffer | undefined)[]>((done) => {
       this.#database.getMany([...keys], { asBuffer: true }, done);
     });
@@ -137,10 +139,10 @@ class RocksdbBindingIterator implements BindingIterator {
         proceed();
       };
       const proceed = (): void => {
-        // The binding reads many pairs at a time and gives them one by one, which costs as much as to read them.
+        // Drain the binding's read-ahead cache directly. Calling `next` for each pair would double the cost.
         const cache = this.#iterator.cache ?? [];
         while (cache.length > 1 && !isFull()) add(cache.pop() as Buffer, cache.pop() as Buffer);
-        // Past its end the binding answers with an error.
+        // Calling `next` again after the end would be an error.
         if (this.#isAtEnd || isFull()) done(null, pairs);
         else this.#iterator.next(take);
       };
@@ -162,7 +164,7 @@ function call<T>(start: (done: (error: Error | null | undefined, value: T) => vo
   });
 }
 
-/** The binding's errors carry no code, only RocksDB's text. */
+/** Converts an error of the binding, which has only RocksDB's message text and no code. */
 function engineErrorFrom(error: Error): EngineError {
   return new EngineError(codeOf(error.message), `rocksdb: ${error.message}`, { cause: error });
 }

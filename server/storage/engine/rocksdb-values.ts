@@ -1,8 +1,7 @@
-/** Values as they stand in RocksDB. */
 
 /**
- * The binding leaks memory for each empty value that is written, so none is: a value of n zero bytes, n = 0 included,
- * is stored as n + 1 of them. Every other value is stored as it is.
+ * Encodes a value for RocksDB. The binding leaks memory for each empty value that is written, so a value of n zero
+ * bytes (n >= 0) is stored as n + 1 zero bytes. All other values are stored unchanged.
  */
 export function storedValue(value: Buffer): Buffer {
   return isAllZero(value) ? Buffer.alloc(value.length + 1) : value;

@@ -1,4 +1,4 @@
-/** The part of the binding `rocksdb` that RocksdbEngine calls. The package brings no types of its own. */
+/** Types for the parts of the `rocksdb` package that RocksdbEngine uses. The package ships none. */
 declare module 'rocksdb' {
   export type Callback<T = void> = (error: Error | null | undefined, value: T) => void;
 
@@ -11,7 +11,7 @@ declare module 'rocksdb' {
     maxOpenFiles?: number;
   }
 
-  /** Written once, then done with. */
+  /** A chained batch, which can be written only once. */
   export interface Batch {
     put(key: Buffer, value: Buffer): void;
     del(key: Buffer): void;
@@ -19,7 +19,7 @@ declare module 'rocksdb' {
   }
 
   export interface Iterator {
-    /** Read already: from its end on, a key, its value, the next key. */
+    /** The binding's read-ahead cache, in reverse order: `pop` yields a key, then its value, then the next key. */
     readonly cache?: Buffer[] | null;
     next(callback: (error: Error | null | undefined, key?: Buffer, value?: Buffer) => void): void;
     end(callback: Callback): void;

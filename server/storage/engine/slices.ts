@@ -1,12 +1,12 @@
-/** Cuts a batch into what is encoded, or handed to an engine, in one go. Others run in between. */
+/** Splits a large batch into slices, so that encoding it or passing it to an engine does not block the event loop. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { EngineOp, Pause } from './engine.js';
 
-/** Either takes a few ms. */
+/** A slice at either limit takes a few milliseconds to process. */
 const SLICE_ITEMS_MAX = 2_000;
 const SLICE_BYTES = 1024 * 1024;
 
-/** Pauses after each slice. A slice ends with the item that makes it full. */
+/** Passes each slice to `take`, and awaits `pause` after it. A slice ends with the item that reaches a limit. */
 export async function inSlices<T>(
   items: readonly T[],
   bytesOf: (item: T) => number,
@@ -21,7 +21,7 @@ export async function inSlices<T>(
   }
 }
 
-/** The chained batch of either binding. */
+/** A chained batch of classic-level or RocksDB. */
 interface NativeBatch {
   put(key: Buffer, value: Buffer): unknown;
   del(key: Buffer): unknown;

@@ -1,13 +1,10 @@
-/**
- * An ordered table of byte keys in memory: the whole state of a MemoryDisk. Stored buffers are copies and are never
- * changed, so clones share them.
- */
+/** The sorted in-memory map behind a MemoryDisk. It stores immutable copies of the values, so clones can share them. */
 import { byteStringFrom, type ByteString } from '../../lib/bytes.js';
 import { LargeMap } from '../../lib/large-map.js';
 import type { EngineOp } from './engine.js';
 
 export class SortedTable {
-  /** In byte order. */
+  /** Sorted in byte order. */
   readonly #keys: ByteString[];
   readonly #values: LargeMap<ByteString, Buffer>;
   #bytes: number;
@@ -39,7 +36,7 @@ export class SortedTable {
     }
   }
 
-  /** A copy of the range's pairs as they are now. */
+  /** Returns a snapshot of the pairs in the range. */
   entries(gte: ByteString, lt: ByteString): readonly (readonly [ByteString, Buffer])[] {
     const pairs: (readonly [ByteString, Buffer])[] = [];
     for (let position = this.#lowerBound(gte); position < this.#keys.length; position += 1) {
@@ -66,7 +63,7 @@ export class SortedTable {
     this.#bytes -= key.length + before.length;
   }
 
-  /** Position of the first key that is not less than `key`. */
+  /** Returns the position of the first key that is not less than `key`. */
   #lowerBound(key: ByteString): number {
     let low = 0;
     let high = this.#keys.length;

@@ -1,26 +1,26 @@
 /**
- * The one lane through which every batch of an engine goes: in call order, one write in flight, whatever waits merged
- * into the next (group commit). It never retries: the first failed write ends the lane for good.
+ * The queue for all of an engine's writes. It keeps batches in call order, has one write in flight, and merges the
+ * waiting batches into the next write (group commit). It never retries: after a failed write, all later ones fail.
  *
- * Neither binding keeps a prefix of unsynced batches over a power cut: their logs skip a block that never reached the
- * disk and keep what stands behind it. So an unsynced batch is carried: the next write holds it once more, and is
- * synced. Repeating puts and deletes changes nothing, and no batch can outlive one that came before it:
+ * Neither engine guarantees that a prefix of the unsynced batches survives a power failure: WAL recovery skips a block
+ * that never reached the disk and keeps the later ones. So the queue carries an unsynced batch over: the next write
+ * repeats it and is fsynced. Puts and deletes are idempotent, and no batch can survive without an earlier one:
  *
- *   U1 unsynced          log: U1           U1 lost: nothing after it
- *   U2 unsynced, synced  log: U1 [U1 U2]   first U1 lost: the second one stands
- *   S3 synced            log: ... [S3]     everything before S3 was on disk when S3 was handed over
+ *   U1 unsynced           WAL: U1           if U1 is lost, nothing follows it
+ *   U2 unsynced, fsynced  WAL: U1 [U1 U2]   if the first U1 is lost, the second one restores it
+ *   S3 synced             WAL: ... [S3]     all earlier writes were durable before S3 was issued
  */
 import { createDeferred, type Deferred } from '../../lib/deferred.js';
 import { isDiskFull } from '../files.js';
 import { EngineError, engineLimits, type EngineOp } from './engine.js';
 
 type Batch = readonly EngineOp[];
-/** The first `repeated` batches were written before. */
+/** Performs one engine write. The first `repeated` batches were already written without fsync. */
 type WriteBatches = (batches: readonly Batch[], sync: boolean, repeated: number) => Promise<void>;
 
-/** Merging ends here: a merged batch is copied into the binding on the main thread, about 1 ms for each MiB. */
+/** The size limit for merging batches. The binding copies a write on the main thread, at about 1 ms per MiB. */
 const GROUP_BYTES_MAX = 1024 * 1024;
-/** Larger unsynced batches are synced at once: writing them twice would cost more than the sync it saves. */
+/** A larger unsynced write is fsynced at once, because writing it twice would cost more than the fsync. */
 const CARRIED_BYTES_MAX = 64 * 1024;
 
 interface WaitingBatch {
@@ -41,21 +41,21 @@ export class WriteLane {
   readonly #mayLose: boolean;
   readonly #waiting: WaitingBatch[] = [];
   #running: Promise<void> | undefined;
-  /** In the engine, but not surely on disk. */
+  /** The batches of the last write, if it was not fsynced. The next write repeats them. */
   #carried: readonly Batch[] = [];
   #failure: EngineError | undefined;
 
-  /** `mayLose`: a power cut may take any unsynced batch, because nothing counts before the last one is synced. */
+  /** `mayLose` turns off the carry-over for a bulk load, whose data is not relied on until all of it is fsynced. */
   constructor(write: WriteBatches, mayLose = false) {
     this.#write = write;
     this.#mayLose = mayLose;
   }
 
-  /** `bytes`: keys and values of `ops` together. */
+  /** Queues a batch and resolves when it is written. `bytes` is the total size of its keys and values. */
   enqueue(ops: Batch, bytes: number, sync: boolean): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(laterFailure(this.#failure));
     if (this.#waiting.length >= engineLimits.waitingBatchesMax) {
-      const text = `${this.#waiting.length} batches wait already, the limit is ${engineLimits.waitingBatchesMax}`;
+      const text = `${this.#waiting.length} batches are already queued, the limit is ${engineLimits.waitingBatchesMax}`;
       return Promise.reject(new EngineError('INVALID_ARGUMENT', text));
     }
     const done = createDeferred<void>();
@@ -64,13 +64,13 @@ export class WriteLane {
     return done.promise;
   }
 
-  /** Resolves when nothing waits and nothing is in flight. */
+  /** Resolves when no batch is queued or in flight. */
   async idle(): Promise<void> {
     while (this.#running !== undefined) await this.#running;
   }
 
   async #run(): Promise<void> {
-    // One turn later, so that all batches of one synchronous run share a write.
+    // Wait one microtask, so that all batches queued by the current synchronous code share a write.
     await Promise.resolve();
     while (this.#waiting.length > 0 && this.#failure === undefined) await this.#writeGroup(this.#takeGroup());
     this.#running = undefined;
@@ -94,7 +94,7 @@ export class WriteLane {
     const isTooLarge = bytes > CARRIED_BYTES_MAX && !this.#mayLose;
     const mustSync = sync || (hasCarried && fresh.length > 0) || isTooLarge;
     try {
-      // Nothing new and nothing carried: whatever was written before is on disk already.
+      // With no new and no carried batch the write can be skipped, because all earlier writes are already durable.
       if (fresh.length > 0 || (hasCarried && mustSync)) {
         await this.#write([...this.#carried, ...fresh], mustSync, this.#carried.length);
         this.#carried = mustSync || this.#mayLose ? [] : fresh;

@@ -1,4 +1,4 @@
-/** Unsynced writes of much data: the engine is at work while the next ones are made ready. */
+/** Pipelines unsynced bulk writes, so that the engine writes one batch while the caller prepares the next. */
 import type { Engine, EngineOp } from './engine.js';
 
 export class WritesAhead {
@@ -6,22 +6,22 @@ export class WritesAhead {
   readonly #most: number;
   readonly #writes: Promise<void>[] = [];
 
-  /** `most`: writes that may be under way while another one is made ready. */
+  /** `most` is the number of writes that may be in flight while the caller prepares another. */
   constructor(engine: Pick<Engine, 'write'>, most: number) {
     this.#engine = engine;
     this.#most = most;
   }
 
-  /** Resolves when the next one may be made ready. Rejects as the first one that fails; so does every later call. */
+  /** Starts a write, and resolves when the pipeline has room. Once a write fails, later calls reject with its error. */
   async write(ops: readonly EngineOp[]): Promise<void> {
     const write = this.#engine.write(ops, { sync: false });
-    // Whoever writes next hears of it.
+    // Avoid an unhandled rejection. A later `write` or `end` reports the error.
     write.catch(() => undefined);
     this.#writes.push(write);
     if (this.#writes.length > this.#most) await this.#endFirst();
   }
 
-  /** Resolves when none is under way. */
+  /** Resolves when all writes have finished. */
   async end(): Promise<void> {
     while (this.#writes.length > 0) await this.#endFirst();
   }
@@ -29,7 +29,7 @@ export class WritesAhead {
   async #endFirst(): Promise<void> {
     const [first] = this.#writes;
     await first;
-    // One that has failed stays, so that everybody hears of it.
+    // A failed write throws above and stays in the list, so that every later call rejects too.
     void this.#writes.shift();
   }
 }

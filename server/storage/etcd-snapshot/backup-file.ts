@@ -1,6 +1,6 @@
 /**
- * A backup on disk. Whoever saves one puts a SHA-256 at its end, which is checked before anything else is read. Reading the entries blocks the
- * process: it has nothing else to do.
+ * Opens a backup file. A backup ends with a SHA-256 of its content, which is verified before any entry is read. Entries
+ * are read with blocking I/O, because a restoring process has nothing else to do.
  */
 import { createHash } from 'node:crypto';
 import { readSync } from 'node:fs';
@@ -10,13 +10,13 @@ import { openMeta } from './bolt-page.js';
 import { BoltReader, type ReadAt } from './bolt-reader.js';
 
 const HASH_BYTES = 32;
-/** All pages fill whole sectors, so the rest is the checksum. */
+/** The database size is a multiple of this, so a remainder of 32 bytes shows that a checksum is appended. */
 const SECTOR_BYTES = 512;
 const SLICE_BYTES = 1024 * 1024;
 const BLOCK_BYTES = 64 * 1024;
-/** Enough for bbolt's meta page and for every signature. */
+/** The number of leading bytes needed to recognize bbolt's meta page or any signature in FORMATS. */
 export const HEAD_BYTES = 512;
-/** Offset, signature and name. `quoratectl backup check` has the same list. */
+/** Offset, signature and description of common archive formats. `quoratectl backup check` has the same list. */
 const FORMATS = [
   [0, '504b0304', 'a zip archive'],
   [257, '7573746172', 'a tar archive'],
@@ -33,7 +33,9 @@ export interface BackupFile {
   close(): Promise<void>;
 }
 
-/** `isChecked` false: also for a copy of etcd's own database, which has no checksum. Rejects with BackupError. */
+/**
+ * Opens a backup. `isChecked: false` skips the hash check, as etcd's member/snap/db requires. Rejects with BackupError.
+ */
 export async function openBackupFile(
   file: FileHandle,
   { isChecked }: { readonly isChecked: boolean },
@@ -54,7 +56,7 @@ export function refuseOtherFormat(head: Buffer, needsMeta: boolean): void {
   if (openMeta(head) !== undefined) return;
   const format = FORMATS.find(([at, signature]) => head.toString('hex', at).startsWith(signature));
   if (format !== undefined) throw new BackupError('UNREADABLE', `it is ${format[2]}: unpack the backup first`);
-  if (needsMeta) throw new BackupError('DAMAGED', 'it is no backup of etcd or Quorate, or its first page is damaged');
+  if (needsMeta) throw new BackupError('DAMAGED', 'it is not a backup of etcd or Quorate, or its first page is damaged');
 }
 
 export function unreadable(error: unknown): BackupError {
@@ -69,12 +71,12 @@ async function checkHash(file: FileHandle, head: Buffer): Promise<void> {
     const isDatabase = meta !== undefined && size >= meta.pages * meta.pageBytes && size % meta.pageBytes === 0;
     const cause = isDatabase
       ? "it is a database like etcd's member/snap/db, which --skip-hash-check restores"
-      : 'it was cut short';
+      : 'it is truncated';
     throw new BackupError('NO_CHECKSUM', `it has no checksum at its end, at ${size} bytes: ${cause}`);
   }
   const hash = createHash('sha256');
   const end = size - HASH_BYTES;
-  // New memory for each slice would cost as much as the hash. One slice is read while the other one is hashed.
+  // Two buffers alternate: one is read while the other is hashed. Allocating per slice would cost as much as hashing.
   const memory = [Buffer.allocUnsafe(SLICE_BYTES), Buffer.allocUnsafe(SLICE_BYTES)] as const;
   const sliceAt = (position: number): Promise<Buffer> => {
     const [even, odd] = memory;
@@ -90,10 +92,10 @@ async function checkHash(file: FileHandle, head: Buffer): Promise<void> {
   await next;
   const [found, wanted] = [hash.digest('hex'), (await filled(file, end, Buffer.alloc(HASH_BYTES))).toString('hex')];
   if (found === wanted) return;
-  throw new BackupError('BAD_CHECKSUM', `it is damaged: its SHA-256 is ${found}, and it says ${wanted}`);
+  throw new BackupError('BAD_CHECKSUM', `it is damaged: its SHA-256 is ${found}, but its stored checksum is ${wanted}`);
 }
 
-/** Answers the part of `buffer` that the file fills. */
+/** Reads from `position` until `buffer` is full or the file ends, and returns the part that was filled. */
 async function filled(file: FileHandle, position: number, buffer: Buffer): Promise<Buffer> {
   let bytes = 0;
   while (bytes < buffer.length) {
@@ -104,7 +106,7 @@ async function filled(file: FileHandle, position: number, buffer: Buffer): Promi
   return buffer.subarray(0, bytes);
 }
 
-/** Most pages stand one after the other. New memory for each block would cost more than the reading. */
+/** Returns a reader that reads ahead into one reused buffer, since most pages are read sequentially. */
 function inBlocks(file: number): ReadAt {
   let from = 0;
   let memory = Buffer.alloc(0);
@@ -120,7 +122,7 @@ function inBlocks(file: number): ReadAt {
   };
 }
 
-/** The same, and nothing else runs meanwhile. */
+/** Reads synchronously until `buffer` is full or the file ends, and returns the part that was filled. */
 function readAt(file: number, position: number, buffer: Buffer): Buffer {
   let filled = 0;
   while (filled < buffer.length) {

@@ -1,6 +1,6 @@
 /**
- * The replicated state as the file that `etcdctl snapshot save` writes and etcd restores. Two iterators over the same cut of it are read,
- * because the file is written in two passes.
+ * Exports the replicated state in the format of `etcdctl snapshot save`, which etcd can restore. The file is written in
+ * two passes, so the export reads two iterators over the same snapshot of the state.
  */
 import { assert } from '../../lib/assert.js';
 import type { AuthRecord } from '../../state/model/auth-records.js';
@@ -18,33 +18,42 @@ import { appliedElement, OWN_BUCKET, ownElement } from './own-state.js';
 
 const SLICE_RECORDS = 512;
 
-/** The state of one generation in the files of an engine that is open. */
+/** Locates one generation of the state in the files of an open engine. */
 export interface BackupSource {
   readonly engine: EngineName;
   readonly location: string;
   readonly generation: number;
 }
 
-/** Who a store works for, when it has much to do. */
+/** Optional hooks through which the server takes part in a store's long-running operations. */
 export interface StateHost {
-  /** Awaited between the slices of a large batch, so that others run meanwhile. Default: it is encoded in one go. */
+  /** Awaited between the slices of a large batch, to yield to the event loop. By default the store does not yield. */
   readonly pause?: Pause;
-  /** Hears that the whole state is being read. What it answers is called at the end, perhaps more than once. */
+  /**
+   * Called when a snapshot or backup starts to read the state. The returned function is called at the end, at least
+   * once.
+   */
   readonly snapshotOpened?: () => () => void;
-  /** Hears of what a read finds damaged: nobody else may notice that for long. */
+  /** Called when a read of old revisions finds corruption, which might otherwise go unnoticed for a long time. */
   readonly damageFound?: (damage: Error) => void;
-  /** Makes a backup without this thread, so that no request waits. Undefined when it cannot: then the state is read through the engine. */
+  /**
+   * Creates a backup on another thread, so that requests do not wait. If it returns undefined, the store reads the
+   * engine.
+   */
   readonly openBackup?: (source: BackupSource) => Promise<BackupReader | undefined>;
-  /** Resolves when the disk has room for more of a snapshot, `writtenBytes` of which are there. Rejects with SnapshotError. */
+  /**
+   * Resolves when the disk has space for more of an incoming snapshot, after `writtenBytes`. Rejects with
+   * SnapshotError.
+   */
   readonly roomForSnapshot?: (writtenBytes: number) => Promise<void>;
 }
 
-/** `generation`: the one that counts now. */
+/** Opens a backup, through `host.openBackup` if possible. `generation` returns the currently active generation. */
 export async function openBackupOf(engine: Engine, generation: () => number, host: StateHost): Promise<BackupReader> {
   const { name, location } = engine;
   const openHere = (): Promise<BackupReader> => {
     const range = stateRange(generation());
-    // At the same moment, so that both see the same.
+    // Both iterators are created synchronously, so that they see the same state.
     return openBackup([engine.iterate(range), engine.iterate(range)]);
   };
   const closed = host.snapshotOpened?.();
@@ -64,7 +73,7 @@ export async function openBackupOf(engine: Engine, generation: () => number, hos
   }
 }
 
-/** Takes the iterators over, also when it rejects. `spare`: as of boltFileOf. */
+/** Builds a backup from two iterators, and closes them if it rejects. `spare` is a buffer pool (see `boltFileOf`). */
 export async function openBackup(iterators: readonly EngineIterator[], spare?: Buffer[]): Promise<BackupReader> {
   const close = async (): Promise<void> => {
     await Promise.all(iterators.map((iterator) => iterator.close()));
@@ -107,7 +116,7 @@ async function* slicesOf(records: StateScan, isMeasured: boolean): Slices {
   yield ['meta', metaOf(records)];
 }
 
-/** Also an empty bucket has one slice. */
+/** Yields a bucket's elements in slices. The last slice is empty, so that an empty bucket is created too. */
 async function* slices<T>(
   bucket: string,
   next: () => Promise<readonly T[]>,
@@ -120,7 +129,9 @@ async function* slices<T>(
   }
 }
 
-/** A session itself ends with its cluster: another one cannot know which of its writes came after the backup. */
+/**
+ * Yields the grants and counters. Sessions are dropped: a restored cluster cannot know their writes after the backup.
+ */
 async function* ownSlices(next: () => Promise<readonly (SessionRecord | GrantRecord)[]>): Slices {
   for (;;) {
     const records = await next();
@@ -137,7 +148,7 @@ function authSettings({ settings }: AuthRecord & { readonly kind: 'authSettings'
   ];
 }
 
-/** Ascending by name. */
+/** Returns the entries of etcd's `meta` bucket, sorted by key. */
 function metaOf({ applied, compactedRevision }: StateRecords): readonly LeafElement[] {
   const compacted = revisionKey({ main: Math.max(compactedRevision, 0), sub: 0 });
   const isCompacted = compactedRevision > 0;

@@ -1,29 +1,29 @@
 /**
- * A bbolt database as a stream of bytes, with its SHA-256 at the end. The first pages say where the others are, so the entries are read
- * twice: once to count, once to write. Nothing of them is kept.
+ * Streams a bbolt database, followed by its SHA-256. The first pages point to later ones, so the entries are read
+ * twice: once to compute the layout and once to write it. They are not kept in memory.
  */
 import { createHash } from 'node:crypto';
 import { assert } from '../../lib/assert.js';
 import { bucketValue, type LeafElement, PAGE_BYTES, writeLeaf, writeMeta } from './bolt-page.js';
 import { type Allocate, BoltTree } from './bolt-tree.js';
 
-/** A page that is larger has a piece of its own. */
+/** The size of an output chunk. A larger page gets a chunk of its own. */
 const PIECE_BYTES = 512 * 1024;
 const ROOT_PAGE = 2;
-/** After the two that say where everything is, and the root of the tree of buckets. */
+/** The first data page. Pages 0 and 1 are the meta pages, and page 2 is the root, which lists the buckets. */
 const FIRST_PAGE = 3;
 
-/** Buckets one after the other, each in ascending order of its keys. Also an empty bucket has a slice. */
+/** The content of a database: one bucket after another, each in key order. An empty bucket needs one empty slice. */
 export type Slices = AsyncIterable<readonly [bucket: string, elements: readonly LeafElement[]]>;
 
 export interface BoltFile {
-  /** Of the database, without the checksum. */
+  /** The size of the database without the checksum. */
   readonly bytes: number;
-  /** Each has memory of its own, with many pages. The last one is the checksum. */
+  /** The file in chunks, each with its own buffer and many pages. The last chunk is the checksum. */
   readonly pieces: AsyncIterable<Buffer>;
 }
 
-/** The two hold the same. `spare`: pieces that nobody uses any more. Their memory is taken for others. */
+/** Builds the file from two iterables with the same content. The caller may return used chunks to `spare` for reuse. */
 export async function boltFileOf(first: Slices, second: Slices, spare: Buffer[] = []): Promise<BoltFile> {
   const layout = new Layout();
   for await (const [bucket, elements] of first) layout.add(bucket, elements);
@@ -50,7 +50,7 @@ async function* piecesOf(slices: Slices, counted: Counted, spare: Buffer[]): Asy
     for (const piece of memory.takeFull()) yield hashed(piece);
   }
   const { pages } = layout.end();
-  assert(pages === counted.pages, 'the entries have changed between the two readings', {
+  assert(pages === counted.pages, 'the entries changed between the two passes', {
     pages,
     counted: counted.pages,
   });
@@ -58,7 +58,7 @@ async function* piecesOf(slices: Slices, counted: Counted, spare: Buffer[]): Asy
   yield hash.digest();
 }
 
-/** Many pages share a piece of memory, which becomes a piece of the file. Small buffers of Node.js share theirs with others. */
+/** Allocates pages inside the output chunks. The chunks avoid Node's buffer pool, whose memory is shared. */
 class PageMemory {
   readonly #spare: Buffer[];
   #full: Buffer[] = [];
@@ -103,7 +103,7 @@ function writeHead(allocate: Allocate, { pages, roots }: Counted): void {
   writeLeaf(allocate(1), ROOT_PAGE, buckets.toSorted(byKey), true);
 }
 
-/** One bucket after the other. */
+/** Lays out the trees of the buckets one after another. Without `allocate`, it only counts pages. */
 class Layout {
   readonly #allocate: Allocate | undefined;
   readonly #roots = new Map<string, number>();
@@ -135,7 +135,7 @@ class Layout {
   }
 }
 
-/** As the tree wants them. */
+/** Compares elements in bbolt's key order. */
 export function byKey(a: LeafElement, b: LeafElement): number {
   return Buffer.compare(a.key, b.key);
 }

@@ -1,15 +1,15 @@
 /**
- * The pages of a bbolt database, in which etcd keeps its data. All numbers are little-endian.
+ * The page format of bbolt, etcd's database. All numbers are little-endian.
  *
- *   page       id u64 | kind u16 | elements u16 | further pages u32 | elements | keys and values
- *   element of a leaf     flags u32 | position u32 | key bytes u32 | value bytes u32
- *   element of a branch   position u32 | key bytes u32 | id of the child u64
+ *   page             id u64 | kind u16 | element count u16 | overflow pages u32 | elements | keys and values
+ *   leaf element     flags u32 | position u32 | key bytes u32 | value bytes u32
+ *   branch element   position u32 | key bytes u32 | child page id u64
  *
- * A position counts from its own element.
+ * A position is the offset of the key from the start of its element.
  */
 export const PAGE_BYTES = 4_096;
 export const HEADER_BYTES = 16;
-/** Of each element, of either kind. */
+/** Leaf and branch elements have the same size. */
 export const ELEMENT_BYTES = 16;
 
 const kinds = { branch: 1, leaf: 2, meta: 4 } as const;
@@ -17,9 +17,9 @@ const IS_BUCKET = 1;
 const META_BYTES = 56;
 const MAGIC = 0xed_0c_da_ed;
 const VERSION = 2;
-/** Every page that no tree reaches is free. */
+/** Marks a database without a freelist. bbolt then treats every unreachable page as free. */
 const NO_FREELIST = 0xffff_ffff_ffff_ffffn;
-/** FNV-1a with 64 bits. */
+/** The constants of 64-bit FNV-1a, the checksum of a meta page. */
 const FNV = { start: 0xcbf2_9ce4_8422_2325n, prime: 0x100_0000_01b3n } as const;
 
 export interface LeafElement<Bytes = Uint8Array> {
@@ -28,17 +28,17 @@ export interface LeafElement<Bytes = Uint8Array> {
 }
 
 export interface BranchElement {
-  /** The first key of the child. */
+  /** The first key of the child page. */
   readonly key: Uint8Array;
   readonly child: number;
 }
 
-/** How many pages this many bytes fill, the header among them. */
+/** Returns the number of pages needed for `bytes`, which must include the page header. */
 export function pagesOf(bytes: number): number {
   return Math.ceil(bytes / PAGE_BYTES);
 }
 
-/** `page`: memory for it, as many pages as it takes. `areBuckets`: each value is that of a bucket. */
+/** Writes a leaf into `page`, which includes its overflow pages. `areBuckets` flags all elements as buckets. */
 export function writeLeaf(page: Buffer, id: number, elements: readonly LeafElement[], areBuckets = false): void {
   writeHeader(page, id, kinds.leaf, elements.length);
   let data = HEADER_BYTES + elements.length * ELEMENT_BYTES;
@@ -55,7 +55,7 @@ export function writeLeaf(page: Buffer, id: number, elements: readonly LeafEleme
   page.fill(0, data);
 }
 
-/** `page` as for a leaf. */
+/** Writes a branch into `page`, which includes its overflow pages. */
 export function writeBranch(page: Buffer, id: number, elements: readonly BranchElement[]): void {
   writeHeader(page, id, kinds.branch, elements.length);
   let data = HEADER_BYTES + elements.length * ELEMENT_BYTES;
@@ -70,7 +70,9 @@ export function writeBranch(page: Buffer, id: number, elements: readonly BranchE
   page.fill(0, data);
 }
 
-/** Where the tree of buckets begins. A database has two of these; that of the later transaction counts. */
+/**
+ * Writes a meta page, which points to the root. A database has two, and the one with the higher transaction ID is used.
+ */
 export function writeMeta(
   page: Buffer,
   id: number,
@@ -88,14 +90,14 @@ export function writeMeta(
   page.writeBigUInt64LE(checksum(body), HEADER_BYTES + META_BYTES);
 }
 
-/** The value of a bucket in the tree of buckets. */
+/** Returns the bucket header that points to the bucket's root page. */
 export function bucketValue(root: number): Buffer {
   const value = Buffer.alloc(16);
   value.writeBigUInt64LE(BigInt(root));
   return value;
 }
 
-/** What counts of a meta page. */
+/** The fields of a bbolt meta page that Quorate uses. */
 export interface MetaPage {
   readonly pageBytes: number;
   readonly root: number;
@@ -103,7 +105,7 @@ export interface MetaPage {
   readonly transaction: number;
 }
 
-/** Undefined: it is none, or damaged. */
+/** Parses a meta page. Returns undefined if its magic number, version or checksum is wrong. */
 export function openMeta(page: Buffer): MetaPage | undefined {
   const end = HEADER_BYTES + META_BYTES;
   if (page.length < end + 8 || page.readUInt32LE(HEADER_BYTES) !== MAGIC) return undefined;
@@ -122,10 +124,10 @@ export type Page =
   | { readonly kind: 'leaf'; readonly elements: readonly (LeafElement<Buffer> & { readonly isBucket: boolean })[] }
   | { readonly kind: 'branch'; readonly children: readonly number[] };
 
-/** `page`: with those that belong to it. Throws RangeError when it is not what etcd writes. */
+/** Parses a leaf or branch. `page` includes its overflow pages. Throws RangeError if it is malformed. */
 export function openPage(id: number, page: Buffer): Page {
   const [found, kind, count] = [page.readBigUInt64LE(), page.readUInt16LE(8), page.readUInt16LE(10)];
-  if (found !== BigInt(id)) throw new RangeError(`it says that it is page ${found}`);
+  if (found !== BigInt(id)) throw new RangeError(`its header has the page ID ${found}`);
   if (HEADER_BYTES + count * ELEMENT_BYTES > page.length) throw new RangeError(`it has no room for ${count} elements`);
   const places = Array.from({ length: count }, (_, place) => HEADER_BYTES + place * ELEMENT_BYTES);
   if (kind === kinds.leaf) return { kind: 'leaf', elements: places.map((at) => leafElement(page, at)) };

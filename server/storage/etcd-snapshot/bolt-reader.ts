@@ -1,15 +1,15 @@
 /**
- * Reads the buckets of a bbolt database. The file may be damaged, or made by anybody: nothing is taken from a page before it was checked,
- * and a page is read once at most, so that no file can make this go on for ever.
+ * Reads the buckets of a bbolt database. The file may be corrupt or malicious, so each page is validated before use. A
+ * traversal visits each page at most once, so no file can cause an endless loop.
  */
 import { BackupError } from '../storage-errors.js';
 import { type LeafElement, type MetaPage, openMeta, openPage, type Page } from './bolt-page.js';
 
-/** As many bytes as there are, if the file ends before. They count until the next call. */
+/** Reads `bytes` bytes at `position`, or fewer at the end of the file. The result is valid until the next call. */
 export type ReadAt = (position: number, bytes: number) => Buffer;
 
 const META_BYTES = 80;
-/** bbolt takes the page size of the machine. */
+/** The possible page sizes. bbolt uses the page size of the machine that created the file. */
 const PAGE_SIZES: readonly number[] = Array.from({ length: 15 }, (_, power) => 1_024 * 2 ** power);
 const HEADER_BYTES = 16;
 const BUCKET_HEADER_BYTES = 16;
@@ -18,16 +18,16 @@ const DEPTH_MAX = 64;
 export class BoltReader {
   readonly #read: ReadAt;
   readonly #meta: MetaPage;
-  /** What each name stands for: where its tree is, or all of it. */
+  /** The value of each bucket by name: a header with its root page, followed by the content if the bucket is inline. */
   readonly #buckets = new Map<string, Buffer>();
 
-  /** Throws BackupError. */
+  /** Reads the meta page and the list of buckets. Throws BackupError. */
   constructor(read: ReadAt) {
     this.#read = read;
     this.#meta = newestMeta(read);
     const { pages, pageBytes } = this.#meta;
     if (read(pages * pageBytes - 1, 1).length === 0) {
-      throw damaged(`it ends before page ${pages - 1} does: it was cut short`);
+      throw damaged(`it is truncated before the end of page ${pages - 1}`);
     }
     for (const elements of this.#tree(this.#meta.root, 'the list of buckets')) {
       for (const { key, value, isBucket } of elements) {
@@ -38,8 +38,8 @@ export class BoltReader {
   }
 
   /**
-   * The entries of a bucket, ascending by key, a page at a time; none when there is no such bucket. Each page counts until the next one is
-   * asked for. Throws BackupError.
+   * Yields a bucket's entries in key order, one page at a time, or nothing if the bucket does not exist. A page is
+   * valid until the next one is requested. Throws BackupError.
    */
   *entries(bucket: string): Generator<readonly LeafElement<Buffer>[]> {
     const value = this.#buckets.get(bucket);
@@ -61,7 +61,7 @@ export class BoltReader {
 
   *#tree(root: number, what: string): Generator<Extract<Page, { readonly kind: 'leaf' }>['elements']> {
     const seen = new Uint8Array(Math.ceil(this.#meta.pages / 8));
-    // Of each level the pages that are still to come.
+    // The pages still to visit at each level of the depth-first traversal.
     const path: number[][] = [[root]];
     while (path.length > 0) {
       const id = path.at(-1)?.shift();
@@ -84,10 +84,10 @@ export class BoltReader {
     if (id < 2 || id >= pages) throw damaged(`${what}: page ${id} of ${pages}`);
     const header = this.#read(id * pageBytes, HEADER_BYTES);
     const count = header.readUInt32LE(12) + 1;
-    if (id + count > pages) throw damaged(`${what}: page ${id} goes on after the last one`);
+    if (id + count > pages) throw damaged(`${what}: page ${id} extends beyond the last page`);
     for (let part = id; part < id + count; part += 1) {
       const [byte, bit] = [part >> 3, 1 << (part & 7)];
-      if (((seen[byte] ?? 0) & bit) !== 0) throw damaged(`${what}: page ${part} is there twice`);
+      if (((seen[byte] ?? 0) & bit) !== 0) throw damaged(`${what}: page ${part} is referenced twice`);
       seen[byte] = (seen[byte] ?? 0) | bit;
     }
     try {
@@ -98,7 +98,7 @@ export class BoltReader {
   }
 }
 
-/** Names the entry that cannot be read. */
+/** Runs `read` on a bucket's entry, and converts its error to a BackupError that names the entry. */
 export function readAs<T>(bucket: string, { key }: LeafElement<Buffer>, read: () => T): T {
   try {
     return read();
@@ -107,18 +107,18 @@ export function readAs<T>(bucket: string, { key }: LeafElement<Buffer>, read: ()
   }
 }
 
-/** A small bucket stands in the list of buckets, after what else would say where it is. */
+/** Returns the elements of an inline bucket: a small bucket whose only page follows its header in the root. */
 function inlineElements(value: Buffer, bucket: string): readonly LeafElement<Buffer>[] {
   try {
     const page = openPage(0, value.subarray(BUCKET_HEADER_BYTES));
     if (page.kind === 'leaf') return page.elements;
-    throw new RangeError('it is no leaf');
+    throw new RangeError('its inline page is not a leaf');
   } catch (error: unknown) {
     throw damaged(`bucket ${bucket}: ${messageOf(error)}`, error);
   }
 }
 
-/** There are two. A crash leaves one of them whole at least. */
+/** Returns the newer of the two meta pages that are valid. A crash leaves at least one intact. */
 function newestMeta(read: ReadAt): MetaPage {
   const first = openMeta(read(0, META_BYTES));
   const sizes = first === undefined ? PAGE_SIZES : [first.pageBytes];
@@ -129,7 +129,7 @@ function newestMeta(read: ReadAt): MetaPage {
   if (newest === undefined) {
     throw new BackupError(
       'DAMAGED',
-      'it is no backup of etcd or Quorate: its first pages say nothing that these write',
+      'it is not a backup of etcd or Quorate: it has no valid bbolt meta page',
     );
   }
   return newest;

@@ -1,31 +1,34 @@
 /**
- * Packs the sorted entries of one bucket into pages, each branch after its children. It holds one page of each level, whatever the size.
+ * Builds the B+ tree of one bucket from sorted entries, writing each branch after its children. It keeps only about one
+ * page per level in memory.
  *
- * etcd changes the file later, and fails then if one of these does not hold: a branch has at least two children, its keys are the first
- * keys of the children, and all leaves have the same depth.
+ * etcd fails when it later modifies the file unless these invariants hold: a branch has at least two children, its keys
+ * are the first keys of its children, and all leaves have the same depth.
  */
 import { assert } from '../../lib/assert.js';
 import { type BranchElement, ELEMENT_BYTES, HEADER_BYTES, type LeafElement } from './bolt-page.js';
 import { PAGE_BYTES, pagesOf, writeBranch, writeLeaf } from './bolt-page.js';
 
-/** Keys of revisions fill a page with one child more. */
+/** The fan-out of a branch. With revision keys, one more child would fill the page. */
 const CHILDREN_MAX = 119;
-/** Of what a leaf leaves empty in its pages. Else it goes on, so that large values do not leave a part of a page each. */
+/**
+ * A leaf ends when at most this share of its pages is unused, so that large values do not each waste part of a page.
+ */
 const EMPTY_SHARE_MAX = 1 / 16;
 const LEAF_PAGES_MAX = 16;
-/** As many wait before a branch is written, so that the last one of a level never has an only child. */
+/** A branch is written once this many children are pending, so that the last branch of a level gets at least two. */
 const WAITING_MAX = CHILDREN_MAX + 2;
 
-/** Answers memory for the next pages of the file. */
+/** Returns the buffer for the next `pages` pages of the file. */
 export type Allocate = (pages: number) => Buffer;
 
 export class BoltTree {
-  /** Undefined: only counts. */
+  /** Undefined in the first pass, which only counts pages. */
   readonly #allocate: Allocate | undefined;
   #nextPage: number;
   #leaf: LeafElement[] = [];
   #leafBytes = HEADER_BYTES;
-  /** Of each level, from the leaves up: children that no branch has yet. */
+  /** For each level, from the leaves up, the pages that have no parent branch yet. */
   readonly #waiting: BranchElement[][] = [];
 
   constructor(firstPage: number, allocate?: Allocate) {
@@ -33,7 +36,7 @@ export class BoltTree {
     this.#allocate = allocate;
   }
 
-  /** In ascending order of the keys. */
+  /** Adds an entry. Keys must be added in ascending order. */
   add(key: Uint8Array, value: Uint8Array): void {
     this.#leaf.push({ key, value });
     this.#leafBytes += ELEMENT_BYTES + key.length + value.length;
@@ -42,9 +45,9 @@ export class BoltTree {
     if (emptyShare <= EMPTY_SHARE_MAX || pages >= LEAF_PAGES_MAX) this.#endLeaf();
   }
 
-  /** Answers where the root is, and which page comes after the tree. */
+  /** Writes the remaining pages. Returns the ID of the root page and of the first page after the tree. */
   end(): { readonly root: number; readonly nextPage: number } {
-    // An empty bucket is an empty leaf.
+    // An empty bucket consists of one empty leaf.
     if (this.#leaf.length > 0 || this.#waiting.length === 0) this.#endLeaf();
     for (let level = 0; ; level += 1) {
       const children = this.#waiting[level] ?? [];
@@ -76,7 +79,7 @@ export class BoltTree {
     if (children.length === WAITING_MAX) this.#endBranch(level, CHILDREN_MAX);
   }
 
-  /** Answers where it stands. */
+  /** Allocates and writes the next page, and returns its ID. */
   #take(bytes: number, write: (page: Buffer) => void): number {
     const id = this.#nextPage;
     const pages = pagesOf(bytes);

@@ -1,4 +1,4 @@
-/** Our records as etcd stores them, and back: the entries of its buckets. Numbers in keys are big-endian. */
+/** Converts Quorate's records to and from the entries of etcd's bbolt buckets. Numbers in keys are big-endian. */
 import { KeyValue } from '@quorate/proto/etcd/mvcc.js';
 import { Permission_Type, Role, User } from '@quorate/proto/etcd/permission.js';
 import { DeleteCause, EtcdDeletion, EtcdLease } from '@quorate/proto/quorate/internal/storage.js';
@@ -49,17 +49,17 @@ export function revisionElement({ revision, tombstone, kv, cause }: StoredRevisi
   return { key: revisionKey(revision), value };
 }
 
-/** Tags of the same fields in a stored revision and in etcd's KeyValue. */
+/** The protobuf tags of the same fields in Quorate's revision record and in etcd's KeyValue. */
 const stored = { key: 0x0a, value: 0x12, createRevision: 0x18, modRevision: 0x20, version: 0x28, lease: 0x30 } as const;
 const etcd = { key: 0x0a, createRevision: 0x10, modRevision: 0x18, version: 0x20, value: 0x2a, lease: 0x30 } as const;
 const NOTHING = new Uint8Array();
 const writer = new WireWriter();
-/** A key is written while its value is. */
+/** A separate writer, because a key is encoded while `writer` still holds the unfinished value. */
 const keyWriter = new WireWriter();
 
 /**
- * As revisionElement, for a stored revision: a put has the same fields in another order, so nothing of it is decoded. `isMeasured`: only the
- * lengths count, and those are the same.
+ * A fast `revisionElement` for an undecoded record. A put has the same fields in both formats, so they are only
+ * reordered. With `isSizingPass`, the payload is returned as it is, because only its length matters and that is equal.
  */
 export function packedElement(packed: PackedRevision, isMeasured: boolean): LeafElement {
   const { revision, record } = packed;
@@ -89,15 +89,15 @@ export function packedElement(packed: PackedRevision, isMeasured: boolean): Leaf
   return { key: revisionKey(revision), value: writer.take() };
 }
 
-/** `stored` undefined: a revision that changed nothing. Throws RangeError. */
+/** Parses an entry of etcd's `key` bucket. `stored` is undefined if the entry's value is empty. Throws RangeError. */
 export function revisionFrom({ key, value }: LeafElement<Buffer>): {
   readonly revision: Revision;
   readonly stored?: StoredRevision;
 } {
   const tombstone = key.length === REVISION_BYTES + 1 && key[REVISION_BYTES] === TOMBSTONE;
   const isRevision = (tombstone || key.length === REVISION_BYTES) && key[8] === SEPARATOR;
-  // No request makes as many changes as take more than the last four bytes.
-  if (!isRevision || key.readUInt32BE(9) !== 0) throw new RangeError('it is no revision');
+  // No request makes 2^32 changes, so the upper half of the sub revision must be zero.
+  if (!isRevision || key.readUInt32BE(9) !== 0) throw new RangeError('its key is not a revision');
   const revision = { main: safeInteger(key.readBigUInt64BE()), sub: key.readUInt32BE(13) };
   if (value.length === 0) return { revision };
   if (tombstone) {
@@ -107,13 +107,15 @@ export function revisionFrom({ key, value }: LeafElement<Buffer>): {
     return { revision, stored: { revision, tombstone, kv, ...(cause !== undefined && { cause }) } };
   }
   const kv = keyValueOf(value);
-  if (kv.modRevision !== revision.main) throw new RangeError(`it says that it is revision ${kv.modRevision}`);
+  if (kv.modRevision !== revision.main) throw new RangeError(`its value has mod revision ${kv.modRevision}`);
   const isPossible = kv.version > 0 && kv.createRevision > 0 && kv.createRevision <= kv.modRevision;
   if (!isPossible) throw new RangeError(`it has version ${kv.version}, and was created at ${kv.createRevision}`);
   return { revision, stored: { revision, tombstone, kv } };
 }
 
-/** What etcd and Quorate write is read by hand, because a restore reads all of it: the generated code copies each value once more. */
+/**
+ * Decodes etcd's KeyValue. The usual encoding is read by hand, because the generated code copies each value once more.
+ */
 function keyValueOf(stored: Buffer): StoredRevision['kv'] {
   const reader = new WireReader(stored);
   const number = (tag: number): number => (reader.has(tag) ? reader.varint() : 0);
@@ -138,14 +140,14 @@ export function revisionKey({ main, sub }: Revision): Buffer {
   return keyWriter.take();
 }
 
-/** etcd knows whole seconds. Rounded up: no lease ends sooner than it would have. */
+/** Encodes a lease for etcd, which stores whole seconds. Times are rounded up, so that no lease expires early. */
 export function leaseElement({ id, ttlMs, remainingMs }: LeaseInfo): LeafElement {
   const seconds = (ms: number): bigint => BigInt(Math.ceil(ms / 1_000));
   const value = EtcdLease.encode({ id, ttl: seconds(ttlMs), remainingTtl: seconds(remainingMs) }).finish();
   return { key: number64(BigInt.asUintN(64, id)), value };
 }
 
-/** `grantedIndex`: of the entry that has granted it. It begins anew: whoever has it may have renewed it since. */
+/** Decodes etcd's lease. It restarts with its full TTL, because its client may have renewed it after the backup. */
 export function leaseFrom({ value }: LeafElement<Buffer>, grantedIndex: number): LeaseInfo {
   const { id, ttl } = EtcdLease.decode(value);
   return { id, ttlMs: safeInteger(ttl) * 1_000, remainingMs: 0, grantedIndex };
@@ -160,7 +162,7 @@ export function userElement({ name, password, roles }: UserRecord): LeafElement 
   };
 }
 
-/** `id` and `login`: those that it gets. */
+/** Decodes etcd's user, and assigns it the given `id` and `login`. */
 export function userFrom({ value }: LeafElement<Buffer>, id: number, login: number): UserRecord {
   const { name, password, roles } = User.decode(value);
   return { name: name.toString(), id, login, password: password.toString(), roles: [...new Set(roles)].toSorted() };
@@ -180,7 +182,7 @@ export function roleFrom({ value }: LeafElement<Buffer>): RoleRecord {
   const { name, keyPermission } = Role.decode(value);
   const permissions = keyPermission.map(({ permType, key, rangeEnd }) => {
     const right = rightOf.get(permType);
-    if (right === undefined) throw new RangeError(`a permission of the unknown type ${permType}`);
+    if (right === undefined) throw new RangeError(`unknown permission type ${permType}`);
     return { right, key: byteStringFrom(key), rangeEnd: byteStringFrom(rangeEnd) };
   });
   const sorted = permissions.toSorted(

@@ -1,6 +1,6 @@
 /**
- * What etcd has no words for, in a bucket of its own that etcd leaves as it is: our records, each under its key. So one file serves both
- * systems.
+ * Stores the records that etcd has no equivalent for, such as grants, in an extra bucket of the backup. etcd ignores
+ * that bucket, so both systems can restore the same file.
  */
 import type { GrantClock, SessionClock } from '../../state/model/result.js';
 import type { GrantRecord } from '../../state/grant/grant-table.js';
@@ -18,7 +18,7 @@ import type { LeafElement } from './bolt-page.js';
 
 export const OWN_BUCKET = 'quorate';
 
-/** Which state the others belong to. It stands first. */
+/** Returns the bucket's first entry: the applied point, which identifies the state that the other entries belong to. */
 export function appliedElement(applied: AppliedPoint): LeafElement {
   return elementOf(statePut(0, appliedSubkey, encodeApplied(applied)));
 }
@@ -37,7 +37,7 @@ export type OwnRecord =
   | { readonly kind: 'grantClock'; readonly clock: GrantClock }
   | Extract<GrantRecord, { readonly kind: 'putGrant' }>;
 
-/** In the order in which they were written. None: etcd has made the file. */
+/** Yields the records of Quorate's bucket in key order. A backup that etcd created has none. */
 export function* ownRecords(backup: BoltReader): Generator<OwnRecord> {
   for (const elements of backup.entries(OWN_BUCKET)) {
     for (const element of elements) {
@@ -47,7 +47,7 @@ export function* ownRecords(backup: BoltReader): Generator<OwnRecord> {
   }
 }
 
-/** Undefined: a later release has put it there, and this one can do without. */
+/** Returns undefined for a record of a later release, which is safe to ignore. */
 function ownRecord(subkey: Buffer, record: Buffer): OwnRecord | undefined {
   if (subkey.equals(appliedSubkey)) {
     const what = 'the applied point';

@@ -1,7 +1,7 @@
 /**
- * A backup as the first state of a new cluster. Whoever has seen the former one may know revisions and fencing tokens that the backup does
- * not: so the new cluster counts on from far above them, as if all before had been compacted. Only where nothing was written after the
- * backup may it go on from the last revision, with all history.
+ * Converts a backup to the initial state of a new cluster. Clients of the old cluster may know revisions and fencing
+ * tokens that are newer than the backup. So the new cluster starts far above them, and treats all history as compacted.
+ * Continuing from the last revision, with full history, is safe only if nothing was written after the backup.
  */
 import type { ByteString } from '../../lib/bytes.js';
 import { FEATURE_LEVEL } from '../../lib/feature-level.js';
@@ -17,24 +17,31 @@ import { leaseFrom, revisionFrom, roleFrom, userFrom } from './etcd-records.js';
 import { ownRecords } from './own-state.js';
 
 export interface RestoreOptions {
-  /** How far above the last revision the cluster goes on. Default: above all that a cluster can have counted by now. */
+  /**
+   * The amount to add to the backup's revision. Default: enough to exceed any revision that a cluster can have reached.
+   */
   readonly bumpRevision?: number;
   readonly nowMs: number;
-  /** The entry that stands for all before. */
+  /** The log index that the restored state is attributed to. */
   readonly startIndex: number;
-  /** Up to here they are no users. */
+  /** User IDs up to this one are reserved. */
   readonly lastReservedId: number;
-  /** Signs tokens. */
+  /** Generates a key for signing auth tokens. */
   readonly newKey: () => ByteString;
-  /** The key names that lease from now on, 0n for none. False: the lease has as many as its end can delete. */
+  /**
+   * Attaches `key` to `lease`, or detaches it for 0n. Returns false if the lease already has the maximum number of
+   * keys.
+   */
   readonly hang: (key: ByteString, lease: bigint) => boolean;
 }
 
 export interface RestoredState {
   readonly revision: number;
-  /** 0: none was. Its record is left to the caller: it stands before all keys, and those are written by now. */
+  /**
+   * 0 if nothing is compacted. The caller writes this record, because it sorts before the revisions already written.
+   */
   readonly compactedRevision: number;
-  /** What the file holds. */
+  /** A summary of the backup's content. */
   readonly found: {
     readonly revision: number;
     readonly revisions: number;
@@ -45,21 +52,21 @@ export interface RestoredState {
   readonly warnings: readonly string[];
 }
 
-/** The clocks of machines differ, and one may stand at 1970. */
+/** The minimum default bump, in case this machine's clock is behind or shows 1970. */
 const BUMP_MIN = 1_000_000_000;
-/** Of tokens and ids: four days of the fastest cluster, and thousands of restores until the numbers end. */
+/** The minimum bump of tokens and IDs: four days at the highest rate, yet small enough for thousands of restores. */
 const COUNTERS_BUMP_MIN = 1_000_000_000_000;
-/** Well above where a cluster begins whose clock is far ahead: it can be restored as well. The rest is left to count. */
+/** The highest counter after a restore. It exceeds any bootstrap revision, and leaves 2^49 numbers for later use. */
 const NUMBER_MAX = Number.MAX_SAFE_INTEGER - 2 ** 49;
 const FIRST_REVISION = 1;
-/** Leases, users or roles in a backup. etcd does not limit them, but a member keeps each kind in one Map. */
+/** The most leases, users or roles in a backup. etcd has no such limit, but a member keeps each kind in one Map. */
 export const RESTORED_RECORDS_MAX = 4_000_000;
 
 type Write = (writes: readonly StateWrite[]) => Promise<void>;
 
 /**
- * Gives everything to `write`, a page at a time: first the history of the keys, then what stands behind it on the disk. So each table of the
- * engine has keys of its own, and the member starts without merging them. Rejects with BackupError.
+ * Passes the restored state to `write` page by page: first the key history, then the records that sort after it. The
+ * engine's table files then do not overlap, and the member starts without merging them. Rejects with BackupError.
  */
 export async function restoreState(backup: BoltReader, options: RestoreOptions, write: Write): Promise<RestoredState> {
   for (const bucket of ['lease', 'authUsers', 'authRoles']) checkRecordCount(backup, bucket);
@@ -76,7 +83,7 @@ export async function restoreState(backup: BoltReader, options: RestoreOptions, 
   const bump = options.bumpRevision ?? farAbove;
   const revision = checkedNumber(found.revision + bump, found.revision);
   const compactedRevision = bump > 0 ? revision : found.compacted;
-  // Nobody counts them as writes: they may have gone on where revisions have not.
+  // Tokens and IDs can advance without a new revision, so they are bumped even if the revision is not.
   const above = (number: number): number => {
     const next = Math.max(number, found.revision) + Math.max(options.bumpRevision ?? 0, COUNTERS_BUMP_MIN);
     return checkedNumber(Math.max(next, numberAt(options.nowMs)), number);
@@ -94,12 +101,12 @@ function checkRecordCount(backup: BoltReader, bucket: string): void {
   throw new BackupError('TOO_LARGE', `its bucket "${bucket}" has ${count} records, at most ${RESTORED_RECORDS_MAX}`);
 }
 
-/** Where the cluster counts on from `last`. */
+/** Returns `next`, the bumped value of the counter `last`. Throws BackupError if it exceeds NUMBER_MAX. */
 function checkedNumber(next: number, last: number): number {
   if (next <= NUMBER_MAX) return next;
   throw new BackupError(
     'DAMAGED',
-    `the new cluster would count on from ${next} after ${last}, the limit is ${NUMBER_MAX}`,
+    `a counter would be bumped from ${last} to ${next}, the limit is ${NUMBER_MAX}`,
   );
 }
 
@@ -110,7 +117,7 @@ function* leasesIn(backup: BoltReader, index: number): Generator<readonly LeaseI
 }
 
 interface Meta {
-  /** Up to here any part of the history may be gone already. 0: never compacted. */
+  /** The compacted revision, up to which any history may be missing. 0 if there was no compaction. */
   readonly compacted: number;
   readonly index: number;
   readonly term: number;
@@ -121,7 +128,7 @@ function metaOf(backup: BoltReader): Meta {
   for (const elements of backup.entries('meta')) {
     for (const element of elements) {
       const { key, value } = element;
-      // Texts of later releases of etcd stand there, too.
+      // Newer etcd releases also store text in this bucket. Only integers (8 bytes) and revisions (17) are read.
       const isNumber = value.length === 8 || value.length === 17;
       if (isNumber) readAs('meta', element, () => numbers.set(key.toString(), safeInteger(value.readBigUInt64BE())));
     }
@@ -131,7 +138,7 @@ function metaOf(backup: BoltReader): Meta {
   return { compacted, index: number('consistent_index'), term: number('term') };
 }
 
-/** All changes of keys, checked as a start of the member will check them. */
+/** Converts the backup's key history, and validates it in the same way as a member does at startup. */
 class RestoredHistory {
   readonly #meta: Meta;
   readonly #leases: ReadonlySet<bigint>;
@@ -139,7 +146,7 @@ class RestoredHistory {
   #compacted: number;
   #last: Revision = { main: 0, sub: 0 };
   #count = 0;
-  /** The newest versions of keys that cannot have the lease that they name. */
+  /** The latest versions of the keys whose lease is missing from the backup or has too many keys. */
   readonly #orphans = new LargeMap<ByteString, { readonly write: StateWrite; readonly problem: 'missing' | 'full' }>();
 
   constructor(meta: Meta, leases: ReadonlySet<bigint>, hang: RestoreOptions['hang']) {
@@ -167,7 +174,7 @@ class RestoredHistory {
   add(element: LeafElement<Buffer>): readonly StateWrite[] {
     const { revision, stored } = revisionFrom(element);
     if (stored === undefined) {
-      // etcd leaves it where revisions were skipped.
+      // etcd writes an empty entry where it has skipped revisions.
       this.#compacted = Math.max(this.#compacted, revision.main);
       this.#last = revision;
       return [];
@@ -186,7 +193,7 @@ class RestoredHistory {
     return [write];
   }
 
-  /** In the place of those that were written before. */
+  /** Yields the orphaned keys without their leases, to overwrite the records that were written before. */
   *orphans(): Generator<StateWrite> {
     for (const { write } of this.#orphans.values()) yield write;
   }
@@ -195,7 +202,9 @@ class RestoredHistory {
     return { revision: Math.max(this.#last.main, this.#compacted, FIRST_REVISION), compacted: this.#compacted };
   }
 
-  /** Whether the rest of the file is of the same moment: etcd may have gone on from it, and leaves what it does not know. */
+  /**
+   * Returns whether Quorate's bucket matches the rest of the file. It is stale if etcd has run on this database since.
+   */
   readonly isCurrent = ({ index, term, revision }: { index: number; term: number; revision: number }): boolean =>
     index === this.#meta.index && term === this.#meta.term && revision === this.finish().revision;
 
@@ -210,12 +219,12 @@ class RestoredHistory {
 
 interface OwnStateParts {
   readonly leases: ReadonlySet<bigint>;
-  /** Where a counter goes on that has come so far. */
+  /** Returns the bumped value of a counter. */
   readonly above: (number: number) => number;
   readonly isCurrent: RestoredHistory['isCurrent'];
 }
 
-/** Answers how many locks are still held. */
+/** Restores the session and grant counters and the held grants. Returns the number of restored grants. */
 async function restoreOwnState(
   backup: BoltReader,
   { leases, above, isCurrent }: OwnStateParts,
@@ -228,7 +237,7 @@ async function restoreOwnState(
   for (const record of ownRecords(backup)) {
     if (record.kind === 'applied') {
       if (record.applied.level > FEATURE_LEVEL) {
-        const text = `a newer release has written it: it has feature level ${record.applied.level}, known is ${FEATURE_LEVEL}`;
+        const text = `a newer release has written it: it has feature level ${record.applied.level}, this release supports up to ${FEATURE_LEVEL}`;
         throw new BackupError('NEWER_RELEASE', text);
       }
       areGrantsCurrent = isCurrent(record.applied);
@@ -250,17 +259,17 @@ async function restoreOwnState(
   return locks;
 }
 
-/** Its holder may still count on it, until its lease is over. Whoever waited asks again. */
+/** Returns whether to restore a grant: it is held under a live lease, or is in its lock-delay. Waiters must retry. */
 function isHeldBack({ token, lease, barsUntilMs }: GrantEntry, leases: ReadonlySet<bigint>): boolean {
   return barsUntilMs > 0 || (token > 0 && leases.has(lease));
 }
 
-/** Its owner has lost it, and may ask again. */
+/** Clears the owner, so that the former holder can acquire again. The grant blocks the lock until its lease ends. */
 function withoutOwner(entry: GrantEntry): GrantEntry {
   return { ...entry, owner: '' };
 }
 
-/** Answers how many there are. All log in anew. */
+/** Restores users, roles and auth settings, and returns the number of users. Old auth tokens become invalid. */
 async function restoreUsers(
   backup: BoltReader,
   { newKey, lastReservedId }: RestoreOptions,

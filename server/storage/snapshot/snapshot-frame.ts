@@ -1,16 +1,16 @@
 /**
- * The chunks of a snapshot on their way between two members: one header, any number of record chunks, one trailer.
+ * The wire format of a snapshot between members: a header chunk, any number of record chunks, and a trailer chunk.
  *
  *   magic u32 | kind u8 | sequence u32 | payload bytes u32 | crc u32 | payload          all numbers big-endian
  *   payload of a record chunk:  (subkey bytes u16 | record bytes u32 | subkey | record) ...
  *
- * The crc covers everything before it and the payload. Every length is checked against what is there before it is used.
+ * The CRC covers the fields before it and the payload. Every length is bounds-checked before it is used.
  */
 import { crc32 } from 'node:zlib';
 import { RECORD_BYTES_MAX } from '../codec/record.js';
 import { SnapshotError } from '../storage-errors.js';
 
-/** A record chunk is sent when it has reached this; a chunk is at most this plus one record. */
+/** A record chunk is sent once it reaches this size, so it exceeds it by at most one record. */
 export const CHUNK_BYTES_TARGET = 256 * 1024;
 
 const MAGIC = 0x51_52_53_31;
@@ -19,7 +19,7 @@ const FRAME_BYTES = 17;
 const RECORD_HEAD_BYTES = 6;
 const SUBKEY_BYTES_MAX = 64;
 
-/** Larger chunks are refused unread. The peer transport has to let this much through. */
+/** Larger chunks are rejected without being parsed. The peer transport must allow messages of this size. */
 export const CHUNK_BYTES_MAX: number =
   FRAME_BYTES + CHUNK_BYTES_TARGET + RECORD_HEAD_BYTES + SUBKEY_BYTES_MAX + RECORD_BYTES_MAX;
 
@@ -53,16 +53,16 @@ export function openChunk(chunk: Buffer): Chunk {
     throw new SnapshotError('TOO_LARGE', `a chunk of ${chunk.length} bytes, the limit is ${CHUNK_BYTES_MAX}`);
   }
   if (chunk.length < FRAME_BYTES || chunk.readUInt32BE(0) !== MAGIC) {
-    throw new SnapshotError('MALFORMED', `${chunk.length} bytes that are no snapshot chunk`);
+    throw new SnapshotError('MALFORMED', `a message of ${chunk.length} bytes is not a snapshot chunk`);
   }
   const payloadBytes = chunk.readUInt32BE(9);
   if (payloadBytes !== chunk.length - FRAME_BYTES) {
-    const text = `a chunk says it carries ${payloadBytes} bytes and carries ${chunk.length - FRAME_BYTES}`;
+    const text = `a chunk declares ${payloadBytes} payload bytes but has ${chunk.length - FRAME_BYTES}`;
     throw new SnapshotError('SIZE_MISMATCH', text);
   }
   const sequence = chunk.readUInt32BE(5);
   if (chunk.readUInt32BE(CRC_OFFSET) !== checksum(chunk)) {
-    throw new SnapshotError('BAD_CHECKSUM', `chunk ${sequence} is not what was sent: its checksum does not match`);
+    throw new SnapshotError('BAD_CHECKSUM', `chunk ${sequence} is corrupt: its checksum does not match`);
   }
   return { kind: kindOf(chunk.readUInt8(4)), sequence, payload: chunk.subarray(FRAME_BYTES) };
 }
@@ -78,18 +78,18 @@ export function frameRecords(records: readonly SnapshotRecord[]): Buffer {
   return Buffer.concat(parts);
 }
 
-/** The records of a payload, as views into it. */
+/** Parses the payload of a record chunk. The records share memory with `payload`. */
 export function openRecords(payload: Buffer): readonly SnapshotRecord[] {
   const records: SnapshotRecord[] = [];
   let offset = 0;
   while (offset < payload.length) {
-    if (payload.length - offset < RECORD_HEAD_BYTES) throw new SnapshotError('MALFORMED', 'a record ends in its head');
+    if (payload.length - offset < RECORD_HEAD_BYTES) throw new SnapshotError('MALFORMED', 'a record header is truncated');
     const subkeyBytes = payload.readUInt16BE(offset);
     const recordBytes = payload.readUInt32BE(offset + 2);
     const start = offset + RECORD_HEAD_BYTES;
     const left = payload.length - start;
     if (subkeyBytes > SUBKEY_BYTES_MAX || recordBytes > RECORD_BYTES_MAX || subkeyBytes + recordBytes > left) {
-      const text = `a record says it has ${subkeyBytes} and ${recordBytes} bytes, ${left} are there`;
+      const text = `a record declares ${subkeyBytes} key and ${recordBytes} value bytes, and ${left} bytes remain`;
       throw new SnapshotError('SIZE_MISMATCH', text);
     }
     const end = start + subkeyBytes + recordBytes;
@@ -111,7 +111,7 @@ function kindOf(code: number): ChunkKind {
     case kindCodes.trailer:
       return 'trailer';
     default:
-      throw new SnapshotError('UNKNOWN_FORMAT', `a chunk of the unknown kind ${code}`);
+      throw new SnapshotError('UNKNOWN_FORMAT', `unknown chunk kind ${code}`);
   }
 }
 

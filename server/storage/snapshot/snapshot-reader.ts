@@ -1,6 +1,6 @@
 /**
- * Streams one cut of the replicated state to a member that is far behind. The cut is one iterator of the engine, and
- * the point it stands for is its own first record: a snapshot cannot be of another index than it says.
+ * Streams a snapshot of the replicated state to a peer that is far behind. A single engine iterator supplies both the
+ * data and, as its first record, the applied point. So the snapshot's index always matches its content.
  */
 import { crc32 } from 'node:zlib';
 import type { SnapshotMeta } from '../../raft/types.js';
@@ -20,7 +20,7 @@ export class EngineSnapshotReader implements SnapshotReader {
   readonly meta: SnapshotMeta;
   readonly #iterator: EngineIterator;
   readonly #header: Uint8Array;
-  /** Read from the engine and not sent yet: at most one answer of the iterator. */
+  /** Records that were read from the engine but not sent yet. They come from a single `next` call. */
   #ahead: readonly SnapshotRecord[];
   #stage: 'header' | 'records' | 'end' = 'header';
   #sequence = 0;
@@ -46,7 +46,7 @@ export class EngineSnapshotReader implements SnapshotReader {
     this.#ahead = ahead;
   }
 
-  /** `iterator`: over the whole state of one generation. It is taken over, also when this rejects. */
+  /** Takes ownership of `iterator`, which must cover one generation's whole state, and closes it on failure. */
   static async open(clusterId: bigint, iterator: EngineIterator): Promise<EngineSnapshotReader> {
     try {
       const ahead = await readRecords(iterator);
@@ -110,7 +110,7 @@ export class EngineSnapshotReader implements SnapshotReader {
   }
 }
 
-/** The first records up to the one that reaches `bytesTarget`. */
+/** Returns the shortest prefix of `records` that reaches `bytesTarget`, or all of them. */
 function takeUpTo(records: readonly SnapshotRecord[], bytesTarget: number): readonly SnapshotRecord[] {
   let bytes = 0;
   const end = records.findIndex((record) => {
@@ -129,7 +129,7 @@ async function readRecords(iterator: EngineIterator): Promise<readonly SnapshotR
   return pairs.map(([key, record]) => ({ subkey: stateSubkey(key), record }));
 }
 
-/** A damaged record must not travel: the receiver would install what this member could not even start with. */
+/** Throws for a corrupt record, so that corruption does not spread to the receiver of the snapshot. */
 function assertIntact({ subkey, record }: SnapshotRecord): void {
   if (isIntact(subkey, record)) return;
   throw new StorageCorruptionError(

@@ -1,7 +1,6 @@
 /**
- * Receives a snapshot into a generation of its own, beside the live state, and verifies all of it: frames, order,
- * checksums, every record, and the totals that the sender counted. It never touches the live generation; the store
- * installs what is finished.
+ * Receives a snapshot into a new generation, next to the live state. It verifies the framing, order and checksums,
+ * every record, and the totals in the trailer. It never touches the live generation: the store installs the result.
  */
 import { crc32 } from 'node:zlib';
 import { NewerReleaseError } from '../../lib/newer-release-error.js';
@@ -32,7 +31,7 @@ import { decodeLeaseRecord, decodeRevisionRecord } from '../state-scan.js';
 import type { StateSum } from '../state-hash.js';
 import { SnapshotError } from '../storage-errors.js';
 
-/** A snapshot that is whole, verified and durable, and waits to be installed. */
+/** A complete, verified and durable snapshot that is ready to be installed. */
 export interface StagedSnapshot {
   readonly generation: number;
   readonly applied: AppliedPoint;
@@ -41,11 +40,11 @@ export interface StagedSnapshot {
 
 export interface SnapshotWriterEvents {
   finished(staged: StagedSnapshot): void;
-  /** The generation holds nothing that anybody needs. */
+  /** Called when the snapshot is aborted, so that its generation can be deleted. */
   dropped(generation: number): void;
 }
 
-/** Chunks. The engine writes those that wait as one, so the disk is asked less often. */
+/** The number of chunks in flight to the engine, which merges queued chunks into fewer disk writes. */
 const WRITES_AHEAD = 4;
 
 type Stage = 'header' | 'records' | 'complete' | 'finished' | 'over';
@@ -54,9 +53,9 @@ export interface SnapshotTarget {
   readonly engine: Engine;
   readonly clusterId: bigint;
   readonly generation: number;
-  /** The highest feature level that this release knows. */
+  /** The highest feature level that this release supports. */
   readonly knownLevel: number;
-  /** As StateHost.roomForSnapshot. */
+  /** Waits for free disk space. See `StateHost.roomForSnapshot`. */
   readonly room?: ((writtenBytes: number) => Promise<void>) | undefined;
 }
 
@@ -70,7 +69,7 @@ export class EngineSnapshotWriter implements SnapshotWriter {
   readonly #events: SnapshotWriterEvents;
   #stage: Stage = 'header';
   #failure: Error | undefined;
-  /** Calls run one after the other, whether the caller waits or not. */
+  /** The tail of the call queue. It serializes calls even if the caller does not await them. */
   #work: Promise<unknown> = Promise.resolve();
   #header: SnapshotHeader | undefined;
   #applied: AppliedPoint | undefined;
@@ -99,7 +98,6 @@ export class EngineSnapshotWriter implements SnapshotWriter {
     return this.#next(() => this.#finish());
   }
 
-  /** Also after `finish`, as long as the snapshot is not installed. */
   abort(): Promise<void> {
     const aborted = this.#work.then(async () => {
       await this.#writes.end().catch(() => undefined);
@@ -111,15 +109,15 @@ export class EngineSnapshotWriter implements SnapshotWriter {
     return aborted;
   }
 
-  /** The snapshot has become the state of the member: nothing is left to abort. */
+  /** Marks the snapshot as installed, which makes `abort` a no-op. */
   installed(): void {
     this.#stage = 'over';
   }
 
   #next<T>(step: () => Promise<T>): Promise<T> {
     const work = this.#work.then(async () => {
-      if (this.#stage === 'over') throw new SnapshotError('ABORTED', 'the snapshot was thrown away');
-      // After a failed chunk the rest of the stream means nothing.
+      if (this.#stage === 'over') throw new SnapshotError('ABORTED', 'the snapshot was aborted');
+      // After one failure, the rest of the stream is rejected with the same error.
       if (this.#failure !== undefined) throw this.#failure;
       try {
         return await step();
@@ -135,24 +133,24 @@ export class EngineSnapshotWriter implements SnapshotWriter {
   async #writeChunk(bytes: Buffer): Promise<void> {
     const chunk = openChunk(bytes);
     if (chunk.sequence !== this.#sequence) {
-      throw new SnapshotError('OUT_OF_ORDER', `chunk ${chunk.sequence} came where ${this.#sequence} was due`);
+      throw new SnapshotError('OUT_OF_ORDER', `received chunk ${chunk.sequence}, expected chunk ${this.#sequence}`);
     }
     this.#sequence += 1;
     if (this.#stage === 'header' && chunk.kind === 'header') return this.#takeHeader(chunk);
     if (this.#stage === 'records' && chunk.kind === 'records') return this.#takeRecords(chunk);
     if (this.#stage === 'records' && chunk.kind === 'trailer') return this.#takeTrailer(chunk);
-    throw new SnapshotError('OUT_OF_ORDER', `chunk ${chunk.sequence} is a ${chunk.kind} chunk where none is due`);
+    throw new SnapshotError('OUT_OF_ORDER', `chunk ${chunk.sequence} is an unexpected ${chunk.kind} chunk`);
   }
 
   #takeHeader({ payload }: Chunk): void {
     const header = decoded(decodeSnapshotHeader, payload, 'the header');
     if (header.formatVersion > SNAPSHOT_FORMAT) {
       throw new NewerReleaseError(
-        `the cluster's state has format ${header.formatVersion}, known is ${SNAPSHOT_FORMAT}`,
+        `the cluster's state has format ${header.formatVersion}, this release supports up to ${SNAPSHOT_FORMAT}`,
       );
     }
     if (header.clusterId !== this.#clusterId) {
-      const text = `the snapshot is of cluster ${header.clusterId.toString(16)}, not ${this.#clusterId.toString(16)}`;
+      const text = `the snapshot belongs to cluster ${header.clusterId.toString(16)}, not ${this.#clusterId.toString(16)}`;
       throw new SnapshotError('WRONG_CLUSTER', text);
     }
     this.#header = header;
@@ -165,7 +163,7 @@ export class EngineSnapshotWriter implements SnapshotWriter {
       this.#checkRecord({ subkey, record });
       return { type: 'put', key: stateKey(this.generation, subkey), value: record };
     });
-    // An engine that finds none takes no write any more.
+    // Wait for free space first, because an engine that hits a full disk rejects all later writes.
     await this.#room?.(this.#bytes);
     await this.#writes.write(ops);
     this.#records += records.length;
@@ -187,11 +185,11 @@ export class EngineSnapshotWriter implements SnapshotWriter {
   #checkedApplied(applied: AppliedPoint): AppliedPoint {
     const { meta, revision } = this.#header ?? {};
     if (meta?.index !== applied.index || meta.term !== applied.term || revision !== applied.revision) {
-      throw new SnapshotError('MALFORMED', `the header is not of the state's own point, index ${applied.index}`);
+      throw new SnapshotError('MALFORMED', `the header does not match the applied point at index ${applied.index}`);
     }
     if (applied.level > this.#knownLevel) {
       throw new NewerReleaseError(
-        `the cluster's state has feature level ${applied.level}, known is ${this.#knownLevel}`,
+        `the cluster's state has feature level ${applied.level}, this release supports up to ${this.#knownLevel}`,
       );
     }
     return applied;
@@ -201,7 +199,7 @@ export class EngineSnapshotWriter implements SnapshotWriter {
     const said = decoded(decodeSnapshotTrailer, payload, 'the trailer');
     const isWhole = said.records === this.#records && said.bytes === this.#bytes && said.crc === this.#crc;
     if (!isWhole) {
-      const text = `the trailer says ${said.records} records in ${said.bytes} bytes, ${this.#records} in ${this.#bytes} came`;
+      const text = `the trailer declares ${said.records} records in ${said.bytes} bytes, received ${this.#records} in ${this.#bytes}`;
       throw new SnapshotError('SIZE_MISMATCH', text);
     }
     this.#stage = 'complete';
@@ -220,7 +218,7 @@ export class EngineSnapshotWriter implements SnapshotWriter {
   }
 }
 
-/** Checks the record as a later start would; answers the applied point when it is that. */
+/** Validates a record as startup would. Returns the applied point if this is its record, and undefined otherwise. */
 function decodedRecord(subkey: Buffer, record: Buffer): AppliedPoint | undefined {
   const what = `the record ${subkey.toString('hex')}`;
   try {
@@ -233,10 +231,10 @@ function decodedRecord(subkey: Buffer, record: Buffer): AppliedPoint | undefined
     else if (subkey[0] === stateTable.member) decodeStored(decodeMember, openRecord(subkey, record, what), what);
     else if (subkey.equals(compactedSubkey)) decodeStored(decodeNumber, openRecord(subkey, record, what), what);
     else if (subkey.equals(appliedSubkey)) return decodeStored(decodeApplied, openRecord(subkey, record, what), what);
-    else throw new RangeError(`${what} stands under a key that means nothing`);
+    else throw new RangeError(`${what} has an unknown key`);
     return undefined;
   } catch (error: unknown) {
-    throw new SnapshotError('MALFORMED', `the snapshot holds what no member stores: ${String(error)}`, {
+    throw new SnapshotError('MALFORMED', `the snapshot contains an invalid record: ${String(error)}`, {
       cause: error,
     });
   }

@@ -1,4 +1,4 @@
-/** The engine is chosen before its binding is imported, because a wrong import ends the process. */
+/** Tests the choice of engine, which must precede the import because an unsupported binding aborts the process. */
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { chooseEngine, createEngine, rocksdbRefusal, thisHost } from '../../../server/storage/choose-engine.js';

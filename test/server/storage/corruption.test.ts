@@ -1,4 +1,4 @@
-/** Whatever happens to a stored record, a start says so. It never takes damage for the end of the log. */
+/** Tests that startup reports corrupt or missing records, and never mistakes corruption for the end of the log. */
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { byteStringFrom } from '../../../server/lib/bytes.js';
@@ -60,7 +60,7 @@ async function find(on: MemoryDisk): Promise<MemberDump> {
   return dumpMember(await store.load(), store);
 }
 
-/** What the start says after these operations of the damage. */
+/** Applies the corrupting operations, and returns the error of the next startup. */
 async function damaged(...ops: readonly EngineOp[]): Promise<StorageCorruptionError> {
   const copy = new MemoryDisk({}, disk.table.clone());
   copy.table.apply(ops);

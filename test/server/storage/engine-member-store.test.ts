@@ -1,4 +1,4 @@
-/** What a member saves is what its next start finds. */
+/** Tests that the member store loads after a restart what it saved before. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { rebuildState } from '../../../server/node/apply/rebuild.js';
 import type { StateWrite } from '../../../server/state/model/result.js';
@@ -46,7 +46,7 @@ async function start(): Promise<void> {
   loaded = await store.load();
 }
 
-/** A power cut that keeps the first `keepUnsynced` unsynced batches, and the next start. */
+/** Simulates a power failure that keeps the first `keepUnsynced` unsynced batches, and reopens the store. */
 async function crash(keepUnsynced = 0): Promise<void> {
   engine = engine.crash({ keepUnsynced });
   await start();

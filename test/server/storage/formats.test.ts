@@ -1,4 +1,4 @@
-/** What one release has stored, read by another: at a higher feature level, and in a newer format. */
+/** Tests how a release handles data of another feature level or store format. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { decodeIdentity } from '../../../server/storage/codec/codec.js';
 import { metaKey } from '../../../server/storage/codec/keys.js';

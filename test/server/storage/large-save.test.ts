@@ -1,4 +1,4 @@
-/** A save of many or large writes is encoded in slices, and others run meanwhile. */
+/** Tests that a large save is encoded in slices and yields to the event loop. */
 import { expect, it } from 'vitest';
 import { encodeInSlices } from '../../../server/storage/codec/large-batch.js';
 import { encode } from '../../../server/storage/codec/state-ops.js';

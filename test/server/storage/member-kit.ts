@@ -1,4 +1,4 @@
-/** Short words for the tests of the member store: entries, states, and everything a store holds as one plain value. */
+/** Helpers for the member store tests: builders of entries and writes, and dumps of a store's content. */
 import type { Entry, HardState, SnapshotMeta } from '../../../server/raft/types.js';
 import type { KeyValue, LeaseInfo, MemberInfo, PutRevision, StateWrite } from '../../../server/state/model/result.js';
 import type { SessionRecord } from '../../../server/state/session/session-table.js';
@@ -11,7 +11,7 @@ import type { AppliedPoint, LoadedMember, MemberStore, StateRecords } from '../.
 import type { StoredRevision } from '../../../server/storage/member-store.js';
 import { openMemberStore } from '../../../server/storage/open-member-store.js';
 
-/** Those that load here. */
+/** The production engines that can load on this host. */
 export const ENGINES = (['rocksdb', 'classic-level'] as const).filter(
   (name) => name !== 'rocksdb' || rocksdbRefusal(thisHost()) === undefined,
 );
@@ -79,13 +79,13 @@ export function session(id: number): SessionRecord {
   return { kind: 'putSession', session: info };
 }
 
-/** To a put. */
+/** Returns the stored reply to a plain put. */
 export function sessionReply(id: number, sequence: number): SessionRecord {
   const outcome = { ok: true, result: { kind: 'put', prevKv: undefined } } as const;
   return { kind: 'putReply', reply: { session: id, sequence, settled: 0, contactMs: 5, revision: 9, outcome } };
 }
 
-/** One write for each index: entry i makes revision i + 1, as from an empty store. */
+/** Returns the writes of the entries after `from` up to `to`. Entry i creates revision i + 1. */
 export function stateUpTo(from: number, to: number, term: number): { writes: StateWrite[]; applied: AppliedPoint } {
   const writes = Array.from({ length: to - from }, (_, i) => putRevision(from + i + 2));
   return { writes, applied: applied(to, term) };
@@ -127,7 +127,7 @@ export async function dumpState(records: StateRecords, step = 3): Promise<StateD
   return { applied: point, compactedRevision, members, revisions, leases, sessions };
 }
 
-/** Everything a start finds, the boot count aside. */
+/** All data that a member loads at startup, except for the boot count. */
 export interface MemberDump {
   readonly hardState: HardState;
   readonly logStart: SnapshotMeta;

@@ -1,4 +1,4 @@
-/** The two production engines on a real disk: locks, lost files, and log blocks that were damaged or never written. */
+/** Tests both production engines on a real disk: locking, lost files, and corrupt or unwritten WAL blocks. */
 import { spawn, type ChildProcessByStdio } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -31,7 +31,7 @@ import {
 
 type Name = (typeof ENGINES)[number];
 const REPOSITORY = fileURLToPath(new URL('../../..', import.meta.url));
-/** Both engines write their log in blocks of this size; a damaged one is skipped as a whole. */
+/** The WAL block size of both engines. Their recovery skips a corrupt block. */
 const LOG_BLOCK_BYTES = 32 * 1024;
 
 let folder: string;
@@ -69,14 +69,14 @@ async function openEngineIn(path: string, name: Name): Promise<Engine> {
   return engine;
 }
 
-/** The disk as a killed process leaves it. */
+/** Copies the directory, which gives the files that a killed process would leave. */
 async function copyOf(path: string): Promise<string> {
   const copy = await mkdtemp(join(folder, 'copy-'));
   await cp(path, copy, { recursive: true });
   return copy;
 }
 
-/** The engine's own log: the newest file of that kind that holds anything. */
+/** Returns the newest non-empty WAL file. */
 async function logFileIn(path: string): Promise<string> {
   const names = (await readdir(path)).filter((name) => /^\d+\.log$/.test(name)).sort();
   const newest = names.at(-1);
@@ -89,7 +89,7 @@ describe.each(ENGINES)('%s', (name) => {
   const DATA = 'd'.repeat(1000);
   let killed: string;
 
-  /** Saves each entry and each state in a synced batch of its own, and is killed. */
+  /** Saves each entry and each state in its own fsynced batch, then simulates a kill. */
   beforeAll(async () => {
     killed = await mkdtemp(join(tmpdir(), 'quorate-killed-'));
     const path = join(killed, 'running');
@@ -99,7 +99,7 @@ describe.each(ENGINES)('%s', (name) => {
       const state = { writes: [putRevision(index + 1)], applied: applied(index, 1) };
       await store.save({ hardState: hard(1, index), entries: [entry(index, 1, DATA)], state }, SYNC);
     }
-    // What a kill leaves is what the files hold while the member runs.
+    // A copy of a running member's files is equivalent to what SIGKILL leaves.
     await cp(path, join(killed, 'left'), { recursive: true });
     await store.close();
   });
@@ -131,7 +131,7 @@ describe.each(ENGINES)('%s', (name) => {
       const state = { writes: [putRevision(main, 0, 'k', value())], applied: applied(main - 1, 1) };
       await full.save({ hardState: hard(1, main - 1), entries: [entry(main - 1, 1, '')], state }, SYNC);
     }
-    // From its log into its tables, as everything goes that is not quite new.
+    // Reopening flushes the WAL to table files, where all but the newest data lives.
     await full.close();
     const store = await openStoreIn(join(folder, 'm'), name);
     await store.load();
@@ -186,7 +186,7 @@ describe.each(ENGINES)('%s', (name) => {
     const path = await killedMember();
     await rm(join(path, 'identity.json'));
     expect(await failureOf(startOf(path))).toMatchObject({ code: 'IDENTITY_MISSING' });
-    // The other one would find its own folder empty, and begin as a new member.
+    // The other engine would find its own subdirectory empty, and start as a new member.
     const other = name === 'rocksdb' ? 'classic-level' : 'rocksdb';
     expect(await failureOf(openStoreIn(path, other))).toMatchObject({ code: 'IDENTITY_MISSING' });
   });
@@ -268,7 +268,7 @@ test.runIf(ENGINES.includes('rocksdb'))(
   },
 );
 
-/** Runs on the bare packages, in a process of its own. `open()` answers { has(key), batch(ops, sync) }. */
+/** Runs on the unwrapped packages in a child process. `open()` returns { has(key), batch(ops, sync) }. */
 const BARE_OPEN = `
   import { mkdirSync } from 'node:fs';
   const [name, location] = process.argv.slice(1);

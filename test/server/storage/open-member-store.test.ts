@@ -1,4 +1,4 @@
-/** A start opens its own data directory or refuses it, and a refused one stays as it was. */
+/** Tests that a member opens only its own data directory, and leaves a rejected directory unchanged. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { byteStringFrom } from '../../../server/lib/bytes.js';
 import type { Engine } from '../../../server/storage/engine/engine.js';
@@ -26,7 +26,7 @@ async function refusal(options: OpenOptions = {}, engine: Engine = new MemoryEng
   const before = [...disk.table.entries('\0', '\xff')].join();
   const failure = await failureOf(openStore(engine, { identityFile, ...options }));
   expect([...disk.table.entries('\0', '\xff')].join()).toBe(before);
-  // The lock is free again.
+  // The failed open must have released the lock.
   const next = new MemoryEngine(disk);
   await next.open();
   await next.close();

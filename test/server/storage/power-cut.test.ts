@@ -1,6 +1,6 @@
 /**
- * The power goes out at every moment of a member's life, and the disk keeps any prefix of what was not synced: the next
- * start finds the state after one of the steps, never a mix, and never one older than the last step that was promised.
+ * Simulates a power failure at every crash point of a scripted run, keeping any prefix of the unsynced batches. The
+ * next startup must load the exact state after one of the steps, and no older one than the last durable step.
  */
 import { beforeAll, describe, expect, test } from 'vitest';
 import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
@@ -26,7 +26,7 @@ import { CuttableIdentityFile, PowerCut } from './power-cut.js';
 
 interface Step {
   readonly run: (store: MemberStore) => Promise<void>;
-  /** When it resolves, it and all before it are promised to survive. */
+  /** Whether this step and all earlier ones must be durable once it resolves. */
   readonly promises: boolean;
 }
 
@@ -99,7 +99,7 @@ async function find(disk: MemoryDisk, identity: string | undefined): Promise<Mem
   return dumpMember(await store.load(), store);
 }
 
-/** What a start finds after each number of steps. */
+/** Returns the data that startup should load after each number of steps. */
 async function expectedDumps(): Promise<readonly MemberDump[]> {
   const engine = new MemoryEngine();
   const identityFile = new MemoryIdentityFile();
@@ -114,7 +114,7 @@ async function expectedDumps(): Promise<readonly MemberDump[]> {
   return dumps;
 }
 
-/** All that was written, synced or not, without disturbing the disk. */
+/** Copies all written data, synced or not, without affecting the disk. */
 function copyOf(disk: MemoryDisk): MemoryDisk {
   return new MemoryDisk({}, disk.table.clone());
 }
@@ -123,7 +123,7 @@ interface CutLife {
   readonly ending: 'cut' | 'ended';
   readonly disk: MemoryDisk;
   readonly identity: string | undefined;
-  /** Steps begun, steps promised. */
+  /** The number of steps that were started. */
   readonly begun: number;
   readonly promised: number;
 }
@@ -176,7 +176,7 @@ describe('a power cut at every moment', () => {
 
   test('the steps differ from each other: no crash can hide as its neighbour', async () => {
     const dumps = (await expectedDumps()).map((dump) => JSON.stringify(dump, withoutBigints));
-    // Receiving changes nothing that counts: steps 7, 12, 15 and 20 look like their predecessors.
+    // Receiving a snapshot changes no visible data, so steps 7, 12, 15 and 20 equal their predecessors.
     expect(new Set(dumps).size).toBe(dumps.length - 4);
   });
 });

@@ -1,4 +1,6 @@
-/** A power cut at the n-th moment that matters: each write and each sync of the disk, each step of the identity file. */
+/**
+ * Simulates a power failure at the n-th crash point: before a write or fsync, or around a write of the identity file.
+ */
 import { createDeferred } from '../../../server/lib/deferred.js';
 import type { IdentityFile } from '../../../server/storage/data-dir/identity.js';
 import type { MemoryDiskHooks } from '../../../server/storage/engine/memory-disk.js';
@@ -8,7 +10,7 @@ export class PowerCut {
   readonly #happened = createDeferred<'cut'>();
   #moments = 0;
 
-  /** Cuts at moment `at`, counted from 0; never with Infinity. */
+  /** Fails at crash point `at`, counted from 0. With Infinity, it only counts the crash points. */
   constructor(at: number) {
     this.#at = at;
   }
@@ -17,7 +19,7 @@ export class PowerCut {
     return this.#moments;
   }
 
-  /** Comes before something that a crash may separate from what follows. After the cut it never resolves. */
+  /** Marks a crash point. Never resolves once the power has failed. */
   async moment(): Promise<void> {
     this.#moments += 1;
     if (this.#moments <= this.#at) return;
@@ -29,14 +31,14 @@ export class PowerCut {
     return { beforeWrite: () => this.moment(), beforeSync: () => this.moment() };
   }
 
-  /** Runs `work` until it ends or the power goes. */
+  /** Runs `work` until it finishes or the power fails. */
   async during(work: () => Promise<void>): Promise<'cut' | 'ended'> {
     const ended = work().then(() => 'ended' as const);
     return Promise.race([ended, this.#happened.promise]);
   }
 }
 
-/** Its text changes at one instant; a crash before it leaves the old text, after it the new one. */
+/** An identity file that changes atomically, with a crash point before and after each write. */
 export class CuttableIdentityFile implements IdentityFile {
   readonly #cut: PowerCut;
   text: string | undefined;

@@ -6,7 +6,7 @@ import { VirtualClock } from '../node/virtual-clock.js';
 
 const MIB_A_ROUND = 60;
 
-/** A store of so many MiB, the reading of which fails with what `fault` gives. */
+/** Creates a scrubber on a fake store, whose passes fail with the error that `fault` returns. */
 function setup(fault: (round: number) => Error | undefined) {
   const clock = new VirtualClock();
   const seen = { rounds: 0, mib: 0, failures: [] as unknown[] };

@@ -1,4 +1,4 @@
-/** The rolling hash over the state: the same whatever members do each at its own pace, and another one for every difference. */
+/** Tests that the state hash is independent of batching, restarts and compaction, and changes with any difference. */
 import { describe, expect, it } from 'vitest';
 import type { SessionOutcome, StateWrite } from '../../../server/state/model/result.js';
 import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
@@ -43,7 +43,7 @@ const session = { id: 3, clientName: 'c', ttlMs: 300_000, settled: 0, applied: 0
 const wish = { attempt: 'a', names: ['n'], owner: 'o', lease: -5n, mode: 'exclusive', weight: 1, capacity: 0 } as const;
 const grant = { ...wish, priority: 0, lockDelayMs: 0, tokens: 1, metadata: '', value: '', place: 7, isFirst: false };
 
-/** One write of each kind, or several where they differ in how they are counted. */
+/** One write of each kind, or several if they are hashed differently. */
 const WRITES: readonly StateWrite[] = [
   putRevision(2),
   tombstone(3),
@@ -71,7 +71,7 @@ const WRITES: readonly StateWrite[] = [
   { kind: 'deleteAlarm', alarm: { member: 1n, type: 'noSpace', isOwn: true } },
 ];
 
-/** What each of them adds. A line that changes would have members of two releases refute each other. */
+/** The hash term of each write. Changing one would make members of different releases report divergence. */
 const COUNTED: readonly (readonly [StateWrite['kind'], number])[] = [
   ['putRevision', 3_994_195_780],
   ['putRevision', 249_927_568],
@@ -115,7 +115,7 @@ async function open({ disk, identityFile }: Disk, entryCount = 0): Promise<Membe
   return store;
 }
 
-/** Applies what each of the entries writes, several of them in a batch. */
+/** Applies the writes of each entry in `written`, with `perBatch` entries per save. */
 async function apply(store: MemberStore, written: readonly (readonly StateWrite[])[], perBatch: number): Promise<void> {
   for (let from = store.sums.index; from < written.length; from += perBatch) {
     const batch = written.slice(from, from + perBatch);

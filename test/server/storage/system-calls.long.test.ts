@@ -1,4 +1,4 @@
-/** The order in which a real member writes, syncs and answers, as the kernel sees it. */
+/** Uses strace to check the order in which a real member writes, fsyncs and responds. */
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,7 +16,7 @@ import {
 import { type RunningProcess, startProcess } from '../../harness/process.js';
 import { orderOf, TRACED_CALLS } from './system-calls.js';
 
-/** So many at once, so that they share batches and syncs. */
+/** The number of concurrent writes, so that they share batches and fsyncs. */
 const AT_ONCE = 8;
 const ROUNDS = 6;
 const VALUE_CHARS_MAX = 65_536;
@@ -35,7 +35,7 @@ describe.runIf(requirePeer('quorate', 'strace'))('what a member has answered', (
     await rm(root, { recursive: true });
   });
 
-  /** The tracer is a process of its own, so the member has the id that it is ended by. */
+  /** Starts a traced member. The tracer runs as a separate process, so the returned PID is the member's own. */
   const start = async (trace: string, engine: string): Promise<RunningProcess> => {
     const tracer = ['-D', '-f', '-yy', '-s', String(VALUE_CHARS_MAX), '-e', `trace=${TRACED_CALLS}`, '-o', trace];
     const member = [process.execPath, quorateMain, ...memberArguments(spec), `--storage-engine=${engine}`];
@@ -44,7 +44,7 @@ describe.runIf(requirePeer('quorate', 'strace'))('what a member has answered', (
     return running;
   };
 
-  /** Each answer shows the value that it has written. */
+  /** Writes values with requests whose responses contain the written value. */
   const write = async (client: Client, life: number): Promise<void> => {
     for (let round = 0; round < ROUNDS; round += 1) {
       const values = Array.from({ length: AT_ONCE }, (_, place) => `value-${life}${round}${place}-end`);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { orderOf } from './system-calls.js';
 
-// Short ids of processes are filled up with spaces.
+// strace pads short process IDs with spaces.
 const OPENED = '7     openat(AT_FDCWD</>, "/data/db/4.log", O_WRONLY|O_CREAT, 0644) = 22</data/db/4.log>';
 const NAMED = '7     fsync(18</data/db>) = 0';
 const WRITTEN = String.raw`7     write(22</data/db/4.log>, "\1\10value-1\30", 12) = 12`;

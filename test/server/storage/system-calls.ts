@@ -1,40 +1,39 @@
 /**
- * What `strace -f -yy` saw of a member, read for one question: was everything on the disk before anybody relied on it?
+ * Checks a member's `strace -f -yy` output for these durability rules:
  *
- *   - An answer that shows a value is sent after the sync of a file that holds the value, and of the folder that names the file.
- *   - What is renamed into place was synced before.
- *   - An old log goes when all that replaces it is synced.
+ *   - A response that contains a value is sent only after the fsync of a file with that value, and of its directory.
+ *   - A file is fsynced before it is renamed into place.
+ *   - An old WAL file is deleted only after the files that replace it are fsynced.
  */
 import { basename, dirname } from 'node:path';
 
-/** The calls that matter here. */
 export const TRACED_CALLS =
   'openat,rename,renameat,renameat2,unlink,write,writev,pwrite64,pwritev,fsync,fdatasync,sendto,sendmsg';
 
 export interface Order {
-  /** Each breach with the line where it shows. */
+  /** The rule violations, each with its line number in the trace. */
   readonly problems: readonly string[];
-  /** Values that an answer has shown. */
+  /** The values that appeared in a response. */
   readonly answered: ReadonlySet<string>;
 }
 
 interface File {
-  /** Values that were written to it. */
+  /** The values that were written to the file. */
   readonly values: Set<string>;
   readonly synced: Set<string>;
-  /** Something was written since the last sync. */
+  /** Whether the file was written since its last fsync. */
   isDirty: boolean;
-  /** Its folder was synced since it got its name. */
+  /** Whether the directory was fsynced since the file was created or renamed. */
   isNamed: boolean;
 }
 
 const CALL = /^(\d+) +(\w+)\((.*)$/;
 const RESUMED = /^(\d+) +<\.\.\. \w+ resumed>/;
 const UNFINISHED = ' <unfinished ...>';
-/** RocksDB's own notes, which nobody reads at a start. */
+/** The engine's info logs, which recovery does not read. */
 const NOTES = /^LOG/;
 
-/** `folder`: of the member's data. `value`: matches the values that were written and read. */
+/** Checks a trace. `folder` is the data directory, and `value` matches the values that the test wrote. */
 export function orderOf(trace: Iterable<string>, folder: string, value: RegExp): Order {
   const order = new OrderReader(folder, value);
   let place = 0;
@@ -48,7 +47,7 @@ class OrderReader implements Order {
   readonly #folder: string;
   readonly #value: RegExp;
   readonly #files = new Map<string, File>();
-  /** By thread: what follows from the call that it is in the middle of. */
+  /** For each thread, the effect to apply when its unfinished system call returns. */
   readonly #open = new Map<string, () => void>();
 
   constructor(folder: string, value: RegExp) {
@@ -70,7 +69,7 @@ class OrderReader implements Order {
     else finish();
   }
 
-  /** `args`: all between the brackets. What it answers is done when the call has returned. */
+  /** Handles the start of a system call. Returns the effect to apply when the call returns. */
   #begin(name: string, args: string, place: number): () => void {
     const path = /^\d+<([^>]*)>/.exec(args)?.[1] ?? '';
     switch (name) {
@@ -107,7 +106,7 @@ class OrderReader implements Order {
     for (const [found] of args.matchAll(this.#value)) file.values.add(found);
   }
 
-  /** Holds for what was written before it began. */
+  /** An fsync covers only what was written before it started. */
   #sync(path: string): () => void {
     const file = this.#files.get(path);
     if (file !== undefined) {
@@ -152,7 +151,7 @@ class OrderReader implements Order {
   }
 }
 
-/** Those that stand in quotes. */
+/** Returns the quoted strings among a system call's arguments. */
 function pathsIn(args: string): readonly string[] {
   return Array.from(args.matchAll(/"([^"]*)"/g), ([, path = '']) => path);
 }

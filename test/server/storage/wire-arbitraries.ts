@@ -1,4 +1,4 @@
-/** What a codec by hand must get right: numbers of every length, and bytes that are nearly what they should be. */
+/** Generators for testing hand-written codecs: integers of every varint length, and nearly valid messages. */
 import fc from 'fast-check';
 import { mutationsOf } from '../../harness/fuzz.js';
 

@@ -1,31 +1,33 @@
 /**
- * Memory for the blocks that several tables are read into. A backup reads gigabytes: new memory for each piece would cost more than the
- * reading, and wait there until somebody collects it.
+ * A pool of the buffers that table blocks are read into. A backup reads gigabytes, so allocating a new buffer each time
+ * would cost more than the reading and leave much garbage to collect.
  */
 
-/** For many blocks together. */
+/** The size of a pooled buffer, which holds many blocks. */
 const PIECE_BYTES = 256 * 1024;
-/** While one answer is looked at, the next one is read already. */
+/** Two pages of iterator results are in use at a time: the consumer processes one while the next is being read. */
 const ANSWERS_KEPT = 2;
 
 interface SparePiece {
   readonly memory: Buffer;
-  /** The first answer that may use it again. */
+  /** The number of the first page of results that may reuse this buffer. */
   readonly from: number;
 }
 
 export class BlockMemory {
   readonly #isReused: boolean;
-  /** In the order in which they may be used again. */
+  /** The free buffers, in the order in which they become reusable. */
   readonly #spare: SparePiece[] = [];
   #answer = 0;
 
-  /** `isReused`: each answer is of use until the second one after it is asked for. Else for ever. */
+  /**
+   * With `isReused`, a page of results is valid until the second page after it is requested. Otherwise it stays valid.
+   */
   constructor(isReused: boolean) {
     this.#isReused = isReused;
   }
 
-  /** Another answer is asked for. */
+  /** Signals that the next page of iterator results is being read. */
   beginAnswer(): void {
     this.#answer += 1;
   }
@@ -39,11 +41,11 @@ export class BlockMemory {
     return first.memory;
   }
 
-  /** All that was read into them has been answered, the last of it now. */
+  /** Returns buffers to the pool. The current page of results must be the last one that refers to them. */
   giveBack(pieces: readonly Buffer[]): void {
     if (!this.#isReused) return;
     const from = this.#answer + ANSWERS_KEPT;
-    // One that was made for a large block is not kept for small ones.
+    // An oversized buffer that was allocated for one large block is not pooled.
     for (const memory of pieces) if (memory.length === PIECE_BYTES) this.#spare.push({ memory, from });
   }
 }

@@ -1,6 +1,7 @@
 /**
- * Checks the files of RocksDB and LevelDB before the engine opens them, because the engines skip what does not read back and delete it
- * then. Its only change is to truncate a torn manifest edit. server/adr/0019 says why this is our task, and what the checks prove.
+ * Verifies the files of RocksDB and LevelDB before the engine opens them, because the engines silently skip corrupt
+ * data and then delete it. The only repair is to truncate a torn manifest edit. server/adr/0019 explains what the
+ * checks prove.
  */
 import { stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -18,16 +19,16 @@ import { damageInTable } from './table-file.js';
 
 export class EngineFiles {
   readonly #folder: EngineFolder;
-  /** The number that the engine gave to the newest operation. */
+  /** The engine's sequence number of the latest operation. */
   #operations = 0;
-  /** The newest one when the engine was opened. */
+  /** The latest sequence number at the time when the engine was opened. */
   #openedAt = 0;
-  /** The newest one that surely is on the disk. */
+  /** The latest sequence number that is known to be fsynced. */
   #synced = 0;
   readonly #mark: SyncMark;
   readonly #tables: FreshTables;
 
-  /** `folder`: of the engine, and there already. `loadedValue`: makes of a stored value the one that was written. */
+  /** `folder` is the engine's directory, which must exist. `loadedValue` decodes a value as the engine stores it. */
   constructor(folder: string, loadedValue: (stored: Buffer) => Buffer = (stored) => stored) {
     this.#folder = new EngineFolder(folder);
     this.#mark = new SyncMark(folder);
@@ -35,8 +36,8 @@ export class EngineFiles {
   }
 
   /**
-   * Rejects with EngineError CORRUPTION and names the file. `tryLock` opens the engine in a way that always fails: with LOCKED when
-   * another process has it open, whose files change while they are read here.
+   * Verifies all files, and rejects with EngineError CORRUPTION, naming the file. `tryLock` is an open of the engine
+   * that always fails. If it fails with LOCKED, another process is changing the files, and LOCKED is reported instead.
    */
   async check(tryLock: () => Promise<void>): Promise<void> {
     const tornTail = await this.#check().catch(async (error: unknown) => {
@@ -44,7 +45,8 @@ export class EngineFiles {
       throw error;
     });
     if (tornTail === undefined) return;
-    // The engines refuse most torn edits. All files that the earlier edits need are intact, so dropping this edit loses nothing.
+    // The engines reject most torn edits. All files that the earlier edits need are intact, so dropping this edit loses
+    // nothing.
     await refuseLocked(tryLock);
     const { path, at, size } = tornTail;
     // If the file has grown, another process was still writing the edit.
@@ -52,7 +54,7 @@ export class EngineFiles {
     await truncate(path, at);
   }
 
-  /** As Engine.checkFiles. The log is read at a start alone, which checks it. */
+  /** Verifies the table files of the open engine. The WAL is skipped: it is read only at startup, which verifies it. */
   async checkAgain(pause: Pause): Promise<void> {
     const tables = (await this.#folder.readLiveManifest())?.tables ?? [];
     const names = await this.#folder.names();
@@ -60,23 +62,23 @@ export class EngineFiles {
       try {
         await this.#checkTable(table, names, pause);
       } catch (error: unknown) {
-        // The engine takes a table out of the manifest before it deletes it.
+        // Ignore the error if a compaction has deleted the table. The engine removes it from the manifest first.
         const now = await this.#folder.readLiveManifest();
         if (now?.tables.has(table[0]) === true) throw error;
       }
     }
   }
 
-  /** The operations of one write, the first `repeated` batches of which were written before. */
+  /** Flattens the batches into one write. If `repeated` batches were written before, a marker for them is prepended. */
   operationsOf(batches: readonly (readonly EngineOp[])[], repeated: number): EngineOp[] {
-    // Many times faster than flat().
+    // `concat` is many times faster than `flat`.
     const operations = ([] as EngineOp[]).concat(...batches);
     this.#tables.willWrite(operations);
     if (repeated === 0) return operations;
     return [repeatedOp(batches.slice(0, repeated).flat().length)].concat(operations);
   }
 
-  /** `work`: the engine writes `operations`. None follows on one that fails. */
+  /** Awaits an engine write of `operations` operations and updates the sync mark. No write may follow a failed one. */
   async write(work: Promise<void>, operations: number, isSynced: boolean): Promise<void> {
     try {
       await work;
@@ -90,7 +92,9 @@ export class EngineFiles {
     this.#mark.set({ operation: this.#synced, isLast: false });
   }
 
-  /** `pinned`: the engine's own iterator over the range. Answers a faster one when there is one. */
+  /**
+   * Returns a faster iterator that reads the table files directly if possible, and otherwise the engine's, `pinned`.
+   */
   iterate(range: KeyRange, pinned: BindingIterator): BindingIterator {
     return this.#tables.iterate(range, pinned);
   }
@@ -103,12 +107,12 @@ export class EngineFiles {
     try {
       this.#mark.set({ operation: this.#synced, isLast: true });
     } catch {
-      // The disk takes nothing any more, and then the engine cannot add anything either.
+      // If the disk accepts no writes at all, the engine cannot append to its WAL either, so the mark is not needed.
     }
   }
 
   async #check(): Promise<TornTail | undefined> {
-    // First: what is written meanwhile must not look lost.
+    // Read the sync mark before the WAL. Otherwise a concurrent write by another process could look like a lost one.
     const { path } = this.#folder;
     const synced = await readSyncMark(path);
     const names = await this.#folder.names();
@@ -127,12 +131,12 @@ export class EngineFiles {
     if (synced !== undefined) chain.checkEnd(synced.operation);
     this.#operations = chain.end;
     this.#openedAt = chain.end;
-    // The engine begins with writing all of it to new, synced files.
+    // When it opens, the engine writes all that it recovers to new, fsynced files.
     this.#synced = chain.end;
     return manifest.tornTail;
   }
 
-  /** None when a write from before the opening is not in them. */
+  /** Lists the table files. Returns none if they lack a write from before the engine was opened. */
   async #listTables(): Promise<readonly TablePlace[]> {
     const manifest = await this.#folder.readLiveManifest();
     if (manifest === undefined || manifest.lastWrite < this.#openedAt) return [];
@@ -160,7 +164,7 @@ async function refuseLocked(tryLock: () => Promise<void>): Promise<void> {
   });
 }
 
-/** Whether an engine has ever written into the folder, if there is one. */
+/** Returns whether the directory exists and contains a non-empty WAL or table file. */
 export async function holdsWrites(folder: string): Promise<boolean> {
   const names = await ifThere(new EngineFolder(folder).names());
   const files = names === undefined ? [] : [...names.logs.values(), ...names.tables.values()];

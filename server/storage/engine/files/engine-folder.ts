@@ -1,4 +1,4 @@
-/** The folder of an engine: which files are there, and which of them its manifest names. */
+/** Lists the files in an engine's directory and matches them with its manifest. */
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifThere, isMissing } from '../../files.js';
@@ -10,7 +10,7 @@ const LOG = /^(\d+)\.log$/;
 const TABLE = /^(\d+)\.(?:ldb|sst)$/;
 const MANIFEST_NAME = /^(MANIFEST-\d+)\n$/;
 
-/** The names by the number in them, which never comes again. */
+/** The names of the WAL and table files, by file number. The engines never reuse a number. */
 export interface FolderNames {
   readonly logs: ReadonlyMap<number, string>;
   readonly tables: ReadonlyMap<number, string>;
@@ -23,13 +23,15 @@ export class EngineFolder {
     this.path = path;
   }
 
-  /** Rejects when there is no folder. */
+  /** Lists the WAL and table files. Rejects if the directory does not exist. */
   async names(): Promise<FolderNames> {
     const names = await readdir(this.path);
     return { logs: numbered(names, LOG), tables: numbered(names, TABLE) };
   }
 
-  /** Undefined when no database was ever made here. Rejects with EngineError CORRUPTION. */
+  /**
+   * Reads the manifest that CURRENT names, or returns undefined without CURRENT. Rejects with EngineError CORRUPTION.
+   */
   async readManifest(): Promise<Manifest | undefined> {
     const current = join(this.path, 'CURRENT');
     const text = await ifThere(readFile(current));
@@ -40,11 +42,11 @@ export class EngineFolder {
     try {
       return await readManifest(path);
     } catch (error: unknown) {
-      throw isMissing(error) ? damagedFiles(`${path} is missing, which ${current} names`) : error;
+      throw isMissing(error) ? damagedFiles(`${path} is missing, but ${current} refers to it`) : error;
     }
   }
 
-  /** While the engine works, which may begin the next manifest between two reads here. */
+  /** Reads the manifest of an open engine. Retries once, because the engine may switch manifests during the read. */
   async readLiveManifest(): Promise<Manifest | undefined> {
     try {
       return await this.readManifest();
@@ -53,7 +55,7 @@ export class EngineFolder {
     }
   }
 
-  /** Undefined when one is gone: while the engine works, it makes one table of several. */
+  /** Returns the manifest's tables with their paths, or undefined if one is missing, as happens after a compaction. */
   placesOf({ tables }: Manifest, names: FolderNames): readonly TablePlace[] | undefined {
     const places = [...tables].flatMap(([number, table]) => {
       const name = names.tables.get(number);
@@ -62,7 +64,7 @@ export class EngineFolder {
     return places.length === tables.size ? places : undefined;
   }
 
-  /** The log files that the engine would replay, in their order. */
+  /** Returns the paths of the WAL files that the engine would replay, in order. */
   logsOf({ firstLog }: Manifest, { logs }: FolderNames): readonly string[] {
     const replayed = [...logs].filter(([number]) => number >= firstLog).sort(([a], [b]) => a - b);
     return replayed.map(([, name]) => join(this.path, name));

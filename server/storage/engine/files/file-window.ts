@@ -1,4 +1,6 @@
-/** Reads a file, mostly from its beginning to its end, through one buffer: a new one for each piece would cost more than the reading. */
+/**
+ * A reader for mostly sequential file access. It reuses one buffer, because allocating would cost more than reading.
+ */
 import { type FileHandle, open } from 'node:fs/promises';
 import type { Pause } from '../engine.js';
 import { readFailure } from './corruption.js';
@@ -31,7 +33,7 @@ export class FileWindow {
     }
   }
 
-  /** Runs `work` on the file and closes it. */
+  /** Opens the file, runs `work` on it, and closes it. */
   static async over<T>(path: string, work: (file: FileWindow) => Promise<T>, pause?: Pause): Promise<T> {
     const file = await FileWindow.open(path, WINDOW_BYTES, pause);
     try {
@@ -47,7 +49,7 @@ export class FileWindow {
     return this.#file.close();
   }
 
-  /** What it has from `at` on, until the next call: at least `bytes` of it, unless the file ends before. */
+  /** Returns at least `bytes` bytes from offset `at`, fewer at the end of the file. Valid until the next call. */
   async from(at: number, bytes: number): Promise<Buffer> {
     if (at < this.#start || Math.min(at + bytes, this.size) > this.#end) {
       await this.#pause?.();

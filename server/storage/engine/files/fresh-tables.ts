@@ -1,45 +1,51 @@
 /**
- * Reads the tables of an engine that has just been opened. Both engines then have everything in them, and a start reads millions of
- * entries, each of which the bindings copy into two pieces of memory: that takes them three times as long.
+ * Speeds up startup by reading the table files of a newly opened engine directly. At that point both engines have
+ * flushed all data to tables. Startup reads millions of entries, and the bindings take three times as long because they
+ * allocate two buffers for each.
  */
 import type { BindingIterator } from '../engine-binding.js';
 import type { EngineOp, KeyRange, Pair } from '../engine.js';
 import type { TablePlace } from './table-cursor.js';
 import { TableMerge } from './table-merge.js';
 
-/** A start writes a few. Later all reads are the engine's. */
+/** Startup writes only a few keys. After this many writes, all reads go through the engine. */
 const WRITTEN_KEYS_MAX = 64;
-/** The engine has files of its own open, and a process must not have many. */
+/** With more tables than this the engine does the reading, to limit the number of open file descriptors. */
 const TABLES_MAX = 100;
-/** So many tell what a range holds. */
+/** The number of entries that are sampled through the engine to estimate the entry size in a range. */
 const FIRST_ENTRIES = 64;
-/** What the first entries take on average. The engines decompress larger ones faster, beside the main thread. */
+/** Above this average entry size the engine does the reading: it decompresses faster, and off the main thread. */
 const ENTRY_BYTES_MAX = 1024;
-/** Where less is stored, the engine answers before the tables are open here. */
+/** Below this total table size, reading through the engine is faster than opening the tables. */
 const TABLE_BYTES_MIN = 64 * 1024;
 
 export class FreshTables {
   readonly #list: () => Promise<readonly TablePlace[]>;
-  /** As they were at the first question: none of them changes, and what the engine adds is written since. */
+  /**
+   * The table list, cached at first use. Tables are immutable, and later tables hold no unseen data from before the
+   * open.
+   */
   #tables: Promise<readonly TablePlace[]> | undefined;
   readonly #loadedValue: (stored: Buffer) => Buffer;
-  /** Since the engine was opened; undefined when there are too many. */
+  /** The keys written since the engine was opened, or undefined once there are more than WRITTEN_KEYS_MAX. */
   #writtenKeys: Buffer[] | undefined = [];
 
-  /** `list`: the tables of the open engine, none when they do not have everything. */
+  /** `list` returns the open engine's table files, or none if they do not hold all of its data. */
   constructor(list: () => Promise<readonly TablePlace[]>, loadedValue: (stored: Buffer) => Buffer) {
     this.#list = list;
     this.#loadedValue = loadedValue;
   }
 
-  /** Before each write. */
+  /** Records the keys of a write. Must be called before each write. */
   willWrite(operations: readonly EngineOp[]): void {
     if (this.#writtenKeys === undefined) return;
     if (this.#writtenKeys.length + operations.length > WRITTEN_KEYS_MAX) this.#writtenKeys = undefined;
     else this.#writtenKeys.push(...operations.map(({ key }) => key));
   }
 
-  /** `pinned`: the engine's own iterator over the range, which reads it when the tables cannot be read here. */
+  /**
+   * Returns an iterator over `range`. It falls back to `pinned`, the engine's iterator, if it cannot use the tables.
+   */
   iterate(range: KeyRange, pinned: BindingIterator): BindingIterator {
     return this.#haveAllOf(range) ? new FreshIterator(pinned, (gte) => this.#open({ ...range, gte })) : pinned;
   }
@@ -48,21 +54,21 @@ export class FreshTables {
     return this.#writtenKeys?.every((key) => key.compare(gte) < 0 || key.compare(lt) >= 0) ?? false;
   }
 
-  /** Undefined when they cannot be read. */
+  /** Opens the table files for `range`. Returns undefined if the engine should do the reading instead. */
   async #open(range: KeyRange): Promise<TableMerge | undefined> {
     this.#tables ??= this.#list();
     const tables = await this.#tables;
     const bytes = tables.reduce((sum, { size }) => sum + size, 0);
     if (bytes < TABLE_BYTES_MIN || tables.length > TABLES_MAX) return undefined;
     const merge = await TableMerge.open(tables, range, this.#loadedValue);
-    // What was written meanwhile may be in a table that is new.
+    // Check again, because the range may have been written to while the tables were being opened.
     if (merge === undefined || this.#haveAllOf(range)) return merge;
     await merge.close();
     return undefined;
   }
 }
 
-/** The engine answers first. Most ranges end there or have large entries, and to open the tables for them would take longer. */
+/** Reads the first entries through the engine, and opens the tables only for a long range of small entries. */
 class FreshIterator implements BindingIterator {
   readonly #pinned: BindingIterator;
   readonly #open: (from: Buffer) => Promise<TableMerge | undefined>;

@@ -1,6 +1,6 @@
 /**
- * Reads an engine that another thread has open, from its files: its tables, and its log for what is in none of them yet. The engine goes on
- * meanwhile, makes new files and deletes old ones.
+ * Reads a database that another thread has open, directly from its table files and its WAL. The engine keeps running
+ * meanwhile, and may create and delete files.
  */
 import { ifThere } from '../../files.js';
 import type { KeyRange } from '../engine.js';
@@ -10,24 +10,24 @@ import { LogEntries, readLogEntries } from './wal-entries.js';
 import type { Manifest } from './manifest.js';
 import { TableMerge } from './table-merge.js';
 
-/** Each reader has all of them open, and clients need descriptors as well. */
+/** Each reader keeps all table files open, and client connections need file descriptors too. */
 const TABLES_MAX = 500;
-/** An engine makes a new table after 64 MiB of writes. */
+/** An attempt fails if the engine flushes or compacts meanwhile. It flushes after every 64 MiB of writes. */
 const ATTEMPTS_MAX = 20;
 
 export interface LiveFilesOptions {
-  /** The folder of the engine. */
+  /** The engine's directory. */
   readonly path: string;
   readonly range: KeyRange;
-  /** How many readers of the same moment there shall be. */
+  /** The number of iterators to open. All of them see the same point in time. */
   readonly readers: number;
-  /** Makes of a stored value the one that was written. */
+  /** Decodes a value as the engine stores it. */
   readonly loadedValue: (stored: Buffer) => Buffer;
 }
 
 /**
- * They hold every write that resolved before the call, and of those since then all up to one of them. Each answer is of use until the second
- * one after it is asked for. Rejects when the files do not read back, or change too fast.
+ * Opens iterators that see every write that resolved before the call, and a prefix of the later writes. A page of
+ * results is valid until the second page after it is requested. Rejects if the files are corrupt or change too often.
  */
 export async function openLiveFiles(options: LiveFilesOptions): Promise<readonly TableMerge[]> {
   const folder = new EngineFolder(options.path);
@@ -35,15 +35,15 @@ export async function openLiveFiles(options: LiveFilesOptions): Promise<readonly
   for (let attempt = 0; manifest !== undefined && attempt < ATTEMPTS_MAX; attempt += 1) {
     const readers = await openReaders(folder, manifest, options);
     const now = await folder.readLiveManifest();
-    // Else a log may have been deleted before it was read, because a new table holds what was in it.
+    // If the first WAL number changed, a memtable flush may have deleted a WAL file before it was read.
     if (readers !== undefined && now?.firstLog === manifest.firstLog) return readers;
     await closeAll(readers ?? []);
     manifest = now;
   }
-  throw damagedFiles(`the files in ${options.path} cannot be read while the engine works`);
+  throw damagedFiles(`the files in ${options.path} cannot be read while the engine is running`);
 }
 
-/** Undefined when a file is gone by now. */
+/** Returns undefined if the engine has deleted one of the files meanwhile. */
 async function openReaders(
   folder: EngineFolder,
   manifest: Manifest,

@@ -1,4 +1,6 @@
-/** The manifest of both engines: a log of edits that says which tables there are, and from which log file on writes are replayed. */
+/**
+ * Parses the MANIFEST of LevelDB and RocksDB: a log of edits that lists the table files and the first WAL to replay.
+ */
 import { WireReader } from '../../../lib/wire-reader.js';
 import { damagedFile } from './corruption.js';
 import { readLogRecords } from './wal-records.js';
@@ -10,11 +12,11 @@ export interface Table {
 }
 
 export interface Manifest {
-  /** By the number in the file's name. */
+  /** The live tables, by file number. */
   readonly tables: ReadonlyMap<number, Table>;
-  /** The first log file that is replayed, if it is there. */
+  /** The number of the first WAL file to replay. That file may not exist. */
   readonly firstLog: number;
-  /** Every write up to this one is in a table or in a log that is replayed. */
+  /** Every operation up to this sequence number is in a table or in a WAL file that is replayed. */
   readonly lastWrite: number;
   /** Set if a crash left the last edit incomplete. */
   readonly tornTail: TornTail | undefined;
@@ -34,7 +36,7 @@ interface Draft {
   lastWrite: number | undefined;
 }
 
-/** The numbers of fields. Those from 100 on are RocksDB's. */
+/** The field tags of a VersionEdit. Only RocksDB uses those from 100 on. */
 const field = {
   comparator: 1,
   logNumber: 2,
@@ -49,18 +51,19 @@ const field = {
   columnFamily: 200,
   mostColumnFamilies: 203,
 } as const;
-/** A field with this bit in its number may be left out: its length comes first. */
+/** A tag with this bit set marks a length-prefixed field that is safe to skip. */
 const OPTIONAL = 1 << 13;
-/** Ends the details of a new file. */
+/** The tag that terminates the custom fields of RocksDB's new-file record. */
 const LAST_DETAIL = 1;
 
-/** Rejects with EngineError CORRUPTION. An edit that a crash has torn never took effect. */
+/** Reads a manifest, ignoring a torn last edit, which never took effect. Rejects with EngineError CORRUPTION. */
 export async function readManifest(path: string): Promise<Manifest> {
   const draft: Draft = { tables: new Map(), firstLog: 0, lastWrite: undefined };
   let tornAt: number | undefined;
   const size = await readLogRecords(path, Infinity, (record) => {
     if (record.isGap && !record.isTorn) throw damagedFile(path, tornAt ?? record.at);
-    // A torn edit can leave a gap in each of its blocks. A later edit proves that it was synced, so the gap is corruption.
+    // A torn edit can leave a gap in each of its blocks. But a later edit proves that it was fsynced, so then the gap
+    // is corruption.
     if (tornAt !== undefined && (!record.isGap || record.begunAt !== undefined)) throw damagedFile(path, tornAt);
     if (record.isGap) tornAt ??= record.begunAt ?? record.at;
     else if (!takeEdit(draft, record.payload)) throw damagedFile(path, record.at);
@@ -76,7 +79,7 @@ function takeEdit(draft: Draft, bytes: Buffer): boolean {
   return true;
 }
 
-/** False for a field that no known release writes, and where the edit ends too early. */
+/** Applies one field of an edit to `draft`. Returns false for an unknown tag, which includes a truncated edit. */
 function takeField(draft: Draft, edit: WireReader): boolean {
   const number = edit.varint();
   switch (number) {
@@ -116,16 +119,16 @@ function takeField(draft: Draft, edit: WireReader): boolean {
 }
 
 function takeNewFile({ tables }: Draft, edit: WireReader, hasDetails: boolean): void {
-  edit.varint(); // Its level.
+  edit.varint(); // The table's level.
   const number = edit.varint();
   tables.set(number, { size: edit.varint(), firstKey: keyOf(edit.bytes()), lastKey: keyOf(edit.bytes()) });
   if (!hasDetails) return;
-  edit.varint(); // Its first write.
-  edit.varint(); // Its last write.
+  edit.varint(); // The smallest sequence number.
+  edit.varint(); // The largest sequence number.
   while (edit.varint() > LAST_DETAIL) edit.bytes();
 }
 
-/** A copy, for the edit is gone with the next one. `stored`: the key, and the operation that wrote it in eight bytes. */
+/** Strips the 8-byte sequence number and type from an internal key. Copies, because the edit's buffer is reused. */
 function keyOf(stored: Buffer): Buffer {
   return Buffer.from(stored.subarray(0, -8));
 }

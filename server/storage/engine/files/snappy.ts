@@ -1,20 +1,20 @@
 /**
- * Decompresses what both engines store. The packages for it allocate the output anew for each block, of which a start reads tens of
- * thousands.
+ * A Snappy decoder for table blocks. The npm packages allocate a new output buffer for each block, and startup reads
+ * tens of thousands of blocks.
  */
 import { malformedBlock } from './corruption.js';
 
-/** The kinds of elements: bytes as they are, or a copy of earlier output with its distance in one, two or four bytes. */
+/** Snappy element types: a literal, or a copy of earlier output with an offset of one, two or four bytes. */
 const LITERAL = 0;
 const SHORT_COPY = 1;
 const COPY = 2;
 const COPY_BYTES = 3;
-/** Lengths from here on stand in the bytes behind the tag. */
+/** From this length code on, the length of a literal is stored in the bytes after the tag. */
 const LONG_LITERAL = 60;
-/** From here on, one call that copies memory is faster than a loop. */
+/** Above this length, a native memory copy is faster than a loop. */
 const LOOP_BYTES_MAX = 128;
 
-/** `input`: intact, without the length in front of it, for which `output` has room. */
+/** Decompresses `input`, which excludes Snappy's length prefix. `output` must have exactly the decompressed size. */
 export function uncompress(input: Buffer, output: Buffer): void {
   let at = 0;
   let to = 0;
@@ -46,7 +46,7 @@ export function uncompress(input: Buffer, output: Buffer): void {
           distance += (input[at] ?? 0) << (8 * place);
         length += 1;
       }
-      // One element copies 64 bytes at most, and what repeats for longer is many equal ones.
+      // An element copies at most 64 bytes, so a longer run is a series of equal elements. Merge them into one copy.
       for (const each = length; kind === COPY && isRepeated(input, at); at += COPY_BYTES) length += each;
       if (distance < 1 || distance > to) throw malformedBlock(`a Snappy copy at byte ${to} has offset ${distance}`);
       copyWithin(output, to, distance, length);
@@ -56,7 +56,7 @@ export function uncompress(input: Buffer, output: Buffer): void {
   if (to !== output.length) throw malformedBlock(`it decompresses to ${to} bytes, not ${output.length}`);
 }
 
-/** Whether the copy that ends at `at` comes once more. */
+/** Returns whether the copy element that ends at `at` is followed by an identical one. */
 function isRepeated(input: Buffer, at: number): boolean {
   for (let place = at; place < at + COPY_BYTES; place += 1) {
     if (input[place] !== input[place - COPY_BYTES]) return false;
@@ -64,7 +64,7 @@ function isRepeated(input: Buffer, at: number): boolean {
   return true;
 }
 
-/** The copy may reach into what it writes itself: then it repeats. */
+/** Copies earlier output to `to`. If source and destination overlap, the copied pattern repeats. */
 function copyWithin(output: Buffer, to: number, distance: number, length: number): void {
   if (length <= LOOP_BYTES_MAX) {
     for (let place = to; place < to + length; place += 1) output[place] = output[place - distance] ?? 0;
@@ -72,7 +72,7 @@ function copyWithin(output: Buffer, to: number, distance: number, length: number
   }
   let done = Math.min(distance, length);
   output.copyWithin(to, to - distance, to - distance + done);
-  // What is there by now is copied as a whole.
+  // Double the copied pattern in each step.
   while (done < length) {
     const next = Math.min(done, length - done);
     output.copyWithin(to + done, to, to + next);

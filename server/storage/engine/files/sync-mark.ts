@@ -1,10 +1,10 @@
 /**
- * A small file beside those of the engine that says up to which operation they were synced. The log alone cannot tell: without its
- * end it looks like one in which less was written. The mark is written after each sync and is not synced itself. So after a power cut
- * it may be old, and it never promises what is not on the disk.
+ * The sync mark is a small file in the engine's directory that holds the last fsynced sequence number. It reveals a
+ * truncated WAL, which otherwise looks like a shorter valid one. The mark is written after each fsync but is not
+ * fsynced itself. So it may be stale after a power failure, but it never claims data that is not on disk.
  *
- * When a write fails, the mark also says that nobody counts on anything behind it. RocksDB hands what it could not write over once more
- * when it is closed, and where there is space again by then, this stands in the log behind its own beginning.
+ * After a failed write, the mark also records that nothing later was acknowledged. When RocksDB closes, it writes the
+ * failed buffer again. If the disk has space by then, the WAL holds a partial record followed by its duplicate.
  */
 import { closeSync, constants, fdatasyncSync, openSync, writeSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -13,15 +13,15 @@ import { crc32 } from 'node:zlib';
 import { ifThere } from '../../files.js';
 
 const FILE = 'synced';
-/** In the place of the space. */
+/** Replaces the space after the sequence number if the next write failed. */
 const LAST = '!';
-/** Every text has the same length and lies in one sector: a power cut leaves the old one or the new one. */
+/** The mark has a fixed length and fits in one sector, so a power failure leaves either the old or the new content. */
 const TEXT = /^(\d{16})([ !])[0-9a-f]{8}\n$/;
 
 export interface Synced {
-  /** The newest operation that was synced. */
+  /** The sequence number of the last fsynced operation. */
   readonly operation: number;
-  /** The write after it failed, and there was none after that. */
+  /** Whether the next write failed, which makes `operation` the last one that matters. */
   readonly isLast: boolean;
 }
 
@@ -34,14 +34,14 @@ export class SyncMark {
   }
 
   /**
-   * Only while this process has the engine open. In the same turn: a write is acknowledged after it, and handing these few bytes over
-   * would cost more than writing them.
+   * Writes the mark. This process must have the engine open. The write is synchronous: the acknowledgment of the data
+   * waits for it, and using the thread pool would cost more than writing these few bytes.
    */
   set(synced: Synced): void {
     const isFirst = this.#descriptor === undefined;
     this.#descriptor ??= openSync(this.#path, constants.O_WRONLY | constants.O_CREAT, 0o600);
     writeSync(this.#descriptor, textOf(synced), 0);
-    // Else a power cut could bring back that of an earlier life, whose last write had failed.
+    // Fsync the first mark, or a power failure could bring back an `isLast` mark from a previous run.
     if (isFirst) fdatasyncSync(this.#descriptor);
   }
 
@@ -51,8 +51,8 @@ export class SyncMark {
 }
 
 /**
- * Undefined when there is none: an older release wrote last, or a crash came before the first one was on the disk. A damaged one
- * counts as none, because all that it says is in the log, too.
+ * Reads the sync mark. Returns undefined if there is none: an older release wrote the data, or a crash came before the
+ * first mark. A corrupt mark counts as missing, because it holds no data that is not also in the WAL.
  */
 export async function readSyncMark(folder: string): Promise<Synced | undefined> {
   const text = await ifThere(readFile(join(folder, FILE), 'latin1'));
@@ -61,7 +61,7 @@ export async function readSyncMark(folder: string): Promise<Synced | undefined> 
   return text === textOf(synced) ? synced : undefined;
 }
 
-/** An older release takes a last one for none. */
+/** Formats the mark. Older releases cannot parse an `isLast` mark, and treat it as missing. */
 function textOf({ operation, isLast }: Synced): string {
   const digits = String(operation).padStart(16, '0');
   const checked = isLast ? digits + LAST : digits;

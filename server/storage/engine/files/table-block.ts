@@ -1,4 +1,4 @@
-/** The blocks of a table. Each ends with its type and its checksum. */
+/** Reads the blocks of a table file (SST). */
 import { WireReader } from '../../../lib/wire-reader.js';
 import { storedCrcOf } from './crc32c.js';
 import { malformedBlock } from './corruption.js';
@@ -7,13 +7,13 @@ import { uncompress } from './snappy.js';
 import { entriesEnd } from './table-entries.js';
 import type { BlockPlace, TableFooter } from './table-footer.js';
 
-/** Type and checksum. */
+/** Each block ends with a 1-byte compression type and a 4-byte checksum. */
 export const TRAILER_BYTES = 5;
 const COMPRESSED = 1;
-/** Snappy's densest element has 3 bytes and copies 64. */
+/** Snappy's highest compression ratio: a 3-byte element copies at most 64 bytes. */
 const EXPANSION_MAX = 22;
 
-/** With its trailer, until the next read of the file. Undefined when it is damaged. */
+/** Returns a block with its trailer, or undefined if it is corrupt. The buffer is valid until the file's next read. */
 export async function readBlock(file: FileWindow, { at, size }: BlockPlace): Promise<Buffer | undefined> {
   // The footer has no checksum, so a corrupt size must not reach the allocation.
   if (at + size + TRAILER_BYTES > file.size) return undefined;
@@ -23,7 +23,7 @@ export async function readBlock(file: FileWindow, { at, size }: BlockPlace): Pro
   return isIntact ? bytes.subarray(0, size + TRAILER_BYTES) : undefined;
 }
 
-/** What an intact block stands for, in memory that `allocate` answers. */
+/** Returns the uncompressed content of a verified block, in a buffer from `allocate`. */
 export function contentOf(block: Buffer, allocate: (bytes: number) => Buffer): Buffer {
   const size = block.length - TRAILER_BYTES;
   const stored = block.subarray(0, size);
@@ -38,12 +38,12 @@ export function contentOf(block: Buffer, allocate: (bytes: number) => Buffer): B
 }
 
 export interface IndexEntry {
-  /** No key of the block is higher. */
+  /** An upper bound on the keys in the block. */
   readonly lastKey: Buffer;
   readonly place: BlockPlace;
 }
 
-/** The blocks that hold the entries, in their order. Undefined when the index is damaged. */
+/** Returns the index entries of the table's data blocks in order, or undefined if the index block is corrupt. */
 export async function readIndex(
   file: FileWindow,
   { index, hasLengths }: TableFooter,
@@ -62,7 +62,7 @@ function* indexEntries(index: Buffer, hasLengths: boolean): Generator<IndexEntry
   const end = entriesEnd(index);
   const reader = new WireReader(index.subarray(0, end));
   while (reader.position < end) {
-    reader.varint(); // What the key has in common with the one before: nothing.
+    reader.varint(); // The length of the shared key prefix, which is always 0 in an index block.
     const keyBytes = reader.varint();
     if (hasLengths) reader.varint();
     const lastKey = reader.next(keyBytes);

@@ -1,4 +1,4 @@
-/** Reads the entries of one table in the order of their keys, some blocks at a time. */
+/** Reads the entries of one table file in key order, several blocks at a time. */
 import type { KeyRange } from '../engine.js';
 import type { BlockMemory } from './block-memory.js';
 import { damagedFile, readFailure } from './corruption.js';
@@ -8,7 +8,7 @@ import { contentOf, type IndexEntry, readBlock, readIndex } from './table-block.
 import { EntryReader, type TableEntry } from './table-entries.js';
 import { readFooter } from './table-footer.js';
 
-/** Also what the blocks of one answer take on the disk. */
+/** The size of the read buffer, and roughly the on-disk size of the blocks that one `next` call reads. */
 const WINDOW_BYTES = 64 * 1024;
 
 export interface TablePlace extends Table {
@@ -16,16 +16,16 @@ export interface TablePlace extends Table {
 }
 
 export class TableCursor {
-  /** Of the whole table. */
+  /** The first key of the table, which may be outside the cursor's range. */
   readonly firstKey: Buffer;
   readonly #path: string;
   readonly #range: KeyRange;
   readonly #file: FileWindow;
   readonly #entries = new EntryReader();
   readonly #memory: BlockMemory;
-  /** What the last answer stands in, the newest piece last. */
+  /** The buffers that the last returned entries point into, newest last. */
   #pieces: Buffer[] = [];
-  /** What is free of the newest one. */
+  /** The unused part of the newest buffer. */
   #room: Buffer = Buffer.alloc(0);
   #index: Iterator<IndexEntry> | undefined;
   #isAtEnd = false;
@@ -38,12 +38,14 @@ export class TableCursor {
     this.#file = file;
   }
 
-  /** `range`: what is read of it. The file may be deleted from then on. */
+  /** Opens a cursor over the keys in `range`. It keeps working if the engine deletes the file afterwards. */
   static async open(table: TablePlace, range: KeyRange, memory: BlockMemory): Promise<TableCursor> {
     return new TableCursor(table, range, memory, await FileWindow.open(table.path, WINDOW_BYTES));
   }
 
-  /** All of the last answer has been taken. Empty at the end alone. Rejects with EngineError CORRUPTION. */
+  /**
+   * Returns the next entries, or none at the end. Consume the previous ones first. Rejects with EngineError CORRUPTION.
+   */
   async next(): Promise<readonly TableEntry[]> {
     try {
       return await this.#next();
@@ -58,7 +60,7 @@ export class TableCursor {
 
   async #next(): Promise<readonly TableEntry[]> {
     this.#index ??= await this.#openIndex();
-    // The newest piece has room for more.
+    // Keep the newest buffer, which has space for more blocks.
     this.#memory.giveBack(this.#pieces.splice(0, this.#pieces.length - 1));
     for (;;) {
       const blocks = await this.#nextBlocks(this.#index);
@@ -103,7 +105,7 @@ export class TableCursor {
     return block;
   }
 
-  /** Nothing is read behind the range. */
+  /** Drops the entries outside the range, and ends the cursor once it has passed the range. */
   #inRange(entries: readonly TableEntry[]): readonly TableEntry[] {
     const { gte, lt } = this.#range;
     const first = entries[0];

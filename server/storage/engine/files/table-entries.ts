@@ -1,25 +1,25 @@
 /**
- * What stands in a block of a table. Each key leaves out what it has in common with the key before it, and ends with the number and the
- * type of the operation that wrote it.
+ * Parses the entries of a table's data block. Keys are prefix-compressed against the previous key, and end with the
+ * type and the sequence number of the operation that wrote them.
  */
 import { WireReader } from '../../../lib/wire-reader.js';
 import { malformedBlock } from './corruption.js';
 
 export interface TableEntry {
   readonly key: Buffer;
-  /** Undefined: it was deleted. */
+  /** Undefined for a tombstone. */
   readonly value: Buffer | undefined;
-  /** The number of the operation that wrote it: the newest counts. */
+  /** The sequence number of the write. Among entries with the same key, the highest one wins. */
   readonly operation: number;
 }
 
-/** The type of the operation, and its number in seven bytes, of which the last is always 0. */
+/** An internal key ends with a type byte and a 7-byte sequence number, whose highest byte is always 0. */
 const OPERATION_BYTES = 8;
 const NUMBER_BYTES = 6;
 export const PUT = 1;
-/** The block ends with the places at which a key stands as a whole, and with their count. */
+/** A block ends with its restart points (offsets of uncompressed keys) and their count, each of this size. */
 const PLACE_BYTES = 4;
-/** Of keys together: one piece of memory for each key would cost more than the reading. */
+/** Decoded keys share buffers of this size, because one allocation per key would cost more than the reading. */
 const MEMORY_BYTES = 64 * 1024;
 
 /** Returns the offset at which the entries of a data or index block end and its restart points begin. */
@@ -33,13 +33,13 @@ export function entriesEnd(block: Buffer): number {
 
 export class EntryReader {
   #memory = Buffer.alloc(0);
-  /** Where the last key stands in there, its operation included, and where it ends. */
+  /** The start and end of the previous internal key in `#memory`. */
   #keyStart = 0;
   #keyEnd = 0;
 
   /**
-   * Appends to `entries`, without those that a newer one of the same key stands in front of. The values are views into `block`, which is
-   * intact. Blocks are read in their order.
+   * Appends the entries of a verified block to `entries`, keeping only the newest version of each key. The values share
+   * memory with `block`. Blocks must be read in order.
    */
   read(block: Buffer, entries: TableEntry[]): void {
     const end = entriesEnd(block);
@@ -67,7 +67,10 @@ export class EntryReader {
     };
   }
 
-  /** The next key begins as the last one, and goes on with bytes of `block`. Whether it is another one. */
+  /**
+   * Rebuilds the next key from `common` bytes of the previous key and `added` new ones. Returns whether its user key
+   * differs.
+   */
   #takeKey(common: number, block: Buffer, at: number, added: number): boolean {
     const before = this.#memory;
     const beforeAt = this.#keyStart;

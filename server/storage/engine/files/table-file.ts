@@ -1,7 +1,7 @@
 /**
- * The tables of both engines: blocks, each followed by its type and checksum, and a footer that says where the index is. The
- * bindings read blocks without looking at the checksum. As each block ends with its own checksum, a walk finds where it ends and needs
- * no index.
+ * Verifies a table file (SST) of LevelDB or RocksDB, because the bindings read blocks without checking their checksums.
+ * A table is a series of blocks, each followed by its compression type and checksum, and a footer that locates the
+ * index. A block that is not in the index is delimited by scanning for a matching checksum.
  */
 import type { Pause } from '../engine.js';
 import { CRC_START, crcWith } from '../../../lib/crc.js';
@@ -10,10 +10,10 @@ import { FileWindow } from './file-window.js';
 import { readBlock, readIndex, TRAILER_BYTES } from './table-block.js';
 import { type BlockPlace, readFooter, type TableFooter } from './table-footer.js';
 
-/** Plain or compressed by snappy: the bindings know no other. */
+/** The bindings support only two compression types: 0 (none) and 1 (Snappy). */
 const TYPE_MAX = 1;
 
-/** Where a table cannot be read; undefined when it is whole. */
+/** Returns the offset of the first corruption in a table file, or undefined if the file is intact. */
 export function damageInTable(path: string, pause?: Pause): Promise<number | undefined> {
   const search = async (file: FileWindow): Promise<number | undefined> => {
     const footer = await readFooter(file);
@@ -27,35 +27,37 @@ export function damageInTable(path: string, pause?: Pause): Promise<number | und
   return FileWindow.over(path, search, pause);
 }
 
-/** Of the blocks that the footer and the index know. */
+/** Returns the handles of the data blocks and the index block, or none if the index is corrupt. */
 async function placesIn(file: FileWindow, footer: TableFooter): Promise<readonly BlockPlace[]> {
   const index = await readIndex(file, footer);
   return index === undefined ? [] : [...Array.from(index, ({ place }) => place), footer.index];
 }
 
 class BlockWalk {
-  /** Sizes by place. */
+  /** The sizes of the verified blocks, by offset. */
   readonly blocks = new Map<number, number>();
   readonly #file: FileWindow;
   readonly #end: number;
-  /** What the index says. It is as good as a walk, and takes a third of its time. */
+  /** Block sizes from the index, by offset. Verifying a block of known size takes a third of the time of a scan. */
   readonly #sizes: ReadonlyMap<number, number>;
 
-  /** `end`: where the footer begins. */
+  /** `end` is the offset of the footer. */
   constructor(file: FileWindow, end: number, known: readonly BlockPlace[]) {
     this.#file = file;
     this.#end = end;
     this.#sizes = new Map(known.map(({ at, size }) => [at, size]));
   }
 
-  /** Answers where the first block begins that has no end. */
+  /**
+   * Verifies all blocks. Returns the offset of the first one without a valid checksum, or undefined if there is none.
+   */
   async run(): Promise<number | undefined> {
     let start = 0;
     let last: number | undefined;
     while (start < this.#end) {
       let end = (await this.#endByIndex(start)) ?? (await this.#endOf(start, start));
       if (end === undefined) {
-        // One place in four billion looks like the end of a block and is none.
+        // One offset in 2^32 matches the checksum by chance, so the previous block may really end later.
         end = last === undefined ? undefined : await this.#endOf(last, start);
         if (end === undefined || last === undefined) return start;
         start = last;
@@ -73,7 +75,9 @@ class BlockWalk {
     return block && start + block.length;
   }
 
-  /** Where the trailer ends of the block that begins at `start`, behind `after`. */
+  /**
+   * Scans for the checksum of the block at `start`, ignoring matches before `after`. Returns the end of its trailer.
+   */
   async #endOf(start: number, after: number): Promise<number | undefined> {
     let state = CRC_START;
     for (let at = start; at + TRAILER_BYTES <= this.#end; ) {

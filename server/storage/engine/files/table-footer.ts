@@ -1,4 +1,4 @@
-/** The end of a table of either engine: it says where the index is, and has no checksum. */
+/** Parses the footer of a LevelDB or RocksDB table file. The footer locates the index and has no checksum. */
 import { WireReader } from '../../../lib/wire-reader.js';
 import type { FileWindow } from './file-window.js';
 
@@ -8,33 +8,33 @@ const FOOTER_BYTES_MAX = 53;
 
 export interface BlockPlace {
   readonly at: number;
-  /** Without the trailer. */
+  /** The size of the block without its trailer. */
   readonly size: number;
 }
 
 export interface TableFooter {
-  /** Where it begins. */
+  /** The offset of the footer in the file. */
   readonly at: number;
   readonly metaIndex: BlockPlace;
   readonly index: BlockPlace;
-  /** Whether the index says how long the place of each block is. */
+  /** Whether index entries include the length of their value, as in LevelDB's format. */
   readonly hasLengths: boolean;
 }
 
 interface Kind {
-  /** What stands before and after the two places. */
+  /** The fixed bytes before and after the two block handles. */
   readonly before: Buffer;
   readonly after: Buffer;
   readonly hasLengths: boolean;
 }
 
-/** By the last bytes of the file. RocksDB's footer names the kind of checksum and the version of the format that the binding writes. */
+/** Footer formats by magic number: LevelDB's, then RocksDB's, which adds a checksum type and a format version. */
 const KINDS = new Map<string, Kind>([
   ['57fb808b247547db', { before: Buffer.alloc(0), after: Buffer.alloc(0), hasLengths: true }],
   ['f7cff485b741e288', { before: Buffer.from([1]), after: Buffer.from([4, 0, 0, 0]), hasLengths: false }],
 ]);
 
-/** Where it begins when it is damaged. */
+/** Returns the parsed footer, or the offset of the footer if it is corrupt. */
 export async function readFooter(file: FileWindow): Promise<TableFooter | number> {
   const end = Buffer.from(await file.from(Math.max(0, file.size - FOOTER_BYTES_MAX), FOOTER_BYTES_MAX));
   const kind = KINDS.get(end.toString('hex', Math.max(0, end.length - MAGIC_BYTES)));

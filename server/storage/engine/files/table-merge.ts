@@ -1,4 +1,4 @@
-/** Reads several tables as one, in the order of the keys. Of each key the newest entry counts. */
+/** A merging iterator over several table files. It returns the newest entry of each key, in key order. */
 import { isMissing } from '../../files.js';
 import type { BindingIterator } from '../engine-binding.js';
 import { engineLimits, type KeyRange, type Pair } from '../engine.js';
@@ -6,11 +6,11 @@ import { BlockMemory } from './block-memory.js';
 import { TableCursor, type TablePlace } from './table-cursor.js';
 import type { TableEntry } from './table-entries.js';
 
-/** Entries in the order of their keys, one for each. */
+/** An input of the merge: entries in key order, at most one per key. */
 export interface EntrySource {
-  /** None has a lower one. */
+  /** A lower bound on the keys of the source. */
   readonly firstKey: Buffer;
-  /** Empty at the end alone. */
+  /** Returns the next entries, or none at the end. */
   next(): Promise<readonly TableEntry[]>;
   close(): Promise<void>;
 }
@@ -18,16 +18,16 @@ export interface EntrySource {
 interface Run {
   readonly cursor: EntrySource;
   entries: readonly TableEntry[];
-  /** Of the next entry. Behind the last one, more must be read first. */
+  /** The index of the next entry in `entries`. At the end of the array, more must be read from the cursor. */
   place: number;
-  /** Nothing that is still to come has a lower one. */
+  /** A lower bound on the keys that this run has yet to return. */
   key: Buffer;
 }
 
 export interface MergeOptions {
-  /** What is merged with the tables. */
+  /** Further sources to merge with the tables, such as the WAL. */
   readonly others?: readonly EntrySource[];
-  /** As of BlockMemory. Default: it is not. */
+  /** Whether to reuse buffers, which limits how long results stay valid (see BlockMemory). Default: false. */
   readonly isReused?: boolean;
 }
 
@@ -37,14 +37,17 @@ export class TableMerge implements BindingIterator {
   readonly #loadedValue: (stored: Buffer) => Buffer;
   #lastKey: Buffer | undefined;
 
-  /** Closes the cursors. */
+  /** Takes ownership of the cursors. */
   private constructor(cursors: readonly EntrySource[], loadedValue: (stored: Buffer) => Buffer, memory: BlockMemory) {
     this.#loadedValue = loadedValue;
     this.#memory = memory;
     this.#runs = cursors.map((cursor) => ({ cursor, entries: [], place: 0, key: cursor.firstKey }));
   }
 
-  /** Undefined when a table is gone: the engine has made another one of it. From then on all may be deleted. */
+  /**
+   * Opens the tables that overlap `range`, which the engine may delete afterwards. Returns undefined if a compaction
+   * has already deleted one.
+   */
   static async open(
     tables: readonly TablePlace[],
     range: KeyRange,
@@ -95,7 +98,7 @@ export class TableMerge implements BindingIterator {
     await run.cursor.close();
   }
 
-  /** Takes the next entry, and those behind it before `limit`, until there is enough. Answers their bytes. */
+  /** Moves the run's next entry, and the following ones below `limit`, to `pairs`, up to `most`. Returns their size. */
   #take(
     run: Run,
     limit: Buffer | undefined,
@@ -109,7 +112,7 @@ export class TableMerge implements BindingIterator {
     for (; run.place < entries.length && pairs.length < most.entries && bytes < most.bytes; run.place += 1) {
       const { key, value } = entries[run.place] as TableEntry;
       if (run.place === first) {
-        // A newer table had this key, too.
+        // Skip the entry if a newer version of this key came from another source.
         if (this.#lastKey?.equals(key) === true) continue;
       } else if (!isAllBefore && key.compare(limit) >= 0) break;
       if (value === undefined) continue;
@@ -122,7 +125,7 @@ export class TableMerge implements BindingIterator {
   }
 }
 
-/** By the key. Of equal ones first the run that must be read on, then the newest entry. */
+/** Orders runs by key. On a tie, a run that must read more comes first, and then the run with the newest entry. */
 function inOrder(a: Run, b: Run): number {
   return a.key.compare(b.key) || newestOf(b) - newestOf(a);
 }

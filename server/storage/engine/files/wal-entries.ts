@@ -1,6 +1,7 @@
 /**
- * What stands in the logs of an engine, as a table would hold it: each write is a run of puts and deletions, which the engines number one
- * after the other. Hundreds of thousands of them may wait there, so each is a few numbers that say where it stands.
+ * Reads an engine's WAL files into sorted entries, like those of a table. Each WAL record is a write batch: puts and
+ * deletes with consecutive sequence numbers. There may be hundreds of thousands of entries, so each is kept as a few
+ * offsets instead of an object.
  */
 import { WireReader } from '../../../lib/wire-reader.js';
 import type { KeyRange } from '../engine.js';
@@ -11,16 +12,16 @@ import type { EntrySource } from './table-merge.js';
 import { PUT, type TableEntry } from './table-entries.js';
 
 const DELETE = 0;
-/** Of one answer. */
+/** The number of entries that one `next` call returns. */
 const SLICE_ENTRIES = 1_000;
 
-/** Of each key the newest entry, ascending. Rejects with EngineError CORRUPTION where a write does not read back. */
+/** Returns the newest entry of each key in `range`, sorted by key. Rejects with EngineError CORRUPTION. */
 export async function readLogEntries(logs: readonly string[], range: KeyRange): Promise<LoggedEntries> {
   const found = new LoggedEntries();
   let next: number | undefined;
   for (const log of logs) {
     await readLogRecords(log, Infinity, (record) => {
-      // The engine has not ended its last write yet. Anywhere else the numbers tell that one is missing.
+      // A torn record may be the write in progress. If it is not the last one, the sequence numbers reveal the loss.
       if (record.isGap && record.isTorn) return;
       if (record.isGap) throw damagedFile(log, record.at);
       const { at, payload } = record;
@@ -34,20 +35,22 @@ export async function readLogEntries(logs: readonly string[], range: KeyRange): 
   return found;
 }
 
-/** Where the fields of an entry stand: in which write, its key, its value, and the number of its operation. */
+/** The numbers kept per entry: index of its write batch, start and end of key and value, and sequence number. */
 const FIELDS = 6;
 const [WRITE, KEY, KEY_END, VALUE, VALUE_END, OPERATION] = [0, 1, 2, 3, 4, 5];
-/** In the place of a value: the key was deleted. */
+/** The value offset of a deleted key. */
 const NOWHERE = -1;
 
 export class LoggedEntries {
   readonly #writes: Buffer[] = [];
-  /** FIELDS numbers for each entry, in the order of the logs. */
+  /** FIELDS numbers per entry, in WAL order. */
   readonly #fields: number[] = [];
-  /** Places of entries, in the order of their keys. */
+  /** The offsets of the entries in `#fields`, sorted by key. */
   #order: readonly number[] = [];
 
-  /** The operations from `first` on, up to `end`. False when they do not read back. */
+  /**
+   * Indexes a write batch with the sequence numbers from `first` to `end`, exclusive. Returns false if it is malformed.
+   */
   takeWrite(payload: Buffer, first: number, end: number, { gte, lt }: KeyRange): boolean {
     const before = this.#fields.length;
     const reader = new WireReader(payload);
@@ -62,19 +65,19 @@ export class LoggedEntries {
       const value = isPut ? reader.position - valueBytes : NOWHERE;
       this.#fields.push(this.#writes.length, keyEnd - key.length, keyEnd, value, reader.position, operation);
     }
-    // The next record may take the place of this one in memory.
+    // Copy the payload, because the next record may overwrite its buffer.
     if (this.#fields.length > before) this.#writes.push(Buffer.from(payload));
     return reader.isAt(payload.length);
   }
 
-  /** After the last write. */
+  /** Sorts the entries and drops the older versions of each key. Call it after the last `takeWrite`. */
   end(): void {
     const places = Array.from({ length: this.#fields.length / FIELDS }, (_, entry) => entry * FIELDS);
     places.sort((a, b) => this.#compareKeys(a, b) || this.#field(b, OPERATION) - this.#field(a, OPERATION));
     this.#order = places.filter((place, at) => at === 0 || this.#compareKeys(places[at - 1] ?? 0, place) !== 0);
   }
 
-  /** From the first key on. */
+  /** Returns the entries at the positions from `from` to `to`, exclusive, in key order. */
   slice(from: number, to: number): readonly TableEntry[] {
     return this.#order.slice(from, to).map((place) => {
       const write = this.#writeOf(place);

@@ -1,36 +1,39 @@
 /**
- * The format in which both engines write their log and their manifest: blocks of 32 KiB, and in them pieces of records with a
- * checksum, a length and a type. Where a piece does not read back, the engines pass over the rest of its block without a word. This
- * reader tells what they would pass over, and whether a power cut can have left it like that.
+ * Reads the log format that LevelDB and RocksDB use for their WAL and manifest: 32 KiB blocks of record fragments, each
+ * with a checksum, a length and a type. After a corrupt fragment, the engines silently skip the rest of the block. This
+ * reader reports each such gap, and whether a power failure could have caused it.
  */
 import { storedCrcOf } from './crc32c.js';
 import { FileWindow } from './file-window.js';
 
 const BLOCK_BYTES = 32 * 1024;
-/** Checksum, length and type. */
+/** A fragment header: checksum (4 bytes), length (2) and type (1). */
 const HEADER_BYTES = 7;
-/** The least that a disk writes. */
+/** The smallest unit that a disk writes. */
 const SECTOR_BYTES = 512;
 
-/** Types of pieces; 3 stands between the first and the last. Those of recycled files do not occur: nobody turns recycling on. */
+/** Fragment types; 3 is a middle fragment. RocksDB's types for recycled WAL files do not occur, as recycling is off. */
 const WHOLE = 1;
 const FIRST = 2;
 const LAST = 4;
 
 export interface LogRecord {
   readonly isGap: false;
-  /** Where it begins in the file. */
+  /** The offset of the record in the file. */
   readonly at: number;
-  /** Its beginning, valid until the next record. */
+  /** The record's payload, or at least the requested prefix of it. Valid until the next record. */
   readonly payload: Buffer;
-  /** It stands behind a gap in the same block: the engine does not read it. */
+  /** Whether the record follows a gap in the same block, so that the engine skips it. */
   readonly isPassedOver: boolean;
 }
 
 export interface LogGap {
   readonly isGap: true;
   readonly at: number;
-  /** The file ends inside the record, or a sector of it was never written. Anything else is damage. */
+  /**
+   * Whether the gap can be a torn write: the file ends inside the record, or a sector is all zeros. If not, it is
+   * corruption.
+   */
   readonly isTorn: boolean;
   /** The offset of the record's first fragment, if that fragment is intact. */
   readonly begunAt?: number | undefined;
@@ -38,7 +41,7 @@ export interface LogGap {
 
 type Visit = (record: LogRecord | LogGap) => void;
 
-/** Shows `visit` at least the first `payloadBytes` of each record. Answers the size of the file. */
+/** Calls `visit` for each gap and record, with at least `payloadBytes` of the payload. Returns the file size. */
 export function readLogRecords(path: string, payloadBytes: number, visit: Visit): Promise<number> {
   return FileWindow.over(path, async (file) => {
     const records = new RecordReader(payloadBytes, visit);
@@ -53,23 +56,23 @@ export function readLogRecords(path: string, payloadBytes: number, visit: Visit)
 
 interface Piece {
   readonly isGap: false;
-  /** In its block. */
+  /** The offset of the fragment in its block. */
   readonly at: number;
   readonly type: number;
   readonly data: Buffer;
   readonly isPassedOver: boolean;
 }
 
-/** A record whose last piece has not come yet. */
+/** A record whose last fragment has not been read yet. */
 interface Begun {
   readonly at: number;
-  /** Copies: the next piece may come from another part of the file, when these are gone from memory. */
+  /** Copies of the fragments so far, because reading the next fragment may overwrite the file buffer. */
   readonly data: Buffer[];
   bytes: number;
   isPassedOver: boolean;
 }
 
-/** Makes records of pieces. */
+/** Assembles fragments into records. */
 class RecordReader {
   readonly #payloadBytes: number;
   readonly #visit: Visit;
@@ -85,7 +88,8 @@ class RecordReader {
     if (piece.isGap) return this.#gap(at, piece.isTorn);
     const isBeginning = piece.type === WHOLE || piece.type === FIRST;
     if (isBeginning === (this.#begun !== undefined)) {
-      // What is left of a record belongs to the gap in it. Else no crash has left a beginning without an end, or an end alone.
+      // Fragments right after a gap belong to that gap. No crash can cause any other unmatched fragment, so it is
+      // corruption.
       if (isBeginning || !this.#isBehindGap) this.#gap(at, false);
       if (!isBeginning) return;
     }
@@ -115,7 +119,7 @@ class RecordReader {
   }
 }
 
-/** `isLast`: the file ends with this block. */
+/** Yields the fragments and gaps of one block. `isLast` is true for the last block of the file. */
 function* readPieces(block: Buffer, isLast: boolean): Generator<Piece | LogGap> {
   let isPassedOver = false;
   let at = 0;
@@ -130,11 +134,11 @@ function* readPieces(block: Buffer, isLast: boolean): Generator<Piece | LogGap> 
       at = end;
     }
   }
-  // No header has room at the end of a block. Anywhere else the file ends inside one.
+  // Leftover bytes are padding only at the end of a full block. Anywhere else, the file ends inside a header.
   if (at < block.length && at + HEADER_BYTES <= BLOCK_BYTES) yield { isGap: true, at, isTorn: true };
 }
 
-/** Undefined when no piece that reads back begins there. */
+/** Returns the end of the fragment at offset `at`, or undefined if no valid fragment starts there. */
 function endOfPiece(block: Buffer, at: number): number | undefined {
   const type = block[at + 6] ?? 0;
   const end = at + HEADER_BYTES + block.readUInt16LE(at + 4);
@@ -145,7 +149,7 @@ function isIntact(block: Buffer, at: number, end: number): boolean {
   return block.readInt32LE(at) === storedCrcOf(block, at + 6, end);
 }
 
-/** A damaged length does not say where the next piece begins. */
+/** Scans for the next valid fragment byte by byte, because the length of a corrupt fragment cannot be trusted. */
 function nextPiece(block: Buffer, after: number): number {
   for (let at = after + 1; at + HEADER_BYTES <= block.length; at += 1) {
     if (endOfPiece(block, at) !== undefined) return at;
@@ -155,12 +159,12 @@ function nextPiece(block: Buffer, after: number): number {
 
 function isTorn(block: Buffer, at: number, isLast: boolean): boolean {
   const end = at + HEADER_BYTES + block.readUInt16LE(at + 4);
-  // All of it is there, and only its length is wrong.
+  // If the checksum matches the rest of the file, the fragment is complete and its length field is corrupt.
   if (isLast && isIntact(block, at, block.length)) return false;
   if (isLast && end > block.length) return true;
   for (let from = at; from < Math.min(end, block.length); ) {
     const sectorEnd = Math.min(from + SECTOR_BYTES - (from % SECTOR_BYTES), block.length);
-    // Of the first and the last one, the record may have a single byte.
+    // Only the fragment's own bytes are tested in its first sector, and that may be a single byte.
     if (isZero(block.subarray(from, sectorEnd))) return true;
     from = sectorEnd;
   }

@@ -1,34 +1,35 @@
 /**
- * Follows the writes of an engine through its log files. The engines number all operations, so a lost write leaves a gap in the
- * numbers. A power cut may leave one: of a write that was not synced, when the write after it did reach the disk. That one holds it
- * once more (see write-lane.ts), and says so. Behind the last write before one that failed, anything may stand (see sync-mark.ts).
+ * Checks that the sequence numbers in an engine's WAL files have no gaps, since a gap means a lost write. One gap is
+ * harmless: a power failure may lose an unsynced write while the next write reaches the disk. That next write repeats
+ * the lost operations and carries a marker that says so (see write-queue.ts). After a failed write, the WAL may end
+ * with arbitrary bytes (see sync-mark.ts).
  */
 import type { EngineOp } from '../engine.js';
 import { damagedFile, damagedFiles } from './corruption.js';
 import { type LogRecord, readLogRecords } from './wal-records.js';
 
-/** A write begins with the number of its first operation and with how many there are. */
+/** A write batch starts with its first sequence number (8 bytes) and its operation count (4 bytes). */
 const COUNT_AT = 8;
 export const HEADER_BYTES = 12;
 
-/** Undefined when it does not read back. */
+/** Parses the header of a write batch. Returns undefined if the batch is too short. */
 export function readHeader(write: Buffer): { readonly first: number; readonly operations: number } | undefined {
   if (write.length < HEADER_BYTES) return undefined;
   return { first: Number(write.readBigUInt64LE()), operations: write.readUInt32LE(COUNT_AT) };
 }
 
 /**
- * The deletion of a key that nobody writes, so that no read ever sees it. It is the first operation of a write that repeats others, and
- * its last bytes say how many operations.
+ * The marker that starts a write with repeated operations is a delete of this key, which is never written and so
+ * affects no read. The last four bytes of the key hold the number of repeated operations.
  */
 const REPEATED_KEY = Buffer.from([0xff, 0x72, 0, 0, 0, 0]);
 const REPEATED_AT = 2;
-/** How both engines store it up to there: header, type, length of the key, key. */
+/** The marker's bytes in the WAL between the batch header and the count: operation type, key length and key prefix. */
 const REPEATED_PREFIX = Buffer.from([0, REPEATED_KEY.length, ...REPEATED_KEY.subarray(0, REPEATED_AT)]);
 const REPEATED_START = HEADER_BYTES + REPEATED_PREFIX.length;
 const REPEATED_END = REPEATED_START + 4;
 
-/** The first operation of a write whose next `operations` were written before. */
+/** Returns the marker that says that the next `operations` operations of this write were written before. */
 export function repeatedOp(operations: number): EngineOp {
   const key = Buffer.from(REPEATED_KEY);
   key.writeUInt32BE(operations, REPEATED_AT);
@@ -41,17 +42,17 @@ function repeatedIn(write: Buffer): number {
 }
 
 export class LogChain {
-  /** The last operation that the engine will know. */
+  /** The last sequence number that the engine will recover. */
   #end: number;
   #gap: { readonly file: string; readonly at: number } | undefined;
   #fileEnd: { readonly file: string; readonly at: number } | undefined;
 
-  /** The newest operation that anybody counts on; Infinity where that is not known. */
+  /** The last fsynced sequence number before a failed write, or Infinity if no failure was recorded. */
   readonly #last: number;
-  /** What does not read back behind the last operation is no damage, and the engine reads no further. */
+  /** Set at the first gap after `#last`. Such a gap is not corruption, and the engine reads no further. */
   #isOver = false;
 
-  /** `lastWrite`: of the manifest. `last`: the write after this operation failed, and there was none after that. */
+  /** `lastSequence` comes from the manifest. `last` comes from the sync mark, if it records a failed write. */
   constructor(lastWrite: number, last = Infinity) {
     this.#end = lastWrite;
     this.#last = last;
@@ -61,7 +62,7 @@ export class LogChain {
     return this.#end;
   }
 
-  /** The log files in their order. Rejects with EngineError CORRUPTION. */
+  /** Checks one WAL file. Call it for each file in order. Rejects with EngineError CORRUPTION. */
   async follow(file: string): Promise<void> {
     const size = await readLogRecords(file, REPEATED_END, (record) => {
       const { at } = record;
@@ -80,13 +81,13 @@ export class LogChain {
     const { first, operations } = header;
     const lost = Math.max(first - this.#end - 1, this.#gap === undefined ? 0 : 1);
     if (lost > repeatedIn(payload)) throw this.#damage(`writes are missing before byte ${at} of ${file}`);
-    // The engine goes on behind the gap, in the next block.
+    // The engine skips this record, and resumes in the next block.
     if (isPassedOver) return;
     this.#end = first + operations - 1;
     this.#gap = undefined;
   }
 
-  /** `synced`: a write that was on the disk. Throws EngineError CORRUPTION when the engine will not know it. */
+  /** Throws EngineError CORRUPTION if the engine would not recover all operations up to the fsynced one, `synced`. */
   checkEnd(synced: number): void {
     if (this.#end >= synced) return;
     const { file, at } = this.#fileEnd ?? { file: 'the log', at: 0 };

@@ -1,4 +1,4 @@
-/** Every record reads back as it was written, and every key sorts as its numbers do. */
+/** Tests that records round-trip, and that keys sort in numeric order. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import * as codec from '../../../../server/storage/codec/codec.js';
@@ -92,7 +92,7 @@ describe('records', () => {
   test('may be empty, and are bounded', () => {
     const key = Buffer.from('key');
     expect(openRecord(key, frameRecord(key, Buffer.alloc(0)), 'it').length).toBe(0);
-    // Node's crc32 tells an empty view with memory behind it from one without.
+    // Node's crc32 treats an empty view differently if its ArrayBuffer is empty too.
     const nowhere = Buffer.from(new Uint8Array(0).buffer, 0, 0);
     expect(openRecord(key, frameRecord(key, nowhere), 'it').length).toBe(0);
     expect(frameRecord(key, Buffer.alloc(RECORD_BYTES_MAX - 4)).length).toBe(RECORD_BYTES_MAX);

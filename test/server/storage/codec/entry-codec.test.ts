@@ -1,4 +1,4 @@
-/** Entries by hand: the bytes are those of the generated code, and so is what is read from any bytes. */
+/** Tests that the hand-written log entry codec matches the generated protobuf code, on valid and invalid input. */
 import * as wire from '@quorate/proto/quorate/internal/raft.js';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-/** Replies in runs come back one by one, as they were, whatever shared a batch and wherever their client had come to. */
+/** Tests that run-length encoded replies are restored individually, for any batching and any acknowledgments. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { SessionOutcome, StateWrite } from '../../../../server/state/model/result.js';
@@ -9,7 +9,7 @@ import { applied, dumpState, entries, hard, openStore, putRevision, SYNC } from 
 const plain: SessionOutcome = { ok: true, result: { kind: 'put', prevKv: undefined } };
 const otherwise: SessionOutcome = { ok: false, code: 'LEASE_NOT_FOUND', detail: 'lease 7' };
 
-/** One write of one of two sessions. `settledBack`: how many of its latest replies are not settled. */
+/** One write in one of two sessions. `settledBack` is the number of its latest replies that are unacknowledged. */
 const step = fc.record({
   session: fc.integer({ min: 1, max: 2 }),
   isPlain: fc.boolean(),

@@ -1,4 +1,4 @@
-/** Records of revisions by hand: the bytes are those of the generated code. */
+/** Tests that the hand-written revision codec matches the generated protobuf code. */
 import { DeleteCause as CauseCode, StoredKeyValue } from '@quorate/proto/quorate/internal/storage.js';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -39,7 +39,7 @@ function encode(written: PutRevision): Buffer {
   return writer.take();
 }
 
-/** What of a revision means anything. */
+/** Returns the fields of a revision that are stored. */
 function kept(written: PutRevision): PutRevision['kv'] {
   return written.tombstone ? { ...written.kv, value: '', createRevision: 0, version: 0, lease: 0n } : written.kv;
 }

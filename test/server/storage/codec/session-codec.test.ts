@@ -1,4 +1,4 @@
-/** What a session is told stands on the disk word for word: told again after a restart it is the same. */
+/** Tests that session records round-trip, so that a retried write gets the same reply after a restart. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { WireWriter } from '../../../../server/lib/wire-writer.js';
@@ -34,7 +34,7 @@ const { op } = fc.letrec<{ op: TxnOpResult }>((tie) => ({
     fc.record({ kind: kind('txn'), succeeded: fc.boolean(), results: fc.array(tie('op'), { maxLength: 3 }) }),
   ),
 }));
-/** One for each write that a session may have: a reply that cannot be stored would stop the member. */
+/** One generator per kind of session result. A reply that cannot be stored would stop the member. */
 const results: { readonly [Kind in SessionResult['kind']]: fc.Arbitrary<Extract<SessionResult, { kind: Kind }>> } = {
   put: fc.record({ kind: kind('put'), prevKv }),
   deleteRange: fc.record({ kind: kind('deleteRange'), deleted: number, prevKvs }),

@@ -1,6 +1,6 @@
 /**
- * One damage anywhere in a member's data directory: the next start refuses it with exit code 4 and says where, or finds everything
- * that was acknowledged. It never finds less.
+ * Corrupts one random file of a data directory. The next startup must either fail with exit code 4 and name the
+ * location, or load all acknowledged data.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -13,7 +13,7 @@ import { ENGINES } from '../member-kit.js';
 import { contentsOf, copyOf, damage, type Found, isRefusal, makeMembers, startOn } from './damaged-member.js';
 
 const TRIALS = runs({ always: 40, exploring: 1000 });
-/** Drawn once: where it is drawn anew, it is another one. */
+/** Evaluated once, because `firstSeed` may return a different seed on each call. */
 const FIRST_SEED = firstSeed();
 
 describe.each(ENGINES)('%s', (engine) => {
@@ -41,7 +41,7 @@ describe.each(ENGINES)('%s', (engine) => {
       } catch (error: unknown) {
         if (!isRefusal(error)) throw new Error(`${what}: ${String(error)}`, { cause: error });
         expect(error.message, what).toMatch(/identity|rocksdb|classic-level/);
-        // Nothing is repaired by cutting, and whoever knows better may still look.
+        // A failed startup must leave the files unchanged, so that an operator can still inspect them.
         if (error.cause instanceof EngineError) expect(await contentsOf(copy), what).toEqual(damaged);
         refused += 1;
       }
@@ -55,6 +55,6 @@ function expectNoLess(found: Found, whole: Found, what: string): void {
   const { hardState, lastIndex, log } = whole;
   expect({ ...found.hardState, commit: 0 }, what).toEqual({ ...hardState, commit: 0 });
   expect([found.lastIndex, found.log], what).toEqual([lastIndex, log]);
-  // What was applied last is not synced: the log brings it back.
+  // The last applied writes may not be fsynced. They are replayed from the Raft log.
   if (found.appliedIndex === whole.appliedIndex) expect(found.state, what).toBe(whole.state);
 }

@@ -1,4 +1,4 @@
-/** Data directories of a member that served, and what a start finds in a copy of one after something in it was damaged. */
+/** Helpers that create real data directories, corrupt copies of them, and report what a member then loads. */
 import { createHash } from 'node:crypto';
 import { cp, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,7 +16,7 @@ import { openMemberStore } from '../../../../server/storage/open-member-store.js
 import { pick } from '../../../sim/plan/draws.js';
 import { allChunks } from '../member-kit.js';
 
-/** Everything that a start finds and that must never get less. */
+/** A summary of the data that a member loads at startup. Corruption must never silently reduce it. */
 export interface Found {
   readonly hardState: HardState;
   readonly lastIndex: number;
@@ -32,8 +32,8 @@ function configOf(dataDir: string, engine: ProductionEngine): ServerConfig {
 }
 
 /**
- * Makes `killed` and `stopped` in the folder: what is left of a member after SIGKILL and after SIGTERM. Three lives, so that there are
- * tables beside the log.
+ * Creates the data directories `killed` and `stopped` in `folder`, as SIGKILL and SIGTERM would leave them. The member
+ * runs three times, so that there are table files as well as a WAL.
  */
 export async function makeMembers(folder: string, engine: ProductionEngine): Promise<void> {
   const running = join(folder, 'running');
@@ -46,7 +46,7 @@ export async function makeMembers(folder: string, engine: ProductionEngine): Pro
     await Promise.all(
       Array.from({ length: 60 }, (_, key) => client.kv.put(`life ${life} together ${key}`, 'w'.repeat(50))),
     );
-    // What a kill leaves is what the files hold while the member runs.
+    // A copy of a running member's files is equivalent to what SIGKILL leaves.
     if (life === 3) await cp(running, join(folder, 'killed'), { recursive: true });
     await client.close();
     await server.stop();
@@ -54,7 +54,7 @@ export async function makeMembers(folder: string, engine: ProductionEngine): Pro
   await cp(running, join(folder, 'stopped'), { recursive: true });
 }
 
-/** Rejects with what ends the process. */
+/** Loads the data directory. Rejects with the error that would make the server exit. */
 export async function startOn(path: string, engine: ProductionEngine): Promise<Found> {
   try {
     return await found(path, engine);
@@ -103,7 +103,7 @@ export async function filesIn(folder: string): Promise<readonly string[]> {
     .sort();
 }
 
-/** What the files hold, but for the messages that LevelDB writes for people. */
+/** Returns a hash of each file, except for the engine's info logs. */
 export async function contentsOf(folder: string): Promise<ReadonlyMap<string, string>> {
   const files = (await filesIn(folder)).filter((path) => !/\/LOG(\.old)?$/.test(path));
   return new Map(await Promise.all(files.map(async (path) => [path, digest([await readFile(path)])] as const)));
@@ -111,7 +111,7 @@ export async function contentsOf(folder: string): Promise<ReadonlyMap<string, st
 
 const KINDS = ['bit', 'cut', 'page', 'gone'] as const;
 
-/** Damages one file in the folder and says how. */
+/** Corrupts or deletes one random file in `folder`, and returns a description of the change. */
 export async function damage(folder: string, random: Random): Promise<string> {
   const files = await filesIn(folder);
   const path = pick(random, files);

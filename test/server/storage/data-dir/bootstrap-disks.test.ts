@@ -1,4 +1,4 @@
-/** Where the numbers of a cluster begin: after all that an older one can have counted, whatever the clocks say. */
+/** Tests that a new cluster's first revision exceeds those of older clusters, and stays valid with any clock. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { TOKENS_PER_GRANT_MAX } from '../../../../server/state/grant/grant-limits.js';

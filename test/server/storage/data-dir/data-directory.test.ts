@@ -1,4 +1,4 @@
-/** The data directory on a real disk: closed to others, its identity replaced in one step. */
+/** Tests the data directory on a real disk: its permissions, and the atomic replacement of the identity file. */
 import { chmod, mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,6 @@
-/** The binding is never closed under a call in flight, never called out of turn, and only its own errors come through. */
+/**
+ * Tests that GuardedEngine never closes a binding with calls in flight, calls it only while open, and maps its errors.
+ */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { createDeferred, type Deferred } from '../../../../server/lib/deferred.js';
 import type { EngineBinding } from '../../../../server/storage/engine/engine-binding.js';
@@ -10,7 +12,7 @@ import { failureOf, SYNC } from '../member-kit.js';
 const ALL: KeyRange = { gte: Buffer.from([0]), lt: Buffer.from([0xff]) };
 const KEY = Buffer.from('k');
 
-/** A binding whose every call but `open` and the closes waits for the test. */
+/** A binding whose calls, except for `open` and `close`, stay pending until the test settles them. */
 class StagedBinding implements EngineBinding {
   readonly name = 'memory';
   readonly calls: string[] = [];

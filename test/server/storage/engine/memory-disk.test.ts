@@ -1,4 +1,4 @@
-/** The disk of the simulator loses what a real one may lose, and nothing else. */
+/** Tests that the simulated disk loses only the data that a real disk may lose. */
 import { describe, expect, test } from 'vitest';
 import { createDeferred } from '../../../../server/lib/deferred.js';
 import { EngineError } from '../../../../server/storage/engine/engine.js';

@@ -1,4 +1,4 @@
-/** What nobody refers to any more is deleted, and its space given back where that is worth the engine's work. */
+/** Tests that the cleaner deletes a range, and compacts it only if enough was deleted. */
 import { expect, test } from 'vitest';
 import { everyKey } from '../../../../server/storage/codec/keys.js';
 import type { KeyRange } from '../../../../server/storage/engine/engine.js';

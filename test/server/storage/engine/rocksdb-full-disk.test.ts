@@ -6,7 +6,7 @@ import { RocksdbEngine } from '../../../../server/storage/engine/rocksdb-engine.
 
 type Done = (error?: Error) => void;
 
-/** As RocksDB does on a full disk: the write fails, and the close waits for space. */
+/** Imitates RocksDB on a full disk: the write fails, and `close` waits for free space. */
 vi.mock('rocksdb', () => ({
   default: () => ({
     open: (_options: object, done: Done) => done(),

@@ -1,4 +1,4 @@
-/** One write in flight, whatever waits merged into the next, and no batch on disk without the ones before it. */
+/** Tests the write queue: one write in flight, group commit, and no batch durable without the earlier ones. */
 import { describe, expect, test } from 'vitest';
 import { createDeferred, type Deferred } from '../../../../server/lib/deferred.js';
 import { EngineError, engineLimits, type EngineOp } from '../../../../server/storage/engine/engine.js';
@@ -6,13 +6,13 @@ import { WriteLane } from '../../../../server/storage/engine/write-queue.js';
 import { failureOf } from '../member-kit.js';
 
 interface Write {
-  /** The names of the keys, batch by batch. */
+  /** The key names of each batch. */
   readonly batches: readonly string[];
   readonly sync: boolean;
   readonly done: Deferred<void>;
 }
 
-/** A lane whose writes end when the test says so. */
+/** Returns a queue whose writes stay pending until the test settles them. */
 function stagedLane(): { lane: WriteLane; writes: Write[]; started: (count: number) => Promise<Write> } {
   const writes: Write[] = [];
   const lane = new WriteLane((batches, sync) => {
@@ -29,7 +29,7 @@ function stagedLane(): { lane: WriteLane; writes: Write[]; started: (count: numb
   return { lane, writes, started };
 }
 
-/** A lane whose writes end at once. */
+/** Returns a queue whose writes finish immediately. */
 function quickLane(mayLose = false): { lane: WriteLane; written: string[] } {
   const written: string[] = [];
   const lane = new WriteLane(async (batches, sync) => {

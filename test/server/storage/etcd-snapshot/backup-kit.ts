@@ -1,4 +1,4 @@
-/** Backups that are put together by hand, and what a member finds that starts on one. */
+/** Helpers that build backup files from buckets, restore them, and load the resulting state. */
 import { rebuildState } from '../../../../server/node/apply/rebuild.js';
 import { LAST_RESERVED } from '../../../../server/state/model/caller.js';
 import { LeasedKeys } from '../../../../server/state/lease/leased-keys.js';
@@ -16,7 +16,7 @@ import { CLUSTER, MEMBER, MEMBERS, openStore } from '../member-kit.js';
 
 export type Buckets = Readonly<Record<string, readonly LeafElement[]>>;
 
-/** Nobody may count on what was read before. */
+/** Returns a reader that overwrites each buffer at the next read, to catch code that keeps using it. */
 export function readerOf(file: Buffer): BoltReader {
   let former = Buffer.alloc(0);
   return new BoltReader((position, bytes) => {
@@ -41,7 +41,7 @@ export async function backupOf(buckets: Buckets): Promise<BoltReader> {
 
 export interface RestoredFromOptions {
   readonly bumpRevision?: number;
-  /** What the clock of the machine says. */
+  /** The wall clock time of the restore. */
   readonly nowMs?: number;
   readonly disk?: MemoryDisk;
   readonly identityFile?: MemoryIdentityFile;

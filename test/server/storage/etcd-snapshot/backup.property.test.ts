@@ -1,4 +1,4 @@
-/** A backup at any moment of any history says what the member knew, also while old versions are being removed. */
+/** Tests that a backup at any point of a random history restores the member's state, even during a compaction. */
 import { expect, it } from 'vitest';
 import type { StateMachine } from '../../../../server/state/state-machine.js';
 import type { MemberStore } from '../../../../server/storage/member-store.js';
@@ -36,7 +36,7 @@ async function step({ kv, leases, grants, node }: RunningMember, random: Random,
   }
 }
 
-/** Everything that a client can find out, but not who waits for a lock. */
+/** Returns all state that a client can observe, except for lock waiters. */
 async function seen(machine: StateMachine, store: MemberStore): Promise<unknown> {
   const history: unknown[] = [];
   for (let revision = Math.max(machine.compactedRevision, 1); revision <= machine.revision; revision += 1) {
@@ -67,7 +67,7 @@ it(`restores what was there in ${HISTORIES} histories`, async () => {
     await cluster.startAll();
     const member = await cluster.untilLeader();
     for (let backup = 0; backup < BACKUPS; backup += 1) {
-      // Somebody reads slowly, and no compaction removes what is older.
+      // Simulate a slow reader, which keeps compactions from removing older revisions.
       const { machine: known } = member.node;
       const slow = known.openRange(getAll({ revision: Math.max(known.compactedRevision, 1) }));
       for (let at = 0; at < STEPS / BACKUPS; at += 1) {

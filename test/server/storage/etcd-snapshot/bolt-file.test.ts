@@ -1,4 +1,4 @@
-/** The bytes that etcd expects. What etcd makes of whole backups: test/conformance/backup.long.test.ts. */
+/** Tests the bbolt writer. test/conformance/backup.long.test.ts restores whole backups with a real etcd. */
 import { expect, it } from 'vitest';
 import { boltFileOf, type Slices } from '../../../../server/storage/etcd-snapshot/bolt-file.js';
 import { revisionElement, settingElement } from '../../../../server/storage/etcd-snapshot/etcd-records.js';
@@ -10,7 +10,7 @@ async function fileOf(slices: () => Slices): Promise<Buffer> {
   const all: Buffer[] = [];
   for await (const piece of pieces) {
     all.push(Buffer.from(piece));
-    // What is left in memory that is used again must not come out.
+    // Stale bytes in a reused buffer must not leak into the file.
     spare.push(piece.fill(0xff));
   }
   const file = Buffer.concat(all);
@@ -47,7 +47,7 @@ interface Page {
   readonly firstKey: string;
 }
 
-/** Walks the tree below a page, and checks what etcd relies on when it changes the file. */
+/** Walks the subtree of a page, and checks the invariants that etcd needs to modify the file. */
 function walk(file: Buffer, id: number, seen: Map<string, number>): Page {
   const at = id * 4_096;
   expect(Number(file.readBigUInt64LE(at))).toBe(id);

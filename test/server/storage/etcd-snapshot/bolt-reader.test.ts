@@ -1,4 +1,4 @@
-/** What is written reads back; what is damaged is refused by name, whatever the damage. */
+/** Tests that the bbolt reader returns what was written, and rejects corrupt files with a BackupError. */
 import { describe, expect, it } from 'vitest';
 import { number64 } from '../../../../server/storage/etcd-snapshot/etcd-records.js';
 import { BackupError } from '../../../../server/storage/storage-errors.js';
@@ -54,7 +54,7 @@ describe('a backup', async () => {
     let refused = 0;
     for (let trial = 0; trial < 1_000; trial += 1) {
       const damaged = Buffer.from(file);
-      // Headers, elements and the list of buckets: what leads the reader.
+      // Corrupt the bytes that the reader navigates by: page headers, elements and the list of buckets.
       const page = random.below(file.length / 4_096) * 4_096;
       const at = page + random.below(100);
       damaged[at] = (damaged[at] ?? 0) ^ (1 << random.below(8));

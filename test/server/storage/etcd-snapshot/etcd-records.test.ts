@@ -1,4 +1,6 @@
-/** Two ways to the same bytes, and back. */
+/**
+ * Tests that the fast and the generic conversion to etcd's records produce the same bytes, and that they round-trip.
+ */
 import { expect, it } from 'vitest';
 import {
   packedElement,

@@ -1,4 +1,4 @@
-/** What a cluster knows that begins with a backup. */
+/** Tests the initial state of a cluster that is restored from a backup. */
 import { describe, expect, it, vi } from 'vitest';
 import type { StateMachine } from '../../../../server/state/state-machine.js';
 import { compactedSubkey, stateKey, stateTable, tableOf } from '../../../../server/storage/codec/keys.js';

@@ -1,4 +1,7 @@
-/** A state that was refuted makes room for the leader's; log and vote stay, because the cluster counts on them. */
+/**
+ * Tests replacing a diverged state with the leader's. The log and the vote are kept, because the cluster relies on
+ * them.
+ */
 import { describe, expect, test } from 'vitest';
 import type { Entry, HardState } from '../../../../server/raft/types.js';
 import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.js';
@@ -18,7 +21,7 @@ import {
   SYNC,
 } from '../member-kit.js';
 
-/** Of the leader: 40 entries of term 3. */
+/** Returns the leader's store, with 40 entries of term 3. */
 async function leader(): Promise<MemberStore> {
   const store = await openStore(new MemoryEngine(), { memberId: 1n });
   await store.load();
@@ -29,11 +32,11 @@ async function leader(): Promise<MemberStore> {
 interface Refuted {
   readonly loaded: LoadedMember;
   readonly store: MemberStore;
-  /** What the next start finds. */
+  /** Restarts the member and dumps the data that it loads. */
   readonly again: () => ReturnType<typeof dumpMember>;
 }
 
-/** A member that has applied another value than the others, and was started again. */
+/** Returns a restarted member that has applied a different value than its peers. */
 async function refuted(hardState: HardState, log: readonly Entry[], applied = 3, trimmedTo = 0): Promise<Refuted> {
   const identityFile = new MemoryIdentityFile();
   let engine = new MemoryEngine();
@@ -107,7 +110,7 @@ describe("the leader's state in the place of a refuted one", () => {
     expect(next).toMatchObject({ boot: loaded.boot, hardState, logStart: meta(40, 3), entries: left });
     expect(next.refutedIndex).toBeUndefined();
     expect(store.sums.latest).toEqual(sender.sums.latest);
-    // The log goes on where it ends.
+    // Appending continues at the end of the retained log.
     const last = left.at(-1)?.index ?? 40;
     const later = { ...hardState, term: 6, vote: 0n };
     const more = entries(last + 1, last + 1, 6);

@@ -1,4 +1,4 @@
-/** A snapshot travels whole and unchanged, or not at all; what is installed switches in one step. */
+/** Tests that a snapshot is transferred intact or rejected, and that it is installed atomically. */
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { MemoryIdentityFile } from '../../../../server/storage/data-dir/identity.js';
@@ -57,7 +57,7 @@ beforeEach(async () => {
   await receiver.store.save({ hardState: hard(2, 3), entries: entries(1, 9, 1), state: stateUpTo(0, 3, 1) }, SYNC);
 });
 
-/** A power cut at the receiver. */
+/** Simulates a power failure on the receiver. */
 async function crashReceiver(keepUnsynced = 0): Promise<Awaited<ReturnType<typeof dumpMember>>> {
   receiver.engine = receiver.engine.crash({ keepUnsynced });
   receiver.store = await openStore(receiver.engine, { identityFile: receiver.identityFile, memberId: 2n });
@@ -70,7 +70,7 @@ async function receive(chunks: readonly Buffer[]): Promise<void> {
   await writer.finish();
 }
 
-/** How many records of the replicated state the receiver's engine holds in any generation. */
+/** Counts the receiver's state records in each generation. */
 async function recordsByGeneration(): Promise<readonly number[]> {
   const counts: number[] = [];
   for (const generation of [1, 2, 3, 4]) {

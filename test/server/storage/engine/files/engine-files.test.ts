@@ -1,4 +1,4 @@
-/** The checks of both engines' files, on files that the engines wrote. */
+/** Tests the corruption checks on files that LevelDB and RocksDB wrote. */
 import { execFileSync } from 'node:child_process';
 import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -22,7 +22,7 @@ test('a place that the disk cannot read any more is damage, other failures are n
   expect(readFailure('/data/1.log', failure('EACCES'))).toMatchObject({ message: 'EACCES' });
 });
 
-/** A disk that is full, for this process alone. */
+/** Simulates a full disk by limiting the file size of this process. */
 function limitFiles(bytes: number | 'unlimited'): void {
   execFileSync('prlimit', ['--pid', String(process.pid), `--fsize=${bytes}:`]);
 }
@@ -67,7 +67,7 @@ describe.each(ENGINES)('%s', (name) => {
     }
   }
 
-  /** Two tables and a log. */
+  /** Writes two table files and a WAL. */
   async function fill(): Promise<void> {
     for (const life of ['a', 'b', 'c']) {
       await during(async (engine) => {
@@ -147,7 +147,7 @@ describe.each(ENGINES)('%s', (name) => {
           } catch (error: unknown) {
             expect(error).toMatchObject({ message: expect.stringContaining('File too large') });
           } finally {
-            // RocksDB writes once more what it still has in memory, and now there is room.
+            // On close, RocksDB writes its failed buffer again, and now that succeeds.
             limitFiles('unlimited');
           }
         }, path);

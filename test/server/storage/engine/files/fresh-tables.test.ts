@@ -1,4 +1,4 @@
-/** What an engine answers right after its opening comes from its tables, and is what was written. */
+/** Tests that reading the table files of a newly opened engine returns exactly the written data. */
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,18 +14,18 @@ import { chance, pick, streamOf } from '../../../../sim/plan/draws.js';
 import { ENGINES, failureOf, NO_SYNC } from '../../member-kit.js';
 import type { Random } from '../../../../../server/lib/random.js';
 
-/** The last key of drawBulk is that of a table, too. */
+/** A range that starts at the last key of `drawBulk`, which is also the last key of a table. */
 const FROM_LAST_KEY = { ...everyKey, gte: Buffer.from([0x7a, 199]) };
 const LIVES = 6;
 const RANGES = 8;
 
-/** Many begin like others, and some are the beginning of others. */
+/** Returns a random key. Many keys share a prefix, and some are prefixes of others. */
 function drawKey(random: Random): Buffer {
   const length = pick(random, [1, 2, 3, 17, 18, 300]);
   return Buffer.from(Array.from({ length }, (_, place) => (place < length - 2 ? 0x61 : 0x61 + random.below(12))));
 }
 
-/** What compresses well, badly, and with references of any distance. Where many are large, the engine reads them itself. */
+/** Returns a random value with varying compressibility. Few are large, or the engine would do the reading. */
 function drawValue(random: Random): Buffer {
   if (chance(random, 0.95)) return Buffer.alloc(random.below(100), pick(random, ['', 'a', 'value', 'long value ']));
   const bytes = Buffer.from(Array.from({ length: pick(random, [0, 1, 50, 70, 300, 5_000]) }, () => random.below(256)));
@@ -33,7 +33,7 @@ function drawValue(random: Random): Buffer {
   return Buffer.concat([bytes, ...parts]);
 }
 
-/** A small store is read by the engine alone. */
+/** Returns enough data that the tables are read directly, which a small database does not trigger. */
 function drawBulk(random: Random): readonly EngineOp[] {
   return Array.from({ length: 200 }, (_, place) => {
     const value = Buffer.from(Array.from({ length: 500 }, () => random.below(256)));
@@ -41,7 +41,7 @@ function drawBulk(random: Random): readonly EngineOp[] {
   });
 }
 
-/** Much faster to compare. */
+/** Strings are much faster to compare than buffers. */
 function textOf(bytes: Buffer): string {
   return bytes.toString('latin1');
 }
@@ -82,7 +82,7 @@ describe.each(ENGINES)('%s', (name) => {
     };
     await write(drawBulk(random));
     for (let life = 0; life < LIVES; life += 1) {
-      // While somebody reads them, a table keeps older values of a key.
+      // An open iterator makes the engine keep older versions of a key in its tables.
       await write();
       const reader = engine.iterate(everyKey);
       await write();
@@ -119,7 +119,7 @@ describe.each(ENGINES)('%s', (name) => {
     await open();
     const table = (await readdir(location)).find((file) => /\.(sst|ldb)$/.test(file)) ?? 'none';
     const bytes = await readFile(join(location, table));
-    // Behind the first entries, which the engine reads itself.
+    // Corrupt a block after the first entries, which are read through the engine.
     const middle = bytes.length >> 1;
     const block = await FileWindow.over(join(location, table), async (file) => {
       const footer = await readFooter(file);

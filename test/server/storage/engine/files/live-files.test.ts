@@ -1,4 +1,4 @@
-/** Whoever reads the files of an engine while it works sees one moment of it. */
+/** Tests that reading the files of a running engine yields a consistent point-in-time view. */
 import { randomBytes } from 'node:crypto';
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -16,7 +16,7 @@ import { ENGINES, failureOf, NO_SYNC } from '../../member-kit.js';
 
 const MOMENTS = 40;
 const KEYS = 50;
-/** Each write sets it to its own number. */
+/** Each write stores its own number under this key. */
 const COUNT = Buffer.from('count');
 
 type Contents = ReadonlyMap<string, string>;
@@ -25,7 +25,7 @@ function drawWrite(random: Random, number: number): EngineOp[] {
   const operations = Array.from({ length: random.below(10) }, (): EngineOp => {
     const key = Buffer.from(`key ${random.below(KEYS)}`);
     if (chance(random, 0.3)) return { type: 'del', key };
-    // Longer than a block of the log, or than none of it.
+    // Some values are longer than a WAL block.
     return { type: 'put', key, value: Buffer.alloc(pick(random, [1, 100, 1_000, 40_000]), `${number} `) };
   });
   return [...operations, { type: 'put', key: COUNT, value: Buffer.from(String(number)) }];
@@ -40,7 +40,7 @@ function after(before: Contents, operations: readonly EngineOp[]): Contents {
   return now;
 }
 
-/** Looks at each answer as late as whoever reads may. */
+/** Reads all pairs, and inspects each page of results as late as the buffer reuse allows. */
 async function contentsOf(reader: TableMerge, atATime = 7): Promise<Contents> {
   const contents = new Map<string, string>();
   for (let pairs = await reader.next(atATime); pairs.length > 0; ) {

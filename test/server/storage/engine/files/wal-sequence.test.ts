@@ -1,4 +1,4 @@
-/** What a power cut may leave of an engine's log is harmless; everything else is damage. */
+/** Tests that the WAL check accepts whatever a power failure can leave, and reports all else as corruption. */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -20,10 +20,10 @@ afterAll(async () => {
 });
 
 interface Write {
-  /** The number of its first operation. */
+  /** The sequence number of the write's first operation. */
   readonly first: number;
   readonly operations: number;
-  /** So many of them were written before. */
+  /** The number of operations that repeat an earlier write. */
   readonly repeated?: number;
   readonly bytes?: number;
 }
@@ -37,7 +37,7 @@ function payloadOf({ first, operations, repeated = 0, bytes = 300 }: Write): Buf
   return Buffer.concat([header, ...mark, Buffer.alloc(bytes, `write ${first} `)]);
 }
 
-/** As the engines write it. */
+/** Encodes the writes in the engines' WAL format. */
 function logOf(writes: readonly Write[]): Buffer {
   const parts: Buffer[] = [];
   let size = 0;
@@ -64,15 +64,15 @@ function logOf(writes: readonly Write[]): Buffer {
 
 interface Logs {
   readonly files: readonly Buffer[];
-  /** The mark of the last sync. */
+  /** The sequence number in the sync mark. */
   readonly synced?: number;
-  /** Of the manifest. */
+  /** The last sequence number in the manifest. */
   readonly before?: number;
   /** The write after this operation failed. */
   readonly last?: number;
 }
 
-/** The last operation that the engine will know, or why it must not be opened. */
+/** Returns the last sequence number that the engine would recover, or the message of the corruption error. */
 async function follow({ files, synced = 0, before = 0, last }: Logs): Promise<number | string> {
   const chain = new LogChain(before, last);
   try {
@@ -88,7 +88,7 @@ async function follow({ files, synced = 0, before = 0, last }: Logs): Promise<nu
   }
 }
 
-/** Ten operations each. */
+/** Returns consecutive writes of ten operations each. */
 const writes = (from: number, to: number, bytes = 300): readonly Write[] =>
   Array.from({ length: to - from + 1 }, (_, place) => ({ first: (from + place - 1) * 10 + 1, operations: 10, bytes }));
 
@@ -162,7 +162,7 @@ describe('a write that is missing before others', () => {
     const log = logOf([...writes(1, 5), repeating, { first: 72, operations: 1 }]);
     const lostAt = logOf(writes(1, 4)).length;
     const whole = logOf(writes(1, 5)).length;
-    // In the same block the engine does not read what stands behind the gap.
+    // The engine skips the records that follow a gap in the same block.
     const files = [changed(log, (copy) => copy.fill(0, lostAt, whole))];
     expect(await follow({ files, synced: 40 })).toMatch(/^1\.log is damaged/);
     const early = logOf([
