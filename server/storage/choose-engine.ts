@@ -52,20 +52,21 @@ export interface EngineChoice {
  */
 export function chooseEngine(
   requested: 'auto' | ProductionEngine,
-  madeBy: EngineName | undefined,
+  createdBy: EngineName | undefined,
   host: EngineHost,
 ): EngineChoice {
-  if (madeBy === 'memory') throw new EngineError('UNSUPPORTED', 'the data directory was made by a test');
-  if (requested !== 'auto' && madeBy !== undefined && requested !== madeBy) throw wrongEngine(requested, madeBy);
-  const refusal = rocksdbRefusal(host);
-  const wanted = requested === 'auto' ? madeBy : requested;
+  if (createdBy === 'memory') throw new EngineError('UNSUPPORTED', 'the data directory was made by a test');
+  if (requested !== 'auto' && createdBy !== undefined && requested !== createdBy)
+    throw wrongEngine(requested, createdBy);
+  const obstacle = rocksdbRefusal(host);
+  const wanted = requested === 'auto' ? createdBy : requested;
   if (wanted === undefined) {
-    return refusal === undefined
+    return obstacle === undefined
       ? { engine: 'rocksdb', reason: 'the default' }
-      : { engine: 'classic-level', reason: `the default here, because ${refusal}` };
+      : { engine: 'classic-level', reason: `the default here, because ${obstacle}` };
   }
-  if (wanted === 'rocksdb' && refusal !== undefined) throw cannotLoad(refusal, madeBy, host);
-  return { engine: wanted, reason: requested === 'auto' ? 'it made the data directory' : 'it was asked for' };
+  if (wanted === 'rocksdb' && obstacle !== undefined) throw cannotLoad(obstacle, createdBy, host);
+  return { engine: wanted, reason: requested === 'auto' ? 'it created the data directory' : 'it was requested' };
 }
 
 /**
@@ -126,21 +127,21 @@ function listFiles(folder: string): readonly string[] {
   }
 }
 
-function cannotLoad(refusal: string, madeBy: ProductionEngine | undefined, host: EngineHost): EngineError {
+function cannotLoad(obstacle: string, createdBy: ProductionEngine | undefined, host: EngineHost): EngineError {
   const remedy =
     host.rocksdbFolder === undefined
       ? 'install it (`npm install rocksdb@5.2.1`: prebuilt for Node.js 20 on linux-x64, else npm compiles it)'
       : 'build the package rocksdb from source (`npm rebuild rocksdb --build-from-source`)';
   const message =
-    madeBy === undefined
-      ? `the storage engine rocksdb cannot load: ${refusal}. Use --storage-engine classic-level, or ${remedy}`
-      : `the data directory was made by rocksdb, which cannot load: ${refusal}. Run Node.js 20, or ${remedy}, or start \
+    createdBy === undefined
+      ? `the storage engine rocksdb cannot load: ${obstacle}. Use --storage-engine classic-level, or ${remedy}`
+      : `the data directory was made by rocksdb, which cannot load: ${obstacle}. Run Node.js 20, or ${remedy}, or start \
 with an empty data directory as a new member`;
   return new EngineError('UNSUPPORTED', message);
 }
 
-function wrongEngine(requested: ProductionEngine, madeBy: EngineName): DataDirectoryError {
-  const message = `the data directory was made by ${madeBy}, this start asks for ${requested}: start with \
---storage-engine ${madeBy}, or with an empty data directory as a new member`;
+function wrongEngine(requested: ProductionEngine, createdBy: EngineName): DataDirectoryError {
+  const message = `the data directory was made by ${createdBy}, but ${requested} was requested: start with \
+--storage-engine ${createdBy}, or with an empty data directory as a new member`;
   return new DataDirectoryError('WRONG_ENGINE', message);
 }

@@ -45,7 +45,7 @@ const COPIED_ENTRIES_PER_WRITE = 1000;
 /**
  * A newly bootstrapped cluster's log starts after an index no higher than this, and its first entry changes no state.
  */
-const FOUNDING_INDEX_MAX = 1;
+const BOOTSTRAP_INDEX_MAX = 1;
 
 export class EngineMemberStore implements MemberStore {
   readonly sums = new StateSums();
@@ -65,7 +65,7 @@ export class EngineMemberStore implements MemberStore {
   #lastIndex: LogIndex = 0;
   #applied: AppliedPoint = { index: 0, term: 0, conf: { voters: [], learners: [] }, revision: 0, level: 0 };
   /** The index passed to `markDiverged` since the store was opened, or 0. */
-  #refutedIndex: LogIndex = 0;
+  #divergedIndex: LogIndex = 0;
   /** The highest applied index that is known to be fsynced. The log may be trimmed up to it. */
   #durableAppliedIndex: LogIndex = 0;
   #writer: EngineSnapshotWriter | undefined;
@@ -92,7 +92,7 @@ export class EngineMemberStore implements MemberStore {
     assert(!this.#isLoaded, 'a member store is loaded once');
     await this.#dropLeftovers();
     const entries = await scanLog(this.#engine, this.#generation, this.#logStart);
-    const { applied, refutedIndex } = await this.#readApplied();
+    const { applied, divergedIndex } = await this.#readApplied();
     this.#applied = applied;
     this.#lastIndex = entries.at(-1)?.index ?? this.#logStart.index;
     this.#checkPointers(entries);
@@ -103,7 +103,7 @@ export class EngineMemberStore implements MemberStore {
     const commit = Math.max(this.#hardState.commit, this.#applied.index);
     const hardState = { ...this.#hardState, commit };
     const loaded = { clusterId, memberId, boot, hardState, logStart: this.#logStart, entries, applied };
-    return refutedIndex === 0 ? loaded : { ...loaded, refutedIndex };
+    return divergedIndex === 0 ? loaded : { ...loaded, refutedIndex: divergedIndex };
   }
 
   save(batch: SaveBatch, { sync }: { readonly sync: boolean }): Promise<void> {
@@ -262,7 +262,7 @@ export class EngineMemberStore implements MemberStore {
   }
 
   async refute(index: LogIndex): Promise<void> {
-    this.#refutedIndex = index;
+    this.#divergedIndex = index;
     await this.#write([this.#appliedOp()], true);
   }
 
@@ -304,7 +304,7 @@ export class EngineMemberStore implements MemberStore {
     const logStart = { index: applied.index, term: applied.term, conf: applied.conf };
     this.#switchTo(generation, logStart, applied);
     this.#lastIndex = lastIndex;
-    this.sums.restart(applied, sum ?? this.#firstSum(applied));
+    this.sums.restart(applied, sum ?? this.#initialHash(applied));
     const ops: EngineOp[] = [activeOp({ generation, logStart })];
     this.#saveLevel(ops, applied.level);
     this.#saveHardState(ops, hardState);
@@ -369,7 +369,7 @@ export class EngineMemberStore implements MemberStore {
   }
 
   #appliedOp(): EngineOp {
-    const mark = { sum: this.sums.latest, refutedIndex: this.#refutedIndex };
+    const mark = { sum: this.sums.latest, divergedIndex: this.#divergedIndex };
     return statePut(this.#generation, keys.appliedSubkey, codec.encodeApplied(this.#applied, mark));
   }
 
@@ -406,7 +406,7 @@ export class EngineMemberStore implements MemberStore {
     this.#trimmedTo = logStart.index;
     this.#lastIndex = logStart.index;
     this.#applied = applied;
-    this.#refutedIndex = 0;
+    this.#divergedIndex = 0;
   }
 
   get #isSaving(): boolean {
@@ -443,15 +443,15 @@ export class EngineMemberStore implements MemberStore {
     for (const range of leftovers) await this.#cleaner.clean(range);
   }
 
-  async #readApplied(): Promise<{ readonly applied: AppliedPoint; readonly refutedIndex: LogIndex }> {
+  async #readApplied(): Promise<{ readonly applied: AppliedPoint; readonly divergedIndex: LogIndex }> {
     const record = await this.#engine.get(keys.stateKey(this.#generation, keys.appliedSubkey));
     if (record === undefined) throw new StorageCorruptionError('the applied point is missing');
     const what = 'the applied point';
     const payload = openRecord(keys.appliedSubkey, record, what);
     const applied = codec.decodeStored(codec.decodeApplied, payload, what);
-    const { sum, refutedIndex } = codec.decodeStored(codec.decodeMark, payload, what);
-    this.sums.restart(applied, sum ?? this.#firstSum(applied));
-    return { applied, refutedIndex };
+    const { sum, divergedIndex } = codec.decodeStored(codec.decodeMark, payload, what);
+    this.sums.restart(applied, sum ?? this.#initialHash(applied));
+    return { applied, divergedIndex };
   }
 
   /**
@@ -459,9 +459,9 @@ export class EngineMemberStore implements MemberStore {
    * initial members share origin 0. A joining member knows the membership before it applies the entries that created
    * it, so it writes fewer records than its peers did and needs its own origin.
    */
-  #firstSum({ index, conf }: AppliedPoint): StateSum {
-    const isFounding = index <= FOUNDING_INDEX_MAX && conf.voters.length > 0;
-    return { origin: isFounding ? 0 : newOrigin(this.#opened), sum: 0 };
+  #initialHash({ index, conf }: AppliedPoint): StateSum {
+    const isInitialMember = index <= BOOTSTRAP_INDEX_MAX && conf.voters.length > 0;
+    return { origin: isInitialMember ? 0 : newOrigin(this.#opened), sum: 0 };
   }
 
   #checkPointers(entries: readonly Entry[]): void {

@@ -10,7 +10,7 @@ export async function directoryBytes(folder: string): Promise<number> {
 }
 
 async function fileBytes(path: string): Promise<number> {
-  return (await ifThere(stat(path)))?.size ?? 0;
+  return (await ifExists(stat(path)))?.size ?? 0;
 }
 
 /** Fsyncs every file in a directory, and then the directory itself. */
@@ -36,7 +36,7 @@ async function syncPath(path: string, flags: 'r' | 'r+'): Promise<void> {
 }
 
 /** Returns the result of `reading`, or undefined if it fails with ENOENT. */
-export async function ifThere<T>(reading: Promise<T>): Promise<T | undefined> {
+export async function ifExists<T>(reading: Promise<T>): Promise<T | undefined> {
   try {
     return await reading;
   } catch (error: unknown) {

@@ -36,7 +36,7 @@ export function memberWrite(member: MemberRecord): StateWrite {
  * Returns the writes that start all counters at `number`, because clients may know lower values from an earlier
  * cluster.
  */
-export function countedOn(number: number): readonly StateWrite[] {
+export function seedCounters(number: number): readonly StateWrite[] {
   return [
     { kind: 'compacted', revision: number },
     { kind: 'sessionClock', clock: { timeMs: 0, lastId: number } },

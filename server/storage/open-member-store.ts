@@ -14,7 +14,7 @@ import * as codec from './codec/codec.js';
 import { EngineMemberStore, type OpenedMember } from './engine-member-store.js';
 import type { StateHost } from './etcd-snapshot/backup.js';
 import type { Engine } from './engine/engine.js';
-import { COUNTED_START, countedOn, FIRST_GENERATION, firstRecords, memberWrite } from './first-state.js';
+import { COUNTED_START, seedCounters, FIRST_GENERATION, firstRecords, memberWrite } from './first-state.js';
 import { type Migration, MIGRATIONS, newestFormat } from './formats.js';
 import { FIRST_NUMBER, type Founders } from './data-dir/bootstrap-disks.js';
 import { hexId, identityMissing, readIdentity, writeIdentity } from './data-dir/identity.js';
@@ -50,7 +50,7 @@ export interface MemberBootstrap {
   readonly firstNumber?: number;
 }
 
-const NO_FOUNDERS: Founders = new Map();
+const NO_BOOTSTRAP_DISKS: Founders = new Map();
 
 /** Opens the engine and returns the store. Rejects with DataDirectoryError, StorageCorruptionError or EngineError. */
 export async function openMemberStore(options: OpenMemberStoreOptions): Promise<MemberStore> {
@@ -62,7 +62,7 @@ export async function openMemberStore(options: OpenMemberStoreOptions): Promise<
     if (await isFirstBoot(engine, stored)) await firstBoot(options, stored?.founders);
     const opened = await nextBoot(options, stored);
     if (stored?.phase !== 'ready') {
-      const founders = stored?.founders ?? NO_FOUNDERS;
+      const founders = stored?.founders ?? NO_BOOTSTRAP_DISKS;
       await writeIdentity(identityFile, { ...opened, engine: engine.name, phase: 'ready', founders, isAlone: false });
     }
     return new EngineMemberStore(engine, opened, options);
@@ -142,13 +142,13 @@ async function isEngineEmpty(engine: Engine): Promise<boolean> {
   }
 }
 
-async function firstBoot(options: OpenMemberStoreOptions, founders: Founders = NO_FOUNDERS): Promise<void> {
+async function firstBoot(options: OpenMemberStoreOptions, founders: Founders = NO_BOOTSTRAP_DISKS): Promise<void> {
   const { engine, identityFile, identity, bootstrap } = options;
   await writeIdentity(identityFile, { ...identity, engine: engine.name, phase: 'creating', founders, isAlone: false });
   const { conf, members, firstNumber = FIRST_NUMBER } = bootstrap;
-  const isCountedOn = firstNumber > FIRST_NUMBER;
-  const start = isCountedOn ? { ...COUNTED_START, conf } : { index: 0, term: 0, conf };
-  const writes = [...members.map(memberWrite), ...(isCountedOn ? countedOn(firstNumber) : [])];
+  const isSeeded = firstNumber > FIRST_NUMBER;
+  const start = isSeeded ? { ...COUNTED_START, conf } : { index: 0, term: 0, conf };
+  const writes = [...members.map(memberWrite), ...(isSeeded ? seedCounters(firstNumber) : [])];
   const ops = writes.map((write) => stateOp(FIRST_GENERATION, write));
   const first = firstRecords(identity, { ...start, revision: firstNumber, level: 0 });
   await engine.write([...first, ...ops], { sync: true });

@@ -14,26 +14,26 @@ const REST_MS = 15_000;
 /** The pause before each MiB, which takes 5 ms of CPU time to verify. A pass over 90 MiB takes under a minute. */
 const PAUSE_MS = 500;
 
-export interface FileCheckParts {
+export interface ScrubberParts {
   readonly store: Pick<MemberStore, 'checkFiles'>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 export class FileCheck {
-  readonly #parts: FileCheckParts;
-  readonly #damage = createDeferred<unknown>();
+  readonly #parts: ScrubberParts;
+  readonly #corruption = createDeferred<unknown>();
   #timer: Timer | undefined;
   #endPause: ((reason: Error) => void) | undefined;
   #isStopped = false;
 
-  constructor(parts: FileCheckParts) {
+  constructor(parts: ScrubberParts) {
     this.#parts = parts;
   }
 
   /** Resolves with the error when corruption is found, and stays pending otherwise. */
   get damage(): Promise<unknown> {
-    return this.#damage.promise;
+    return this.#corruption.promise;
   }
 
   start(): void {
@@ -55,7 +55,7 @@ export class FileCheck {
         await store.checkFiles(() => this.#pause(PAUSE_MS));
       } catch (error) {
         if (this.#isStopped) return;
-        if (isDamage(error)) return this.#damage.resolve(error);
+        if (isDamage(error)) return this.#corruption.resolve(error);
         logger.warn('failed to scrub the data files', { error });
       }
     }

@@ -65,7 +65,7 @@ export class StateSums {
     this.#sum = sum;
     this.#index = index;
     this.#oldest = index;
-    this.#note(index, revision);
+    this.#record(index, revision);
   }
 
   /** Adds the applied entries that end at index `last`. `terms` has one hash term per write. */
@@ -76,7 +76,7 @@ export class StateSums {
     for (const { writes, revision } of ends) {
       for (; added < writes; added += 1) this.#sum = (this.#sum + (terms[added] ?? 0)) >>> 0;
       index += 1;
-      this.#note(index, revision);
+      this.#record(index, revision);
     }
     this.#index = last;
   }
@@ -98,7 +98,7 @@ export class StateSums {
     return index <= this.#index && index >= this.#oldest && index > this.#index - RECENT;
   }
 
-  #note(index: LogIndex, revision: number): void {
+  #record(index: LogIndex, revision: number): void {
     this.#sums[index % RECENT] = this.#sum;
     this.#revisions[index % RECENT] = revision;
   }

@@ -16,7 +16,7 @@ import { decodeAuthRecord } from './codec/auth-records.js';
 import { decodeGrantRecord } from './codec/grant-records.js';
 import { leaseSubkey, revisionOf, STATE_SUBKEY_START, stateSubkey, stateTable, tableOf } from './codec/keys.js';
 import type { AppliedPoint, StateRecords, StoredRevision } from './member-store.js';
-import { CRC_BYTES, damagedRecord, isIntact, openRecord } from './codec/record.js';
+import { CRC_BYTES, checksumMismatch, isIntact, openRecord } from './codec/record.js';
 import { decodeSessionRecord } from './codec/session-records.js';
 import { StorageCorruptionError } from './storage-errors.js';
 
@@ -43,7 +43,7 @@ function openRevision(key: Buffer, start: number, record: Buffer, isChecked: boo
   if (revision === undefined) {
     throw new StorageCorruptionError(`a state record is stored under the unknown key ${hex(key.subarray(start))}`);
   }
-  if (isChecked && !isIntact(key, record, start)) throw damagedRecord(nameOf(revision));
+  if (isChecked && !isIntact(key, record, start)) throw checksumMismatch(nameOf(revision));
   return { revision, record };
 }
 
@@ -91,7 +91,7 @@ export class StateScan implements StateRecords {
   /** Pairs that were read from the engine but not returned yet. */
   #ahead: readonly Pair[];
   /** The prefetch of the next pairs, which runs while the caller processes the current ones. */
-  #coming: Promise<readonly Pair[]> | undefined;
+  #prefetch: Promise<readonly Pair[]> | undefined;
   #last: Revision | undefined;
   #isAtEnd = false;
   #areLeasesRead = false;
@@ -176,17 +176,17 @@ export class StateScan implements StateRecords {
   }
 
   async close(): Promise<void> {
-    await this.#coming?.catch(() => undefined);
+    await this.#prefetch?.catch(() => undefined);
     await this.#iterator.close();
   }
 
   /** Returns up to `maxRecords` further pairs from the state tables before `endTable`. */
   async #nextPairs(maxRecords: number, endTable: number): Promise<readonly Pair[]> {
     if (this.#ahead.length === 0) {
-      this.#ahead = await (this.#coming ?? this.#iterator.next(maxRecords));
-      this.#coming = this.#ahead.length === 0 ? undefined : this.#iterator.next(maxRecords);
+      this.#ahead = await (this.#prefetch ?? this.#iterator.next(maxRecords));
+      this.#prefetch = this.#ahead.length === 0 ? undefined : this.#iterator.next(maxRecords);
       // Avoid an unhandled rejection. The call that awaits the prefetch reports the error.
-      this.#coming?.catch(() => undefined);
+      this.#prefetch?.catch(() => undefined);
     }
     const last = this.#ahead.at(-1);
     if (last !== undefined && this.#ahead.length <= maxRecords && tableOf(last[0]) < endTable) {

@@ -96,7 +96,7 @@ describe('a backup that cannot be restored', () => {
     ['is damaged', (file) => flipped(file, 20_000), 'it is damaged: its SHA-256 is'],
     ['was cut short', (file) => file.subarray(0, 12_288), 'it has no checksum at its end'],
     ['is empty', () => Buffer.alloc(0), 'it has no checksum at its end'],
-    ['is something else', () => signed(Buffer.alloc(8_192, 'x')), 'it is no backup of etcd or Quorate'],
+    ['is something else', () => signed(Buffer.alloc(8_192, 'x')), 'it is not a backup of etcd or Quorate'],
   ];
 
   it.each(cases)('because it %s leaves the data directory alone', async (_, change, message) => {

@@ -14,7 +14,7 @@ export function decodeAuthRecord(subkey: Buffer, record: Buffer): AuthRecord {
   const what = `the auth record ${subkey.toString('hex')}`;
   const payload = openRecord(subkey, record, what);
   const decoded = decodeStored((bytes) => decodeAt(subkey, bytes), payload, what);
-  if (subkey.equals(placeOf(decoded))) return decoded;
+  if (subkey.equals(subkeyOf(decoded))) return decoded;
   throw new StorageCorruptionError(`${what} is corrupt: it is stored under the wrong key`);
 }
 
@@ -31,7 +31,7 @@ function decodeAt(subkey: Buffer, payload: Buffer): AuthRecord {
   }
 }
 
-function placeOf(record: AuthRecord): Buffer {
+function subkeyOf(record: AuthRecord): Buffer {
   switch (record.kind) {
     case 'authSettings':
       return authSettingsSubkey;

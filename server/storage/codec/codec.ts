@@ -25,10 +25,10 @@ export interface StateMark {
   /** Undefined if the state was written by a release that has no state hash. */
   readonly sum: StateSum | undefined;
   /** The log index at which this member's state was found to differ from its peers', or 0 if it never was. */
-  readonly refutedIndex: LogIndex;
+  readonly divergedIndex: LogIndex;
 }
 
-const UNMARKED: StateMark = { sum: undefined, refutedIndex: 0 };
+const UNMARKED: StateMark = { sum: undefined, divergedIndex: 0 };
 
 export interface SnapshotHeader {
   readonly formatVersion: number;
@@ -65,7 +65,7 @@ export function decodeHardState(payload: Buffer): HardState {
   return { term: safe(term), vote, commit: safe(commit) };
 }
 
-export function encodeApplied(point: AppliedPoint, { sum, refutedIndex }: StateMark = UNMARKED): Uint8Array {
+export function encodeApplied(point: AppliedPoint, { sum, divergedIndex }: StateMark = UNMARKED): Uint8Array {
   const { index, term, conf, revision, level } = point;
   const message: storageProto.AppliedPoint = {
     index: BigInt(index),
@@ -74,7 +74,7 @@ export function encodeApplied(point: AppliedPoint, { sum, refutedIndex }: StateM
     revision: BigInt(revision),
     level,
     sum: sum && sumMessage(sum),
-    refutedIndex: BigInt(refutedIndex),
+    refutedIndex: BigInt(divergedIndex),
   };
   return writer.encode((to) => storageProto.AppliedPoint.encode(message, to));
 }
@@ -87,7 +87,7 @@ export function decodeApplied(payload: Buffer): AppliedPoint {
 /** Decodes the state hash and the divergence marker from the applied point's record. */
 export function decodeMark(payload: Buffer): StateMark {
   const { sum, refutedIndex } = storageProto.AppliedPoint.decode(payload);
-  return { sum: sum && sumFrom(sum), refutedIndex: safe(refutedIndex) };
+  return { sum: sum && sumFrom(sum), divergedIndex: safe(refutedIndex) };
 }
 
 /** Converts a state hash to the protobuf message that is both stored and sent to peers. */

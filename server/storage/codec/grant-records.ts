@@ -14,8 +14,8 @@ export function decodeGrantRecord(subkey: Buffer, record: Buffer): GrantRecord {
   const what = `the grant record ${subkey.toString('hex')}`;
   const payload = openRecord(subkey, record, what);
   const decoded = decodeStored((bytes) => decodeAt(subkey, bytes), payload, what);
-  const belongs = decoded.kind === 'grantClock' ? grantClockSubkey : grantSubkey(decoded.entry.place);
-  if (subkey.equals(belongs)) return decoded;
+  const expected = decoded.kind === 'grantClock' ? grantClockSubkey : grantSubkey(decoded.entry.place);
+  if (subkey.equals(expected)) return decoded;
   throw new StorageCorruptionError(`${what} is corrupt: it is stored under the wrong key`);
 }
 

@@ -49,8 +49,8 @@ export function queryFromWire(query: wire.RangeQuery): RangeQuery {
 }
 
 /** Maps a protobuf enum number to its value in `values`. Throws RangeError for an unknown number. */
-export function wordAt<T>(words: readonly T[], number: number): T {
-  const word = words[number];
-  if (word === undefined) throw new RangeError(`unknown enum number ${number}`);
-  return word;
+export function wordAt<T>(values: readonly T[], number: number): T {
+  const value = values[number];
+  if (value === undefined) throw new RangeError(`unknown enum number ${number}`);
+  return value;
 }

@@ -33,11 +33,11 @@ export function sealRecord(key: Buffer, record: Buffer): Buffer {
 
 /** Verifies the checksum and returns the payload without copying. `what` names the record in a corruption error. */
 export function openRecord(key: Buffer, record: Buffer, what: string, index?: number): Buffer {
-  if (!isIntact(key, record)) throw damagedRecord(what, index);
+  if (!isIntact(key, record)) throw checksumMismatch(what, index);
   return record.subarray(CRC_BYTES);
 }
 
-export function damagedRecord(what: string, index?: number): StorageCorruptionError {
+export function checksumMismatch(what: string, index?: number): StorageCorruptionError {
   return new StorageCorruptionError(`${what} is corrupt: its checksum does not match what is stored`, index);
 }
 

@@ -46,16 +46,16 @@ export function termOfRecord(op: EngineOp): number {
  * may differ. For a removed member, only the ID is hashed.
  */
 function termOfMember({ id, peerUrls, clientUrls, isRemoved, willVote }: MemberRecord): number {
-  const told = isRemoved === true ? [] : [[...peerUrls].sort(), clientUrls, willVote === true];
-  return mixed(MEMBER, crc32(JSON.stringify([`${id}`, ...told]))) >>> 0;
+  const fields = isRemoved === true ? [] : [[...peerUrls].sort(), clientUrls, willVote === true];
+  return mixed(MEMBER, crc32(JSON.stringify([`${id}`, ...fields]))) >>> 0;
 }
 
 /** Hashes plain replies by their fields, because they share records, and refusals without their message text. */
 function termOfReply(reply: SessionReply): number | undefined {
   const { session, sequence, settled, contactMs, revision, outcome } = reply;
   if (outcome.ok && !isPlain(reply)) return undefined;
-  const begun = outcome.ok ? PLAIN_REPLY : mixed(REFUSAL, crc32(outcome.code));
-  return mixed(mixed(mixed(mixed(mixed(begun, session), sequence), settled), contactMs), revision) >>> 0;
+  const seed = outcome.ok ? PLAIN_REPLY : mixed(REFUSAL, crc32(outcome.code));
+  return mixed(mixed(mixed(mixed(mixed(seed, session), sequence), settled), contactMs), revision) >>> 0;
 }
 
 /** Mixes the bits of `number` into `hash`. In a plain sum of CRCs, two equal errors could cancel each other out. */

@@ -23,23 +23,23 @@ const NUMBERS_PER_MS = 4_000;
 const NUMBERS_LEFT_MIN = 2 ** 50;
 
 /** Returns a disk ID that consists of the unique `name` and the creation time. */
-export function datedDisk(name: string, madeMs: number): string {
-  return `${name}@${Math.max(0, madeMs)}`;
+export function datedDisk(name: string, createdMs: number): string {
+  return `${name}@${Math.max(0, createdMs)}`;
 }
 
 /** Returns the creation time in a disk ID, or undefined if it has none. */
-function madeMsOf(disk: string): number | undefined {
+function createdMsOf(disk: string): number | undefined {
   const digits = /@(\d{1,16})$/.exec(disk)?.[1];
   return digits === undefined ? undefined : Number(digits);
 }
 
 export function isDated(disk: string): boolean {
-  return madeMsOf(disk) !== undefined;
+  return createdMsOf(disk) !== undefined;
 }
 
 /** Returns the cluster's first revision. All members that know the same disks compute the same number. */
 export function firstNumberOf(founders: Founders): number {
-  const made = [...founders.values()].map(madeMsOf);
+  const made = [...founders.values()].map(createdMsOf);
   const newest = Math.max(...made.map((ms) => ms ?? Infinity));
   if (!Number.isFinite(newest)) return FIRST_NUMBER;
   return numberAt(newest);

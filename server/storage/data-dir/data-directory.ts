@@ -7,7 +7,7 @@ import { access, chmod, mkdir, open, readFile, rename, stat } from 'node:fs/prom
 import { dirname, join, resolve } from 'node:path';
 import { EngineError, type EngineName } from '../engine/engine.js';
 import { holdsWrites } from '../engine/files/engine-files.js';
-import { codeOf, ifThere, isMissing, syncDirectoryEntries } from '../files.js';
+import { codeOf, ifExists, isMissing, syncDirectoryEntries } from '../files.js';
 import { type IdentityFile, identityMissing, parseIdentity } from './identity.js';
 import { DAMAGE_ADVICE, DataDirectoryError } from '../storage-errors.js';
 
@@ -26,7 +26,7 @@ export interface DataDirectory {
 }
 
 type ChangeMode = (path: string, mode: number) => Promise<void>;
-type Ask = (path: string, mode: number) => Promise<void>;
+type CheckAccess = (path: string, mode: number) => Promise<void>;
 
 /**
  * Opens the data directory, creating it and its parents if necessary. Removes any access by group and others, and
@@ -36,12 +36,12 @@ type Ask = (path: string, mode: number) => Promise<void>;
 export async function openDataDirectory(
   directory: string,
   changeMode: ChangeMode = chmod,
-  ask: Ask = access,
+  checkAccess: CheckAccess = access,
 ): Promise<DataDirectory> {
   const path = resolve(directory);
   await makeDurableDirectory(path);
-  await refuseReadOnly(path, ask);
-  await closeToOthers(path, changeMode);
+  await refuseReadOnly(path, checkAccess);
+  await restrictToOwner(path, changeMode);
   await refuseLostIdentity(path);
   return {
     path,
@@ -51,10 +51,10 @@ export async function openDataDirectory(
 }
 
 async function makeDurableDirectory(path: string): Promise<void> {
-  const firstMade = await makeDirectory(path);
-  if (firstMade === undefined) return;
+  const firstCreated = await makeDirectory(path);
+  if (firstCreated === undefined) return;
   // A new directory survives a power failure only after its parent directory has been fsynced.
-  for (let made = path; made.length >= firstMade.length; made = dirname(made))
+  for (let made = path; made.length >= firstCreated.length; made = dirname(made))
     await syncDirectoryEntries(dirname(made));
 }
 
@@ -74,9 +74,9 @@ mounted`;
 /**
  * Reports a read-only file system as an I/O error, not as a bad directory, so that service managers retry the start.
  */
-async function refuseReadOnly(path: string, ask: Ask): Promise<void> {
+async function refuseReadOnly(path: string, checkAccess: CheckAccess): Promise<void> {
   try {
-    await ask(path, constants.W_OK);
+    await checkAccess(path, constants.W_OK);
   } catch (error: unknown) {
     if (codeOf(error) !== 'EROFS') return;
     const message = `${path} is on a read-only file system: mount it writable. Linux remounts a file system read-only after a disk error: see dmesg`;
@@ -84,7 +84,7 @@ async function refuseReadOnly(path: string, ask: Ask): Promise<void> {
   }
 }
 
-async function closeToOthers(path: string, changeMode: ChangeMode): Promise<void> {
+async function restrictToOwner(path: string, changeMode: ChangeMode): Promise<void> {
   const { mode } = await stat(path);
   if ((mode & GROUP_AND_OTHER) === 0) return;
   try {
@@ -126,13 +126,13 @@ function identityFileIn(directory: string): IdentityFile {
 }
 
 async function readSmallFile(path: string): Promise<string | undefined> {
-  const size = (await ifThere(stat(path)))?.size ?? 0;
+  const size = (await ifExists(stat(path)))?.size ?? 0;
   if (size > IDENTITY_BYTES_MAX) {
     const message = `${path} has ${size} bytes, an identity file has at most ${IDENTITY_BYTES_MAX}. \
 ${DAMAGE_ADVICE}`;
     throw new DataDirectoryError('IDENTITY_UNREADABLE', message);
   }
-  return ifThere(readFile(path, 'utf8'));
+  return ifExists(readFile(path, 'utf8'));
 }
 
 /** Replaces a file atomically: writes and fsyncs a temporary file, renames it, and fsyncs the directory. */

@@ -5,7 +5,7 @@
  */
 import { mkdir, realpath, rename, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { ifThere } from '../files.js';
+import { ifExists } from '../files.js';
 
 const formerOf = (path: string): string => `${path}.removed`;
 
@@ -29,6 +29,6 @@ export async function setDataAside(directory: string): Promise<string> {
 }
 
 export async function deleteFormerData(directory: string): Promise<void> {
-  const path = await ifThere(realpath(directory));
+  const path = await ifExists(realpath(directory));
   if (path !== undefined) await rm(formerOf(path), { recursive: true, force: true });
 }

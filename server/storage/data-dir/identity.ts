@@ -156,8 +156,7 @@ function unreadable(reason: string, options?: ErrorOptions): DataDirectoryError 
 /** Throws if a restore was interrupted. Otherwise the member would serve part of a backup as if it were complete. */
 export function checkRestored(identity: StoredIdentity | undefined): void {
   if (identity?.phase !== 'restoring') return;
-  const message =
-    'a restore into the data directory did not finish: restore the backup again, or empty the directory';
+  const message = 'a restore into the data directory did not finish: restore the backup again, or empty the directory';
   throw new DataDirectoryError('RESTORE_UNFINISHED', message);
 }
 

@@ -90,7 +90,7 @@ class ClassicLevelBinding implements EngineBinding {
   }
 
   checkFiles(pause: Pause): Promise<void> {
-    return this.#files.checkAgain(pause);
+    return this.#files.scrub(pause);
   }
 
   async #writeLarge(operations: readonly EngineOp[], sync: boolean): Promise<void> {

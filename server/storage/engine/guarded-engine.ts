@@ -8,7 +8,7 @@ import { EngineError, engineLimits } from './engine.js';
 import type { Engine, EngineIterator, EngineName, EngineOp, KeyRange, Pair, Pause } from './engine.js';
 import type { DiskCalls } from '../disk-calls.js';
 import { syncFolder } from '../files.js';
-import { asEngineError, WriteLane } from './write-queue.js';
+import { asEngineError, WriteQueue } from './write-queue.js';
 
 type Status = 'new' | 'opening' | 'open' | 'closed';
 
@@ -16,7 +16,7 @@ export interface EngineOptions {
   /** Tracks all writes and point reads, to detect a stalled disk. */
   readonly calls?: DiskCalls;
   /**
-   * Bulk load mode, for restores: batches are not fsynced unless they ask for it, and `close` makes all data durable.
+   * Bulk load mode, for restores: batches are not fsynced unless `sync` is set, and `close` makes all data durable.
    * The data must not be relied on before that.
    */
   readonly isFilled?: boolean;
@@ -24,7 +24,7 @@ export interface EngineOptions {
 
 export class GuardedEngine implements Engine {
   readonly #binding: EngineBinding;
-  readonly #lane: WriteLane;
+  readonly #queue: WriteQueue;
   readonly #calls: DiskCalls | undefined;
   readonly #isFilled: boolean;
   /** The reads and compactions in flight, which `close` waits for. These promises never reject. */
@@ -38,7 +38,7 @@ export class GuardedEngine implements Engine {
     this.#binding = binding;
     this.#calls = calls;
     this.#isFilled = isFilled;
-    this.#lane = new WriteLane((batches, sync, repeated) => {
+    this.#queue = new WriteQueue((batches, sync, repeated) => {
       const write = binding.write(batches, sync, repeated);
       return calls === undefined ? write : calls.write(write, sync);
     }, isFilled);
@@ -77,7 +77,7 @@ export class GuardedEngine implements Engine {
     this.#assertOpen('write');
     const bytes = checkBatch(ops);
     if (this.#calls !== undefined) this.#calls.writtenBytes += bytes;
-    return this.#lane.enqueue(ops, bytes, options.sync);
+    return this.#queue.enqueue(ops, bytes, options.sync);
   }
 
   async get(key: Buffer): Promise<Buffer | undefined> {
@@ -129,7 +129,7 @@ export class GuardedEngine implements Engine {
     } catch {
       return; // The open failed and reported its error, so there is nothing to close.
     }
-    await this.#lane.idle();
+    await this.#queue.idle();
     await Promise.all(this.#inFlight);
     await Promise.all([...this.#iterators].map((iterator) => iterator.close()));
     await this.#binding.close();

@@ -15,7 +15,7 @@ import { loadedValue, storedValue } from './rocksdb-values.js';
 import { fillBatch } from './slices.js';
 
 /**
- * The memtable size. At the default of 4 MiB a busy member stalls on memtable switches (batch p99 1.9 ms, now 0.35 ms).
+ * The memtable size. At the default of 4 MiB a busy member stalls on memtable switches (batch p99 1.9 ms, against 0.35 ms).
  */
 const WRITE_BUFFER_BYTES = 64 * 1024 * 1024;
 /** The memtable size for a bulk load. It is small enough for the allocator to reuse the previous memtable's memory. */
@@ -106,7 +106,7 @@ class RocksdbBinding implements EngineBinding {
   }
 
   checkFiles(pause: Pause): Promise<void> {
-    return this.#files.checkAgain(pause);
+    return this.#files.scrub(pause);
   }
 
   get #database(): Database {

@@ -1,4 +1,3 @@
-
 /**
  * Encodes a value for RocksDB. The binding leaks memory for each empty value that is written, so a value of n zero
  * bytes (n >= 0) is stored as n + 1 zero bytes. All other values are stored unchanged.

@@ -31,12 +31,12 @@ interface WaitingBatch {
 }
 
 interface Group {
-  readonly members: readonly WaitingBatch[];
+  readonly batches: readonly WaitingBatch[];
   readonly bytes: number;
   readonly sync: boolean;
 }
 
-export class WriteLane {
+export class WriteQueue {
   readonly #write: WriteBatches;
   readonly #mayLose: boolean;
   readonly #waiting: WaitingBatch[] = [];
@@ -84,12 +84,12 @@ export class WriteLane {
       bytes += more;
       count += 1;
     }
-    const members = this.#waiting.splice(0, count);
-    return { members, bytes, sync: members.some(({ sync }) => sync) };
+    const batches = this.#waiting.splice(0, count);
+    return { batches, bytes, sync: batches.some(({ sync }) => sync) };
   }
 
-  async #writeGroup({ members, bytes, sync }: Group): Promise<void> {
-    const fresh = members.map(({ ops }) => ops).filter((ops) => ops.length > 0);
+  async #writeGroup({ batches, bytes, sync }: Group): Promise<void> {
+    const fresh = batches.map(({ ops }) => ops).filter((ops) => ops.length > 0);
     const hasCarried = this.#carried.length > 0;
     const isTooLarge = bytes > CARRIED_BYTES_MAX && !this.#mayLose;
     const mustSync = sync || (hasCarried && fresh.length > 0) || isTooLarge;
@@ -100,15 +100,15 @@ export class WriteLane {
         this.#carried = mustSync || this.#mayLose ? [] : fresh;
       }
     } catch (error: unknown) {
-      this.#fail(asEngineError(error), members);
+      this.#fail(asEngineError(error), batches);
       return;
     }
-    for (const { done } of members) done.resolve();
+    for (const { done } of batches) done.resolve();
   }
 
-  #fail(failure: EngineError, members: readonly WaitingBatch[]): void {
+  #fail(failure: EngineError, batches: readonly WaitingBatch[]): void {
     this.#failure = failure;
-    for (const { done } of members) done.reject(failure);
+    for (const { done } of batches) done.reject(failure);
     for (const { done } of this.#waiting.splice(0)) done.reject(laterFailure(failure));
   }
 }

@@ -56,7 +56,8 @@ export function refuseOtherFormat(head: Buffer, needsMeta: boolean): void {
   if (openMeta(head) !== undefined) return;
   const format = FORMATS.find(([at, signature]) => head.toString('hex', at).startsWith(signature));
   if (format !== undefined) throw new BackupError('UNREADABLE', `it is ${format[2]}: unpack the backup first`);
-  if (needsMeta) throw new BackupError('DAMAGED', 'it is not a backup of etcd or Quorate, or its first page is damaged');
+  if (needsMeta)
+    throw new BackupError('DAMAGED', 'it is not a backup of etcd or Quorate, or its first page is damaged');
 }
 
 export function unreadable(error: unknown): BackupError {

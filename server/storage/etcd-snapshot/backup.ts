@@ -91,11 +91,11 @@ export async function openBackup(iterators: readonly EngineIterator[], spare?: B
   }
 }
 
-async function* slicesOf(records: StateScan, isMeasured: boolean): Slices {
+async function* slicesOf(records: StateScan, isSizingPass: boolean): Slices {
   yield* slices(
     'key',
-    () => records.nextPacked(SLICE_RECORDS, !isMeasured),
-    (packed) => packedElement(packed, isMeasured),
+    () => records.nextPacked(SLICE_RECORDS, !isSizingPass),
+    (packed) => packedElement(packed, isSizingPass),
   );
   yield* slices('lease', () => records.nextLeases(SLICE_RECORDS), leaseElement);
   yield [OWN_BUCKET, [appliedElement(records.applied)]];

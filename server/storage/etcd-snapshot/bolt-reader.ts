@@ -27,7 +27,7 @@ export class BoltReader {
     this.#meta = newestMeta(read);
     const { pages, pageBytes } = this.#meta;
     if (read(pages * pageBytes - 1, 1).length === 0) {
-      throw damaged(`it is truncated before the end of page ${pages - 1}`);
+      throw corruptBackup(`it is truncated before the end of page ${pages - 1}`);
     }
     for (const elements of this.#tree(this.#meta.root, 'the list of buckets')) {
       for (const { key, value, isBucket } of elements) {
@@ -50,7 +50,7 @@ export class BoltReader {
     for (const elements of isInline ? [inlineElements(value, bucket)] : this.#tree(root, `bucket ${bucket}`)) {
       for (const { key } of elements) {
         if (last !== undefined && last.compare(key) >= 0) {
-          throw damaged(`bucket ${bucket}: ${key.toString('hex')} comes after ${last.toString('hex')}`);
+          throw corruptBackup(`bucket ${bucket}: ${key.toString('hex')} comes after ${last.toString('hex')}`);
         }
         last = key;
       }
@@ -74,26 +74,26 @@ export class BoltReader {
         yield page.elements;
         continue;
       }
-      if (path.length === DEPTH_MAX) throw damaged(`${what}: more than ${DEPTH_MAX} levels`);
+      if (path.length === DEPTH_MAX) throw corruptBackup(`${what}: more than ${DEPTH_MAX} levels`);
       path.push([...page.children]);
     }
   }
 
   #page(id: number, seen: Uint8Array, what: string): Page {
     const { pages, pageBytes } = this.#meta;
-    if (id < 2 || id >= pages) throw damaged(`${what}: page ${id} of ${pages}`);
+    if (id < 2 || id >= pages) throw corruptBackup(`${what}: page ${id} of ${pages}`);
     const header = this.#read(id * pageBytes, HEADER_BYTES);
     const count = header.readUInt32LE(12) + 1;
-    if (id + count > pages) throw damaged(`${what}: page ${id} extends beyond the last page`);
+    if (id + count > pages) throw corruptBackup(`${what}: page ${id} extends beyond the last page`);
     for (let part = id; part < id + count; part += 1) {
       const [byte, bit] = [part >> 3, 1 << (part & 7)];
-      if (((seen[byte] ?? 0) & bit) !== 0) throw damaged(`${what}: page ${part} is referenced twice`);
+      if (((seen[byte] ?? 0) & bit) !== 0) throw corruptBackup(`${what}: page ${part} is referenced twice`);
       seen[byte] = (seen[byte] ?? 0) | bit;
     }
     try {
       return openPage(id, this.#read(id * pageBytes, count * pageBytes));
     } catch (error: unknown) {
-      throw damaged(`${what}: page ${id}: ${messageOf(error)}`, error);
+      throw corruptBackup(`${what}: page ${id}: ${messageOf(error)}`, error);
     }
   }
 }
@@ -103,7 +103,7 @@ export function readAs<T>(bucket: string, { key }: LeafElement<Buffer>, read: ()
   try {
     return read();
   } catch (error: unknown) {
-    throw damaged(`bucket ${bucket}, entry ${key.toString('hex')}: ${messageOf(error)}`, error);
+    throw corruptBackup(`bucket ${bucket}, entry ${key.toString('hex')}: ${messageOf(error)}`, error);
   }
 }
 
@@ -114,7 +114,7 @@ function inlineElements(value: Buffer, bucket: string): readonly LeafElement<Buf
     if (page.kind === 'leaf') return page.elements;
     throw new RangeError('its inline page is not a leaf');
   } catch (error: unknown) {
-    throw damaged(`bucket ${bucket}: ${messageOf(error)}`, error);
+    throw corruptBackup(`bucket ${bucket}: ${messageOf(error)}`, error);
   }
 }
 
@@ -127,15 +127,12 @@ function newestMeta(read: ReadAt): MetaPage {
     .filter((meta) => meta !== undefined && PAGE_SIZES.includes(meta.pageBytes))
     .toSorted((a, b) => (b?.transaction ?? 0) - (a?.transaction ?? 0));
   if (newest === undefined) {
-    throw new BackupError(
-      'DAMAGED',
-      'it is not a backup of etcd or Quorate: it has no valid bbolt meta page',
-    );
+    throw new BackupError('DAMAGED', 'it is not a backup of etcd or Quorate: it has no valid bbolt meta page');
   }
   return newest;
 }
 
-function damaged(where: string, cause?: unknown): BackupError {
+function corruptBackup(where: string, cause?: unknown): BackupError {
   return new BackupError('DAMAGED', `it is damaged: ${where}`, { cause });
 }
 

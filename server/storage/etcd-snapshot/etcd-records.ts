@@ -61,7 +61,7 @@ const keyWriter = new WireWriter();
  * A fast `revisionElement` for an undecoded record. A put has the same fields in both formats, so they are only
  * reordered. With `isSizingPass`, the payload is returned as it is, because only its length matters and that is equal.
  */
-export function packedElement(packed: PackedRevision, isMeasured: boolean): LeafElement {
+export function packedElement(packed: PackedRevision, isSizingPass: boolean): LeafElement {
   const { revision, record } = packed;
   const payload = record.subarray(CRC_BYTES);
   const reader = new WireReader(payload);
@@ -75,7 +75,7 @@ export function packedElement(packed: PackedRevision, isMeasured: boolean): Leaf
   ];
   const lease = reader.has(stored.lease) ? reader.varint64() : 0n;
   if (!reader.isAt(payload.length)) return revisionElement(unpacked(packed));
-  if (isMeasured) return { key: revisionKey(revision), value: payload };
+  if (isSizingPass) return { key: revisionKey(revision), value: payload };
   writer.begin(payload.length);
   if (key.length > 0) writer.bytesField(etcd.key, key);
   if (created > 0) writer.varintField(etcd.createRevision, created);

@@ -54,7 +54,7 @@ export interface RestoredState {
 
 /** The minimum default bump, in case this machine's clock is behind or shows 1970. */
 const BUMP_MIN = 1_000_000_000;
-/** The minimum bump of tokens and IDs: four days at the highest rate, yet small enough for thousands of restores. */
+/** The minimum bump of fencing tokens and IDs: four days at the highest rate. It allows thousands of restores. */
 const COUNTERS_BUMP_MIN = 1_000_000_000_000;
 /** The highest counter after a restore. It exceeds any bootstrap revision, and leaves 2^49 numbers for later use. */
 const NUMBER_MAX = Number.MAX_SAFE_INTEGER - 2 ** 49;
@@ -79,16 +79,16 @@ export async function restoreState(backup: BoltReader, options: RestoreOptions, 
   for (const some of leasesIn(backup, options.startIndex))
     await write(some.map((lease) => ({ kind: 'putLease', lease })));
   const found = history.finish();
-  const farAbove = Math.max(BUMP_MIN, numberAt(options.nowMs) - found.revision);
-  const bump = options.bumpRevision ?? farAbove;
+  const defaultBump = Math.max(BUMP_MIN, numberAt(options.nowMs) - found.revision);
+  const bump = options.bumpRevision ?? defaultBump;
   const revision = checkedNumber(found.revision + bump, found.revision);
   const compactedRevision = bump > 0 ? revision : found.compacted;
-  // Tokens and IDs can advance without a new revision, so they are bumped even if the revision is not.
-  const above = (number: number): number => {
+  // Fencing tokens and IDs can advance without a new revision, so they are bumped even if the revision is not.
+  const bumped = (number: number): number => {
     const next = Math.max(number, found.revision) + Math.max(options.bumpRevision ?? 0, COUNTERS_BUMP_MIN);
     return checkedNumber(Math.max(next, numberAt(options.nowMs)), number);
   };
-  const locks = await restoreOwnState(backup, { leases, above, isCurrent: history.isCurrent }, write);
+  const locks = await restoreOwnState(backup, { leases, bumped, isCurrent: history.isCurrent }, write);
   const users = await restoreUsers(backup, options, write);
   const counts = { revision: found.revision, revisions: history.count, leases: leases.size, users, locks };
   return { revision, compactedRevision, found: counts, warnings: history.warnings };
@@ -104,10 +104,7 @@ function checkRecordCount(backup: BoltReader, bucket: string): void {
 /** Returns `next`, the bumped value of the counter `last`. Throws BackupError if it exceeds NUMBER_MAX. */
 function checkedNumber(next: number, last: number): number {
   if (next <= NUMBER_MAX) return next;
-  throw new BackupError(
-    'DAMAGED',
-    `a counter would be bumped from ${last} to ${next}, the limit is ${NUMBER_MAX}`,
-  );
+  throw new BackupError('DAMAGED', `a counter would be bumped from ${last} to ${next}, the limit is ${NUMBER_MAX}`);
 }
 
 function* leasesIn(backup: BoltReader, index: number): Generator<readonly LeaseInfo[]> {
@@ -142,7 +139,7 @@ function metaOf(backup: BoltReader): Meta {
 class RestoredHistory {
   readonly #meta: Meta;
   readonly #leases: ReadonlySet<bigint>;
-  readonly #hang: RestoreOptions['hang'];
+  readonly #attachLease: RestoreOptions['hang'];
   #compacted: number;
   #last: Revision = { main: 0, sub: 0 };
   #count = 0;
@@ -152,7 +149,7 @@ class RestoredHistory {
   constructor(meta: Meta, leases: ReadonlySet<bigint>, hang: RestoreOptions['hang']) {
     this.#meta = meta;
     this.#leases = leases;
-    this.#hang = hang;
+    this.#attachLease = hang;
     this.#compacted = meta.compacted;
   }
 
@@ -163,11 +160,11 @@ class RestoredHistory {
   get warnings(): readonly string[] {
     const counts = { missing: 0, full: 0 };
     for (const { problem } of this.#orphans.values()) counts[problem] += 1;
-    const told = (text: string, count: number): readonly string[] =>
+    const warning = (text: string, count: number): readonly string[] =>
       count === 0 ? [] : [`${count} keys ${text}: they stay, without a lease`];
     return [
-      ...told('name leases that the backup does not have', counts.missing),
-      ...told('are too many for their leases', counts.full),
+      ...warning('name leases that the backup does not have', counts.missing),
+      ...warning('are too many for their leases', counts.full),
     ];
   }
 
@@ -186,7 +183,7 @@ class RestoredHistory {
     this.#count += 1;
     const write: StateWrite = { kind: 'putRevision', ...stored };
     const isKnown = kv.lease === 0n || this.#leases.has(kv.lease);
-    const hasRoom = this.#hang(kv.key, isKnown ? kv.lease : 0n);
+    const hasRoom = this.#attachLease(kv.key, isKnown ? kv.lease : 0n);
     const problem = isKnown ? 'full' : 'missing';
     if (isKnown && hasRoom) this.#orphans.delete(kv.key);
     else this.#orphans.set(kv.key, { write: { ...write, kv: { ...kv, lease: 0n } }, problem });
@@ -220,14 +217,14 @@ class RestoredHistory {
 interface OwnStateParts {
   readonly leases: ReadonlySet<bigint>;
   /** Returns the bumped value of a counter. */
-  readonly above: (number: number) => number;
+  readonly bumped: (number: number) => number;
   readonly isCurrent: RestoredHistory['isCurrent'];
 }
 
 /** Restores the session and grant counters and the held grants. Returns the number of restored grants. */
 async function restoreOwnState(
   backup: BoltReader,
-  { leases, above, isCurrent }: OwnStateParts,
+  { leases, bumped, isCurrent }: OwnStateParts,
   write: Write,
 ): Promise<number> {
   let sessions: SessionClock = { timeMs: 0, lastId: 0 };
@@ -243,24 +240,24 @@ async function restoreOwnState(
       areGrantsCurrent = isCurrent(record.applied);
     } else if (record.kind === 'sessionClock') sessions = record.clock;
     else if (record.kind === 'grantClock') grants = record.clock;
-    else if (areGrantsCurrent && isHeldBack(record.entry, leases)) {
+    else if (areGrantsCurrent && shouldRestore(record.entry, leases)) {
       locks += 1;
       await write([{ kind: 'putGrant', entry: withoutOwner(record.entry) }]);
     }
   }
   const { lastPlace, lastToken, changes } = grants;
   await write([
-    { kind: 'sessionClock', clock: { timeMs: sessions.timeMs, lastId: above(sessions.lastId) } },
+    { kind: 'sessionClock', clock: { timeMs: sessions.timeMs, lastId: bumped(sessions.lastId) } },
     {
       kind: 'grantClock',
-      clock: { lastPlace: above(lastPlace), lastToken: above(lastToken), changes: above(changes) },
+      clock: { lastPlace: bumped(lastPlace), lastToken: bumped(lastToken), changes: bumped(changes) },
     },
   ]);
   return locks;
 }
 
 /** Returns whether to restore a grant: it is held under a live lease, or is in its lock-delay. Waiters must retry. */
-function isHeldBack({ token, lease, barsUntilMs }: GrantEntry, leases: ReadonlySet<bigint>): boolean {
+function shouldRestore({ token, lease, barsUntilMs }: GrantEntry, leases: ReadonlySet<bigint>): boolean {
   return barsUntilMs > 0 || (token > 0 && leases.has(lease));
 }
 

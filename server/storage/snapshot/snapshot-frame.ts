@@ -83,7 +83,8 @@ export function openRecords(payload: Buffer): readonly SnapshotRecord[] {
   const records: SnapshotRecord[] = [];
   let offset = 0;
   while (offset < payload.length) {
-    if (payload.length - offset < RECORD_HEAD_BYTES) throw new SnapshotError('MALFORMED', 'a record header is truncated');
+    if (payload.length - offset < RECORD_HEAD_BYTES)
+      throw new SnapshotError('MALFORMED', 'a record header is truncated');
     const subkeyBytes = payload.readUInt16BE(offset);
     const recordBytes = payload.readUInt32BE(offset + 2);
     const start = offset + RECORD_HEAD_BYTES;

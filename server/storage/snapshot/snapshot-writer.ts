@@ -196,10 +196,10 @@ export class EngineSnapshotWriter implements SnapshotWriter {
   }
 
   #takeTrailer({ payload }: Chunk): void {
-    const said = decoded(decodeSnapshotTrailer, payload, 'the trailer');
-    const isWhole = said.records === this.#records && said.bytes === this.#bytes && said.crc === this.#crc;
+    const declared = decoded(decodeSnapshotTrailer, payload, 'the trailer');
+    const isWhole = declared.records === this.#records && declared.bytes === this.#bytes && declared.crc === this.#crc;
     if (!isWhole) {
-      const text = `the trailer declares ${said.records} records in ${said.bytes} bytes, received ${this.#records} in ${this.#bytes}`;
+      const text = `the trailer declares ${declared.records} records in ${declared.bytes} bytes, received ${this.#records} in ${this.#bytes}`;
       throw new SnapshotError('SIZE_MISMATCH', text);
     }
     this.#stage = 'complete';

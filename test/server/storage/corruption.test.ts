@@ -107,7 +107,7 @@ describe('the log', () => {
     const other = disk.table.get(byteStringFrom(logKey(1, 6))) ?? Buffer.alloc(0);
     expect((await damaged({ type: 'put', key: logKey(1, 7), value: other })).index).toBe(7);
     const forged = metaPut(logKey(1, 7), Buffer.from(other.subarray(4)));
-    expect((await damaged(forged)).message).toContain('it says it is entry 6');
+    expect((await damaged(forged)).message).toContain('it holds entry 6');
   });
 
   test('a term that falls is refused', async () => {
@@ -170,7 +170,7 @@ describe('the replicated state', () => {
     expect((await damaged(statePut(1, Buffer.from([4, 1]), Buffer.alloc(0)))).message).toContain('unknown key');
     const other = disk.table.get(byteStringFrom(revision(5))) ?? Buffer.alloc(0);
     expect((await damaged(statePut(1, revisionSubkey({ main: 6, sub: 0 }), other.subarray(4)))).message).toContain(
-      'it says it is 5',
+      'it holds revision 5',
     );
   });
 
@@ -179,8 +179,10 @@ describe('the replicated state', () => {
       const record = disk.table.get(byteStringFrom(stateKey(1, from))) ?? Buffer.alloc(0);
       return statePut(1, subkey, record.subarray(4));
     };
-    expect((await damaged(placed(sessionSubkey(2), sessionSubkey(1)))).message).toContain('belongs elsewhere');
-    expect((await damaged(placed(replySubkey(1, 2), replySubkey(1, 1)))).message).toContain('belongs elsewhere');
+    expect((await damaged(placed(sessionSubkey(2), sessionSubkey(1)))).message).toContain('stored under the wrong key');
+    expect((await damaged(placed(replySubkey(1, 2), replySubkey(1, 1)))).message).toContain(
+      'stored under the wrong key',
+    );
     expect((await damaged(statePut(1, sessionClockSubkey, Buffer.from([0xff])))).message).toContain('corrupt');
   });
 

@@ -8,13 +8,13 @@ import { everyKey } from '../../../server/storage/codec/keys.js';
 import { EngineError } from '../../../server/storage/engine/engine.js';
 import { BlockMemory } from '../../../server/storage/engine/files/block-memory.js';
 import { storedCrcOf } from '../../../server/storage/engine/files/crc32c.js';
-import { LogChain } from '../../../server/storage/engine/files/wal-sequence.js';
-import { readLogEntries } from '../../../server/storage/engine/files/wal-entries.js';
+import { WalSequence } from '../../../server/storage/engine/files/wal-sequence.js';
+import { readWalEntries } from '../../../server/storage/engine/files/wal-entries.js';
 import { readManifest } from '../../../server/storage/engine/files/manifest.js';
 import { contentOf } from '../../../server/storage/engine/files/table-block.js';
 import { TableCursor } from '../../../server/storage/engine/files/table-cursor.js';
 import { EntryReader, type TableEntry } from '../../../server/storage/engine/files/table-entries.js';
-import { damageInTable } from '../../../server/storage/engine/files/table-file.js';
+import { findCorruptionInTable } from '../../../server/storage/engine/files/table-file.js';
 import { BackupError } from '../../../server/storage/storage-errors.js';
 import { fuzz, mutationsOf } from '../../harness/fuzz.js';
 import { fileOf, readerOf } from './etcd-snapshot/backup-kit.js';
@@ -102,7 +102,7 @@ describe.each([
 
   async function read(bytes: Buffer): Promise<void> {
     const path = saved(bytes);
-    await damageInTable(path);
+    await findCorruptionInTable(path);
     const place = { path, size: bytes.length, firstKey: hex('00'), lastKey: hex('ff') };
     const cursor = await TableCursor.open(place, everyKey, new BlockMemory(true));
     try {
@@ -114,7 +114,7 @@ describe.each([
 
   test('an index size beyond the end of the file is reported as corruption', async () => {
     const path = saved(table(hex(index), hex('ffffffffffffff07')));
-    expect(await damageInTable(path)).toBe(50 + hex(index).length);
+    expect(await findCorruptionInTable(path)).toBe(50 + hex(index).length);
   });
 
   test.each(['', '0000', '00ff 00000000', 'ff000000'])(
@@ -149,8 +149,8 @@ describe('write-ahead logs', () => {
     hex(`${first}00000000000000 ${count} 01 0161 0176 00 0162`);
   const log = Buffer.concat([fragment(write('01')), fragmented(write('03'))]);
   const readEntries = async (bytes: Buffer): Promise<unknown> =>
-    (await readLogEntries([saved(bytes)], everyKey)).slice(0, Infinity);
-  const follow = (bytes: Buffer): Promise<void> => new LogChain(0).follow(saved(bytes));
+    (await readWalEntries([saved(bytes)], everyKey)).slice(0, Infinity);
+  const follow = (bytes: Buffer): Promise<void> => new WalSequence(0).follow(saved(bytes));
 
   test('a write that claims four billion operations is reported as corruption', async () => {
     await expect(readEntries(fragment(write('01', 'ffffffff')))).rejects.toMatchObject({ code: 'CORRUPTION' });

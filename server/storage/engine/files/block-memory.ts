@@ -6,7 +6,7 @@
 /** The size of a pooled buffer, which holds many blocks. */
 const PIECE_BYTES = 256 * 1024;
 /** Two pages of iterator results are in use at a time: the consumer processes one while the next is being read. */
-const ANSWERS_KEPT = 2;
+const PAGES_KEPT = 2;
 
 interface SparePiece {
   readonly memory: Buffer;
@@ -18,7 +18,7 @@ export class BlockMemory {
   readonly #isReused: boolean;
   /** The free buffers, in the order in which they become reusable. */
   readonly #spare: SparePiece[] = [];
-  #answer = 0;
+  #page = 0;
 
   /**
    * With `isReused`, a page of results is valid until the second page after it is requested. Otherwise it stays valid.
@@ -28,13 +28,13 @@ export class BlockMemory {
   }
 
   /** Signals that the next page of iterator results is being read. */
-  beginAnswer(): void {
-    this.#answer += 1;
+  beginPage(): void {
+    this.#page += 1;
   }
 
   take(bytes: number): Buffer {
     const [first] = this.#spare;
-    if (first === undefined || first.from > this.#answer || bytes > PIECE_BYTES) {
+    if (first === undefined || first.from > this.#page || bytes > PIECE_BYTES) {
       return Buffer.allocUnsafeSlow(Math.max(bytes, PIECE_BYTES));
     }
     this.#spare.shift();
@@ -42,9 +42,9 @@ export class BlockMemory {
   }
 
   /** Returns buffers to the pool. The current page of results must be the last one that refers to them. */
-  giveBack(pieces: readonly Buffer[]): void {
+  release(pieces: readonly Buffer[]): void {
     if (!this.#isReused) return;
-    const from = this.#answer + ANSWERS_KEPT;
+    const from = this.#page + PAGES_KEPT;
     // An oversized buffer that was allocated for one large block is not pooled.
     for (const memory of pieces) if (memory.length === PIECE_BYTES) this.#spare.push({ memory, from });
   }

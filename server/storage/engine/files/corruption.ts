@@ -3,7 +3,7 @@ import { codeOf } from '../../files.js';
 import { EngineError } from '../engine.js';
 
 /** Returns the error for a file that is corrupt at byte offset `at`. */
-export function damagedFile(file: string, at: number): EngineError {
+export function corruptFile(file: string, at: number): EngineError {
   return new EngineError('CORRUPTION', `${file} is damaged: it cannot be read from byte ${at} on`);
 }
 
@@ -11,14 +11,14 @@ export function damagedFile(file: string, at: number): EngineError {
  * Converts EIO, which a disk returns for an unreadable sector, to a corruption error. Returns other errors unchanged.
  */
 export function readFailure(file: string, error: unknown): unknown {
-  return codeOf(error) === 'EIO' ? damagedFiles(`${file} is damaged: the disk cannot read it (EIO)`) : error;
+  return codeOf(error) === 'EIO' ? corruptionError(`${file} is damaged: the disk cannot read it (EIO)`) : error;
 }
 
-export function damagedFiles(what: string): EngineError {
+export function corruptionError(what: string): EngineError {
   return new EngineError('CORRUPTION', what);
 }
 
 /** Returns the error for a table block that has a valid checksum but cannot be parsed. */
 export function malformedBlock(reason: string): EngineError {
-  return damagedFiles(`a table block is malformed: ${reason}`);
+  return corruptionError(`a table block is malformed: ${reason}`);
 }

@@ -5,17 +5,17 @@
  */
 import { stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ifThere } from '../../files.js';
+import { ifExists } from '../../files.js';
 import type { BindingIterator } from '../engine-binding.js';
 import { EngineError, type EngineOp, type KeyRange, type Pause } from '../engine.js';
-import { damagedFile, damagedFiles } from './corruption.js';
+import { corruptFile, corruptionError } from './corruption.js';
 import { EngineFolder, type FolderNames } from './engine-folder.js';
 import { FreshTables } from './fresh-tables.js';
-import { LogChain, repeatedOp } from './wal-sequence.js';
+import { WalSequence, repeatedOp } from './wal-sequence.js';
 import type { Table, TornTail } from './manifest.js';
 import { readSyncMark, SyncMark } from './sync-mark.js';
-import type { TablePlace } from './table-cursor.js';
-import { damageInTable } from './table-file.js';
+import type { TableFile } from './table-cursor.js';
+import { findCorruptionInTable } from './table-file.js';
 
 export class EngineFiles {
   readonly #folder: EngineFolder;
@@ -50,12 +50,12 @@ export class EngineFiles {
     await refuseLocked(tryLock);
     const { path, at, size } = tornTail;
     // If the file has grown, another process was still writing the edit.
-    if ((await ifThere(stat(path)))?.size !== size) return this.check(tryLock);
+    if ((await ifExists(stat(path)))?.size !== size) return this.check(tryLock);
     await truncate(path, at);
   }
 
   /** Verifies the table files of the open engine. The WAL is skipped: it is read only at startup, which verifies it. */
-  async checkAgain(pause: Pause): Promise<void> {
+  async scrub(pause: Pause): Promise<void> {
     const tables = (await this.#folder.readLiveManifest())?.tables ?? [];
     const names = await this.#folder.names();
     for (const table of tables) {
@@ -83,7 +83,7 @@ export class EngineFiles {
     try {
       await work;
     } catch (error: unknown) {
-      this.#tellLast();
+      this.#markFailedWrite();
       throw error;
     }
     this.#operations += operations;
@@ -103,7 +103,7 @@ export class EngineFiles {
     this.#mark.close();
   }
 
-  #tellLast(): void {
+  #markFailedWrite(): void {
     try {
       this.#mark.set({ operation: this.#synced, isLast: true });
     } catch {
@@ -120,27 +120,27 @@ export class EngineFiles {
     const manifest = await this.#folder.readManifest();
     if (manifest === undefined) {
       if (logs.size + tables.size === 0 && synced === undefined) return undefined;
-      throw damagedFiles(`${join(path, 'CURRENT')} is missing`);
+      throw corruptionError(`${join(path, 'CURRENT')} is missing`);
     }
     if (logs.size === 0 && (manifest.tables.size > 0 || synced !== undefined)) {
-      throw damagedFiles(`the log files (*.log) are missing from ${path}`);
+      throw corruptionError(`the log files (*.log) are missing from ${path}`);
     }
     for (const table of manifest.tables) await this.#checkTable(table, names);
-    const chain = new LogChain(manifest.lastWrite, synced?.isLast === true ? synced.operation : undefined);
-    for (const log of this.#folder.logsOf(manifest, names)) await chain.follow(log);
-    if (synced !== undefined) chain.checkEnd(synced.operation);
-    this.#operations = chain.end;
-    this.#openedAt = chain.end;
+    const sequence = new WalSequence(manifest.lastSequence, synced?.isLast === true ? synced.operation : undefined);
+    for (const log of this.#folder.walFilesOf(manifest, names)) await sequence.follow(log);
+    if (synced !== undefined) sequence.checkEnd(synced.operation);
+    this.#operations = sequence.end;
+    this.#openedAt = sequence.end;
     // When it opens, the engine writes all that it recovers to new, fsynced files.
-    this.#synced = chain.end;
+    this.#synced = sequence.end;
     return manifest.tornTail;
   }
 
   /** Lists the table files. Returns none if they lack a write from before the engine was opened. */
-  async #listTables(): Promise<readonly TablePlace[]> {
+  async #listTables(): Promise<readonly TableFile[]> {
     const manifest = await this.#folder.readLiveManifest();
-    if (manifest === undefined || manifest.lastWrite < this.#openedAt) return [];
-    return this.#folder.placesOf(manifest, await this.#folder.names()) ?? [];
+    if (manifest === undefined || manifest.lastSequence < this.#openedAt) return [];
+    return this.#folder.tableFilesOf(manifest, await this.#folder.names()) ?? [];
   }
 
   async #checkTable(
@@ -149,12 +149,12 @@ export class EngineFiles {
     pause?: Pause,
   ): Promise<void> {
     const name = names.tables.get(number);
-    if (name === undefined) throw damagedFiles(`the table file ${number} is missing from ${this.#folder.path}`);
+    if (name === undefined) throw corruptionError(`the table file ${number} is missing from ${this.#folder.path}`);
     const path = join(this.#folder.path, name);
     const found = (await stat(path)).size;
-    if (found !== size) throw damagedFiles(`${path} is damaged: it has ${found} bytes, and ${size} were written`);
-    const at = await damageInTable(path, pause);
-    if (at !== undefined) throw damagedFile(path, at);
+    if (found !== size) throw corruptionError(`${path} is damaged: it has ${found} bytes, and ${size} were written`);
+    const at = await findCorruptionInTable(path, pause);
+    if (at !== undefined) throw corruptFile(path, at);
   }
 }
 
@@ -166,7 +166,7 @@ async function refuseLocked(tryLock: () => Promise<void>): Promise<void> {
 
 /** Returns whether the directory exists and contains a non-empty WAL or table file. */
 export async function holdsWrites(folder: string): Promise<boolean> {
-  const names = await ifThere(new EngineFolder(folder).names());
+  const names = await ifExists(new EngineFolder(folder).names());
   const files = names === undefined ? [] : [...names.logs.values(), ...names.tables.values()];
   const sizes = await Promise.all(files.map(async (name) => (await stat(join(folder, name))).size));
   return sizes.some((size) => size > 0);

@@ -1,10 +1,10 @@
 /** Lists the files in an engine's directory and matches them with its manifest. */
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ifThere, isMissing } from '../../files.js';
-import { damagedFile, damagedFiles } from './corruption.js';
+import { ifExists, isMissing } from '../../files.js';
+import { corruptFile, corruptionError } from './corruption.js';
 import { type Manifest, readManifest } from './manifest.js';
-import type { TablePlace } from './table-cursor.js';
+import type { TableFile } from './table-cursor.js';
 
 const LOG = /^(\d+)\.log$/;
 const TABLE = /^(\d+)\.(?:ldb|sst)$/;
@@ -34,15 +34,15 @@ export class EngineFolder {
    */
   async readManifest(): Promise<Manifest | undefined> {
     const current = join(this.path, 'CURRENT');
-    const text = await ifThere(readFile(current));
+    const text = await ifExists(readFile(current));
     if (text === undefined) return undefined;
     const name = MANIFEST_NAME.exec(text.toString('latin1'))?.[1];
-    if (name === undefined) throw damagedFile(current, 0);
+    if (name === undefined) throw corruptFile(current, 0);
     const path = join(this.path, name);
     try {
       return await readManifest(path);
     } catch (error: unknown) {
-      throw isMissing(error) ? damagedFiles(`${path} is missing, but ${current} refers to it`) : error;
+      throw isMissing(error) ? corruptionError(`${path} is missing, but ${current} refers to it`) : error;
     }
   }
 
@@ -56,17 +56,17 @@ export class EngineFolder {
   }
 
   /** Returns the manifest's tables with their paths, or undefined if one is missing, as happens after a compaction. */
-  placesOf({ tables }: Manifest, names: FolderNames): readonly TablePlace[] | undefined {
-    const places = [...tables].flatMap(([number, table]) => {
+  tableFilesOf({ tables }: Manifest, names: FolderNames): readonly TableFile[] | undefined {
+    const files = [...tables].flatMap(([number, table]) => {
       const name = names.tables.get(number);
       return name === undefined ? [] : [{ ...table, path: join(this.path, name) }];
     });
-    return places.length === tables.size ? places : undefined;
+    return files.length === tables.size ? files : undefined;
   }
 
   /** Returns the paths of the WAL files that the engine would replay, in order. */
-  logsOf({ firstLog }: Manifest, { logs }: FolderNames): readonly string[] {
-    const replayed = [...logs].filter(([number]) => number >= firstLog).sort(([a], [b]) => a - b);
+  walFilesOf({ firstWal }: Manifest, { logs }: FolderNames): readonly string[] {
+    const replayed = [...logs].filter(([number]) => number >= firstWal).sort(([a], [b]) => a - b);
     return replayed.map(([, name]) => join(this.path, name));
   }
 }

@@ -5,7 +5,7 @@
  */
 import type { BindingIterator } from '../engine-binding.js';
 import type { EngineOp, KeyRange, Pair } from '../engine.js';
-import type { TablePlace } from './table-cursor.js';
+import type { TableFile } from './table-cursor.js';
 import { TableMerge } from './table-merge.js';
 
 /** Startup writes only a few keys. After this many writes, all reads go through the engine. */
@@ -20,18 +20,15 @@ const ENTRY_BYTES_MAX = 1024;
 const TABLE_BYTES_MIN = 64 * 1024;
 
 export class FreshTables {
-  readonly #list: () => Promise<readonly TablePlace[]>;
-  /**
-   * The table list, cached at first use. Tables are immutable, and later tables hold no unseen data from before the
-   * open.
-   */
-  #tables: Promise<readonly TablePlace[]> | undefined;
+  readonly #list: () => Promise<readonly TableFile[]>;
+  /** The table list, cached at first use. Tables are immutable, and later ones add only writes made since the open. */
+  #tables: Promise<readonly TableFile[]> | undefined;
   readonly #loadedValue: (stored: Buffer) => Buffer;
   /** The keys written since the engine was opened, or undefined once there are more than WRITTEN_KEYS_MAX. */
   #writtenKeys: Buffer[] | undefined = [];
 
   /** `list` returns the open engine's table files, or none if they do not hold all of its data. */
-  constructor(list: () => Promise<readonly TablePlace[]>, loadedValue: (stored: Buffer) => Buffer) {
+  constructor(list: () => Promise<readonly TableFile[]>, loadedValue: (stored: Buffer) => Buffer) {
     this.#list = list;
     this.#loadedValue = loadedValue;
   }

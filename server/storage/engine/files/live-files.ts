@@ -2,11 +2,11 @@
  * Reads a database that another thread has open, directly from its table files and its WAL. The engine keeps running
  * meanwhile, and may create and delete files.
  */
-import { ifThere } from '../../files.js';
+import { ifExists } from '../../files.js';
 import type { KeyRange } from '../engine.js';
-import { damagedFiles } from './corruption.js';
+import { corruptionError } from './corruption.js';
 import { EngineFolder } from './engine-folder.js';
-import { LogEntries, readLogEntries } from './wal-entries.js';
+import { WalEntrySource, readWalEntries } from './wal-entries.js';
 import type { Manifest } from './manifest.js';
 import { TableMerge } from './table-merge.js';
 
@@ -36,11 +36,11 @@ export async function openLiveFiles(options: LiveFilesOptions): Promise<readonly
     const readers = await openReaders(folder, manifest, options);
     const now = await folder.readLiveManifest();
     // If the first WAL number changed, a memtable flush may have deleted a WAL file before it was read.
-    if (readers !== undefined && now?.firstLog === manifest.firstLog) return readers;
+    if (readers !== undefined && now?.firstWal === manifest.firstWal) return readers;
     await closeAll(readers ?? []);
     manifest = now;
   }
-  throw damagedFiles(`the files in ${options.path} cannot be read while the engine is running`);
+  throw corruptionError(`the files in ${options.path} cannot be read while the engine is running`);
 }
 
 /** Returns undefined if the engine has deleted one of the files meanwhile. */
@@ -50,16 +50,16 @@ async function openReaders(
   { range, readers, loadedValue }: LiveFilesOptions,
 ): Promise<readonly TableMerge[] | undefined> {
   const names = await folder.names();
-  const tables = folder.placesOf(manifest, names);
+  const tables = folder.tableFilesOf(manifest, names);
   if (tables === undefined) return undefined;
   if (tables.length > TABLES_MAX)
-    throw damagedFiles(`${folder.path} has ${tables.length} tables, the limit is ${TABLES_MAX}`);
-  const logged = await ifThere(readLogEntries(folder.logsOf(manifest, names), range));
+    throw corruptionError(`${folder.path} has ${tables.length} tables, the limit is ${TABLES_MAX}`);
+  const logged = await ifExists(readWalEntries(folder.walFilesOf(manifest, names), range));
   if (logged === undefined) return undefined;
   const opened: TableMerge[] = [];
   for (let reader = 0; reader < readers; reader += 1) {
     const merge = await TableMerge.open(tables, range, loadedValue, {
-      others: [new LogEntries(logged)],
+      others: [new WalEntrySource(logged)],
       isReused: true,
     });
     if (merge === undefined) {

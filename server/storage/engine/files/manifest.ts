@@ -2,8 +2,8 @@
  * Parses the MANIFEST of LevelDB and RocksDB: a log of edits that lists the table files and the first WAL to replay.
  */
 import { WireReader } from '../../../lib/wire-reader.js';
-import { damagedFile } from './corruption.js';
-import { readLogRecords } from './wal-records.js';
+import { corruptFile } from './corruption.js';
+import { readWalRecords } from './wal-records.js';
 
 export interface Table {
   readonly size: number;
@@ -15,9 +15,9 @@ export interface Manifest {
   /** The live tables, by file number. */
   readonly tables: ReadonlyMap<number, Table>;
   /** The number of the first WAL file to replay. That file may not exist. */
-  readonly firstLog: number;
+  readonly firstWal: number;
   /** Every operation up to this sequence number is in a table or in a WAL file that is replayed. */
-  readonly lastWrite: number;
+  readonly lastSequence: number;
   /** Set if a crash left the last edit incomplete. */
   readonly tornTail: TornTail | undefined;
 }
@@ -32,8 +32,8 @@ export interface TornTail {
 
 interface Draft {
   readonly tables: Map<number, Table>;
-  firstLog: number;
-  lastWrite: number | undefined;
+  firstWal: number;
+  lastSequence: number | undefined;
 }
 
 /** The field tags of a VersionEdit. Only RocksDB uses those from 100 on. */
@@ -58,19 +58,19 @@ const LAST_DETAIL = 1;
 
 /** Reads a manifest, ignoring a torn last edit, which never took effect. Rejects with EngineError CORRUPTION. */
 export async function readManifest(path: string): Promise<Manifest> {
-  const draft: Draft = { tables: new Map(), firstLog: 0, lastWrite: undefined };
+  const draft: Draft = { tables: new Map(), firstWal: 0, lastSequence: undefined };
   let tornAt: number | undefined;
-  const size = await readLogRecords(path, Infinity, (record) => {
-    if (record.isGap && !record.isTorn) throw damagedFile(path, tornAt ?? record.at);
+  const size = await readWalRecords(path, Infinity, (record) => {
+    if (record.isGap && !record.isTorn) throw corruptFile(path, tornAt ?? record.at);
     // A torn edit can leave a gap in each of its blocks. But a later edit proves that it was fsynced, so then the gap
     // is corruption.
-    if (tornAt !== undefined && (!record.isGap || record.begunAt !== undefined)) throw damagedFile(path, tornAt);
+    if (tornAt !== undefined && (!record.isGap || record.begunAt !== undefined)) throw corruptFile(path, tornAt);
     if (record.isGap) tornAt ??= record.begunAt ?? record.at;
-    else if (!takeEdit(draft, record.payload)) throw damagedFile(path, record.at);
+    else if (!takeEdit(draft, record.payload)) throw corruptFile(path, record.at);
   });
-  const { tables, firstLog, lastWrite } = draft;
-  if (lastWrite === undefined) throw damagedFile(path, tornAt ?? size);
-  return { tables, firstLog, lastWrite, tornTail: tornAt === undefined ? undefined : { path, at: tornAt, size } };
+  const { tables, firstWal, lastSequence } = draft;
+  if (lastSequence === undefined) throw corruptFile(path, tornAt ?? size);
+  return { tables, firstWal, lastSequence, tornTail: tornAt === undefined ? undefined : { path, at: tornAt, size } };
 }
 
 function takeEdit(draft: Draft, bytes: Buffer): boolean {
@@ -87,10 +87,10 @@ function takeField(draft: Draft, edit: WireReader): boolean {
       edit.bytes();
       return true;
     case field.logNumber:
-      draft.firstLog = edit.varint();
+      draft.firstWal = edit.varint();
       return true;
     case field.lastSequence:
-      draft.lastWrite = edit.varint();
+      draft.lastSequence = edit.varint();
       return true;
     case field.compactPointer:
       edit.varint();

@@ -10,7 +10,7 @@ import { closeSync, constants, fdatasyncSync, openSync, writeSync } from 'node:f
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { ifThere } from '../../files.js';
+import { ifExists } from '../../files.js';
 
 const FILE = 'synced';
 /** Replaces the space after the sequence number if the next write failed. */
@@ -55,7 +55,7 @@ export class SyncMark {
  * first mark. A corrupt mark counts as missing, because it holds no data that is not also in the WAL.
  */
 export async function readSyncMark(folder: string): Promise<Synced | undefined> {
-  const text = await ifThere(readFile(join(folder, FILE), 'latin1'));
+  const text = await ifExists(readFile(join(folder, FILE), 'latin1'));
   const [, digits, end] = TEXT.exec(text ?? '') ?? [];
   const synced = { operation: Number(digits), isLast: end === LAST };
   return text === textOf(synced) ? synced : undefined;

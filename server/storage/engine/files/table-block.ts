@@ -5,7 +5,7 @@ import { malformedBlock } from './corruption.js';
 import type { FileWindow } from './file-window.js';
 import { uncompress } from './snappy.js';
 import { entriesEnd } from './table-entries.js';
-import type { BlockPlace, TableFooter } from './table-footer.js';
+import type { BlockHandle, TableFooter } from './table-footer.js';
 
 /** Each block ends with a 1-byte compression type and a 4-byte checksum. */
 export const TRAILER_BYTES = 5;
@@ -14,7 +14,7 @@ const COMPRESSED = 1;
 const EXPANSION_MAX = 22;
 
 /** Returns a block with its trailer, or undefined if it is corrupt. The buffer is valid until the file's next read. */
-export async function readBlock(file: FileWindow, { at, size }: BlockPlace): Promise<Buffer | undefined> {
+export async function readBlock(file: FileWindow, { at, size }: BlockHandle): Promise<Buffer | undefined> {
   // The footer has no checksum, so a corrupt size must not reach the allocation.
   if (at + size + TRAILER_BYTES > file.size) return undefined;
   const bytes = await file.from(at, size + TRAILER_BYTES);
@@ -40,7 +40,7 @@ export function contentOf(block: Buffer, allocate: (bytes: number) => Buffer): B
 export interface IndexEntry {
   /** An upper bound on the keys in the block. */
   readonly lastKey: Buffer;
-  readonly place: BlockPlace;
+  readonly handle: BlockHandle;
 }
 
 /** Returns the index entries of the table's data blocks in order, or undefined if the index block is corrupt. */
@@ -66,8 +66,8 @@ function* indexEntries(index: Buffer, hasLengths: boolean): Generator<IndexEntry
     const keyBytes = reader.varint();
     if (hasLengths) reader.varint();
     const lastKey = reader.next(keyBytes);
-    const place = { at: reader.varint(), size: reader.varint() };
+    const handle = { at: reader.varint(), size: reader.varint() };
     if (reader.hasFailed) throw malformedBlock('an index entry is truncated');
-    yield { lastKey, place };
+    yield { lastKey, handle };
   }
 }

@@ -1,7 +1,7 @@
 /** Reads the entries of one table file in key order, several blocks at a time. */
 import type { KeyRange } from '../engine.js';
 import type { BlockMemory } from './block-memory.js';
-import { damagedFile, readFailure } from './corruption.js';
+import { corruptFile, readFailure } from './corruption.js';
 import { FileWindow } from './file-window.js';
 import type { Table } from './manifest.js';
 import { contentOf, type IndexEntry, readBlock, readIndex } from './table-block.js';
@@ -11,7 +11,7 @@ import { readFooter } from './table-footer.js';
 /** The size of the read buffer, and roughly the on-disk size of the blocks that one `next` call reads. */
 const WINDOW_BYTES = 64 * 1024;
 
-export interface TablePlace extends Table {
+export interface TableFile extends Table {
   readonly path: string;
 }
 
@@ -30,7 +30,7 @@ export class TableCursor {
   #index: Iterator<IndexEntry> | undefined;
   #isAtEnd = false;
 
-  private constructor({ path, firstKey }: TablePlace, range: KeyRange, memory: BlockMemory, file: FileWindow) {
+  private constructor({ path, firstKey }: TableFile, range: KeyRange, memory: BlockMemory, file: FileWindow) {
     this.firstKey = firstKey;
     this.#path = path;
     this.#range = range;
@@ -39,7 +39,7 @@ export class TableCursor {
   }
 
   /** Opens a cursor over the keys in `range`. It keeps working if the engine deletes the file afterwards. */
-  static async open(table: TablePlace, range: KeyRange, memory: BlockMemory): Promise<TableCursor> {
+  static async open(table: TableFile, range: KeyRange, memory: BlockMemory): Promise<TableCursor> {
     return new TableCursor(table, range, memory, await FileWindow.open(table.path, WINDOW_BYTES));
   }
 
@@ -61,7 +61,7 @@ export class TableCursor {
   async #next(): Promise<readonly TableEntry[]> {
     this.#index ??= await this.#openIndex();
     // Keep the newest buffer, which has space for more blocks.
-    this.#memory.giveBack(this.#pieces.splice(0, this.#pieces.length - 1));
+    this.#memory.release(this.#pieces.splice(0, this.#pieces.length - 1));
     for (;;) {
       const blocks = await this.#nextBlocks(this.#index);
       if (blocks.length === 0) return [];
@@ -74,9 +74,9 @@ export class TableCursor {
 
   async #openIndex(): Promise<Iterator<IndexEntry>> {
     const footer = await readFooter(this.#file);
-    if (typeof footer === 'number') throw damagedFile(this.#path, footer);
+    if (typeof footer === 'number') throw corruptFile(this.#path, footer);
     const index = await readIndex(this.#file, footer);
-    if (index === undefined) throw damagedFile(this.#path, footer.index.at);
+    if (index === undefined) throw corruptFile(this.#path, footer.index.at);
     return index[Symbol.iterator]();
   }
 
@@ -86,11 +86,11 @@ export class TableCursor {
       const next = index.next();
       this.#isAtEnd = next.done === true;
       if (next.done === true || next.value.lastKey.compare(this.#range.gte) < 0) continue;
-      const { place } = next.value;
-      const block = await readBlock(this.#file, place);
-      if (block === undefined) throw damagedFile(this.#path, place.at);
+      const { handle } = next.value;
+      const block = await readBlock(this.#file, handle);
+      if (block === undefined) throw corruptFile(this.#path, handle.at);
       blocks.push(contentOf(block, (size) => this.#allocate(size)));
-      bytes += place.size;
+      bytes += handle.size;
     }
     return blocks;
   }

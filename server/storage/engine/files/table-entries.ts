@@ -18,16 +18,16 @@ const OPERATION_BYTES = 8;
 const NUMBER_BYTES = 6;
 export const PUT = 1;
 /** A block ends with its restart points (offsets of uncompressed keys) and their count, each of this size. */
-const PLACE_BYTES = 4;
+const RESTART_BYTES = 4;
 /** Decoded keys share buffers of this size, because one allocation per key would cost more than the reading. */
 const MEMORY_BYTES = 64 * 1024;
 
 /** Returns the offset at which the entries of a data or index block end and its restart points begin. */
 export function entriesEnd(block: Buffer): number {
-  if (block.length < PLACE_BYTES) throw malformedBlock(`it has only ${block.length} bytes`);
-  const places = block.readUInt32LE(block.length - PLACE_BYTES);
-  const end = block.length - PLACE_BYTES * (places + 1);
-  if (end < 0) throw malformedBlock(`${block.length} bytes cannot hold ${places} restart points`);
+  if (block.length < RESTART_BYTES) throw malformedBlock(`it has only ${block.length} bytes`);
+  const restarts = block.readUInt32LE(block.length - RESTART_BYTES);
+  const end = block.length - RESTART_BYTES * (restarts + 1);
+  if (end < 0) throw malformedBlock(`${block.length} bytes cannot hold ${restarts} restart points`);
   return end;
 }
 

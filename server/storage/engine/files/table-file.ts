@@ -8,29 +8,29 @@ import { CRC_START, crcWith } from '../../../lib/crc.js';
 import { CRC32C, storedCrc } from './crc32c.js';
 import { FileWindow } from './file-window.js';
 import { readBlock, readIndex, TRAILER_BYTES } from './table-block.js';
-import { type BlockPlace, readFooter, type TableFooter } from './table-footer.js';
+import { type BlockHandle, readFooter, type TableFooter } from './table-footer.js';
 
 /** The bindings support only two compression types: 0 (none) and 1 (Snappy). */
 const TYPE_MAX = 1;
 
 /** Returns the offset of the first corruption in a table file, or undefined if the file is intact. */
-export function damageInTable(path: string, pause?: Pause): Promise<number | undefined> {
+export function findCorruptionInTable(path: string, pause?: Pause): Promise<number | undefined> {
   const search = async (file: FileWindow): Promise<number | undefined> => {
     const footer = await readFooter(file);
     const end = typeof footer === 'number' ? footer : footer.at;
-    const walk = new BlockWalk(file, end, typeof footer === 'number' ? [] : await placesIn(file, footer));
-    const damagedAt = await walk.run();
-    if (damagedAt !== undefined) return damagedAt;
-    const isBlock = ({ at, size }: BlockPlace): boolean => walk.blocks.get(at) === size;
+    const walk = new BlockWalk(file, end, typeof footer === 'number' ? [] : await blockHandlesIn(file, footer));
+    const corruptAt = await walk.run();
+    if (corruptAt !== undefined) return corruptAt;
+    const isBlock = ({ at, size }: BlockHandle): boolean => walk.blocks.get(at) === size;
     return typeof footer !== 'number' && isBlock(footer.metaIndex) && isBlock(footer.index) ? undefined : end;
   };
   return FileWindow.over(path, search, pause);
 }
 
 /** Returns the handles of the data blocks and the index block, or none if the index is corrupt. */
-async function placesIn(file: FileWindow, footer: TableFooter): Promise<readonly BlockPlace[]> {
+async function blockHandlesIn(file: FileWindow, footer: TableFooter): Promise<readonly BlockHandle[]> {
   const index = await readIndex(file, footer);
-  return index === undefined ? [] : [...Array.from(index, ({ place }) => place), footer.index];
+  return index === undefined ? [] : [...Array.from(index, ({ handle }) => handle), footer.index];
 }
 
 class BlockWalk {
@@ -42,7 +42,7 @@ class BlockWalk {
   readonly #sizes: ReadonlyMap<number, number>;
 
   /** `end` is the offset of the footer. */
-  constructor(file: FileWindow, end: number, known: readonly BlockPlace[]) {
+  constructor(file: FileWindow, end: number, known: readonly BlockHandle[]) {
     this.#file = file;
     this.#end = end;
     this.#sizes = new Map(known.map(({ at, size }) => [at, size]));
@@ -57,7 +57,7 @@ class BlockWalk {
     while (start < this.#end) {
       let end = (await this.#endByIndex(start)) ?? (await this.#endOf(start, start));
       if (end === undefined) {
-        // One offset in 2^32 matches the checksum by chance, so the previous block may really end later.
+        // One offset in 2^32 matches the checksum accidentally, so the previous block may really end later.
         end = last === undefined ? undefined : await this.#endOf(last, start);
         if (end === undefined || last === undefined) return start;
         start = last;

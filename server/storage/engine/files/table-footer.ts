@@ -2,11 +2,11 @@
 import { WireReader } from '../../../lib/wire-reader.js';
 import type { FileWindow } from './file-window.js';
 
-const PLACES_BYTES = 40;
+const HANDLES_BYTES = 40;
 const MAGIC_BYTES = 8;
 const FOOTER_BYTES_MAX = 53;
 
-export interface BlockPlace {
+export interface BlockHandle {
   readonly at: number;
   /** The size of the block without its trailer. */
   readonly size: number;
@@ -15,8 +15,8 @@ export interface BlockPlace {
 export interface TableFooter {
   /** The offset of the footer in the file. */
   readonly at: number;
-  readonly metaIndex: BlockPlace;
-  readonly index: BlockPlace;
+  readonly metaIndex: BlockHandle;
+  readonly index: BlockHandle;
   /** Whether index entries include the length of their value, as in LevelDB's format. */
   readonly hasLengths: boolean;
 }
@@ -40,16 +40,16 @@ export async function readFooter(file: FileWindow): Promise<TableFooter | number
   const kind = KINDS.get(end.toString('hex', Math.max(0, end.length - MAGIC_BYTES)));
   if (kind === undefined) return Math.max(0, file.size - MAGIC_BYTES);
   const { before, after, hasLengths } = kind;
-  const size = before.length + PLACES_BYTES + after.length + MAGIC_BYTES;
+  const size = before.length + HANDLES_BYTES + after.length + MAGIC_BYTES;
   const at = Math.max(0, file.size - size);
   if (end.length < size) return at;
   const bytes = end.subarray(-size);
-  const reader = new WireReader(bytes.subarray(before.length, before.length + PLACES_BYTES));
+  const reader = new WireReader(bytes.subarray(before.length, before.length + HANDLES_BYTES));
   const metaIndex = { at: reader.varint(), size: reader.varint() };
   const index = { at: reader.varint(), size: reader.varint() };
-  const places = bytes.subarray(before.length, before.length + reader.position);
-  const padding = Buffer.alloc(PLACES_BYTES - reader.position);
-  const isWritten = bytes.subarray(0, -MAGIC_BYTES).equals(Buffer.concat([before, places, padding, after]));
+  const handles = bytes.subarray(before.length, before.length + reader.position);
+  const padding = Buffer.alloc(HANDLES_BYTES - reader.position);
+  const isWritten = bytes.subarray(0, -MAGIC_BYTES).equals(Buffer.concat([before, handles, padding, after]));
   const isIntact = isWritten && reader.isAt(reader.position);
   return isIntact ? { at, metaIndex, index, hasLengths } : at;
 }

@@ -3,7 +3,7 @@ import { isMissing } from '../../files.js';
 import type { BindingIterator } from '../engine-binding.js';
 import { engineLimits, type KeyRange, type Pair } from '../engine.js';
 import { BlockMemory } from './block-memory.js';
-import { TableCursor, type TablePlace } from './table-cursor.js';
+import { TableCursor, type TableFile } from './table-cursor.js';
 import type { TableEntry } from './table-entries.js';
 
 /** An input of the merge: entries in key order, at most one per key. */
@@ -19,7 +19,7 @@ interface Run {
   readonly cursor: EntrySource;
   entries: readonly TableEntry[];
   /** The index of the next entry in `entries`. At the end of the array, more must be read from the cursor. */
-  place: number;
+  position: number;
   /** A lower bound on the keys that this run has yet to return. */
   key: Buffer;
 }
@@ -41,7 +41,7 @@ export class TableMerge implements BindingIterator {
   private constructor(cursors: readonly EntrySource[], loadedValue: (stored: Buffer) => Buffer, memory: BlockMemory) {
     this.#loadedValue = loadedValue;
     this.#memory = memory;
-    this.#runs = cursors.map((cursor) => ({ cursor, entries: [], place: 0, key: cursor.firstKey }));
+    this.#runs = cursors.map((cursor) => ({ cursor, entries: [], position: 0, key: cursor.firstKey }));
   }
 
   /**
@@ -49,7 +49,7 @@ export class TableMerge implements BindingIterator {
    * has already deleted one.
    */
   static async open(
-    tables: readonly TablePlace[],
+    tables: readonly TableFile[],
     range: KeyRange,
     loadedValue: (stored: Buffer) => Buffer,
     { others = [], isReused = false }: MergeOptions = {},
@@ -71,11 +71,11 @@ export class TableMerge implements BindingIterator {
   async next(maxEntries: number): Promise<readonly Pair[]> {
     const pairs: Pair[] = [];
     let bytes = 0;
-    this.#memory.beginAnswer();
+    this.#memory.beginPage();
     while (pairs.length < maxEntries && bytes < engineLimits.iterateBytesTarget) {
       const [run, following] = this.#runs.sort(inOrder);
       if (run === undefined) break;
-      if (run.place === run.entries.length) await this.#readOn(run);
+      if (run.position === run.entries.length) await this.#refill(run);
       else
         bytes += this.#take(run, following?.key, pairs, {
           entries: maxEntries,
@@ -89,9 +89,9 @@ export class TableMerge implements BindingIterator {
     await Promise.all(this.#runs.map(({ cursor }) => cursor.close()));
   }
 
-  async #readOn(run: Run): Promise<void> {
+  async #refill(run: Run): Promise<void> {
     run.entries = await run.cursor.next();
-    run.place = 0;
+    run.position = 0;
     run.key = run.entries[0]?.key ?? run.key;
     if (run.entries.length > 0) return;
     this.#runs.splice(this.#runs.indexOf(run), 1);
@@ -107,11 +107,11 @@ export class TableMerge implements BindingIterator {
   ): number {
     const { entries } = run;
     const isAllBefore = limit === undefined || (entries.at(-1) as TableEntry).key.compare(limit) < 0;
-    const first = run.place;
+    const first = run.position;
     let bytes = 0;
-    for (; run.place < entries.length && pairs.length < most.entries && bytes < most.bytes; run.place += 1) {
-      const { key, value } = entries[run.place] as TableEntry;
-      if (run.place === first) {
+    for (; run.position < entries.length && pairs.length < most.entries && bytes < most.bytes; run.position += 1) {
+      const { key, value } = entries[run.position] as TableEntry;
+      if (run.position === first) {
         // Skip the entry if a newer version of this key came from another source.
         if (this.#lastKey?.equals(key) === true) continue;
       } else if (!isAllBefore && key.compare(limit) >= 0) break;
@@ -119,8 +119,8 @@ export class TableMerge implements BindingIterator {
       pairs.push([key, this.#loadedValue(value)]);
       bytes += key.length + value.length;
     }
-    this.#lastKey = entries[run.place - 1]?.key;
-    run.key = entries[run.place]?.key ?? run.key;
+    this.#lastKey = entries[run.position - 1]?.key;
+    run.key = entries[run.position]?.key ?? run.key;
     return bytes;
   }
 }
@@ -130,6 +130,6 @@ function inOrder(a: Run, b: Run): number {
   return a.key.compare(b.key) || newestOf(b) - newestOf(a);
 }
 
-function newestOf({ entries, place }: Run): number {
-  return entries[place]?.operation ?? Infinity;
+function newestOf({ entries, position }: Run): number {
+  return entries[position]?.operation ?? Infinity;
 }

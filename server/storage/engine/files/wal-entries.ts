@@ -5,9 +5,9 @@
  */
 import { WireReader } from '../../../lib/wire-reader.js';
 import type { KeyRange } from '../engine.js';
-import { damagedFile } from './corruption.js';
+import { corruptFile } from './corruption.js';
 import { HEADER_BYTES, readHeader } from './wal-sequence.js';
-import { readLogRecords } from './wal-records.js';
+import { readWalRecords } from './wal-records.js';
 import type { EntrySource } from './table-merge.js';
 import { PUT, type TableEntry } from './table-entries.js';
 
@@ -16,19 +16,19 @@ const DELETE = 0;
 const SLICE_ENTRIES = 1_000;
 
 /** Returns the newest entry of each key in `range`, sorted by key. Rejects with EngineError CORRUPTION. */
-export async function readLogEntries(logs: readonly string[], range: KeyRange): Promise<LoggedEntries> {
-  const found = new LoggedEntries();
+export async function readWalEntries(logs: readonly string[], range: KeyRange): Promise<WalIndex> {
+  const found = new WalIndex();
   let next: number | undefined;
   for (const log of logs) {
-    await readLogRecords(log, Infinity, (record) => {
+    await readWalRecords(log, Infinity, (record) => {
       // A torn record may be the write in progress. If it is not the last one, the sequence numbers reveal the loss.
       if (record.isGap && record.isTorn) return;
-      if (record.isGap) throw damagedFile(log, record.at);
+      if (record.isGap) throw corruptFile(log, record.at);
       const { at, payload } = record;
       const header = readHeader(payload);
-      if (header === undefined || header.first !== (next ?? header.first)) throw damagedFile(log, at);
+      if (header === undefined || header.first !== (next ?? header.first)) throw corruptFile(log, at);
       next = header.first + header.operations;
-      if (!found.takeWrite(payload, header.first, next, range)) throw damagedFile(log, at);
+      if (!found.takeWrite(payload, header.first, next, range)) throw corruptFile(log, at);
     });
   }
   found.end();
@@ -39,9 +39,9 @@ export async function readLogEntries(logs: readonly string[], range: KeyRange): 
 const FIELDS = 6;
 const [WRITE, KEY, KEY_END, VALUE, VALUE_END, OPERATION] = [0, 1, 2, 3, 4, 5];
 /** The value offset of a deleted key. */
-const NOWHERE = -1;
+const DELETED = -1;
 
-export class LoggedEntries {
+export class WalIndex {
   readonly #writes: Buffer[] = [];
   /** FIELDS numbers per entry, in WAL order. */
   readonly #fields: number[] = [];
@@ -62,7 +62,7 @@ export class LoggedEntries {
       const keyEnd = reader.position;
       const valueBytes = isPut ? reader.bytes().length : 0;
       if (key.compare(gte) < 0 || key.compare(lt) >= 0) continue;
-      const value = isPut ? reader.position - valueBytes : NOWHERE;
+      const value = isPut ? reader.position - valueBytes : DELETED;
       this.#fields.push(this.#writes.length, keyEnd - key.length, keyEnd, value, reader.position, operation);
     }
     // Copy the payload, because the next record may overwrite its buffer.
@@ -84,7 +84,7 @@ export class LoggedEntries {
       const value = this.#field(place, VALUE);
       return {
         key: write.subarray(this.#field(place, KEY), this.#field(place, KEY_END)),
-        value: value === NOWHERE ? undefined : write.subarray(value, this.#field(place, VALUE_END)),
+        value: value === DELETED ? undefined : write.subarray(value, this.#field(place, VALUE_END)),
         operation: this.#field(place, OPERATION),
       };
     });
@@ -104,12 +104,12 @@ export class LoggedEntries {
   }
 }
 
-export class LogEntries implements EntrySource {
+export class WalEntrySource implements EntrySource {
   readonly firstKey: Buffer;
-  readonly #entries: LoggedEntries;
+  readonly #entries: WalIndex;
   #next = 0;
 
-  constructor(entries: LoggedEntries) {
+  constructor(entries: WalIndex) {
     this.#entries = entries;
     this.firstKey = entries.slice(0, 1)[0]?.key ?? Buffer.alloc(0);
   }

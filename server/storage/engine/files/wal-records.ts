@@ -13,21 +13,21 @@ const HEADER_BYTES = 7;
 const SECTOR_BYTES = 512;
 
 /** Fragment types; 3 is a middle fragment. RocksDB's types for recycled WAL files do not occur, as recycling is off. */
-const WHOLE = 1;
+const FULL = 1;
 const FIRST = 2;
 const LAST = 4;
 
-export interface LogRecord {
+export interface WalRecord {
   readonly isGap: false;
   /** The offset of the record in the file. */
   readonly at: number;
   /** The record's payload, or at least the requested prefix of it. Valid until the next record. */
   readonly payload: Buffer;
   /** Whether the record follows a gap in the same block, so that the engine skips it. */
-  readonly isPassedOver: boolean;
+  readonly isSkipped: boolean;
 }
 
-export interface LogGap {
+export interface WalGap {
   readonly isGap: true;
   readonly at: number;
   /**
@@ -39,44 +39,45 @@ export interface LogGap {
   readonly begunAt?: number | undefined;
 }
 
-type Visit = (record: LogRecord | LogGap) => void;
+type Visit = (record: WalRecord | WalGap) => void;
 
 /** Calls `visit` for each gap and record, with at least `payloadBytes` of the payload. Returns the file size. */
-export function readLogRecords(path: string, payloadBytes: number, visit: Visit): Promise<number> {
+export function readWalRecords(path: string, payloadBytes: number, visit: Visit): Promise<number> {
   return FileWindow.over(path, async (file) => {
     const records = new RecordReader(payloadBytes, visit);
     for (let at = 0; at < file.size; at += BLOCK_BYTES) {
       const block = (await file.from(at, BLOCK_BYTES)).subarray(0, BLOCK_BYTES);
-      for (const piece of readPieces(block, at + block.length >= file.size)) records.take(piece, at + piece.at);
+      for (const fragment of readFragments(block, at + block.length >= file.size))
+        records.take(fragment, at + fragment.at);
     }
     records.end(file.size);
     return file.size;
   });
 }
 
-interface Piece {
+interface Fragment {
   readonly isGap: false;
   /** The offset of the fragment in its block. */
   readonly at: number;
   readonly type: number;
   readonly data: Buffer;
-  readonly isPassedOver: boolean;
+  readonly isSkipped: boolean;
 }
 
 /** A record whose last fragment has not been read yet. */
-interface Begun {
+interface PartialRecord {
   readonly at: number;
   /** Copies of the fragments so far, because reading the next fragment may overwrite the file buffer. */
   readonly data: Buffer[];
   bytes: number;
-  isPassedOver: boolean;
+  isSkipped: boolean;
 }
 
 /** Assembles fragments into records. */
 class RecordReader {
   readonly #payloadBytes: number;
   readonly #visit: Visit;
-  #begun: Begun | undefined;
+  #begun: PartialRecord | undefined;
   #isBehindGap = false;
 
   constructor(payloadBytes: number, visit: Visit) {
@@ -84,9 +85,9 @@ class RecordReader {
     this.#visit = visit;
   }
 
-  take(piece: Piece | LogGap, at: number): void {
-    if (piece.isGap) return this.#gap(at, piece.isTorn);
-    const isBeginning = piece.type === WHOLE || piece.type === FIRST;
+  take(fragment: Fragment | WalGap, at: number): void {
+    if (fragment.isGap) return this.#gap(at, fragment.isTorn);
+    const isBeginning = fragment.type === FULL || fragment.type === FIRST;
     if (isBeginning === (this.#begun !== undefined)) {
       // Fragments right after a gap belong to that gap. No crash can cause any other unmatched fragment, so it is
       // corruption.
@@ -94,16 +95,16 @@ class RecordReader {
       if (!isBeginning) return;
     }
     this.#isBehindGap = false;
-    const { data: payload, isPassedOver } = piece;
-    if (piece.type === WHOLE) return this.#visit({ isGap: false, at, payload, isPassedOver });
-    const begun = (this.#begun ??= { at, data: [], bytes: 0, isPassedOver: false });
-    begun.isPassedOver ||= isPassedOver;
+    const { data: payload, isSkipped } = fragment;
+    if (fragment.type === FULL) return this.#visit({ isGap: false, at, payload, isSkipped });
+    const begun = (this.#begun ??= { at, data: [], bytes: 0, isSkipped: false });
+    begun.isSkipped ||= isSkipped;
     const wanted = payload.subarray(0, this.#payloadBytes - begun.bytes);
     if (wanted.length > 0) begun.data.push(Buffer.from(wanted));
     begun.bytes += wanted.length;
-    if (piece.type !== LAST) return;
+    if (fragment.type !== LAST) return;
     this.#begun = undefined;
-    const whole = { isGap: false, at: begun.at, isPassedOver: begun.isPassedOver } as const;
+    const whole = { isGap: false, at: begun.at, isSkipped: begun.isSkipped } as const;
     this.#visit({ ...whole, payload: Buffer.concat(begun.data, begun.bytes) });
   }
 
@@ -120,17 +121,17 @@ class RecordReader {
 }
 
 /** Yields the fragments and gaps of one block. `isLast` is true for the last block of the file. */
-function* readPieces(block: Buffer, isLast: boolean): Generator<Piece | LogGap> {
-  let isPassedOver = false;
+function* readFragments(block: Buffer, isLast: boolean): Generator<Fragment | WalGap> {
+  let isSkipped = false;
   let at = 0;
   while (at + HEADER_BYTES <= block.length) {
-    const end = endOfPiece(block, at);
+    const end = endOfFragment(block, at);
     if (end === undefined) {
       yield { isGap: true, at, isTorn: isTorn(block, at, isLast) };
-      isPassedOver = true;
-      at = nextPiece(block, at);
+      isSkipped = true;
+      at = nextFragment(block, at);
     } else {
-      yield { isGap: false, at, type: block[at + 6] ?? 0, data: block.subarray(at + HEADER_BYTES, end), isPassedOver };
+      yield { isGap: false, at, type: block[at + 6] ?? 0, data: block.subarray(at + HEADER_BYTES, end), isSkipped };
       at = end;
     }
   }
@@ -139,10 +140,10 @@ function* readPieces(block: Buffer, isLast: boolean): Generator<Piece | LogGap> 
 }
 
 /** Returns the end of the fragment at offset `at`, or undefined if no valid fragment starts there. */
-function endOfPiece(block: Buffer, at: number): number | undefined {
+function endOfFragment(block: Buffer, at: number): number | undefined {
   const type = block[at + 6] ?? 0;
   const end = at + HEADER_BYTES + block.readUInt16LE(at + 4);
-  return type >= WHOLE && type <= LAST && end <= block.length && isIntact(block, at, end) ? end : undefined;
+  return type >= FULL && type <= LAST && end <= block.length && isIntact(block, at, end) ? end : undefined;
 }
 
 function isIntact(block: Buffer, at: number, end: number): boolean {
@@ -150,9 +151,9 @@ function isIntact(block: Buffer, at: number, end: number): boolean {
 }
 
 /** Scans for the next valid fragment byte by byte, because the length of a corrupt fragment cannot be trusted. */
-function nextPiece(block: Buffer, after: number): number {
+function nextFragment(block: Buffer, after: number): number {
   for (let at = after + 1; at + HEADER_BYTES <= block.length; at += 1) {
-    if (endOfPiece(block, at) !== undefined) return at;
+    if (endOfFragment(block, at) !== undefined) return at;
   }
   return block.length;
 }
@@ -164,7 +165,7 @@ function isTorn(block: Buffer, at: number, isLast: boolean): boolean {
   if (isLast && end > block.length) return true;
   for (let from = at; from < Math.min(end, block.length); ) {
     const sectorEnd = Math.min(from + SECTOR_BYTES - (from % SECTOR_BYTES), block.length);
-    // Only the fragment's own bytes are tested in its first sector, and that may be a single byte.
+    // A zeroed sector was never written. The fragment may have only one byte in its first or last sector.
     if (isZero(block.subarray(from, sectorEnd))) return true;
     from = sectorEnd;
   }

@@ -1,12 +1,12 @@
 /**
  * Checks that the sequence numbers in an engine's WAL files have no gaps, since a gap means a lost write. One gap is
  * harmless: a power failure may lose an unsynced write while the next write reaches the disk. That next write repeats
- * the lost operations and carries a marker that says so (see write-queue.ts). After a failed write, the WAL may end
+ * the lost operations and carries a marker with their count (see write-queue.ts). After a failed write, the WAL may end
  * with arbitrary bytes (see sync-mark.ts).
  */
 import type { EngineOp } from '../engine.js';
-import { damagedFile, damagedFiles } from './corruption.js';
-import { type LogRecord, readLogRecords } from './wal-records.js';
+import { corruptFile, corruptionError } from './corruption.js';
+import { type WalRecord, readWalRecords } from './wal-records.js';
 
 /** A write batch starts with its first sequence number (8 bytes) and its operation count (4 bytes). */
 const COUNT_AT = 8;
@@ -29,7 +29,7 @@ const REPEATED_PREFIX = Buffer.from([0, REPEATED_KEY.length, ...REPEATED_KEY.sub
 const REPEATED_START = HEADER_BYTES + REPEATED_PREFIX.length;
 const REPEATED_END = REPEATED_START + 4;
 
-/** Returns the marker that says that the next `operations` operations of this write were written before. */
+/** Returns the marker for a write whose next `operations` operations repeat an earlier, unsynced write. */
 export function repeatedOp(operations: number): EngineOp {
   const key = Buffer.from(REPEATED_KEY);
   key.writeUInt32BE(operations, REPEATED_AT);
@@ -41,7 +41,7 @@ function repeatedIn(write: Buffer): number {
   return isThere ? write.readUInt32BE(REPEATED_START) : 0;
 }
 
-export class LogChain {
+export class WalSequence {
   /** The last sequence number that the engine will recover. */
   #end: number;
   #gap: { readonly file: string; readonly at: number } | undefined;
@@ -53,8 +53,8 @@ export class LogChain {
   #isOver = false;
 
   /** `lastSequence` comes from the manifest. `last` comes from the sync mark, if it records a failed write. */
-  constructor(lastWrite: number, last = Infinity) {
-    this.#end = lastWrite;
+  constructor(lastSequence: number, last = Infinity) {
+    this.#end = lastSequence;
     this.#last = last;
   }
 
@@ -64,25 +64,25 @@ export class LogChain {
 
   /** Checks one WAL file. Call it for each file in order. Rejects with EngineError CORRUPTION. */
   async follow(file: string): Promise<void> {
-    const size = await readLogRecords(file, REPEATED_END, (record) => {
+    const size = await readWalRecords(file, REPEATED_END, (record) => {
       const { at } = record;
       this.#isOver ||= record.isGap && this.#end >= this.#last;
       if (this.#isOver) return;
       if (!record.isGap) return this.#take(file, record);
-      if (!record.isTorn) throw damagedFile(file, at);
+      if (!record.isTorn) throw corruptFile(file, at);
       this.#gap ??= { file, at };
     });
     this.#fileEnd = { file, at: size };
   }
 
-  #take(file: string, { at, payload, isPassedOver }: LogRecord): void {
+  #take(file: string, { at, payload, isSkipped }: WalRecord): void {
     const header = readHeader(payload);
-    if (header === undefined) throw damagedFile(file, at);
+    if (header === undefined) throw corruptFile(file, at);
     const { first, operations } = header;
     const lost = Math.max(first - this.#end - 1, this.#gap === undefined ? 0 : 1);
-    if (lost > repeatedIn(payload)) throw this.#damage(`writes are missing before byte ${at} of ${file}`);
+    if (lost > repeatedIn(payload)) throw this.#corruptionError(`writes are missing before byte ${at} of ${file}`);
     // The engine skips this record, and resumes in the next block.
-    if (isPassedOver) return;
+    if (isSkipped) return;
     this.#end = first + operations - 1;
     this.#gap = undefined;
   }
@@ -91,10 +91,10 @@ export class LogChain {
   checkEnd(synced: number): void {
     if (this.#end >= synced) return;
     const { file, at } = this.#fileEnd ?? { file: 'the log', at: 0 };
-    throw this.#damage(`writes are missing at the end of ${file}, which has ${at} bytes`);
+    throw this.#corruptionError(`writes are missing at the end of ${file}, which has ${at} bytes`);
   }
 
-  #damage(otherwise: string): Error {
-    return this.#gap === undefined ? damagedFiles(otherwise) : damagedFile(this.#gap.file, this.#gap.at);
+  #corruptionError(otherwise: string): Error {
+    return this.#gap === undefined ? corruptionError(otherwise) : corruptFile(this.#gap.file, this.#gap.at);
   }
 }

@@ -10,7 +10,7 @@ import { EngineError } from '../../../../server/storage/engine/engine.js';
 import { firstSeed, runs } from '../../../harness/seed.js';
 import { streamOf } from '../../../sim/plan/draws.js';
 import { ENGINES } from '../member-kit.js';
-import { contentsOf, copyOf, damage, type Found, isRefusal, makeMembers, startOn } from './damaged-member.js';
+import { contentsOf, copyOf, damage, type LoadedSummary, isRefusal, makeMembers, startOn } from './corrupt-member.js';
 
 const TRIALS = runs({ always: 40, exploring: 1000 });
 /** Evaluated once, because `firstSeed` may return a different seed on each call. */
@@ -51,7 +51,7 @@ describe.each(ENGINES)('%s', (engine) => {
   });
 });
 
-function expectNoLess(found: Found, whole: Found, what: string): void {
+function expectNoLess(found: LoadedSummary, whole: LoadedSummary, what: string): void {
   const { hardState, lastIndex, log } = whole;
   expect({ ...found.hardState, commit: 0 }, what).toEqual({ ...hardState, commit: 0 });
   expect([found.lastIndex, found.log], what).toEqual([lastIndex, log]);

@@ -77,7 +77,7 @@ test('a path to a file, through one, or to a volume that is not there is refused
   for (const path of [join(root, 'file'), join(root, 'file', 'data'), join(root, 'link')]) {
     const failure = await failureOf(openDataDirectory(path));
     expect(failure).toMatchObject({ name: 'DataDirectoryError', code: 'NO_FOLDER' });
-    expect(failure.message).toContain(`${path} is no folder`);
+    expect(failure.message).toContain(`${path} is not a directory`);
   }
 });
 

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { createDeferred, type Deferred } from '../../../../server/lib/deferred.js';
 import { EngineError, engineLimits, type EngineOp } from '../../../../server/storage/engine/engine.js';
-import { WriteLane } from '../../../../server/storage/engine/write-queue.js';
+import { WriteQueue } from '../../../../server/storage/engine/write-queue.js';
 import { failureOf } from '../member-kit.js';
 
 interface Write {
@@ -13,9 +13,9 @@ interface Write {
 }
 
 /** Returns a queue whose writes stay pending until the test settles them. */
-function stagedLane(): { lane: WriteLane; writes: Write[]; started: (count: number) => Promise<Write> } {
+function stagedQueue(): { queue: WriteQueue; writes: Write[]; started: (count: number) => Promise<Write> } {
   const writes: Write[] = [];
-  const lane = new WriteLane((batches, sync) => {
+  const queue = new WriteQueue((batches, sync) => {
     const done = createDeferred<void>();
     writes.push({ batches: batches.map(namesOf), sync, done });
     return done.promise;
@@ -26,16 +26,16 @@ function stagedLane(): { lane: WriteLane; writes: Write[]; started: (count: numb
     if (write === undefined) throw new Error(`write ${count} has not begun`);
     return write;
   };
-  return { lane, writes, started };
+  return { queue, writes, started };
 }
 
 /** Returns a queue whose writes finish immediately. */
-function quickLane(mayLose = false): { lane: WriteLane; written: string[] } {
+function instantQueue(mayLose = false): { queue: WriteQueue; written: string[] } {
   const written: string[] = [];
-  const lane = new WriteLane(async (batches, sync) => {
+  const queue = new WriteQueue(async (batches, sync) => {
     written.push(`${batches.map(namesOf).join(' ')}${sync ? ' synced' : ''}`);
   }, mayLose);
-  return { lane, written };
+  return { queue, written };
 }
 
 function namesOf(ops: readonly EngineOp[]): string {
@@ -48,16 +48,16 @@ function batch(...names: readonly string[]): readonly EngineOp[] {
 
 describe('group commit', () => {
   test('batches of one synchronous run share a write, in order', async () => {
-    const { lane, written } = quickLane();
-    await Promise.all([lane.enqueue(batch('a', 'b'), 2, false), lane.enqueue(batch('c'), 1, true)]);
+    const { queue, written } = instantQueue();
+    await Promise.all([queue.enqueue(batch('a', 'b'), 2, false), queue.enqueue(batch('c'), 1, true)]);
     expect(written).toEqual(['a+b c synced']);
   });
 
   test('what comes while a write is in flight waits and goes as one', async () => {
-    const { lane, writes, started } = stagedLane();
-    const first = lane.enqueue(batch('a'), 1, true);
+    const { queue, writes, started } = stagedQueue();
+    const first = queue.enqueue(batch('a'), 1, true);
     (await started(1)).done.promise.catch(() => undefined);
-    const later = ['b', 'c', 'd'].map((name) => lane.enqueue(batch(name), 1, name === 'c'));
+    const later = ['b', 'c', 'd'].map((name) => queue.enqueue(batch(name), 1, name === 'c'));
     for (let turn = 0; turn < 20; turn += 1) await Promise.resolve();
     expect(writes.length).toBe(1);
     writes[0]?.done.resolve();
@@ -70,29 +70,29 @@ describe('group commit', () => {
   });
 
   test('where nothing counts before the end, no batch waits for the disk, and none is written twice', async () => {
-    const { lane, written } = quickLane(true);
+    const { queue, written } = instantQueue(true);
     for (const [name, bytes] of [
       ['a', 1],
       ['b', 2_000_000],
     ] as const)
-      await lane.enqueue(batch(name), bytes, false);
-    await lane.enqueue(batch('c'), 1, true);
+      await queue.enqueue(batch(name), bytes, false);
+    await queue.enqueue(batch('c'), 1, true);
     expect(written).toEqual(['a', 'b', 'c synced']);
   });
 
   test('a group ends before it grows beyond 1 MiB; a larger batch goes alone', async () => {
-    const { lane, written } = quickLane();
+    const { queue, written } = instantQueue();
     const sizes = [600_000, 400_000, 100_000, 2_000_000, 1];
-    await Promise.all(sizes.map((bytes, i) => lane.enqueue(batch(`${i}`), bytes, true)));
+    await Promise.all(sizes.map((bytes, i) => queue.enqueue(batch(`${i}`), bytes, true)));
     expect(written).toEqual(['0 1 synced', '2 synced', '3 synced', '4 synced']);
   });
 
   test('idle resolves when everything is written', async () => {
-    const { lane, writes, started } = stagedLane();
-    await lane.idle();
-    const work = lane.enqueue(batch('a'), 1, false);
+    const { queue, writes, started } = stagedQueue();
+    await queue.idle();
+    const work = queue.enqueue(batch('a'), 1, false);
     let isIdle = false;
-    const idle = lane.idle().then(() => {
+    const idle = queue.idle().then(() => {
       isIdle = true;
     });
     await started(1);
@@ -104,35 +104,35 @@ describe('group commit', () => {
 
 describe('an unsynced batch is carried', () => {
   test('into the next write, which is synced whatever it asked for', async () => {
-    const { lane, written } = quickLane();
-    for (const name of ['a', 'b', 'c', 'd']) await lane.enqueue(batch(name), 1, false);
+    const { queue, written } = instantQueue();
+    for (const name of ['a', 'b', 'c', 'd']) await queue.enqueue(batch(name), 1, false);
     expect(written).toEqual(['a', 'a b synced', 'c', 'c d synced']);
   });
 
   test('until a synced write, and not beyond', async () => {
-    const { lane, written } = quickLane();
-    await lane.enqueue(batch('a'), 1, false);
-    await lane.enqueue(batch('b'), 1, true);
-    await lane.enqueue(batch('c'), 1, true);
+    const { queue, written } = instantQueue();
+    await queue.enqueue(batch('a'), 1, false);
+    await queue.enqueue(batch('b'), 1, true);
+    await queue.enqueue(batch('c'), 1, true);
     expect(written).toEqual(['a', 'a b synced', 'c synced']);
   });
 
   test('by an empty synced batch too; without anything carried that one writes nothing', async () => {
-    const { lane, written } = quickLane();
-    await lane.enqueue([], 0, true);
-    await lane.enqueue(batch('a'), 1, false);
-    await lane.enqueue([], 0, false);
+    const { queue, written } = instantQueue();
+    await queue.enqueue([], 0, true);
+    await queue.enqueue(batch('a'), 1, false);
+    await queue.enqueue([], 0, false);
     expect(written).toEqual(['a']);
-    await lane.enqueue([], 0, true);
-    await lane.enqueue([], 0, true);
+    await queue.enqueue([], 0, true);
+    await queue.enqueue([], 0, true);
     expect(written).toEqual(['a', 'a synced']);
   });
 
   test('up to 64 KiB; a larger one is synced at once', async () => {
-    const { lane, written } = quickLane();
-    await lane.enqueue(batch('a'), 64 * 1024, false);
-    await lane.enqueue(batch('b'), 64 * 1024 + 1, false);
-    await lane.enqueue(batch('c'), 64 * 1024 + 1, false);
+    const { queue, written } = instantQueue();
+    await queue.enqueue(batch('a'), 64 * 1024, false);
+    await queue.enqueue(batch('b'), 64 * 1024 + 1, false);
+    await queue.enqueue(batch('c'), 64 * 1024 + 1, false);
     expect(written).toEqual(['a', 'a b synced', 'c synced']);
   });
 
@@ -140,10 +140,10 @@ describe('an unsynced batch is carried', () => {
     // Each run: random sync flags. A crash may drop any unsynced record, and keeps all records up to a synced one.
     for (let seed = 0; seed < 64; seed += 1) {
       const records: { readonly names: readonly string[]; readonly sync: boolean }[] = [];
-      const lane = new WriteLane(async (batches, sync) => {
+      const queue = new WriteQueue(async (batches, sync) => {
         records.push({ names: batches.map(namesOf), sync });
       });
-      for (let bit = 0; bit < 6; bit += 1) await lane.enqueue(batch(`${bit}`), 1, (seed & (1 << bit)) !== 0);
+      for (let bit = 0; bit < 6; bit += 1) await queue.enqueue(batch(`${bit}`), 1, (seed & (1 << bit)) !== 0);
       expectPrefixes(records);
     }
   });
@@ -167,35 +167,35 @@ function expectPrefixes(records: readonly { readonly names: readonly string[]; r
 
 describe('a failed write', () => {
   test('ends the lane: what waited and what comes later is refused with its code', async () => {
-    const { lane, writes, started } = stagedLane();
-    const first = failureOf(lane.enqueue(batch('a'), 1, true));
+    const { queue, writes, started } = stagedQueue();
+    const first = failureOf(queue.enqueue(batch('a'), 1, true));
     await started(1);
-    const waiting = failureOf(lane.enqueue(batch('b'), 1, true));
+    const waiting = failureOf(queue.enqueue(batch('b'), 1, true));
     writes[0]?.done.reject(new EngineError('NO_SPACE', 'No space left on device'));
     expect(await first).toMatchObject({ code: 'NO_SPACE', message: 'No space left on device' });
     expect(await waiting).toMatchObject({ code: 'NO_SPACE', cause: await first });
-    await lane.idle();
-    const later = await failureOf(lane.enqueue(batch('c'), 1, false));
+    await queue.idle();
+    const later = await failureOf(queue.enqueue(batch('c'), 1, false));
     expect(later).toMatchObject({ code: 'NO_SPACE' });
     expect(later.message).toContain('an earlier write failed');
     expect(writes.length).toBe(1);
   });
 
   test('that threw anything else counts as IO', async () => {
-    const lane = new WriteLane(() => Promise.reject(new Error('EIO')));
-    const failure = await failureOf(lane.enqueue(batch('a'), 1, true));
+    const queue = new WriteQueue(() => Promise.reject(new Error('EIO')));
+    const failure = await failureOf(queue.enqueue(batch('a'), 1, true));
     expect(failure).toMatchObject({ name: 'EngineError', code: 'IO' });
   });
 });
 
 test('a batch beyond the limit of waiting ones is refused and the others are written', async () => {
-  const { lane, written } = quickLane();
+  const { queue, written } = instantQueue();
   const count = engineLimits.waitingBatchesMax;
-  const accepted = Array.from({ length: count }, (_, i) => lane.enqueue(batch(`${i}`), 1, false));
-  const failure = await failureOf(lane.enqueue(batch('one too many'), 1, false));
+  const accepted = Array.from({ length: count }, (_, i) => queue.enqueue(batch(`${i}`), 1, false));
+  const failure = await failureOf(queue.enqueue(batch('one too many'), 1, false));
   expect(failure).toMatchObject({ code: 'INVALID_ARGUMENT' });
   expect(failure.message).toContain(`${count}`);
   await Promise.all(accepted);
   expect(written.length).toBe(1);
-  await lane.enqueue(batch('after'), 1, true);
+  await queue.enqueue(batch('after'), 1, true);
 });

@@ -31,11 +31,11 @@ describe('a backup', async () => {
     damaged.fill(0, 0, 100);
     expect(readAll(damaged)).toHaveLength(entries.length);
     damaged.fill(0, 4_096, 4_196);
-    expect(() => readAll(damaged)).toThrow('it is no backup of etcd or Quorate');
+    expect(() => readAll(damaged)).toThrow('it is not a backup of etcd or Quorate');
   });
 
-  it('that was cut short is refused', () => {
-    expect(() => readAll(file.subarray(0, file.length / 2))).toThrow('it was cut short');
+  it('is rejected if it is truncated', () => {
+    expect(() => readAll(file.subarray(0, file.length / 2))).toThrow('it is truncated');
   });
 
   it('whose pages lead in a circle is refused', () => {

@@ -39,9 +39,11 @@ it.each<readonly [string, StoredRevision]>([
 it('what is no revision is refused', () => {
   const put = revisionElement({ revision, tombstone: false, kv });
   const value = Buffer.from(put.value);
-  expect(() => revisionFrom({ key: Buffer.from('short'), value })).toThrow('it is no revision');
-  expect(() => revisionFrom({ key: revisionKey({ main: 300, sub: 2 ** 32 }), value })).toThrow('it is no revision');
+  expect(() => revisionFrom({ key: Buffer.from('short'), value })).toThrow('its key is not a revision');
+  expect(() => revisionFrom({ key: revisionKey({ main: 300, sub: 2 ** 32 }), value })).toThrow(
+    'its key is not a revision',
+  );
   expect(() => revisionFrom({ key: revisionKey({ main: 5, sub: 0 }), value })).toThrow(
-    'it says that it is revision 300',
+    'its value has mod revision 300',
   );
 });

@@ -29,7 +29,7 @@ async function leader(): Promise<MemberStore> {
   return store;
 }
 
-interface Refuted {
+interface Diverged {
   readonly loaded: LoadedMember;
   readonly store: MemberStore;
   /** Restarts the member and dumps the data that it loads. */
@@ -37,7 +37,7 @@ interface Refuted {
 }
 
 /** Returns a restarted member that has applied a different value than its peers. */
-async function refuted(hardState: HardState, log: readonly Entry[], applied = 3, trimmedTo = 0): Promise<Refuted> {
+async function diverged(hardState: HardState, log: readonly Entry[], applied = 3, trimmedTo = 0): Promise<Diverged> {
   const identityFile = new MemoryIdentityFile();
   let engine = new MemoryEngine();
   const open = async (): Promise<MemberStore> => openStore(engine, { identityFile, memberId: 2n });
@@ -71,7 +71,7 @@ const voted = (term: number, commit: number): HardState => ({ term, vote: 2n, co
 
 const cases: readonly {
   readonly name: string;
-  readonly before: Parameters<typeof refuted>;
+  readonly before: Parameters<typeof diverged>;
   readonly left: readonly Entry[];
   readonly hardState: HardState;
 }[] = [
@@ -104,7 +104,7 @@ const cases: readonly {
 describe("the leader's state in the place of a refuted one", () => {
   test.each(cases)('$name', async ({ before, left, hardState }) => {
     const sender = await leader();
-    const { loaded, store, again } = await refuted(...before);
+    const { loaded, store, again } = await diverged(...before);
     await receive(store, sender);
     const next = await store.replaceState(loaded);
     expect(next).toMatchObject({ boot: loaded.boot, hardState, logStart: meta(40, 3), entries: left });
@@ -121,7 +121,7 @@ describe("the leader's state in the place of a refuted one", () => {
   });
 
   test('a state from before the log is refused, and another one is taken', async () => {
-    const { loaded, store } = await refuted(voted(3, 45), entries(1, 45, 3), 45, 42);
+    const { loaded, store } = await diverged(voted(3, 45), entries(1, 45, 3), 45, 42);
     const old = await leader();
     await receive(store, old);
     expect((await failureOf(store.replaceState(loaded))).message).toBe(

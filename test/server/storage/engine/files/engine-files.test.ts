@@ -9,7 +9,7 @@ import { createEngine } from '../../../../../server/storage/choose-engine.js';
 import type { Engine, EngineOp } from '../../../../../server/storage/engine/engine.js';
 import { storedCrcOf } from '../../../../../server/storage/engine/files/crc32c.js';
 import { readFailure } from '../../../../../server/storage/engine/files/corruption.js';
-import { LogChain } from '../../../../../server/storage/engine/files/wal-sequence.js';
+import { WalSequence } from '../../../../../server/storage/engine/files/wal-sequence.js';
 import { readSyncMark } from '../../../../../server/storage/engine/files/sync-mark.js';
 import { drain } from '../../../../contract/engine.contract.js';
 import { pick, streamOf } from '../../../../sim/plan/draws.js';
@@ -113,7 +113,7 @@ describe.each(ENGINES)('%s', (name) => {
         if (life === 2) await engine.compactRange(everyKey);
         await engine.write([put('last')], SYNC);
       });
-      const chain = new LogChain(Number.MAX_SAFE_INTEGER);
+      const chain = new WalSequence(Number.MAX_SAFE_INTEGER);
       logs.push(await file(/\.log$/));
       await chain.follow(await file(/\.log$/));
       expect(await readSyncMark(location)).toEqual({ operation: chain.end, isLast: false });

@@ -124,7 +124,7 @@ describe.each(ENGINES)('%s', (name) => {
     const block = await FileWindow.over(join(location, table), async (file) => {
       const footer = await readFooter(file);
       const index = typeof footer === 'number' ? undefined : await readIndex(file, footer);
-      return [...(index ?? [])].findLast(({ place }) => place.at <= middle)?.place;
+      return [...(index ?? [])].findLast(({ handle }) => handle.at <= middle)?.handle;
     });
     bytes.writeUInt8(bytes.readUInt8(middle) ^ 1, middle);
     await writeFile(join(location, table), bytes);

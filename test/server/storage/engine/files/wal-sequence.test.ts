@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { storedCrcOf } from '../../../../../server/storage/engine/files/crc32c.js';
-import { LogChain, repeatedOp } from '../../../../../server/storage/engine/files/wal-sequence.js';
+import { WalSequence, repeatedOp } from '../../../../../server/storage/engine/files/wal-sequence.js';
 
 const BLOCK_BYTES = 32 * 1024;
 const HEADER_BYTES = 7;
@@ -74,7 +74,7 @@ interface Logs {
 
 /** Returns the last sequence number that the engine would recover, or the message of the corruption error. */
 async function follow({ files, synced = 0, before = 0, last }: Logs): Promise<number | string> {
-  const chain = new LogChain(before, last);
+  const chain = new WalSequence(before, last);
   try {
     for (const [place, bytes] of files.entries()) {
       const path = join(folder, `${place + 1}.log`);

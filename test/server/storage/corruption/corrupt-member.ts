@@ -17,7 +17,7 @@ import { pick } from '../../../sim/plan/draws.js';
 import { allChunks } from '../member-kit.js';
 
 /** A summary of the data that a member loads at startup. Corruption must never silently reduce it. */
-export interface Found {
+export interface LoadedSummary {
   readonly hardState: HardState;
   readonly lastIndex: number;
   readonly log: string;
@@ -55,7 +55,7 @@ export async function makeMembers(folder: string, engine: ProductionEngine): Pro
 }
 
 /** Loads the data directory. Rejects with the error that would make the server exit. */
-export async function startOn(path: string, engine: ProductionEngine): Promise<Found> {
+export async function startOn(path: string, engine: ProductionEngine): Promise<LoadedSummary> {
   try {
     return await found(path, engine);
   } catch (error: unknown) {
@@ -63,7 +63,7 @@ export async function startOn(path: string, engine: ProductionEngine): Promise<F
   }
 }
 
-async function found(path: string, engine: ProductionEngine): Promise<Found> {
+async function found(path: string, engine: ProductionEngine): Promise<LoadedSummary> {
   const directory = await openDataDirectory(path);
   const config = configOf(path, engine);
   const store = await openMemberStore({
