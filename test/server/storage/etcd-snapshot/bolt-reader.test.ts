@@ -38,7 +38,7 @@ describe('a backup', async () => {
     expect(() => readAll(file.subarray(0, file.length / 2))).toThrow('it is truncated');
   });
 
-  it('whose pages lead in a circle is refused', () => {
+  it('is rejected if its pages form a cycle', () => {
     const damaged = Buffer.from(file);
     const branch = Array.from({ length: file.length / 4_096 }, (_, page) => page * 4_096).find(
       (at) => at > 8_192 && damaged.readUInt16LE(at + 8) === 1,
@@ -46,7 +46,7 @@ describe('a backup', async () => {
     expect(branch).toBeDefined();
     const at = branch ?? 0;
     damaged.writeBigUInt64LE(damaged.readBigUInt64LE(at), at + 16 + 8);
-    expect(() => readAll(damaged)).toThrow('is there twice');
+    expect(() => readAll(damaged)).toThrow('is referenced twice');
   });
 
   it('with any other damage ends in an error that says so, or in no damage to what was read', () => {

@@ -101,7 +101,7 @@ const cases: readonly {
   },
 ];
 
-describe("the leader's state in the place of a refuted one", () => {
+describe("replacing a diverged state with the leader's", () => {
   test.each(cases)('$name', async ({ before, left, hardState }) => {
     const sender = await leader();
     const { loaded, store, again } = await diverged(...before);
@@ -120,12 +120,12 @@ describe("the leader's state in the place of a refuted one", () => {
     expect(await again()).toEqual(found);
   });
 
-  test('a state from before the log is refused, and another one is taken', async () => {
+  test('rejects a snapshot older than the log start, and accepts a later one', async () => {
     const { loaded, store } = await diverged(voted(3, 45), entries(1, 45, 3), 45, 42);
     const old = await leader();
     await receive(store, old);
     expect((await failureOf(store.replaceState(loaded))).message).toBe(
-      'a state of index 40, and the log begins after 42',
+      'the snapshot is at index 40, but the log begins after 42',
     );
     await old.save({ entries: entries(41, 43, 3), state: stateUpTo(40, 43, 3) }, SYNC);
     await receive(store, old);
