@@ -69,10 +69,7 @@ export function chooseEngine(
   return { engine: wanted, reason: requested === 'auto' ? 'it created the data directory' : 'it was requested' };
 }
 
-/**
- * Creates an engine for the directory `location`. Call `chooseEngine` first: opening RocksDB on an unsupported platform
- * aborts the process.
- */
+/** Creates an engine. Call `chooseEngine` first: opening RocksDB where it cannot load aborts the process. */
 export function createEngine(engine: ProductionEngine, location: string, options?: EngineOptions): Engine {
   switch (engine) {
     case 'rocksdb':

@@ -42,9 +42,7 @@ export interface OpenedMember extends MemberIdentity {
 /** The most trimmed log entries that one save deletes. A long trim is spread over several saves. */
 const TRIM_ENTRIES_PER_SAVE = 1000;
 const COPIED_ENTRIES_PER_WRITE = 1000;
-/**
- * A newly bootstrapped cluster's log starts after an index no higher than this, and its first entry changes no state.
- */
+/** The highest log start of a newly bootstrapped cluster. The first entry after it changes no state. */
 const BOOTSTRAP_INDEX_MAX = 1;
 
 export class EngineMemberStore implements MemberStore {
@@ -290,9 +288,7 @@ export class EngineMemberStore implements MemberStore {
     await this.#engine.close();
   }
 
-  /**
-   * Switches state, log and log start to the snapshot's generation atomically. `lastIndex` ends that generation's log.
-   */
+  /** Atomically activates the snapshot's generation of state and log. `lastIndex` is the end of that log. */
   async #install(
     { generation, applied, sum }: StagedSnapshot,
     hardState: HardState,
@@ -373,9 +369,7 @@ export class EngineMemberStore implements MemberStore {
     return statePut(this.#generation, keys.appliedSubkey, codec.encodeApplied(this.#applied, mark));
   }
 
-  /**
-   * Stores a raised feature level in the same batch as the first state at that level, so no older release can open it.
-   */
+  /** Stores a raised feature level atomically with the first state at that level, to lock out older releases. */
   #saveLevel(ops: EngineOp[], level: number): void {
     if (level <= this.#version.level) return;
     this.#version = { level, format: Math.max(this.#version.format, formatAt(level)) };

@@ -32,10 +32,7 @@ export function memberWrite(member: MemberRecord): StateWrite {
   return { kind: 'member', member };
 }
 
-/**
- * Returns the writes that start all counters at `number`, because clients may know lower values from an earlier
- * cluster.
- */
+/** Returns the writes that start all counters at `number`, above the values of any earlier cluster. */
 export function seedCounters(number: number): readonly StateWrite[] {
   return [
     { kind: 'compacted', revision: number },

@@ -18,9 +18,7 @@ export interface LoadedMember {
   /** How many times the data directory has been opened, including this time. It identifies this run of the member. */
   readonly boot: number;
   readonly hardState: HardState;
-  /**
-   * The entry before the first retained one, with the configuration at that point. Index and term are 0 for a new log.
-   */
+  /** The entry before the first retained one, with its configuration. Index and term are 0 for a new log. */
   readonly logStart: SnapshotMeta;
   readonly entries: readonly Entry[];
   readonly applied: AppliedPoint;
@@ -118,9 +116,7 @@ export interface SnapshotWriter {
   writeChunk(chunk: Buffer): Promise<void>;
   /** Verifies that the snapshot is complete and makes it durable. It is then ready to be installed. */
   finish(): Promise<SnapshotMeta>;
-  /**
-   * Discards the received data. Safe after a failure or after `finish`. Does nothing once the snapshot is installed.
-   */
+  /** Discards the received data, even after a failure or `finish`. Does nothing once the snapshot is installed. */
   abort(): Promise<void>;
 }
 
@@ -153,9 +149,7 @@ export interface MemberStore {
   allocatedBytes(): Promise<number>;
   /** Scrubs the engine's table files. See `Engine.checkFiles`. */
   checkFiles(pause: Pause): Promise<void>;
-  /**
-   * Compacts the engine to free the space of deleted data. Engines compact only while writing, so not on a full disk.
-   */
+  /** Compacts the engine to free disk space. Automatic compactions need writes, which a full disk prevents. */
   reclaim(): Promise<void>;
   /** The state hashes of recent log indexes. They include saves that have not reached the disk yet. */
   readonly sums: StateSums;
@@ -165,9 +159,7 @@ export interface MemberStore {
    * SnapshotError if the snapshot is older than the start of the log.
    */
   replaceState(loaded: LoadedMember): Promise<LoadedMember>;
-  /**
-   * Durably marks the state as diverged from the peers' at `index`. Replacing the state, or passing 0, clears the mark.
-   */
+  /** Durably marks the state as diverged from the peers' at `index`. A new state, or index 0, clears the mark. */
   refute(index: LogIndex): Promise<void>;
   close(): Promise<void>;
 }

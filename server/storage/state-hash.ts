@@ -10,9 +10,7 @@ import type { LogIndex } from '../raft/types.js';
 
 /** The hash of all writes applied up to some log index. */
 export interface StateSum {
-  /**
-   * Identifies where hashing began: 0 for cluster bootstrap, else see `newOrigin`. Only equal origins are comparable.
-   */
+  /** Where hashing began: 0 for bootstrap, otherwise from `newOrigin`. Hashes are comparable only if it is equal. */
   readonly origin: number;
   readonly sum: number;
 }
@@ -81,10 +79,7 @@ export class StateSums {
     this.#index = last;
   }
 
-  /**
-   * Adopts the origin of a peer's hash at `index`, by shifting all local hashes to match. Later hashes are then
-   * comparable.
-   */
+  /** Rebases all local hashes onto a peer's hash at `index` and its origin, so that later ones are comparable. */
   follow(index: LogIndex, { origin, sum }: StateSum): void {
     const own = this.at(index);
     if (own === undefined || origin === this.#origin) return;
@@ -104,10 +99,7 @@ export class StateSums {
   }
 }
 
-/**
- * Returns an origin for a hash that does not start at bootstrap. It is derived from member ID and boot count to be
- * unique.
- */
+/** Returns an origin, unique to this run of this member, for a hash that does not start at bootstrap. */
 export function newOrigin({ memberId, boot }: { readonly memberId: bigint; readonly boot: number }): number {
   return Number(BigInt.asUintN(42, memberId)) * 1024 + 1 + (boot % 1023);
 }

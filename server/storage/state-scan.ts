@@ -35,9 +35,7 @@ export function decodeRevisionRecord(subkey: Buffer, record: Buffer): StoredRevi
   return unpacked(openRevision(subkey, 0, record, true));
 }
 
-/**
- * Parses the subkey at offset `start` of `key`. An offset avoids a subarray for each of millions of records at startup.
- */
+/** Parses the subkey at offset `start` of `key`. A subarray per record would slow down startup. */
 function openRevision(key: Buffer, start: number, record: Buffer, isChecked: boolean): PackedRevision {
   const revision = revisionOf(key, start);
   if (revision === undefined) {
@@ -239,9 +237,7 @@ interface StateSource {
 }
 
 export interface ScanSource extends StateSource {
-  /**
-   * With `from`: covers the records before the revisions. Create it after `iterator`, so that its view is not older.
-   */
+  /** With `from`: covers the records before the revisions. Create it after `iterator`, so it is never older. */
   readonly head?: EngineIterator;
 }
 

@@ -1,9 +1,7 @@
 /** Errors for rejected data directories, records, snapshots and backups. Their messages are written for operators. */
 import { EngineError } from './engine/engine.js';
 
-/**
- * Recovery advice for unusable data. An old copy of a member is unsafe: it lacks votes and writes that peers rely on.
- */
+/** Recovery advice for unusable data. An old copy is unsafe: it lacks votes and writes that peers rely on. */
 export const DAMAGE_ADVICE = `If its cluster has a majority without this member, remove it there and add it again with an empty data \
 directory; never start it from an old copy. If there is no majority, start a member whose data is intact with \
 --force-new-cluster. If there is no such member, keep this directory, and use \`quorate restore\` to create a new one from a backup`;

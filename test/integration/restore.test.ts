@@ -86,7 +86,7 @@ describe('a cluster that is restored', () => {
   it('never takes the place of a member', async () => {
     const told = await restored(backupFile(), '--data-dir', join(folder, 'former'));
     expect(told.reason).toBe('badDataDir');
-    expect(told.error).toContain('name an empty one');
+    expect(told.error).toContain('use an empty directory');
   });
 });
 

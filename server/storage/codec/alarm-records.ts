@@ -1,6 +1,4 @@
-/**
- * Encodes and decodes alarm records. Decoding checks that a record matches its key. Log entries use the same message.
- */
+/** Encodes and decodes alarms for the store and the log. Decoding checks that a record matches its key. */
 import * as wire from '@quorate/proto/quorate/internal/command.js';
 import type { Alarm, AlarmType } from '../../state/model/command.js';
 import { StorageCorruptionError } from '../storage-errors.js';

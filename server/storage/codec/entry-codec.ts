@@ -46,9 +46,7 @@ export function decodeEntry(payload: Buffer): Entry {
   return readEntry(new WireReader(payload), payload.length) ?? entryFrom(raftProto.Entry.decode(payload));
 }
 
-/**
- * Fast path: reads a normal entry that ends at `end`, without copying its data. Returns undefined for any other input.
- */
+/** Fast path: reads a normal entry that ends at `end`, without copying. Returns undefined for other input. */
 export function readEntry(reader: WireReader, end: number): Entry | undefined {
   reader.expect(tag.term);
   const term = reader.varint();

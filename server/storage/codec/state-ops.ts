@@ -18,9 +18,7 @@ export class StateOps {
   readonly terms: number[] = [];
   readonly #generation: number;
   readonly #run = new ReplyRun();
-  /**
-   * The batch's latest write of the grant counters. Every grant change writes them, but only the last write is stored.
-   */
+  /** The latest write of the grant counters. Only the last one of a batch needs to be stored. */
   #grantClock: StateWrite | undefined;
 
   constructor(generation: number) {

@@ -18,10 +18,7 @@ const PLAIN_REPLY = 4;
 const REFUSAL = 5;
 const MEMBER = 6;
 
-/**
- * Returns the hash term of a write whose stored record may differ between members. Otherwise returns undefined, and
- * `hashTermOfRecord` applies.
- */
+/** Returns the hash term of a write whose record may differ between members, and undefined for other writes. */
 export function termOfWrite(write: StateWrite): number | undefined {
   // Only a batch's last write of the grant counters is stored, so the others have no record checksum.
   if (write.kind === 'grantClock') {

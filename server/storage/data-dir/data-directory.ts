@@ -71,9 +71,7 @@ mounted`;
   }
 }
 
-/**
- * Reports a read-only file system as an I/O error, not as a bad directory, so that service managers retry the start.
- */
+/** Reports a read-only file system as an I/O error, so that service managers retry the start. */
 async function refuseReadOnly(path: string, checkAccess: CheckAccess): Promise<void> {
   try {
     await checkAccess(path, constants.W_OK);

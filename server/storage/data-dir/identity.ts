@@ -25,9 +25,7 @@ export interface StoredIdentity extends MemberIdentity {
    * - `restoring`: the directory holds part of a backup, and no member may start from it.
    */
   readonly phase: 'founding' | 'creating' | 'restoring' | 'ready';
-  /**
-   * The initial members' disk IDs. Empty if the member bootstrapped alone, joined, or was created by an older release.
-   */
+  /** The initial members' disk IDs. Empty if the member bootstrapped alone, joined, or predates disk IDs. */
   readonly founders: Founders;
   /** Whether `--force-new-cluster` made this the only member, and the flag has been set at every start since. */
   readonly isAlone: boolean;

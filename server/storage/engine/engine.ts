@@ -71,10 +71,7 @@ export interface Engine {
 export type Pair = readonly [key: Buffer, value: Buffer];
 
 export interface EngineIterator {
-  /**
-   * Returns up to `maxEntries` pairs in key order, fewer if they are large, and none at the end. Calls must not
-   * overlap.
-   */
+  /** Returns up to `maxEntries` pairs in key order, or none at the end. Calls must not overlap. */
   next(maxEntries: number): Promise<readonly Pair[]>;
   /** Releases the snapshot. Idempotent, and required on every code path. */
   close(): Promise<void>;

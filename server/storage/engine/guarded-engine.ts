@@ -159,9 +159,7 @@ export class GuardedEngine implements Engine {
   }
 }
 
-/**
- * Allows one `next` at a time, which `close` waits for. Once it or its engine is closed, `next` rejects with CLOSED.
- */
+/** Allows one `next` at a time, which `close` waits for. After any close, `next` rejects with CLOSED. */
 class GuardedIterator implements EngineIterator {
   readonly #binding: BindingIterator;
   readonly #onClosed: () => void;

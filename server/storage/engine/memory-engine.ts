@@ -1,6 +1,4 @@
-/**
- * An engine on a MemoryDisk, for tests and the simulator. It has the same validation and write queue as the real ones.
- */
+/** An engine on a MemoryDisk, for tests and the simulator, with the real validation and write queue. */
 import { byteStringFrom, bytesFrom, type ByteString } from '../../lib/bytes.js';
 import type { BindingIterator, EngineBinding } from './engine-binding.js';
 import { engineLimits, type EngineOp, type KeyRange, type Pair } from './engine.js';

@@ -14,9 +14,7 @@ import { type EngineOptions, GuardedEngine } from './guarded-engine.js';
 import { loadedValue, storedValue } from './rocksdb-values.js';
 import { fillBatch } from './slices.js';
 
-/**
- * The memtable size. At the default of 4 MiB a busy member stalls on memtable switches (batch p99 1.9 ms, against 0.35 ms).
- */
+/** The memtable size. The default of 4 MiB stalls a busy member (batch p99 of 1.9 ms instead of 0.35 ms). */
 const WRITE_BUFFER_BYTES = 64 * 1024 * 1024;
 /** The memtable size for a bulk load. It is small enough for the allocator to reuse the previous memtable's memory. */
 const FILL_BUFFER_BYTES = 16 * 1024 * 1024;

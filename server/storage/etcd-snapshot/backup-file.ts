@@ -33,9 +33,7 @@ export interface BackupFile {
   close(): Promise<void>;
 }
 
-/**
- * Opens a backup. `isChecked: false` skips the hash check, as etcd's member/snap/db requires. Rejects with BackupError.
- */
+/** Opens a backup. `isChecked: false` skips the hash, which etcd's snap/db lacks. Rejects with BackupError. */
 export async function openBackupFile(
   file: FileHandle,
   { isChecked }: { readonly isChecked: boolean },

@@ -29,22 +29,13 @@ export interface BackupSource {
 export interface StateHost {
   /** Awaited between the slices of a large batch, to yield to the event loop. By default the store does not yield. */
   readonly pause?: Pause;
-  /**
-   * Called when a snapshot or backup starts to read the state. The returned function is called at the end, at least
-   * once.
-   */
+  /** Called when a snapshot or backup is opened. The returned function is called at least once when it closes. */
   readonly snapshotOpened?: () => () => void;
   /** Called when a read of old revisions finds corruption, which might otherwise go unnoticed for a long time. */
   readonly damageFound?: (damage: Error) => void;
-  /**
-   * Creates a backup on another thread, so that requests do not wait. If it returns undefined, the store reads the
-   * engine.
-   */
+  /** Creates a backup on another thread. If it returns undefined, the store creates it on the main thread. */
   readonly openBackup?: (source: BackupSource) => Promise<BackupReader | undefined>;
-  /**
-   * Resolves when the disk has space for more of an incoming snapshot, after `writtenBytes`. Rejects with
-   * SnapshotError.
-   */
+  /** Waits for disk space to continue an incoming snapshot after `writtenBytes`. Rejects with SnapshotError. */
   readonly roomForSnapshot?: (writtenBytes: number) => Promise<void>;
 }
 
@@ -129,9 +120,7 @@ async function* slices<T>(
   }
 }
 
-/**
- * Yields the grants and counters. Sessions are dropped: a restored cluster cannot know their writes after the backup.
- */
+/** Yields grants and counters. Sessions are dropped, since their writes after the backup would be unknown. */
 async function* ownSlices(next: () => Promise<readonly (SessionRecord | GrantRecord)[]>): Slices {
   for (;;) {
     const records = await next();

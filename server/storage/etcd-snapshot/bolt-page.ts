@@ -70,9 +70,7 @@ export function writeBranch(page: Buffer, id: number, elements: readonly BranchE
   page.fill(0, data);
 }
 
-/**
- * Writes a meta page, which points to the root. A database has two, and the one with the higher transaction ID is used.
- */
+/** Writes a meta page, which points to the root. Of the two, bbolt uses the one with the higher transaction ID. */
 export function writeMeta(
   page: Buffer,
   id: number,

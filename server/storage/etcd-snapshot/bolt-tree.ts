@@ -11,9 +11,7 @@ import { PAGE_BYTES, pagesOf, writeBranch, writeLeaf } from './bolt-page.js';
 
 /** The fan-out of a branch. With revision keys, one more child would fill the page. */
 const CHILDREN_MAX = 119;
-/**
- * A leaf ends when at most this share of its pages is unused, so that large values do not each waste part of a page.
- */
+/** A leaf ends once at most this share of its pages is unused, so that large values waste little space. */
 const EMPTY_SHARE_MAX = 1 / 16;
 const LEAF_PAGES_MAX = 16;
 /** A branch is written once this many children are pending, so that the last branch of a level gets at least two. */

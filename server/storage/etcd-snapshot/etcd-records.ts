@@ -113,9 +113,7 @@ export function revisionFrom({ key, value }: LeafElement<Buffer>): {
   return { revision, stored: { revision, tombstone, kv } };
 }
 
-/**
- * Decodes etcd's KeyValue. The usual encoding is read by hand, because the generated code copies each value once more.
- */
+/** Decodes etcd's KeyValue, by hand where possible, because the generated code makes an extra copy of the value. */
 function keyValueOf(stored: Buffer): StoredRevision['kv'] {
   const reader = new WireReader(stored);
   const number = (tag: number): number => (reader.has(tag) ? reader.varint() : 0);

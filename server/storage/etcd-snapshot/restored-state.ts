@@ -17,9 +17,7 @@ import { leaseFrom, revisionFrom, roleFrom, userFrom } from './etcd-records.js';
 import { ownRecords } from './own-state.js';
 
 export interface RestoreOptions {
-  /**
-   * The amount to add to the backup's revision. Default: enough to exceed any revision that a cluster can have reached.
-   */
+  /** The amount to add to the backup's revision. Default: enough to exceed any revision issued so far. */
   readonly bumpRevision?: number;
   readonly nowMs: number;
   /** The log index that the restored state is attributed to. */
@@ -28,18 +26,13 @@ export interface RestoreOptions {
   readonly lastReservedId: number;
   /** Generates a key for signing auth tokens. */
   readonly newKey: () => ByteString;
-  /**
-   * Attaches `key` to `lease`, or detaches it for 0n. Returns false if the lease already has the maximum number of
-   * keys.
-   */
+  /** Attaches `key` to `lease`, or detaches it for 0n. Returns false if the lease has reached its key limit. */
   readonly hang: (key: ByteString, lease: bigint) => boolean;
 }
 
 export interface RestoredState {
   readonly revision: number;
-  /**
-   * 0 if nothing is compacted. The caller writes this record, because it sorts before the revisions already written.
-   */
+  /** 0 if nothing is compacted. The caller writes this record, because it sorts before all the others. */
   readonly compactedRevision: number;
   /** A summary of the backup's content. */
   readonly found: {
@@ -199,9 +192,7 @@ class RestoredHistory {
     return { revision: Math.max(this.#last.main, this.#compacted, FIRST_REVISION), compacted: this.#compacted };
   }
 
-  /**
-   * Returns whether Quorate's bucket matches the rest of the file. It is stale if etcd has run on this database since.
-   */
+  /** Returns whether Quorate's bucket matches the rest of the file. It is stale if etcd has used the file. */
   readonly isCurrent = ({ index, term, revision }: { index: number; term: number; revision: number }): boolean =>
     index === this.#meta.index && term === this.#meta.term && revision === this.finish().revision;
 

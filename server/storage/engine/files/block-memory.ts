@@ -20,9 +20,7 @@ export class BlockMemory {
   readonly #spare: SparePiece[] = [];
   #page = 0;
 
-  /**
-   * With `isReused`, a page of results is valid until the second page after it is requested. Otherwise it stays valid.
-   */
+  /** With `isReused`, a page of results is valid only until the second page after it is requested. */
   constructor(isReused: boolean) {
     this.#isReused = isReused;
   }

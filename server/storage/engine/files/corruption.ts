@@ -7,9 +7,7 @@ export function corruptFile(file: string, at: number): EngineError {
   return new EngineError('CORRUPTION', `${file} is damaged: it cannot be read from byte ${at} on`);
 }
 
-/**
- * Converts EIO, which a disk returns for an unreadable sector, to a corruption error. Returns other errors unchanged.
- */
+/** Converts EIO (an unreadable sector) to a corruption error. Returns other errors unchanged. */
 export function readFailure(file: string, error: unknown): unknown {
   return codeOf(error) === 'EIO' ? corruptionError(`${file} is damaged: the disk cannot read it (EIO)`) : error;
 }

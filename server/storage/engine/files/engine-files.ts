@@ -45,8 +45,7 @@ export class EngineFiles {
       throw error;
     });
     if (tornTail === undefined) return;
-    // The engines reject most torn edits. All files that the earlier edits need are intact, so dropping this edit loses
-    // nothing.
+    // The engines reject most torn edits. Dropping this one is safe: all files of the earlier edits are intact.
     await refuseLocked(tryLock);
     const { path, at, size } = tornTail;
     // If the file has grown, another process was still writing the edit.
@@ -92,9 +91,7 @@ export class EngineFiles {
     this.#mark.set({ operation: this.#synced, isLast: false });
   }
 
-  /**
-   * Returns a faster iterator that reads the table files directly if possible, and otherwise the engine's, `pinned`.
-   */
+  /** Returns an iterator that reads the table files directly if possible, or else the engine's, `pinned`. */
   iterate(range: KeyRange, pinned: BindingIterator): BindingIterator {
     return this.#tables.iterate(range, pinned);
   }

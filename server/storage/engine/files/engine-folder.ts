@@ -29,9 +29,7 @@ export class EngineFolder {
     return { logs: numbered(names, LOG), tables: numbered(names, TABLE) };
   }
 
-  /**
-   * Reads the manifest that CURRENT names, or returns undefined without CURRENT. Rejects with EngineError CORRUPTION.
-   */
+  /** Reads the current manifest, or returns undefined if CURRENT is missing. Rejects with CORRUPTION. */
   async readManifest(): Promise<Manifest | undefined> {
     const current = join(this.path, 'CURRENT');
     const text = await ifExists(readFile(current));

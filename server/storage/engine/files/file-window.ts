@@ -1,6 +1,4 @@
-/**
- * A reader for mostly sequential file access. It reuses one buffer, because allocating would cost more than reading.
- */
+/** Reads a file mostly sequentially through one reused buffer, since allocating would cost more than reading. */
 import { type FileHandle, open } from 'node:fs/promises';
 import type { Pause } from '../engine.js';
 import { readFailure } from './corruption.js';

@@ -40,9 +40,7 @@ export class FreshTables {
     else this.#writtenKeys.push(...operations.map(({ key }) => key));
   }
 
-  /**
-   * Returns an iterator over `range`. It falls back to `pinned`, the engine's iterator, if it cannot use the tables.
-   */
+  /** Returns an iterator over `range` that falls back to the engine's iterator, `pinned`, when necessary. */
   iterate(range: KeyRange, pinned: BindingIterator): BindingIterator {
     return this.#haveAllOf(range) ? new FreshIterator(pinned, (gte) => this.#open({ ...range, gte })) : pinned;
   }

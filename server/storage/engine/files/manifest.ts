@@ -1,6 +1,4 @@
-/**
- * Parses the MANIFEST of LevelDB and RocksDB: a log of edits that lists the table files and the first WAL to replay.
- */
+/** Parses an engine's MANIFEST: a log of edits that lists the table files and the first WAL to replay. */
 import { WireReader } from '../../../lib/wire-reader.js';
 import { corruptFile } from './corruption.js';
 import { readWalRecords } from './wal-records.js';
@@ -62,8 +60,7 @@ export async function readManifest(path: string): Promise<Manifest> {
   let tornAt: number | undefined;
   const size = await readWalRecords(path, Infinity, (record) => {
     if (record.isGap && !record.isTorn) throw corruptFile(path, tornAt ?? record.at);
-    // A torn edit can leave a gap in each of its blocks. But a later edit proves that it was fsynced, so then the gap
-    // is corruption.
+    // A torn edit can leave a gap in each of its blocks. A later edit proves an fsync, and thus corruption.
     if (tornAt !== undefined && (!record.isGap || record.begunAt !== undefined)) throw corruptFile(path, tornAt);
     if (record.isGap) tornAt ??= record.begunAt ?? record.at;
     else if (!takeEdit(draft, record.payload)) throw corruptFile(path, record.at);

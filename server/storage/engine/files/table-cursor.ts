@@ -43,9 +43,7 @@ export class TableCursor {
     return new TableCursor(table, range, memory, await FileWindow.open(table.path, WINDOW_BYTES));
   }
 
-  /**
-   * Returns the next entries, or none at the end. Consume the previous ones first. Rejects with EngineError CORRUPTION.
-   */
+  /** Returns the next entries, or none at the end. Consume the previous ones first. Rejects with CORRUPTION. */
   async next(): Promise<readonly TableEntry[]> {
     try {
       return await this.#next();

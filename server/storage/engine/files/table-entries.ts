@@ -67,10 +67,7 @@ export class EntryReader {
     };
   }
 
-  /**
-   * Rebuilds the next key from `common` bytes of the previous key and `added` new ones. Returns whether its user key
-   * differs.
-   */
+  /** Decodes the next prefix-compressed key. Returns whether its user key differs from the previous one. */
   #takeKey(common: number, block: Buffer, at: number, added: number): boolean {
     const before = this.#memory;
     const beforeAt = this.#keyStart;

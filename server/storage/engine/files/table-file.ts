@@ -48,9 +48,7 @@ class BlockWalk {
     this.#sizes = new Map(known.map(({ at, size }) => [at, size]));
   }
 
-  /**
-   * Verifies all blocks. Returns the offset of the first one without a valid checksum, or undefined if there is none.
-   */
+  /** Verifies all blocks. Returns the offset of the first corrupt block, or undefined if all are intact. */
   async run(): Promise<number | undefined> {
     let start = 0;
     let last: number | undefined;
@@ -75,9 +73,7 @@ class BlockWalk {
     return block && start + block.length;
   }
 
-  /**
-   * Scans for the checksum of the block at `start`, ignoring matches before `after`. Returns the end of its trailer.
-   */
+  /** Returns the end of the block at `start` by scanning for its checksum. Ignores matches before `after`. */
   async #endOf(start: number, after: number): Promise<number | undefined> {
     let state = CRC_START;
     for (let at = start; at + TRAILER_BYTES <= this.#end; ) {

@@ -44,10 +44,7 @@ export class TableMerge implements BindingIterator {
     this.#runs = cursors.map((cursor) => ({ cursor, entries: [], position: 0, key: cursor.firstKey }));
   }
 
-  /**
-   * Opens the tables that overlap `range`, which the engine may delete afterwards. Returns undefined if a compaction
-   * has already deleted one.
-   */
+  /** Opens the tables that overlap `range`. Returns undefined if a compaction deleted one before it was opened. */
   static async open(
     tables: readonly TableFile[],
     range: KeyRange,

@@ -48,9 +48,7 @@ export class WalIndex {
   /** The offsets of the entries in `#fields`, sorted by key. */
   #order: readonly number[] = [];
 
-  /**
-   * Indexes a write batch with the sequence numbers from `first` to `end`, exclusive. Returns false if it is malformed.
-   */
+  /** Indexes a write batch with the sequence numbers [`first`, `end`). Returns false if it is malformed. */
   takeWrite(payload: Buffer, first: number, end: number, { gte, lt }: KeyRange): boolean {
     const before = this.#fields.length;
     const reader = new WireReader(payload);

@@ -30,10 +30,7 @@ export interface WalRecord {
 export interface WalGap {
   readonly isGap: true;
   readonly at: number;
-  /**
-   * Whether the gap can be a torn write: the file ends inside the record, or a sector is all zeros. If not, it is
-   * corruption.
-   */
+  /** Whether the gap is a torn write (a truncated record or a zeroed sector) rather than corruption. */
   readonly isTorn: boolean;
   /** The offset of the record's first fragment, if that fragment is intact. */
   readonly begunAt?: number | undefined;
@@ -89,8 +86,7 @@ class RecordReader {
     if (fragment.isGap) return this.#gap(at, fragment.isTorn);
     const isBeginning = fragment.type === FULL || fragment.type === FIRST;
     if (isBeginning === (this.#begun !== undefined)) {
-      // Fragments right after a gap belong to that gap. No crash can cause any other unmatched fragment, so it is
-      // corruption.
+      // Fragments right after a gap belong to that gap. Any other unmatched fragment is corruption.
       if (isBeginning || !this.#isBehindGap) this.#gap(at, false);
       if (!isBeginning) return;
     }
