@@ -129,14 +129,14 @@ async function restoreTo(
     const leased = new LeasedKeys();
     const restored = await restoreMember({
       backup: opened.backup,
-      newEngine: () => createEngine(name, location, { isFilled: true }),
+      newEngine: () => createEngine(name, location, { isBulkLoad: true }),
       identityFile: directory.identityFile,
       identity,
       members: membersOf(config, identity),
       clear: () => rm(location, { recursive: true, force: true }),
       nowMs: clock.wallTime(),
       newKey: () => nodeSecrets.newKey(),
-      hang: (key, lease) => leased.attach(key, lease),
+      attachLease: (key, lease) => leased.attach(key, lease),
       lastReservedId: LAST_RESERVED,
       ...(bumpRevision !== undefined && { bumpRevision }),
     });

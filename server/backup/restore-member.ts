@@ -6,10 +6,10 @@ import { FEATURE_LEVEL } from '../lib/feature-level.js';
 import type { MemberRecord } from '../state/model/result.js';
 import { stateOp } from '../storage/codec/record-ops.js';
 import { type Engine, EngineError, type EngineOp } from '../storage/engine/engine.js';
-import { WritesAhead } from '../storage/engine/writes-ahead.js';
+import { WritePipeline } from '../storage/engine/write-pipeline.js';
 import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.js';
 import { type RestoredState, type RestoreOptions, restoreState } from '../storage/etcd-snapshot/restored-state.js';
-import { COUNTED_START, FIRST_GENERATION, firstRecords, memberWrite } from '../storage/first-state.js';
+import { SEEDED_LOG_START, FIRST_GENERATION, firstRecords, memberWrite } from '../storage/first-state.js';
 import {
   hexId,
   type IdentityFile,
@@ -81,14 +81,14 @@ async function assertFree(engine: Engine): Promise<void> {
 
 async function restoreInto(engine: Engine, options: RestoreMemberOptions): Promise<RestoredState> {
   const { backup, identity, members } = options;
-  const startIndex = COUNTED_START.index;
+  const startIndex = SEEDED_LOG_START.index;
   const batches = new Batches(engine);
   const restored = await restoreState(backup, { ...options, startIndex }, (writes) =>
     batches.add(writes.map((write) => stateOp(FIRST_GENERATION, write))),
   );
   await batches.end();
   const conf = { voters: [identity.memberId], learners: [] };
-  const applied = { ...COUNTED_START, conf, revision: restored.revision, level: FEATURE_LEVEL };
+  const applied = { ...SEEDED_LOG_START, conf, revision: restored.revision, level: FEATURE_LEVEL };
   const head = members.map(memberWrite);
   const { compactedRevision } = restored;
   if (compactedRevision > 0) head.push({ kind: 'compacted', revision: compactedRevision });
@@ -103,12 +103,12 @@ async function restoreInto(engine: Engine, options: RestoreMemberOptions): Promi
 const BATCH_BYTES = 4 * 1024 * 1024;
 
 class Batches {
-  readonly #writes: WritesAhead;
+  readonly #writes: WritePipeline;
   #ops: EngineOp[] = [];
   #bytes = 0;
 
   constructor(engine: Engine) {
-    this.#writes = new WritesAhead(engine, 1);
+    this.#writes = new WritePipeline(engine, 1);
   }
 
   async add(ops: readonly EngineOp[]): Promise<void> {

@@ -5,7 +5,7 @@ import { agreeOnBootstrap } from './new-cluster.js';
 import { joinCluster, type JoinParts } from './join.js';
 import type { Logger } from '../lib/logger.js';
 import type { EngineName } from '../storage/engine/engine.js';
-import { firstNumberOf, type Founders } from '../storage/data-dir/bootstrap-disks.js';
+import { firstNumberOf, type BootstrapDisks } from '../storage/data-dir/bootstrap-disks.js';
 import {
   checkRestored,
   type IdentityFile,
@@ -78,7 +78,7 @@ function logLostData({ joinsByItself }: ServerConfig, logger: Logger): void {
     );
 }
 
-function initialStateOf(config: ServerConfig, founders: Founders): InitialState {
+function initialStateOf(config: ServerConfig, founders: BootstrapDisks): InitialState {
   const { initialCluster } = config;
   const conf = { voters: initialCluster.map(({ id }) => id), learners: [] };
   const members = initialCluster.map(({ id, name, peerUrls }) => ({ id, name, peerUrls, clientUrls: [] }));

@@ -3,7 +3,7 @@ import type { ServerConfig } from '../config/config.js';
 import { assert } from '../lib/assert.js';
 import { rebuildState } from '../node/apply/rebuild.js';
 import type { StateMachine } from '../state/state-machine.js';
-import type { Founders } from '../storage/data-dir/bootstrap-disks.js';
+import type { BootstrapDisks } from '../storage/data-dir/bootstrap-disks.js';
 import { readIdentity } from '../storage/data-dir/identity.js';
 import type { LoadedMember } from '../storage/member-store.js';
 import { forceNewCluster } from './force-new-cluster.js';
@@ -15,7 +15,7 @@ import type { StartContext } from './start-context.js';
 export interface MemberState {
   readonly loaded: LoadedMember;
   readonly machine: StateMachine;
-  readonly founders: Founders;
+  readonly founders: BootstrapDisks;
 }
 
 /** The stored ids take precedence over those derived from the flags, which matter only at the first start. */
@@ -55,10 +55,10 @@ export async function loadMember(
     logger,
   });
   const { founders } = identity;
-  if (found.refutedIndex === undefined) return { loaded: forced, machine, founders };
+  if (found.divergedIndex === undefined) return { loaded: forced, machine, founders };
   if (forced !== found) {
     // With --force-new-cluster the operator accepts this state, so the divergence mark is cleared.
-    await store.refute(0);
+    await store.markDiverged(0);
     return { loaded: forced, machine, founders };
   }
   const loaded = await resyncState({

@@ -12,7 +12,7 @@ import { systemClock } from '../lib/clock.js';
 import type { MemberRecord } from '../state/model/result.js';
 import type { Description } from '../storage/codec/description.js';
 import type { EngineName } from '../storage/engine/engine.js';
-import { areSameFounders, datedDisk, type Founders, isDated } from '../storage/data-dir/bootstrap-disks.js';
+import { areSameDisks, datedDisk, type BootstrapDisks, isDated } from '../storage/data-dir/bootstrap-disks.js';
 import { type IdentityFile, type MemberIdentity, readIdentity, writeIdentity } from '../storage/data-dir/identity.js';
 import type { Certificates } from '../tls/certificates.js';
 import { type WaitOptions, StartupWait, podAdvice } from './startup-wait.js';
@@ -24,7 +24,7 @@ import { type WaitOptions, StartupWait, podAdvice } from './startup-wait.js';
  * - `lost`: a running cluster (possibly a restored one) knows this member, but not with this disk.
  */
 export type Verdict =
-  | { readonly kind: 'bootstrapped' | 'ready'; readonly founders: Founders }
+  | { readonly kind: 'bootstrapped' | 'ready'; readonly founders: BootstrapDisks }
   | { readonly kind: 'lost' }
   | { readonly kind: 'wait'; readonly reasons: readonly string[] };
 
@@ -48,7 +48,7 @@ export function verdictOf(question: Question, answers: Answers): Verdict {
   const { clusterId, memberId, disk, others } = question;
   const founders = new Map([[memberId, disk]]);
   const reasons: string[] = [];
-  let founded: Founders | undefined;
+  let founded: BootstrapDisks | undefined;
   for (const other of others) {
     const answer = answers.get(other.name) ?? 'no answer';
     if (typeof answer === 'string') {
@@ -84,8 +84,8 @@ function knows(answer: Description, { clusterId, memberId, name, peerUrls }: Que
 /** Tracks the rounds of polling during one start of an initial member. */
 export class BootstrapRounds {
   readonly #question: Question;
-  readonly #own: Founders;
-  #founders: Founders;
+  readonly #own: BootstrapDisks;
+  #founders: BootstrapDisks;
 
   constructor(question: Question) {
     this.#question = question;
@@ -94,7 +94,7 @@ export class BootstrapRounds {
   }
 
   /** The member disks that this member would bootstrap with, as of the last round. It is served to the peers. */
-  get founders(): Founders {
+  get founders(): BootstrapDisks {
     return this.#founders;
   }
 
@@ -107,7 +107,7 @@ export class BootstrapRounds {
     const before = this.#founders;
     this.#founders = verdict.kind === 'ready' ? verdict.founders : this.#own;
     if (verdict.kind !== 'ready') return verdict;
-    if (!areSameFounders(before, verdict.founders)) return { kind: 'wait', reasons: [] };
+    if (!areSameDisks(before, verdict.founders)) return { kind: 'wait', reasons: [] };
     const apart = this.#disagreeingPeers(verdict.founders, answers);
     return apart.length === 0
       ? verdict
@@ -119,10 +119,10 @@ export class BootstrapRounds {
    * from those timestamps, so these peers must agree. None can then bootstrap with another set, which would need this
    * member's agreement.
    */
-  #disagreeingPeers(founders: Founders, answers: Answers): readonly string[] {
+  #disagreeingPeers(founders: BootstrapDisks, answers: Answers): readonly string[] {
     const apart = this.#question.others.filter(({ id, name }) => {
       const answer = answers.get(name);
-      const isAgreed = typeof answer === 'object' && areSameFounders(answer.founders, founders);
+      const isAgreed = typeof answer === 'object' && areSameDisks(answer.founders, founders);
       return isDated(founders.get(id) ?? '') && !isAgreed;
     });
     return apart.map(({ name }) => name);
@@ -138,7 +138,7 @@ export interface BootstrapParts extends WaitOptions {
 
 /** `lost`: the cluster exists without this disk. `callers` then lists peers that dialed in but that no flag names. */
 export type Agreement =
-  | { readonly kind: 'bootstrapped'; readonly founders: Founders }
+  | { readonly kind: 'bootstrapped'; readonly founders: BootstrapDisks }
   | { readonly kind: 'lost'; readonly callers: readonly string[] };
 
 const LOST: Agreement = { kind: 'lost', callers: [] };
@@ -158,7 +158,7 @@ export async function agreeOnBootstrap(parts: BootstrapParts): Promise<Agreement
     if (!joinsByItself) return { kind: 'bootstrapped', founders: new Map() };
   }
   const disk = stored?.founders.get(memberId) ?? newDiskId(joinsByItself);
-  const note = (founders: Founders): Promise<void> =>
+  const note = (founders: BootstrapDisks): Promise<void> =>
     writeIdentity(identityFile, { clusterId, memberId, engine, phase: 'founding', founders, isAlone: false });
   // Persist the disk id before serving it, because peers may bootstrap with it as soon as they see it.
   await note(new Map([[memberId, disk]]));

@@ -39,7 +39,7 @@ export async function openStore(config: ServerConfig, context: StartContext): Pr
   const corruption = createDeferred<Error>();
   const host: StateHost = {
     pause: () => new Promise((resolve) => systemClock.defer(resolve)),
-    damageFound: corruption.resolve,
+    onCorruption: corruption.resolve,
     snapshotOpened: () => measures.snapshotOpened(),
     openBackup: (source) => openThreadedBackup(source, logger, corruption.resolve),
     ...(!isInMemory && { roomForSnapshot: (writtenBytes) => diskSpace.enoughForState(writtenBytes) }),

@@ -6,7 +6,7 @@ import type { ServerConfig } from '../config/config.js';
 import type { Logger } from '../lib/logger.js';
 import { askAdmission } from '../rpc/peer/describe.js';
 import { canSetDataAside, setDataAside } from '../storage/data-dir/former-data.js';
-import { DataDirectoryError, type DataDirectoryErrorCode, isDamage } from '../storage/storage-errors.js';
+import { DataDirectoryError, type DataDirectoryErrorCode, isCorruption } from '../storage/storage-errors.js';
 import type { Certificates } from '../tls/certificates.js';
 
 type ReplacementConfig = Pick<
@@ -26,7 +26,7 @@ export async function replaceIfCorrupt(
   config: ReplacementConfig,
   { certificates, logger }: { readonly certificates: Certificates | undefined; readonly logger: Logger },
 ): Promise<boolean> {
-  const isLost = isDamage(error) || (error instanceof DataDirectoryError && LOSSES.includes(error.code));
+  const isLost = isCorruption(error) || (error instanceof DataDirectoryError && LOSSES.includes(error.code));
   if (!isLost || !config.joinsByItself || config.dataDir === ':memory:') return false;
   if (!(await canSetDataAside(config.dataDir))) {
     logger.warn(

@@ -40,7 +40,7 @@ export async function resyncState(parts: ResyncParts): Promise<LoadedMember> {
           const next = await wait.orStopped(stateFrom(member, url, parts));
           const { index, revision } = next.applied;
           logger.warn('the state was replaced by that of the leader', {
-            refuted: loaded.refutedIndex,
+            refuted: loaded.divergedIndex,
             index,
             revision,
           });

@@ -5,7 +5,7 @@ import { systemClock } from '../lib/clock.js';
 import { createDeferred } from '../lib/deferred.js';
 import { MemberHealth } from '../member/health.js';
 import type { Fatal } from '../node/fatal.js';
-import { FileCheck } from '../storage/scrubber.js';
+import { Scrubber } from '../storage/scrubber.js';
 import { reasonOf } from '../wiring/exit-mapping.js';
 import type { OpenedStore } from './open-store.js';
 import type { StartContext } from './start-context.js';
@@ -19,7 +19,7 @@ export function supervise(
   { store, corruption }: OpenedStore,
   { certificates, probes, page, diskCalls, clock, logger }: StartContext,
 ): RunningServer {
-  const scrubber = new FileCheck({ store, clock, logger });
+  const scrubber = new Scrubber({ store, clock, logger });
   const done = createDeferred<ExitReason>();
   const health = new MemberHealth(node, systemClock, () => diskCalls.longestMs);
   probes.serve(page.measured(health));
@@ -55,7 +55,9 @@ export function supervise(
     logger.error('stopping after a fatal error', { reason, error: fatal.error });
     return end(reason);
   };
-  const corrupted = Promise.race([scrubber.damage, corruption]).then((error): Fatal => ({ cause: 'storage', error }));
+  const corrupted = Promise.race([scrubber.corruption, corruption]).then(
+    (error): Fatal => ({ cause: 'storage', error }),
+  );
   // Only the first fatal error is reported: one corruption can cause both.
   void Promise.race([corrupted, node.fatal]).then(fail);
   scrubber.start();

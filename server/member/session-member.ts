@@ -27,7 +27,7 @@ import { type PendingWrite, errorOf, type Maybe, Requests, resultOf } from './re
 import type { Leadership } from '../node/status-notifier.js';
 
 export { SETTLED_WHEN_CLOSED };
-export type { PendingWrite as Asked } from './requests.js';
+export type { PendingWrite } from './requests.js';
 export type { Leadership } from '../node/status-notifier.js';
 export type { SessionWrite } from '../state/model/command-kinds.js';
 

@@ -13,14 +13,14 @@ import { GrpcPeerTransport, type PeerUrls } from '../rpc/peer/peer-transport.js'
 import type { MemberInfo } from '../state/model/result.js';
 import type { StateMachine } from '../state/state-machine.js';
 import { encodeDescription } from '../storage/codec/description.js';
-import type { Founders } from '../storage/data-dir/bootstrap-disks.js';
+import type { BootstrapDisks } from '../storage/data-dir/bootstrap-disks.js';
 import type { MemberStore } from '../storage/member-store.js';
 import type { MemberIdentity } from '../storage/data-dir/identity.js';
 import type { Certificates } from '../tls/certificates.js';
 
 export interface PeersParts {
   readonly identity: MemberIdentity;
-  readonly founders: Founders;
+  readonly founders: BootstrapDisks;
   readonly machine: StateMachine;
   readonly store: Pick<MemberStore, 'openSnapshot'>;
   readonly config: ServerConfig;

@@ -1,7 +1,7 @@
 /** The peer transport interface and its message types. The server implements the transport with gRPC. */
 import type { ErrorCode } from '../lib/quorate-error.js';
 import type { LogIndex, Message, NodeId, Term } from '../raft/types.js';
-import type { StateSum } from '../storage/state-hash.js';
+import type { StateHash } from '../storage/state-hash.js';
 
 /**
  * Carries messages between members. Messages may be lost, duplicated and reordered. The transport has verified the
@@ -123,5 +123,5 @@ export interface StateCheck {
   readonly kind: 'stateCheck';
   readonly purpose: 'ask' | 'answer' | 'refute';
   readonly index: LogIndex;
-  readonly sum: StateSum;
+  readonly sum: StateHash;
 }

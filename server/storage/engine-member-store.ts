@@ -26,8 +26,8 @@ import { encode, type StateOps } from './codec/state-ops.js';
 import { EngineSnapshotReader } from './snapshot/snapshot-reader.js';
 import { EngineSnapshotWriter, type StagedSnapshot } from './snapshot/snapshot-writer.js';
 import { decodeRevisionRecord, StateScan } from './state-scan.js';
-import { newOrigin, StateSums, type StateSum } from './state-hash.js';
-import { isDamage, SnapshotError, StorageCorruptionError } from './storage-errors.js';
+import { newOrigin, StateHashes, type StateHash } from './state-hash.js';
+import { isCorruption, SnapshotError, StorageCorruptionError } from './storage-errors.js';
 
 /** The metadata that open-member-store.ts has already read and validated. */
 export interface OpenedMember extends MemberIdentity {
@@ -46,7 +46,7 @@ const COPIED_ENTRIES_PER_WRITE = 1000;
 const BOOTSTRAP_INDEX_MAX = 1;
 
 export class EngineMemberStore implements MemberStore {
-  readonly sums = new StateSums();
+  readonly hashes = new StateHashes();
   readonly #engine: Engine;
   readonly #opened: OpenedMember;
   readonly #host: StateHost;
@@ -101,7 +101,7 @@ export class EngineMemberStore implements MemberStore {
     const commit = Math.max(this.#hardState.commit, this.#applied.index);
     const hardState = { ...this.#hardState, commit };
     const loaded = { clusterId, memberId, boot, hardState, logStart: this.#logStart, entries, applied };
-    return divergedIndex === 0 ? loaded : { ...loaded, refutedIndex: divergedIndex };
+    return divergedIndex === 0 ? loaded : { ...loaded, divergedIndex: divergedIndex };
   }
 
   save(batch: SaveBatch, { sync }: { readonly sync: boolean }): Promise<void> {
@@ -152,7 +152,7 @@ export class EngineMemberStore implements MemberStore {
     try {
       return await this.#readRevisions(revisions);
     } catch (error) {
-      if (isDamage(error)) this.#host.damageFound?.(error);
+      if (isCorruption(error)) this.#host.onCorruption?.(error);
       throw error;
     }
   }
@@ -255,11 +255,11 @@ export class EngineMemberStore implements MemberStore {
     const isLater = applied.term > loaded.hardState.term;
     const hardState = isLater ? { term: applied.term, vote: 0n, commit } : { ...loaded.hardState, commit };
     await this.#install(staged, hardState, entries.at(-1)?.index);
-    const { refutedIndex: _, ...others } = loaded;
+    const { divergedIndex: _, ...others } = loaded;
     return { ...others, hardState, logStart: this.#logStart, entries, applied };
   }
 
-  async refute(index: LogIndex): Promise<void> {
+  async markDiverged(index: LogIndex): Promise<void> {
     this.#divergedIndex = index;
     await this.#write([this.#appliedOp()], true);
   }
@@ -300,7 +300,7 @@ export class EngineMemberStore implements MemberStore {
     const logStart = { index: applied.index, term: applied.term, conf: applied.conf };
     this.#switchTo(generation, logStart, applied);
     this.#lastIndex = lastIndex;
-    this.sums.restart(applied, sum ?? this.#initialHash(applied));
+    this.hashes.restart(applied, sum ?? this.#initialHash(applied));
     const ops: EngineOp[] = [activeOp({ generation, logStart })];
     this.#saveLevel(ops, applied.level);
     this.#saveHardState(ops, hardState);
@@ -358,14 +358,14 @@ export class EngineMemberStore implements MemberStore {
       },
     );
     pushAll(ops, encoded.ops);
-    this.sums.add(encoded.terms, ends ?? [{ writes: writes.length, revision: applied.revision }], applied.index);
+    this.hashes.add(encoded.terms, ends ?? [{ writes: writes.length, revision: applied.revision }], applied.index);
     this.#applied = applied;
     ops.push(this.#appliedOp());
     this.#saveLevel(ops, applied.level);
   }
 
   #appliedOp(): EngineOp {
-    const mark = { sum: this.sums.latest, divergedIndex: this.#divergedIndex };
+    const mark = { sum: this.hashes.latest, divergedIndex: this.#divergedIndex };
     return statePut(this.#generation, keys.appliedSubkey, codec.encodeApplied(this.#applied, mark));
   }
 
@@ -444,7 +444,7 @@ export class EngineMemberStore implements MemberStore {
     const payload = openRecord(keys.appliedSubkey, record, what);
     const applied = codec.decodeStored(codec.decodeApplied, payload, what);
     const { sum, divergedIndex } = codec.decodeStored(codec.decodeMark, payload, what);
-    this.sums.restart(applied, sum ?? this.#initialHash(applied));
+    this.hashes.restart(applied, sum ?? this.#initialHash(applied));
     return { applied, divergedIndex };
   }
 
@@ -453,7 +453,7 @@ export class EngineMemberStore implements MemberStore {
    * initial members share origin 0. A joining member knows the membership before it applies the entries that created
    * it, so it writes fewer records than its peers did and needs its own origin.
    */
-  #initialHash({ index, conf }: AppliedPoint): StateSum {
+  #initialHash({ index, conf }: AppliedPoint): StateHash {
     const isInitialMember = index <= BOOTSTRAP_INDEX_MAX && conf.voters.length > 0;
     return { origin: isInitialMember ? 0 : newOrigin(this.#opened), sum: 0 };
   }

@@ -14,7 +14,7 @@ export const FIRST_GENERATION = 1;
  * The log start of a cluster whose initial state is not empty. No log has entry 1, so a new member of any release
  * receives that state as a snapshot.
  */
-export const COUNTED_START = { index: 1, term: 0 } as const;
+export const SEEDED_LOG_START = { index: 1, term: 0 } as const;
 
 /** Returns the operations that write a new member's metadata and applied point, but not the rest of its state. */
 export function firstRecords(identity: MemberIdentity, applied: AppliedPoint): readonly EngineOp[] {

@@ -8,7 +8,7 @@ import type { AuthRecord } from '../state/model/auth-records.js';
 import type { Alarm } from '../state/model/command.js';
 import type { GrantRecord } from '../state/grant/grant-table.js';
 import type { SessionRecord } from '../state/session/session-table.js';
-import type { EntryEnd, StateSums } from './state-hash.js';
+import type { EntryEnd, StateHashes } from './state-hash.js';
 import type { Pause } from './engine/engine.js';
 
 /** The data that is loaded at startup, after checking record CRCs, log continuity, index order and identity. */
@@ -23,7 +23,7 @@ export interface LoadedMember {
   readonly entries: readonly Entry[];
   readonly applied: AppliedPoint;
   /** Set if the state was found to differ from the peers' at this index. Such a state must not be served. */
-  readonly refutedIndex?: LogIndex;
+  readonly divergedIndex?: LogIndex;
 }
 
 /** Identifies the last applied log entry. It is written in the same atomic batch as the state that it describes. */
@@ -152,7 +152,7 @@ export interface MemberStore {
   /** Compacts the engine to free disk space. Automatic compactions need writes, which a full disk prevents. */
   reclaim(): Promise<void>;
   /** The state hashes of recent log indexes. They include saves that have not reached the disk yet. */
-  readonly sums: StateSums;
+  readonly hashes: StateHashes;
   /**
    * Replaces the state with the finished snapshot before the member starts, even if the member has applied more. The
    * vote and the log entries after the snapshot are kept, because the cluster relies on both. Rejects with
@@ -160,6 +160,6 @@ export interface MemberStore {
    */
   replaceState(loaded: LoadedMember): Promise<LoadedMember>;
   /** Durably marks the state as diverged from the peers' at `index`. A new state, or index 0, clears the mark. */
-  refute(index: LogIndex): Promise<void>;
+  markDiverged(index: LogIndex): Promise<void>;
   close(): Promise<void>;
 }

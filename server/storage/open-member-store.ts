@@ -14,9 +14,9 @@ import * as codec from './codec/codec.js';
 import { EngineMemberStore, type OpenedMember } from './engine-member-store.js';
 import type { StateHost } from './etcd-snapshot/backup.js';
 import type { Engine } from './engine/engine.js';
-import { COUNTED_START, seedCounters, FIRST_GENERATION, firstRecords, memberWrite } from './first-state.js';
+import { SEEDED_LOG_START, seedCounters, FIRST_GENERATION, firstRecords, memberWrite } from './first-state.js';
 import { type Migration, MIGRATIONS, newestFormat } from './formats.js';
-import { FIRST_NUMBER, type Founders } from './data-dir/bootstrap-disks.js';
+import { FIRST_NUMBER, type BootstrapDisks } from './data-dir/bootstrap-disks.js';
 import { hexId, identityMissing, readIdentity, writeIdentity } from './data-dir/identity.js';
 import type { IdentityFile, MemberIdentity, StoredIdentity } from './data-dir/identity.js';
 import { everyKey, memberSubkey, metaKey, stateKey } from './codec/keys.js';
@@ -24,7 +24,7 @@ import type { MemberStore } from './member-store.js';
 import { checkVersion, migrate } from './migrate.js';
 import { openRecord } from './codec/record.js';
 import { metaPut, stateOp } from './codec/record-ops.js';
-import { DAMAGE_ADVICE, DataDirectoryError, StorageCorruptionError } from './storage-errors.js';
+import { CORRUPTION_ADVICE, DataDirectoryError, StorageCorruptionError } from './storage-errors.js';
 
 export interface OpenMemberStoreOptions extends StateHost {
   /** An unopened engine. If `openMemberStore` rejects, it leaves the engine closed. */
@@ -50,7 +50,7 @@ export interface MemberBootstrap {
   readonly firstNumber?: number;
 }
 
-const NO_BOOTSTRAP_DISKS: Founders = new Map();
+const NO_BOOTSTRAP_DISKS: BootstrapDisks = new Map();
 
 /** Opens the engine and returns the store. Rejects with DataDirectoryError, StorageCorruptionError or EngineError. */
 export async function openMemberStore(options: OpenMemberStoreOptions): Promise<MemberStore> {
@@ -96,7 +96,7 @@ function checkFile(file: StoredIdentity | undefined, database: MemberIdentity): 
   const difference = differenceOf(file, database);
   if (difference === undefined) return;
   const message = `identity.json belongs to ${describeIds(file)}, but the database beside it belongs to ${describeIds(database)}. \
-${DAMAGE_ADVICE}`;
+${CORRUPTION_ADVICE}`;
   throw new DataDirectoryError(difference, message);
 }
 
@@ -126,7 +126,7 @@ async function isFirstBoot(engine: Engine, stored: StoredIdentity | undefined): 
   const isEmpty = await isEngineEmpty(engine);
   if (isEmpty && stored?.phase === 'ready') {
     const message = `the data directory belongs to member ${hexId(stored.memberId)}, but its ${engine.name} database is \
-empty: its files were lost. ${DAMAGE_ADVICE}`;
+empty: its files were lost. ${CORRUPTION_ADVICE}`;
     throw new DataDirectoryError('ENGINE_EMPTIED', message);
   }
   if (!isEmpty && stored === undefined) throw identityMissing(`the ${engine.name} database`);
@@ -142,12 +142,15 @@ async function isEngineEmpty(engine: Engine): Promise<boolean> {
   }
 }
 
-async function firstBoot(options: OpenMemberStoreOptions, founders: Founders = NO_BOOTSTRAP_DISKS): Promise<void> {
+async function firstBoot(
+  options: OpenMemberStoreOptions,
+  founders: BootstrapDisks = NO_BOOTSTRAP_DISKS,
+): Promise<void> {
   const { engine, identityFile, identity, bootstrap } = options;
   await writeIdentity(identityFile, { ...identity, engine: engine.name, phase: 'creating', founders, isAlone: false });
   const { conf, members, firstNumber = FIRST_NUMBER } = bootstrap;
   const isSeeded = firstNumber > FIRST_NUMBER;
-  const start = isSeeded ? { ...COUNTED_START, conf } : { index: 0, term: 0, conf };
+  const start = isSeeded ? { ...SEEDED_LOG_START, conf } : { index: 0, term: 0, conf };
   const writes = [...members.map(memberWrite), ...(isSeeded ? seedCounters(firstNumber) : [])];
   const ops = writes.map((write) => stateOp(FIRST_GENERATION, write));
   const first = firstRecords(identity, { ...start, revision: firstNumber, level: 0 });

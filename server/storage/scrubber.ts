@@ -7,7 +7,7 @@ import type { Clock, Timer } from '../lib/clock.js';
 import { createDeferred } from '../lib/deferred.js';
 import type { Logger } from '../lib/logger.js';
 import type { MemberStore } from './member-store.js';
-import { isDamage } from './storage-errors.js';
+import { isCorruption } from './storage-errors.js';
 
 /** The pause between two passes over the files. */
 const REST_MS = 15_000;
@@ -20,7 +20,7 @@ export interface ScrubberParts {
   readonly logger: Logger;
 }
 
-export class FileCheck {
+export class Scrubber {
   readonly #parts: ScrubberParts;
   readonly #corruption = createDeferred<unknown>();
   #timer: Timer | undefined;
@@ -32,7 +32,7 @@ export class FileCheck {
   }
 
   /** Resolves with the error when corruption is found, and stays pending otherwise. */
-  get damage(): Promise<unknown> {
+  get corruption(): Promise<unknown> {
     return this.#corruption.promise;
   }
 
@@ -55,7 +55,7 @@ export class FileCheck {
         await store.checkFiles(() => this.#pause(PAUSE_MS));
       } catch (error) {
         if (this.#isStopped) return;
-        if (isDamage(error)) return this.#corruption.resolve(error);
+        if (isCorruption(error)) return this.#corruption.resolve(error);
         logger.warn('failed to scrub the data files', { error });
       }
     }

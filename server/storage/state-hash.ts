@@ -9,7 +9,7 @@
 import type { LogIndex } from '../raft/types.js';
 
 /** The hash of all writes applied up to some log index. */
-export interface StateSum {
+export interface StateHash {
   /** Where hashing began: 0 for bootstrap, otherwise from `newOrigin`. Hashes are comparable only if it is equal. */
   readonly origin: number;
   readonly sum: number;
@@ -25,7 +25,7 @@ export interface EntryEnd {
 /** How many recent indexes keep their hash. A member may apply more entries while a hash request is in transit. */
 const RECENT = 8192;
 
-export class StateSums {
+export class StateHashes {
   #origin = 0;
   #sum = 0;
   #index: LogIndex = 0;
@@ -40,12 +40,12 @@ export class StateSums {
     return this.#index;
   }
 
-  get latest(): StateSum {
+  get latest(): StateHash {
     return { origin: this.#origin, sum: this.#sum };
   }
 
   /** Returns the hash at `index`, or undefined if that index is not applied yet or is too old. */
-  at(index: LogIndex): StateSum | undefined {
+  at(index: LogIndex): StateHash | undefined {
     return this.#knows(index) ? { origin: this.#origin, sum: this.#sums[index % RECENT] ?? 0 } : undefined;
   }
 
@@ -57,7 +57,7 @@ export class StateSums {
   /** Resets the history to the hash of a state that was loaded from disk or received as a snapshot. */
   restart(
     { index, revision }: { readonly index: LogIndex; readonly revision: number },
-    { origin, sum }: StateSum,
+    { origin, sum }: StateHash,
   ): void {
     this.#origin = origin;
     this.#sum = sum;
@@ -80,7 +80,7 @@ export class StateSums {
   }
 
   /** Rebases all local hashes onto a peer's hash at `index` and its origin, so that later ones are comparable. */
-  follow(index: LogIndex, { origin, sum }: StateSum): void {
+  follow(index: LogIndex, { origin, sum }: StateHash): void {
     const own = this.at(index);
     if (own === undefined || origin === this.#origin) return;
     const difference = sum - own.sum;

@@ -2,7 +2,7 @@
 import { EngineError } from './engine/engine.js';
 
 /** Recovery advice for unusable data. An old copy is unsafe: it lacks votes and writes that peers rely on. */
-export const DAMAGE_ADVICE = `If its cluster has a majority without this member, remove it there and add it again with an empty data \
+export const CORRUPTION_ADVICE = `If its cluster has a majority without this member, remove it there and add it again with an empty data \
 directory; never start it from an old copy. If there is no majority, start a member whose data is intact with \
 --force-new-cluster. If there is no such member, keep this directory, and use \`quorate restore\` to create a new one from a backup`;
 
@@ -21,7 +21,7 @@ export class StorageCorruptionError extends Error {
 }
 
 /** Returns whether `error` reports corruption, either of a record or of the engine's files. */
-export function isDamage(error: unknown): error is StorageCorruptionError | EngineError {
+export function isCorruption(error: unknown): error is StorageCorruptionError | EngineError {
   return error instanceof StorageCorruptionError || (error instanceof EngineError && error.code === 'CORRUPTION');
 }
 

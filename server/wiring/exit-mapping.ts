@@ -7,7 +7,7 @@ import { ListenError } from '../rpc/listener/listeners.js';
 import { EngineError } from '../storage/engine/engine.js';
 import { codeOf } from '../storage/files.js';
 import { CertificateError } from '../tls/credentials.js';
-import { DAMAGE_ADVICE, DataDirectoryError, isDamage } from '../storage/storage-errors.js';
+import { CORRUPTION_ADVICE, DataDirectoryError, isCorruption } from '../storage/storage-errors.js';
 
 /**
  * Wraps a startup error in a FatalError with its exit reason. Errors without an exit code of their own are returned
@@ -16,7 +16,8 @@ import { DAMAGE_ADVICE, DataDirectoryError, isDamage } from '../storage/storage-
 export function startFailure(error: unknown): unknown {
   const fatal = (reason: ExitReason): FatalError =>
     new FatalError(reason, error instanceof Error ? error.message : String(error), { cause: error });
-  if (isDamage(error)) return new FatalError('badDataDir', `${error.message}. ${DAMAGE_ADVICE}`, { cause: error });
+  if (isCorruption(error))
+    return new FatalError('badDataDir', `${error.message}. ${CORRUPTION_ADVICE}`, { cause: error });
   if (error instanceof DataDirectoryError) return fatal('badDataDir');
   if (error instanceof ListenError) return fatal('cannotListen');
   if (error instanceof NewerReleaseError) return fatal('newerRelease');
@@ -68,5 +69,5 @@ const reasons: Readonly<Record<Fatal['cause'], ExitReason>> = {
 
 /** Returns the exit reason for a fatal error of a running member. */
 export function reasonOf({ cause, error }: Fatal): ExitReason {
-  return cause === 'storage' && isDamage(error) ? 'badDataDir' : reasons[cause];
+  return cause === 'storage' && isCorruption(error) ? 'badDataDir' : reasons[cause];
 }

@@ -7,7 +7,7 @@ import { GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
 import type { AuthChange } from '../../server/state/model/auth-change.js';
 import { MEMBER } from '../../server/state/model/caller.js';
 import type { TxnOp } from '../../server/state/model/command.js';
-import { termOfRecord, termOfWrite } from '../../server/storage/codec/write-term.js';
+import { hashTermOfRecord, hashTermOfWrite } from '../../server/storage/codec/write-term.js';
 import { decodeLease, encodeLease } from '../../server/storage/codec/codec.js';
 import { stateOp } from '../../server/storage/codec/record-ops.js';
 import { SdkCluster } from '../client/sdk-cluster.js';
@@ -128,5 +128,7 @@ it('stores the owner, and computes the same state sum as a release that does not
   const lease = { id: LEASE, ttlMs: 9_000, remainingMs: 0, grantedIndex: 4 };
   const owned = { ...lease, owner: 12 };
   expect(decodeLease(Buffer.from(encodeLease(owned)))).toEqual(owned);
-  expect(termOfWrite({ kind: 'putLease', lease: owned })).toBe(termOfRecord(stateOp(3, { kind: 'putLease', lease })));
+  expect(hashTermOfWrite({ kind: 'putLease', lease: owned })).toBe(
+    hashTermOfRecord(stateOp(3, { kind: 'putLease', lease })),
+  );
 });

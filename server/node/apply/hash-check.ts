@@ -12,7 +12,7 @@ import type { Raft } from '../../raft/raft.js';
 import type { LogIndex, NodeId, Term } from '../../raft/types.js';
 import type { StateMachine } from '../../state/state-machine.js';
 import type { MemberStore } from '../../storage/member-store.js';
-import type { StateSum } from '../../storage/state-hash.js';
+import type { StateHash } from '../../storage/state-hash.js';
 import { diskFailure, type Fatal } from '../fatal.js';
 import { LIMITS } from '../limits.js';
 import type { NodeOptions } from '../options.js';
@@ -33,7 +33,7 @@ export interface HashCheckParts {
 interface Round {
   readonly term: Term;
   readonly index: LogIndex;
-  readonly sum: StateSum;
+  readonly sum: StateHash;
   readonly compactedRevision: number;
   readonly beganAt: number;
   requestedAt: number;
@@ -115,7 +115,7 @@ export class HashCheck {
 
   /** Whether a newly connected peer is comparable now. It needs a check: a restart may have loaded corrupt state. */
   get #hasNewlyConnected(): boolean {
-    return [...this.#newlyConnected].some((id) => this.#isComparable(id, this.#parts.store.sums.index));
+    return [...this.#newlyConnected].some((id) => this.#isComparable(id, this.#parts.store.hashes.index));
   }
 
   #isTied(round: Round): boolean {
@@ -129,7 +129,7 @@ export class HashCheck {
   #begin(now: number, beganAt = now): void {
     const { raft, store, state } = this.#parts;
     const { compactedRevision } = state();
-    const { index, latest: sum } = store.sums;
+    const { index, latest: sum } = store.hashes;
     const hashes = new Map([[raft.id, sum.sum]]);
     const round = { term: raft.term, index, sum, compactedRevision, beganAt, requestedAt: now };
     this.#round = { ...round, hashes };
@@ -157,11 +157,11 @@ export class HashCheck {
   #respond(): void {
     const { raft, transport, store } = this.#parts;
     const request = this.#request;
-    if (request === undefined || store.sums.index < request.index) return;
+    if (request === undefined || store.hashes.index < request.index) return;
     this.#request = undefined;
     const { from, index, sum } = request;
-    if (from === raft.leader) store.sums.follow(index, sum);
-    const own = store.sums.at(index);
+    if (from === raft.leader) store.hashes.follow(index, sum);
+    const own = store.hashes.at(index);
     if (own === undefined) return;
     if (isEqual(own, sum)) this.#equalAt = index;
     transport.send(from, { kind: 'stateCheck', purpose: 'answer', index, sum: own });
@@ -200,15 +200,15 @@ export class HashCheck {
 
   #stopAsDiverged({ index, sum }: StateCheck): void {
     const { store, stop } = this.#parts;
-    const own = store.sums.at(index);
+    const own = store.hashes.at(index);
     // A hash that is not ours refers to a state that has since been replaced.
     if (this.#hasDiverged || own === undefined || !isEqual(own, sum)) return;
     this.#hasDiverged = true;
-    const where = `at index ${index}, revision ${store.sums.revisionAt(index)}`;
+    const where = `at index ${index}, revision ${store.hashes.revisionAt(index)}`;
     const error = new Error(
       `the state hash differs from that of other members ${where}; it last matched at index ${this.#equalAt}`,
     );
-    store.refute(index).then(
+    store.markDiverged(index).then(
       () => stop({ cause: 'stateDiffers', error }),
       (failure: unknown) => stop(diskFailure(failure)),
     );
@@ -219,7 +219,7 @@ function differs({ hashes }: Round): boolean {
   return new Set(hashes.values()).size > 1;
 }
 
-function isEqual(a: StateSum, b: StateSum): boolean {
+function isEqual(a: StateHash, b: StateHash): boolean {
   return a.origin === b.origin && a.sum === b.sum;
 }
 

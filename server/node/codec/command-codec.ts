@@ -20,8 +20,8 @@ import type {
   TxnOp,
 } from '../../state/model/command.js';
 import { alarmFromWire, alarmToWire } from '../../storage/codec/alarm-records.js';
-import { wishFromWire, wishToWire } from '../../storage/codec/grant-codec.js';
-import { queryFromWire, queryToWire, wordAt } from '../../storage/codec/query-codec.js';
+import { acquireRequestFromWire, acquireRequestToWire } from '../../storage/codec/grant-codec.js';
+import { queryFromWire, queryToWire, enumValueAt } from '../../storage/codec/query-codec.js';
 
 export type { Origin, ProposalId };
 
@@ -129,7 +129,7 @@ function toWire(command: Command): WireCommand {
     case 'void':
       return { $case: 'void', value: {} };
     case 'grantAcquire':
-      return { $case: 'grantAcquire', value: { wish: wishToWire(command), mayWait: command.mayWait } };
+      return { $case: 'grantAcquire', value: { wish: acquireRequestToWire(command), mayWait: command.mayWait } };
     case 'grantRelease':
       return { $case: 'grantRelease', value: { attempt: command.attempt, to: command.to } };
     case 'grantForce':
@@ -192,7 +192,7 @@ function fromWire(command: WireCommand): Command {
     case 'void':
       return { kind: 'void' };
     case 'grantAcquire':
-      return { kind: 'grantAcquire', ...wishFromWire(command.value.wish), mayWait: command.value.mayWait };
+      return { kind: 'grantAcquire', ...acquireRequestFromWire(command.value.wish), mayWait: command.value.mayWait };
     case 'grantRelease':
       return { kind: 'grantRelease', ...command.value };
     case 'grantForce': {
@@ -350,7 +350,7 @@ function compareFromWire({ key, rangeEnd, result, operand }: wire.Compare): Comp
   const common = {
     key: byteStringFrom(key),
     rangeEnd: byteStringFrom(rangeEnd),
-    result: wordAt(COMPARE_RESULTS, result),
+    result: enumValueAt(COMPARE_RESULTS, result),
   };
   switch (operand?.$case) {
     case 'version':

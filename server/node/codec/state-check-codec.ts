@@ -1,7 +1,7 @@
 /** Converts state hash check messages to and from protobuf. */
 import * as wire from '@quorate/proto/quorate/internal/peer.js';
 import { safeInteger } from '../../lib/integers.js';
-import { sumFrom, sumMessage } from '../../storage/codec/codec.js';
+import { stateHashFrom, stateHashMessage } from '../../storage/codec/codec.js';
 import type { StateCheck } from '../ports.js';
 
 const PURPOSES: Readonly<Record<StateCheck['purpose'], wire.StateCheckPurpose>> = {
@@ -11,7 +11,7 @@ const PURPOSES: Readonly<Record<StateCheck['purpose'], wire.StateCheckPurpose>> 
 };
 
 export function stateCheckToWire({ purpose, index, sum }: StateCheck): wire.StateCheck {
-  return { purpose: PURPOSES[purpose], index: BigInt(index), sum: sumMessage(sum) };
+  return { purpose: PURPOSES[purpose], index: BigInt(index), sum: stateHashMessage(sum) };
 }
 
 /** Returns undefined for a message from a newer release that has an unknown purpose or hash format. */
@@ -19,5 +19,5 @@ export function stateCheckFromWire({ purpose: code, index, sum }: wire.StateChec
   const purposes = Object.keys(PURPOSES) as StateCheck['purpose'][];
   const purpose = purposes.find((word) => PURPOSES[word] === code);
   if (purpose === undefined || sum === undefined) return undefined;
-  return { kind: 'stateCheck', purpose, index: safeInteger(index), sum: sumFrom(sum) };
+  return { kind: 'stateCheck', purpose, index: safeInteger(index), sum: stateHashFrom(sum) };
 }

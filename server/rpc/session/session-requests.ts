@@ -13,7 +13,7 @@ import type { GrantMember } from '../../member/grant-member.js';
 import type { LeaseMember } from '../../member/lease-member.js';
 import type { Member, RequestOptions } from '../../member/member.js';
 import {
-  type Asked,
+  type PendingWrite,
   type SessionMember,
   type SessionWrite,
   SETTLED_WHEN_CLOSED,
@@ -66,7 +66,7 @@ export class SessionRequests {
   }
 
   /** The request is no cancel. What is wrong with it is told by the answer, which rejects; nothing is thrown. */
-  ask({ request, bytes }: SizedRequest, writer: Writer, options: RequestOptions): Asked<Content> {
+  ask({ request, bytes }: SizedRequest, writer: Writer, options: RequestOptions): PendingWrite<Content> {
     const { request: asked, sequence } = request;
     if (asked === undefined || asked.$case === 'cancel') {
       return this.#write(sequence, writer, options, () => {
@@ -90,7 +90,7 @@ export class SessionRequests {
     }
   }
 
-  #reading(sequence: bigint, read: () => Promise<Content>): Asked<Content> {
+  #reading(sequence: bigint, read: () => Promise<Content>): PendingWrite<Content> {
     if (sequence !== 0n) return refused(new QuorateError('INVALID_SEQUENCE', `a read with the number ${sequence}`));
     try {
       return { answer: read(), abandon: nothing };
@@ -124,7 +124,7 @@ export class SessionRequests {
     return small({ $case: 'leaseTimeToLive', value }, bytes);
   }
 
-  #awaiting(sequence: bigint, request: GrantAwaitRequest, options: RequestOptions): Asked<Content> {
+  #awaiting(sequence: bigint, request: GrantAwaitRequest, options: RequestOptions): PendingWrite<Content> {
     const aborter = new AbortController();
     const { answer } = this.#reading(sequence, async () => {
       const granted = await this.#parts.grants.granted(placeFrom(request), { ...options, signal: aborter.signal });
@@ -133,7 +133,7 @@ export class SessionRequests {
     return { answer, abandon: () => aborter.abort(new QuorateError('CANCELED')) };
   }
 
-  #write(sequence: bigint, writer: Writer, options: RequestOptions, command: () => Converted): Asked<Content> {
+  #write(sequence: bigint, writer: Writer, options: RequestOptions, command: () => Converted): PendingWrite<Content> {
     // Written out here and below: a spread costs V8 more than all the rest that is done for a request.
     const stamp = { session: writer.session, sequence: Number(sequence), settled: writer.settled };
     if (stamp.sequence < 1 || !Number.isSafeInteger(stamp.sequence)) {
@@ -175,7 +175,7 @@ export class SessionRequests {
    * A write that is at fault takes its number all the same: else all those after it would leave a hole, and would have to
    * be sent again. Where the number was taken before, the answer is the one from then.
    */
-  #takeNumber(refusal: QuorateError, stamp: Stamp, options: RequestOptions): Asked<Content> {
+  #takeNumber(refusal: QuorateError, stamp: Stamp, options: RequestOptions): PendingWrite<Content> {
     const { answer, abandon } = this.#parts.sessions.write({ command: VOID, stamp }, options);
     const told = answer.then(
       (written: WriteReply) => {
@@ -229,7 +229,7 @@ interface Converted {
   readonly physical?: boolean;
 }
 
-function refused(error: unknown): Asked<Content> {
+function refused(error: unknown): PendingWrite<Content> {
   return { answer: Promise.reject(error), abandon: nothing };
 }
 

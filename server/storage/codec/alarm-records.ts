@@ -4,7 +4,7 @@ import type { Alarm, AlarmType } from '../../state/model/command.js';
 import { StorageCorruptionError } from '../storage-errors.js';
 import { decodeStored } from './codec.js';
 import { alarmSubkey } from './keys.js';
-import { wordAt } from './query-codec.js';
+import { enumValueAt } from './query-codec.js';
 import { openRecord } from './record.js';
 
 /** Indexed by protobuf enum number. */
@@ -15,7 +15,7 @@ export function alarmToWire({ member, type, isOwn }: Alarm): wire.Alarm {
 }
 
 export function alarmFromWire({ member, type, isOwn }: wire.Alarm): Alarm {
-  return { member, type: wordAt(ALARM_TYPES, type), isOwn };
+  return { member, type: enumValueAt(ALARM_TYPES, type), isOwn };
 }
 
 export function subkeyOfAlarm({ member, type }: Alarm): Buffer {

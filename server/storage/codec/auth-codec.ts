@@ -4,7 +4,7 @@ import * as wire from '@quorate/proto/quorate/internal/storage.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { safeInteger } from '../../lib/integers.js';
 import type { AuthSettings, Permission, Right, RoleRecord, UserRecord } from '../../state/model/auth-records.js';
-import { wordAt } from './query-codec.js';
+import { enumValueAt } from './query-codec.js';
 
 export function encodeAuthSettings({ isEnabled, revision, lastId, tokenKey }: AuthSettings): Uint8Array {
   const numbers = { revision: BigInt(revision), lastId: BigInt(lastId) };
@@ -48,5 +48,5 @@ export function permissionToWire({ key, rangeEnd, right }: Permission): log.Perm
 }
 
 export function permissionFromWire({ key, rangeEnd, right }: log.Permission): Permission {
-  return { key: byteStringFrom(key), rangeEnd: byteStringFrom(rangeEnd), right: wordAt(RIGHTS, right) };
+  return { key: byteStringFrom(key), rangeEnd: byteStringFrom(rangeEnd), right: enumValueAt(RIGHTS, right) };
 }

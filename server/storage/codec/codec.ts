@@ -11,7 +11,7 @@ import type { LeaseInfo, MemberRecord } from '../../state/model/result.js';
 import { FIRST_FORMAT, type StoreVersion } from '../formats.js';
 import type { MemberIdentity } from '../data-dir/identity.js';
 import type { AppliedPoint } from '../member-store.js';
-import type { StateSum } from '../state-hash.js';
+import type { StateHash } from '../state-hash.js';
 import { StorageCorruptionError } from '../storage-errors.js';
 
 /** The generation of state and log that is in use (see keys.ts), and the entry after which its log starts. */
@@ -23,7 +23,7 @@ export interface ActiveGeneration {
 /** The state hash and the divergence marker, which are stored in the same record as the applied point. */
 export interface StateMark {
   /** Undefined if the state was written by a release that has no state hash. */
-  readonly sum: StateSum | undefined;
+  readonly sum: StateHash | undefined;
   /** The log index at which this member's state was found to differ from its peers', or 0 if it never was. */
   readonly divergedIndex: LogIndex;
 }
@@ -73,7 +73,7 @@ export function encodeApplied(point: AppliedPoint, { sum, divergedIndex }: State
     conf: confMessage(conf),
     revision: BigInt(revision),
     level,
-    sum: sum && sumMessage(sum),
+    sum: sum && stateHashMessage(sum),
     refutedIndex: BigInt(divergedIndex),
   };
   return writer.encode((to) => storageProto.AppliedPoint.encode(message, to));
@@ -87,15 +87,15 @@ export function decodeApplied(payload: Buffer): AppliedPoint {
 /** Decodes the state hash and the divergence marker from the applied point's record. */
 export function decodeMark(payload: Buffer): StateMark {
   const { sum, refutedIndex } = storageProto.AppliedPoint.decode(payload);
-  return { sum: sum && sumFrom(sum), divergedIndex: safe(refutedIndex) };
+  return { sum: sum && stateHashFrom(sum), divergedIndex: safe(refutedIndex) };
 }
 
 /** Converts a state hash to the protobuf message that is both stored and sent to peers. */
-export function sumMessage({ origin, sum }: StateSum): storageProto.StateSum {
+export function stateHashMessage({ origin, sum }: StateHash): storageProto.StateSum {
   return { origin: BigInt(origin), sum };
 }
 
-export function sumFrom({ origin, sum }: storageProto.StateSum): StateSum {
+export function stateHashFrom({ origin, sum }: storageProto.StateSum): StateHash {
   return { origin: safe(origin), sum };
 }
 

@@ -1,14 +1,14 @@
 /** A member's description of its cluster, sent to a peer that is about to join or bootstrap. */
 import { DescribeReply } from '@quorate/proto/quorate/internal/peer.js';
 import type { MemberRecord } from '../../state/model/result.js';
-import type { Founders } from '../data-dir/bootstrap-disks.js';
+import type { BootstrapDisks } from '../data-dir/bootstrap-disks.js';
 import { memberFrom, memberMessage } from './codec.js';
 
 export interface Description {
   readonly clusterId: bigint;
   /** Includes removed members. Empty if the responding member has not bootstrapped the cluster yet. */
   readonly members: readonly MemberRecord[];
-  readonly founders: Founders;
+  readonly founders: BootstrapDisks;
 }
 
 export function encodeDescription({ clusterId, members, founders }: Description): Buffer {

@@ -5,7 +5,7 @@ import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { safeInteger } from '../../lib/integers.js';
 import type { GrantEntry, GrantMode, AcquireRequest } from '../../state/model/grant-entry.js';
 import type { GrantClock } from '../../state/model/result.js';
-import { wordAt } from './query-codec.js';
+import { enumValueAt } from './query-codec.js';
 
 export function encodeGrantClock({ lastPlace, lastToken, changes }: GrantClock): Uint8Array {
   const message = { lastPlace: BigInt(lastPlace), lastToken: BigInt(lastToken), changes: BigInt(changes) };
@@ -20,7 +20,7 @@ export function decodeGrantClock(payload: Buffer): GrantClock {
 export function encodeGrant(entry: GrantEntry): Uint8Array {
   const { place, isFirst, cameMs, grantedMs, token, slots, barsUntilMs } = entry;
   const message: wire.StoredGrant = {
-    wish: wishToWire(entry),
+    wish: acquireRequestToWire(entry),
     place: BigInt(place),
     isFirst,
     cameMs: BigInt(cameMs),
@@ -35,7 +35,7 @@ export function encodeGrant(entry: GrantEntry): Uint8Array {
 export function decodeGrant(payload: Buffer): GrantEntry {
   const { wish, place, isFirst, cameMs, grantedMs, token, slots, barsUntilMs } = wire.StoredGrant.decode(payload);
   return {
-    ...wishFromWire(wish),
+    ...acquireRequestFromWire(wish),
     place: safeInteger(place),
     isFirst,
     cameMs: safeInteger(cameMs),
@@ -49,7 +49,7 @@ export function decodeGrant(payload: Buffer): GrantEntry {
 /** Indexed by protobuf enum number. */
 const GRANT_MODES: readonly GrantMode[] = ['exclusive', 'shared'];
 
-export function wishToWire(wish: AcquireRequest): log.GrantWish {
+export function acquireRequestToWire(wish: AcquireRequest): log.GrantWish {
   const { attempt, owner, lease, weight, capacity, priority, lockDelayMs, tokens } = wish;
   return {
     attempt,
@@ -67,7 +67,7 @@ export function wishToWire(wish: AcquireRequest): log.GrantWish {
   };
 }
 
-export function wishFromWire(wish: log.GrantWish | undefined): AcquireRequest {
+export function acquireRequestFromWire(wish: log.GrantWish | undefined): AcquireRequest {
   if (wish === undefined) throw new RangeError('the grant has no acquire request');
   const { attempt, owner, lease, weight, capacity, priority, lockDelayMs } = wish;
   return {
@@ -75,7 +75,7 @@ export function wishFromWire(wish: log.GrantWish | undefined): AcquireRequest {
     names: wish.names.map(byteStringFrom),
     owner,
     lease,
-    mode: wordAt(GRANT_MODES, wish.mode),
+    mode: enumValueAt(GRANT_MODES, wish.mode),
     weight,
     capacity,
     priority,

@@ -36,8 +36,8 @@ export function queryFromWire(query: wire.RangeQuery): RangeQuery {
     rangeEnd: byteStringFrom(query.rangeEnd),
     limit: safeInteger(query.limit),
     revision: safeInteger(query.revision),
-    sortOrder: wordAt(SORT_ORDERS, query.sortOrder),
-    sortTarget: wordAt(SORT_TARGETS, query.sortTarget),
+    sortOrder: enumValueAt(SORT_ORDERS, query.sortOrder),
+    sortTarget: enumValueAt(SORT_TARGETS, query.sortTarget),
     serializable,
     keysOnly,
     countOnly,
@@ -49,7 +49,7 @@ export function queryFromWire(query: wire.RangeQuery): RangeQuery {
 }
 
 /** Maps a protobuf enum number to its value in `values`. Throws RangeError for an unknown number. */
-export function wordAt<T>(values: readonly T[], number: number): T {
+export function enumValueAt<T>(values: readonly T[], number: number): T {
   const value = values[number];
   if (value === undefined) throw new RangeError(`unknown enum number ${number}`);
   return value;

@@ -3,7 +3,7 @@ import type { StateWrite } from '../../state/model/result.js';
 import type { EngineOp } from '../engine/engine.js';
 import { stateOp } from './record-ops.js';
 import { ReplyRun } from './reply-run.js';
-import { termOfRecord, termOfWrite } from './write-term.js';
+import { hashTermOfRecord, hashTermOfWrite } from './write-term.js';
 
 export function encode(generation: number, writes: readonly StateWrite[]): StateOps {
   const encoded = new StateOps(generation);
@@ -36,7 +36,7 @@ export class StateOps {
   }
 
   #add(write: StateWrite): void {
-    const term = termOfWrite(write);
+    const term = hashTermOfWrite(write);
     if (term !== undefined) this.terms.push(term);
     if (write.kind === 'grantClock') {
       this.#grantClock = write;
@@ -52,7 +52,7 @@ export class StateOps {
     }
     const op = stateOp(this.#generation, write);
     this.ops.push(op);
-    if (term === undefined) this.terms.push(termOfRecord(op));
+    if (term === undefined) this.terms.push(hashTermOfRecord(op));
   }
 
   #endRun(): void {

@@ -19,7 +19,7 @@ const REFUSAL = 5;
 const MEMBER = 6;
 
 /** Returns the hash term of a write whose record may differ between members, and undefined for other writes. */
-export function termOfWrite(write: StateWrite): number | undefined {
+export function hashTermOfWrite(write: StateWrite): number | undefined {
   // Only a batch's last write of the grant counters is stored, so the others have no record checksum.
   if (write.kind === 'grantClock') {
     const { lastPlace, lastToken, changes } = write.clock;
@@ -27,13 +27,13 @@ export function termOfWrite(write: StateWrite): number | undefined {
   }
   // Older releases do not store the lease owner, so it is excluded. Any generation gives the same checksum.
   if (write.kind === 'putLease' && write.lease.owner !== undefined) {
-    return termOfRecord(stateOp(0, { ...write, lease: { ...write.lease, owner: 0 } }));
+    return hashTermOfRecord(stateOp(0, { ...write, lease: { ...write.lease, owner: 0 } }));
   }
   if (write.kind === 'member') return termOfMember(write.member);
   return write.kind === 'putReply' ? termOfReply(write.reply) : undefined;
 }
 
-export function termOfRecord(op: EngineOp): number {
+export function hashTermOfRecord(op: EngineOp): number {
   if (op.type === 'put') return mixed(RECORD, op.value.readUInt32BE(0)) >>> 0;
   return mixed(DELETED, crc32(stateSubkey(op.key))) >>> 0;
 }

@@ -8,7 +8,7 @@
 import type { NodeId } from '../../raft/types.js';
 
 /** The disk ID of each initial member. */
-export type Founders = ReadonlyMap<NodeId, string>;
+export type BootstrapDisks = ReadonlyMap<NodeId, string>;
 
 /** The first revision in etcd. A cluster also starts here if one of its initial disks has no timestamp. */
 export const FIRST_NUMBER = 1;
@@ -38,7 +38,7 @@ export function isDated(disk: string): boolean {
 }
 
 /** Returns the cluster's first revision. All members that know the same disks compute the same number. */
-export function firstNumberOf(founders: Founders): number {
+export function firstNumberOf(founders: BootstrapDisks): number {
   const made = [...founders.values()].map(createdMsOf);
   const newest = Math.max(...made.map((ms) => ms ?? Infinity));
   if (!Number.isFinite(newest)) return FIRST_NUMBER;
@@ -51,6 +51,6 @@ export function numberAt(ms: number): number {
   return Math.min(Math.max(FIRST_NUMBER, number), Number.MAX_SAFE_INTEGER - NUMBERS_LEFT_MIN);
 }
 
-export function areSameFounders(a: Founders, b: Founders): boolean {
+export function areSameDisks(a: BootstrapDisks, b: BootstrapDisks): boolean {
   return a.size === b.size && [...a].every(([id, disk]) => b.get(id) === disk);
 }

@@ -9,7 +9,7 @@ import { EngineError, type EngineName } from '../engine/engine.js';
 import { holdsWrites } from '../engine/files/engine-files.js';
 import { codeOf, ifExists, isMissing, syncDirectoryEntries } from '../files.js';
 import { type IdentityFile, identityMissing, parseIdentity } from './identity.js';
-import { DAMAGE_ADVICE, DataDirectoryError } from '../storage-errors.js';
+import { CORRUPTION_ADVICE, DataDirectoryError } from '../storage-errors.js';
 
 export const IDENTITY_FILE = 'identity.json';
 const DIRECTORY_MODE = 0o700;
@@ -127,7 +127,7 @@ async function readSmallFile(path: string): Promise<string | undefined> {
   const size = (await ifExists(stat(path)))?.size ?? 0;
   if (size > IDENTITY_BYTES_MAX) {
     const message = `${path} has ${size} bytes, an identity file has at most ${IDENTITY_BYTES_MAX}. \
-${DAMAGE_ADVICE}`;
+${CORRUPTION_ADVICE}`;
     throw new DataDirectoryError('IDENTITY_UNREADABLE', message);
   }
   return ifExists(readFile(path, 'utf8'));

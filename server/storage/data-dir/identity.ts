@@ -5,8 +5,8 @@
  */
 import type { NodeId } from '../../raft/types.js';
 import type { EngineName } from '../engine/engine.js';
-import { type Founders, isDated } from './bootstrap-disks.js';
-import { DAMAGE_ADVICE, DataDirectoryError } from '../storage-errors.js';
+import { type BootstrapDisks, isDated } from './bootstrap-disks.js';
+import { CORRUPTION_ADVICE, DataDirectoryError } from '../storage-errors.js';
 
 /** The format version of the identity file. The database is versioned separately, in formats.ts. */
 const IDENTITY_FORMAT = 1;
@@ -26,7 +26,7 @@ export interface StoredIdentity extends MemberIdentity {
    */
   readonly phase: 'founding' | 'creating' | 'restoring' | 'ready';
   /** The initial members' disk IDs. Empty if the member bootstrapped alone, joined, or predates disk IDs. */
-  readonly founders: Founders;
+  readonly founders: BootstrapDisks;
   /** Whether `--force-new-cluster` made this the only member, and the flag has been set at every start since. */
   readonly isAlone: boolean;
 }
@@ -81,7 +81,7 @@ export async function writeIdentity(file: IdentityFile, identity: StoredIdentity
  * peers start higher. It does not know the key `datedFounders`, so it generates a new disk ID, and the peers notice
  * that change.
  */
-function foundersField(founders: Founders): 'founders' | 'datedFounders' {
+function foundersField(founders: BootstrapDisks): 'founders' | 'datedFounders' {
   return [...founders.values()].every(isDated) ? 'datedFounders' : 'founders';
 }
 
@@ -126,7 +126,7 @@ function parseId(fields: Readonly<Record<string, unknown>>, name: string): bigin
   return BigInt(`0x${value}`);
 }
 
-function parseFounders(value: unknown): Founders {
+function parseFounders(value: unknown): BootstrapDisks {
   if (typeof value !== 'object' || value === null) throw unreadable('founders is not an object');
   const disks = Object.entries(value).map(([id, disk]) => {
     const isDisk = /^[0-9a-f]{1,16}$/.test(id) && typeof disk === 'string';
@@ -147,7 +147,7 @@ function parseChoice<T extends string>(
 }
 
 function unreadable(reason: string, options?: ErrorOptions): DataDirectoryError {
-  const message = `identity.json in the data directory cannot be read: ${reason}. ${DAMAGE_ADVICE}`;
+  const message = `identity.json in the data directory cannot be read: ${reason}. ${CORRUPTION_ADVICE}`;
   return new DataDirectoryError('IDENTITY_UNREADABLE', message, options);
 }
 
@@ -160,6 +160,6 @@ export function checkRestored(identity: StoredIdentity | undefined): void {
 
 /** Returns the error for member data without an identity file. `place` names where the data was found. */
 export function identityMissing(place: string): DataDirectoryError {
-  const message = `${place} holds the data of a member, but identity.json is missing. ${DAMAGE_ADVICE}`;
+  const message = `${place} holds the data of a member, but identity.json is missing. ${CORRUPTION_ADVICE}`;
   return new DataDirectoryError('IDENTITY_MISSING', message);
 }

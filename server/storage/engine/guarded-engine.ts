@@ -19,7 +19,7 @@ export interface EngineOptions {
    * Bulk load mode, for restores: batches are not fsynced unless `sync` is set, and `close` makes all data durable.
    * The data must not be relied on before that.
    */
-  readonly isFilled?: boolean;
+  readonly isBulkLoad?: boolean;
 }
 
 export class GuardedEngine implements Engine {
@@ -34,14 +34,14 @@ export class GuardedEngine implements Engine {
   #opening: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor(binding: EngineBinding, { calls, isFilled = false }: EngineOptions = {}) {
+  constructor(binding: EngineBinding, { calls, isBulkLoad = false }: EngineOptions = {}) {
     this.#binding = binding;
     this.#calls = calls;
-    this.#isFilled = isFilled;
+    this.#isFilled = isBulkLoad;
     this.#queue = new WriteQueue((batches, sync, repeated) => {
       const write = binding.write(batches, sync, repeated);
       return calls === undefined ? write : calls.write(write, sync);
-    }, isFilled);
+    }, isBulkLoad);
   }
 
   get name(): EngineName {

@@ -26,7 +26,7 @@ const OPEN_FILES_MAX = 500;
 export class RocksdbEngine extends GuardedEngine {
   /** `location` is the database directory. `open` creates it with mode 0700 if it is missing. */
   constructor(location: string, options?: EngineOptions) {
-    super(new RocksdbBinding(location, options?.isFilled ? FILL_BUFFER_BYTES : WRITE_BUFFER_BYTES), options);
+    super(new RocksdbBinding(location, options?.isBulkLoad ? FILL_BUFFER_BYTES : WRITE_BUFFER_BYTES), options);
   }
 }
 

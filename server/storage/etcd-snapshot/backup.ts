@@ -32,7 +32,7 @@ export interface StateHost {
   /** Called when a snapshot or backup is opened. The returned function is called at least once when it closes. */
   readonly snapshotOpened?: () => () => void;
   /** Called when a read of old revisions finds corruption, which might otherwise go unnoticed for a long time. */
-  readonly damageFound?: (damage: Error) => void;
+  readonly onCorruption?: (damage: Error) => void;
   /** Creates a backup on another thread. If it returns undefined, the store creates it on the main thread. */
   readonly openBackup?: (source: BackupSource) => Promise<BackupReader | undefined>;
   /** Waits for disk space to continue an incoming snapshot after `writtenBytes`. Rejects with SnapshotError. */

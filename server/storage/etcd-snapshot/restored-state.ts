@@ -27,7 +27,7 @@ export interface RestoreOptions {
   /** Generates a key for signing auth tokens. */
   readonly newKey: () => ByteString;
   /** Attaches `key` to `lease`, or detaches it for 0n. Returns false if the lease has reached its key limit. */
-  readonly hang: (key: ByteString, lease: bigint) => boolean;
+  readonly attachLease: (key: ByteString, lease: bigint) => boolean;
 }
 
 export interface RestoredState {
@@ -64,7 +64,7 @@ type Write = (writes: readonly StateWrite[]) => Promise<void>;
 export async function restoreState(backup: BoltReader, options: RestoreOptions, write: Write): Promise<RestoredState> {
   for (const bucket of ['lease', 'authUsers', 'authRoles']) checkRecordCount(backup, bucket);
   const leases = new Set(Array.from(leasesIn(backup, options.startIndex), (some) => some.map(({ id }) => id)).flat());
-  const history = new RestoredHistory(metaOf(backup), leases, options.hang);
+  const history = new RestoredHistory(metaOf(backup), leases, options.attachLease);
   for (const elements of backup.entries('key')) {
     await write(elements.flatMap((element) => readAs('key', element, () => history.add(element))));
   }
@@ -132,14 +132,14 @@ function metaOf(backup: BoltReader): Meta {
 class RestoredHistory {
   readonly #meta: Meta;
   readonly #leases: ReadonlySet<bigint>;
-  readonly #attachLease: RestoreOptions['hang'];
+  readonly #attachLease: RestoreOptions['attachLease'];
   #compacted: number;
   #last: Revision = { main: 0, sub: 0 };
   #count = 0;
   /** The latest versions of the keys whose lease is missing from the backup or has too many keys. */
   readonly #orphans = new LargeMap<ByteString, { readonly write: StateWrite; readonly problem: 'missing' | 'full' }>();
 
-  constructor(meta: Meta, leases: ReadonlySet<bigint>, hang: RestoreOptions['hang']) {
+  constructor(meta: Meta, leases: ReadonlySet<bigint>, hang: RestoreOptions['attachLease']) {
     this.#meta = meta;
     this.#leases = leases;
     this.#attachLease = hang;

@@ -16,7 +16,7 @@ import {
   type SnapshotHeader,
 } from '../codec/codec.js';
 import type { Engine, EngineOp } from '../engine/engine.js';
-import { WritesAhead } from '../engine/writes-ahead.js';
+import { WritePipeline } from '../engine/write-pipeline.js';
 import { appliedSubkey, compactedSubkey, stateKey, stateTable } from '../codec/keys.js';
 import type { AppliedPoint, SnapshotWriter } from '../member-store.js';
 import { CRC_BYTES, openRecord } from '../codec/record.js';
@@ -28,14 +28,14 @@ import { SNAPSHOT_FORMAT } from '../formats.js';
 import { openChunk, openRecords } from './snapshot-frame.js';
 import type { Chunk, SnapshotRecord } from './snapshot-frame.js';
 import { decodeLeaseRecord, decodeRevisionRecord } from '../state-scan.js';
-import type { StateSum } from '../state-hash.js';
+import type { StateHash } from '../state-hash.js';
 import { SnapshotError } from '../storage-errors.js';
 
 /** A complete, verified and durable snapshot that is ready to be installed. */
 export interface StagedSnapshot {
   readonly generation: number;
   readonly applied: AppliedPoint;
-  readonly sum: StateSum | undefined;
+  readonly sum: StateHash | undefined;
 }
 
 export interface SnapshotWriterEvents {
@@ -62,7 +62,7 @@ export interface SnapshotTarget {
 export class EngineSnapshotWriter implements SnapshotWriter {
   readonly generation: number;
   readonly #engine: Engine;
-  readonly #writes: WritesAhead;
+  readonly #writes: WritePipeline;
   readonly #clusterId: bigint;
   readonly #knownLevel: number;
   readonly #room: SnapshotTarget['room'];
@@ -73,7 +73,7 @@ export class EngineSnapshotWriter implements SnapshotWriter {
   #work: Promise<unknown> = Promise.resolve();
   #header: SnapshotHeader | undefined;
   #applied: AppliedPoint | undefined;
-  #sum: StateSum | undefined;
+  #sum: StateHash | undefined;
   #lastSubkey: Buffer | undefined;
   #sequence = 0;
   #records = 0;
@@ -82,7 +82,7 @@ export class EngineSnapshotWriter implements SnapshotWriter {
 
   constructor({ engine, clusterId, generation, knownLevel, room }: SnapshotTarget, events: SnapshotWriterEvents) {
     this.#engine = engine;
-    this.#writes = new WritesAhead(engine, WRITES_AHEAD);
+    this.#writes = new WritePipeline(engine, WRITES_AHEAD);
     this.#clusterId = clusterId;
     this.generation = generation;
     this.#knownLevel = knownLevel;

@@ -188,8 +188,8 @@ describe('the replicated state', () => {
 
   test('readRevisions refuses a damaged record', async () => {
     const found: Error[] = [];
-    const damageFound = (damage: Error): unknown => found.push(damage);
-    const store = await openStore(new MemoryEngine(disk), { identityFile, damageFound });
+    const onCorruption = (damage: Error): unknown => found.push(damage);
+    const store = await openStore(new MemoryEngine(disk), { identityFile, onCorruption });
     await store.load();
     disk.table.apply([{ type: 'put', key: revision(5), value: Buffer.from('damage') }]);
     expect((await failureOf(store.readRevisions([{ main: 5, sub: 0 }]))).name).toBe('StorageCorruptionError');

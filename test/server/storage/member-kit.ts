@@ -132,13 +132,13 @@ export interface MemberDump {
   readonly hardState: HardState;
   readonly logStart: SnapshotMeta;
   readonly entries: readonly Entry[];
-  readonly refutedIndex: number | undefined;
+  readonly divergedIndex: number | undefined;
   readonly state: StateDump;
 }
 
 export async function dumpMember(loaded: LoadedMember, store: MemberStore): Promise<MemberDump> {
-  const { hardState, logStart, entries: log, refutedIndex } = loaded;
-  return { hardState, logStart, entries: log, refutedIndex, state: await dumpState(await store.openState()) };
+  const { hardState, logStart, entries: log, divergedIndex } = loaded;
+  return { hardState, logStart, entries: log, divergedIndex, state: await dumpState(await store.openState()) };
 }
 
 export async function allChunks(store: MemberStore): Promise<readonly Buffer[]> {

@@ -81,7 +81,7 @@ const steps: readonly Step[] = [
   { promises: true, run: (store) => store.installSnapshot(meta(60, 3), hard(6, 60)) },
   { promises: true, run: (store) => store.save({ hardState: hard(7, 60), entries: entries(61, 61, 7) }, SYNC) },
   { promises: true, run: (store) => store.save({ entries: entries(62, 64, 7) }, SYNC) },
-  { promises: true, run: (store) => store.refute(60) },
+  { promises: true, run: (store) => store.markDiverged(60) },
   { promises: false, run: (store) => receive(store, othersChunks) },
   {
     promises: true,

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { silentLogger } from '../../../server/lib/logger.js';
-import { FileCheck } from '../../../server/storage/scrubber.js';
+import { Scrubber } from '../../../server/storage/scrubber.js';
 import { EngineError } from '../../../server/storage/engine/engine.js';
 import { VirtualClock } from '../node/virtual-clock.js';
 
@@ -10,7 +10,7 @@ const MIB_A_ROUND = 60;
 function setup(fault: (round: number) => Error | undefined) {
   const clock = new VirtualClock();
   const seen = { rounds: 0, mib: 0, failures: [] as unknown[] };
-  const check = new FileCheck({
+  const check = new Scrubber({
     store: {
       async checkFiles(pause) {
         seen.rounds += 1;
@@ -25,7 +25,7 @@ function setup(fault: (round: number) => Error | undefined) {
     clock,
     logger: silentLogger,
   });
-  void check.damage.then((error) => seen.failures.push(error));
+  void check.corruption.then((error) => seen.failures.push(error));
   check.start();
   return { clock, seen, check };
 }

@@ -6,7 +6,7 @@ import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
 import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
 import type { MemberStore } from '../../../server/storage/member-store.js';
 import { openMemberStore } from '../../../server/storage/open-member-store.js';
-import { StateSums } from '../../../server/storage/state-hash.js';
+import { StateHashes } from '../../../server/storage/state-hash.js';
 import {
   allChunks,
   applied,
@@ -117,7 +117,7 @@ async function open({ disk, identityFile }: Disk, entryCount = 0): Promise<Membe
 
 /** Applies the writes of each entry in `written`, with `perBatch` entries per save. */
 async function apply(store: MemberStore, written: readonly (readonly StateWrite[])[], perBatch: number): Promise<void> {
-  for (let from = store.sums.index; from < written.length; from += perBatch) {
+  for (let from = store.hashes.index; from < written.length; from += perBatch) {
     const batch = written.slice(from, from + perBatch);
     let writes = 0;
     const ends = batch.map((some, place) => ({ writes: (writes += some.length), revision: 1 + from + place }));
@@ -129,7 +129,7 @@ async function apply(store: MemberStore, written: readonly (readonly StateWrite[
 async function sumOf(written: readonly (readonly StateWrite[])[], perBatch = 1): Promise<number> {
   const store = await open(newDisk(), written.length);
   await apply(store, written, perBatch);
-  return store.sums.latest.sum;
+  return store.hashes.latest.sum;
 }
 
 describe('the sum over a state', () => {
@@ -144,16 +144,16 @@ describe('the sum over a state', () => {
     await other.close();
     const again = await open(disk);
     await apply(again, each, 5);
-    expect(again.sums.latest).toEqual(one.sums.latest);
-    for (let index = 14; index <= each.length; index += 1) expect(again.sums.at(index)).toEqual(one.sums.at(index));
-    expect(again.sums.at(13)).toBeUndefined();
-    expect(one.sums.revisionAt(9)).toBe(9);
+    expect(again.hashes.latest).toEqual(one.hashes.latest);
+    for (let index = 14; index <= each.length; index += 1) expect(again.hashes.at(index)).toEqual(one.hashes.at(index));
+    expect(again.hashes.at(13)).toBeUndefined();
+    expect(one.hashes.revisionAt(9)).toBe(9);
   });
 
   it('changes with every kind of write', async () => {
     const store = await open(newDisk(), each.length);
     await apply(store, each, 4);
-    const sums = Array.from({ length: each.length + 1 }, (_, index) => store.sums.at(index)?.sum);
+    const sums = Array.from({ length: each.length + 1 }, (_, index) => store.hashes.at(index)?.sum);
     expect(new Set(sums).size).toBe(each.length + 1);
   });
 
@@ -196,13 +196,13 @@ describe('the sum over a state', () => {
         const identity = { clusterId: CLUSTER, memberId };
         const store = await openMemberStore({ engine: new MemoryEngine(disk), identityFile, identity, bootstrap });
         await store.load();
-        origins.add(store.sums.latest.origin);
+        origins.add(store.hashes.latest.origin);
         await store.close();
       }
     }
     expect(origins.size).toBe(4);
     expect([...origins].every((origin) => origin > 0 && Number.isSafeInteger(origin))).toBe(true);
-    expect((await open(newDisk())).sums.latest).toEqual({ origin: 0, sum: 0 });
+    expect((await open(newDisk())).hashes.latest).toEqual({ origin: 0, sum: 0 });
   });
 
   it('is counted as in the last release: another way to count needs a field of its own, see storage.proto', async () => {
@@ -218,9 +218,9 @@ describe('the sum over a state', () => {
     const writer = await receiver.receiveSnapshot();
     for (const chunk of await allChunks(sender)) await writer.writeChunk(chunk);
     await receiver.installSnapshot(await writer.finish(), hard(1, each.length));
-    expect(receiver.sums.latest).toEqual(sender.sums.latest);
+    expect(receiver.hashes.latest).toEqual(sender.hashes.latest);
     await receiver.close();
-    expect((await open(disk)).sums.latest).toEqual(sender.sums.latest);
+    expect((await open(disk)).hashes.latest).toEqual(sender.hashes.latest);
   });
 });
 
@@ -231,9 +231,9 @@ describe('a sum that began elsewhere', () => {
   ];
 
   it('counts on as the other one, at every index that it knows', () => {
-    const old = new StateSums();
+    const old = new StateHashes();
     for (const [index, term] of [5, 2 ** 32 - 1, 7, 9].entries()) old.add(...entry(term), index + 1);
-    const young = new StateSums();
+    const young = new StateHashes();
     young.restart({ index: 2, revision: 1 }, { origin: 8, sum: 0 });
     young.add(...entry(7), 3);
     young.add(...entry(9), 4);
@@ -246,7 +246,7 @@ describe('a sum that began elsewhere', () => {
   });
 
   it('is known for the last 8,192 indexes', () => {
-    const sums = new StateSums();
+    const sums = new StateHashes();
     for (let index = 1; index <= 10_000; index += 1) sums.add(...entry(1), index);
     expect(sums.at(10_000 - 8191)).toEqual({ origin: 0, sum: 10_000 - 8191 });
     expect(sums.at(10_000 - 8192)).toBeUndefined();

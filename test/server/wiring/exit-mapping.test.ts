@@ -5,14 +5,18 @@ import { InvariantError } from '../../../server/lib/assert.js';
 import { diskFailure, loopFailure } from '../../../server/node/fatal.js';
 import { LostEntriesError } from '../../../server/raft/log.js';
 import { EngineError } from '../../../server/storage/engine/engine.js';
-import { DAMAGE_ADVICE, DataDirectoryError, StorageCorruptionError } from '../../../server/storage/storage-errors.js';
+import {
+  CORRUPTION_ADVICE,
+  DataDirectoryError,
+  StorageCorruptionError,
+} from '../../../server/storage/storage-errors.js';
 
 const corrupt = new StorageCorruptionError('log entry 7 is corrupt', 7);
 const damaged = new EngineError('CORRUPTION', '/data/rocksdb/000004.log is damaged');
 
 test.each([
-  [corrupt, 'badDataDir', `log entry 7 is corrupt. ${DAMAGE_ADVICE}`],
-  [damaged, 'badDataDir', `/data/rocksdb/000004.log is damaged. ${DAMAGE_ADVICE}`],
+  [corrupt, 'badDataDir', `log entry 7 is corrupt. ${CORRUPTION_ADVICE}`],
+  [damaged, 'badDataDir', `/data/rocksdb/000004.log is damaged. ${CORRUPTION_ADVICE}`],
   [new DataDirectoryError('FORMAT_UNKNOWN', 'it is newer'), 'badDataDir', 'it is newer'],
   [new EngineError('LOCKED', 'rocksdb'), 'dataDirLocked', 'the data directory is in use by another process (rocksdb)'],
   [new EngineError('UNSUPPORTED', 'no binding'), 'storageUnavailable', 'no binding'],
@@ -22,7 +26,7 @@ test.each([
 });
 
 test('damage has a way out with a majority, without one, and without any whole member', () => {
-  expect(DAMAGE_ADVICE).toMatch(
+  expect(CORRUPTION_ADVICE).toMatch(
     /majority without this member, remove it .* --force-new-cluster\. .* `quorate restore`/,
   );
 });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { BootstrapRounds, type Question, verdictOf } from '../../../server/bootstrap/new-cluster.js';
-import { areSameFounders, type Founders } from '../../../server/storage/data-dir/bootstrap-disks.js';
+import { areSameDisks, type BootstrapDisks } from '../../../server/storage/data-dir/bootstrap-disks.js';
 import { type BootstrapOptions, type Rounds, runBootstrap } from './run.js';
 
 const SEEDS = 20_000;
@@ -12,17 +12,17 @@ function isFound(text: string, options: BootstrapOptions, from: number): boolean
   return false;
 }
 
-const own = ({ memberId, disk }: Question): Founders => new Map([[memberId, disk]]);
+const own = ({ memberId, disk }: Question): BootstrapDisks => new Map([[memberId, disk]]);
 
 /** A broken protocol: it waits for two equal rounds, but does not check which disks its peers have seen. */
 function disagreeing(question: Question): Rounds {
-  let before: Founders = new Map();
+  let before: BootstrapDisks = new Map();
   return {
     founders: own(question),
     evaluate(answers) {
       const verdict = verdictOf(question, answers);
       const founders = verdict.kind === 'ready' ? verdict.founders : new Map();
-      const isConfirmed = areSameFounders(before, founders);
+      const isConfirmed = areSameDisks(before, founders);
       before = founders;
       return verdict.kind === 'ready' && !isConfirmed ? { kind: 'wait', reasons: [] } : verdict;
     },

@@ -7,13 +7,18 @@ import { noPeerHasData } from '../../../server/bootstrap/join.js';
 import type { Random } from '../../../server/lib/random.js';
 import type { NodeId } from '../../../server/raft/types.js';
 import type { Description } from '../../../server/storage/codec/description.js';
-import { datedDisk, firstNumberOf, type Founders, isDated } from '../../../server/storage/data-dir/bootstrap-disks.js';
+import {
+  datedDisk,
+  firstNumberOf,
+  type BootstrapDisks,
+  isDated,
+} from '../../../server/storage/data-dir/bootstrap-disks.js';
 import { chance, pick, streamOf } from '../plan/draws.js';
 
 /** The bootstrap decision logic of one member. Tests substitute broken versions. */
 export interface Rounds {
   /** The initial members' disks that this member reports to its peers. */
-  readonly founders: Founders;
+  readonly founders: BootstrapDisks;
   evaluate(answers: Answers): Verdict;
 }
 
@@ -34,7 +39,7 @@ export interface BootstrapResult {
 interface Disk {
   readonly name: string;
   /** The agreed disks of the initial members, persisted before the member votes. */
-  decided: Founders | undefined;
+  decided: BootstrapDisks | undefined;
   /** The step at which the member started to vote with this disk. */
   votesFrom: number | undefined;
   lostAt: number | undefined;

@@ -3,14 +3,14 @@
  * there are no false alarms. Every entry that writes must change the hash, so no write escapes the comparison.
  */
 import type { LogIndex, NodeId } from '../../../server/raft/types.js';
-import type { StateSums } from '../../../server/storage/state-hash.js';
+import type { StateHashes } from '../../../server/storage/state-hash.js';
 import type { Report } from './check-report.js';
 import type { ReferenceState } from './reference-state.js';
 
 /** What the state hash check tracks for one process of a member. */
 export interface WatchedHashes {
   readonly id: NodeId;
-  readonly sums: StateSums;
+  readonly sums: StateHashes;
   /** The last index that was checked. */
   checkedTo: LogIndex;
   /**

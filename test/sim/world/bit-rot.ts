@@ -5,7 +5,7 @@ import { decodeActive } from '../../../server/storage/codec/codec.js';
 import { logRange, metaKey, stateRange } from '../../../server/storage/codec/keys.js';
 import { openRecord } from '../../../server/storage/codec/record.js';
 import { openMemberStore } from '../../../server/storage/open-member-store.js';
-import { isDamage } from '../../../server/storage/storage-errors.js';
+import { isCorruption } from '../../../server/storage/storage-errors.js';
 import { pick, streamOf } from '../plan/draws.js';
 import type { Host } from './host.js';
 import { SimProcess } from './member-clock.js';
@@ -32,7 +32,7 @@ export function startOnCorruptDisk(world: World, host: Host): void {
   process.run(() => {
     readAll(host, process).then(
       () => end('corruption-detected', `m${id} accepted a record with a flipped bit: ${JSON.stringify(key)}`),
-      (error: unknown) => end(isDamage(error) || disk.hasFailed ? undefined : 'start', `m${id}: ${String(error)}`),
+      (error: unknown) => end(isCorruption(error) || disk.hasFailed ? undefined : 'start', `m${id}: ${String(error)}`),
     );
   });
 }

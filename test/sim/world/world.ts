@@ -410,7 +410,7 @@ export class World {
     });
     const loaded = await store.load();
     // The older release stores no state hash, so this member restarts its hash and later adopts the leader's.
-    if (incarnation.features.known === 0) store.sums.restart(loaded.applied, { origin: newOrigin(loaded), sum: 0 });
+    if (incarnation.features.known === 0) store.hashes.restart(loaded.applied, { origin: newOrigin(loaded), sum: 0 });
     const transport = this.#transport(incarnation);
     const rebuild = () => rebuildState(store);
     const node = new RaftNode({
@@ -506,7 +506,7 @@ export class World {
       watches,
       sessions,
       watched,
-      sums: { id, sums: store.sums, checkedTo: loaded.applied.index, discoveredAt: host.discovered?.index ?? 0 },
+      sums: { id, sums: store.hashes, checkedTo: loaded.applied.index, discoveredAt: host.discovered?.index ?? 0 },
       promotions,
       space,
     };

@@ -7,7 +7,7 @@ import { silentLogger } from '../../../../server/lib/logger.js';
 import { LIMITS } from '../../../../server/node/limits.js';
 import { HashCheck } from '../../../../server/node/apply/hash-check.js';
 import type { Command } from '../../../../server/state/model/command.js';
-import { StateSums } from '../../../../server/storage/state-hash.js';
+import { StateHashes } from '../../../../server/storage/state-hash.js';
 import { type ClusterOptions, NodeCluster, type RunningMember } from '../node-cluster.js';
 import { compact, put } from '../requests.js';
 
@@ -62,9 +62,9 @@ describe('members that have applied the same', () => {
     await write(leader);
     await nextCheck();
     expect(cluster.fatals).toEqual([]);
-    const { index } = leader.store.sums;
-    const sums = cluster.running.map(({ store }) => store.sums.at(index));
-    expect(sums).toEqual([leader.store.sums.latest, leader.store.sums.latest, leader.store.sums.latest]);
+    const { index } = leader.store.hashes;
+    const sums = cluster.running.map(({ store }) => store.hashes.at(index));
+    expect(sums).toEqual([leader.store.hashes.latest, leader.store.hashes.latest, leader.store.hashes.latest]);
   });
 });
 
@@ -78,7 +78,7 @@ describe('a member that has applied something else', () => {
     await write(leader);
     await nextCheck();
     expect(cluster.fatals).toMatchObject([{ id: wrong.node.id, cause: 'stateDiffers' }]);
-    const { index } = leader.store.sums;
+    const { index } = leader.store.hashes;
     expect(String(cluster.fatals[0]?.error)).toContain(
       `other members at index ${index}, revision ${leader.node.machine.revision}; it last matched at index ${index - 1}`,
     );
@@ -127,10 +127,10 @@ describe('a member that has applied something else', () => {
     misread(wrong);
     await write(leader);
     await nextCheck();
-    const { index } = leader.store.sums;
+    const { index } = leader.store.hashes;
     cluster.crash(wrong.node.id);
     const again = await cluster.start(wrong.node.id);
-    expect(again.loaded.refutedIndex).toBe(index);
+    expect(again.loaded.divergedIndex).toBe(index);
   });
 
   it('is found although messages are lost', async () => {
@@ -210,7 +210,7 @@ describe('where no majority tells who is right', () => {
     await cluster.clock.advance(LIMITS.stateCheckRepeatMs);
     await write(leader, 'later');
     await cluster.clock.advance(LIMITS.stateCheckRepeatMs);
-    expect(store.sums.index).toBeLessThan(10);
+    expect(store.hashes.index).toBeLessThan(10);
     later.resolve();
     await cluster.clock.advance(3 * LIMITS.stateCheckRepeatMs);
     expect(stopped()).toEqual([wrong.node.id]);
@@ -234,12 +234,12 @@ describe('a member whose state an older release wrote', () => {
     const { leader, followers } = await start(3);
     const [updated] = followers;
     if (updated === undefined) throw new Error('no follower');
-    const { index } = updated.store.sums;
-    updated.store.sums.restart({ index, revision: updated.node.machine.revision }, { origin: 9, sum: 0 });
+    const { index } = updated.store.hashes;
+    updated.store.hashes.restart({ index, revision: updated.node.machine.revision }, { origin: 9, sum: 0 });
     await write(leader, 'more');
     await nextCheck();
     expect(cluster.fatals).toEqual([]);
-    expect(updated.store.sums.latest).toEqual(leader.store.sums.latest);
+    expect(updated.store.hashes.latest).toEqual(leader.store.hashes.latest);
     misread(updated);
     await write(leader);
     await nextCheck();
@@ -249,7 +249,7 @@ describe('a member whose state an older release wrote', () => {
 
 describe('a member that has just joined', () => {
   it('is compared where all changes of the members that it may have heard of before are counted', () => {
-    const sums = new StateSums();
+    const sums = new StateHashes();
     const entries = (count: number) => Array.from({ length: count }, () => ({ writes: 0, revision: 1 }));
     sums.add([], entries(2), 2);
     const asked: [bigint, number][] = [];
@@ -260,7 +260,7 @@ describe('a member that has just joined', () => {
         levelOf: () => 1,
         send: (to, message) => void (message.kind === 'stateCheck' && asked.push([to, message.index])),
       },
-      store: { sums, refute: () => Promise.resolve() },
+      store: { hashes: sums, markDiverged: () => Promise.resolve() },
       clock: { now: () => 0 },
       logger: silentLogger,
       options: {},

@@ -127,7 +127,7 @@ describe('receiving a snapshot', () => {
       await expectEqualStates();
     }
     // Either the first transfer is aborted, or the second is rejected and must retry.
-    expect([...seen].some((text) => text.includes('ABORTED') || text.includes('thrown away'))).toBe(true);
+    expect([...seen].some((text) => text.includes('ABORTED') || text.includes('was aborted'))).toBe(true);
     expect([...seen].some((text) => text.includes('TOO_MANY_REQUESTS'))).toBe(true);
   });
 

@@ -121,7 +121,7 @@ describe('a member that goes back to the older release', () => {
 
   it.each([
     ['the log', 'the cluster uses feature level 1, this release knows 0'],
-    ['a snapshot', "the cluster's state has feature level 1, known is 0"],
+    ['a snapshot', "the cluster's state has feature level 1, this release supports up to 0"],
   ])('stops when the level comes to it with %s, and goes on when updated', async (way, reason) => {
     const both = await mixed([]);
     const { cluster, releases } = both;

@@ -2,11 +2,12 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { TOKENS_PER_GRANT_MAX } from '../../../../server/state/grant/grant-limits.js';
-import { datedDisk, firstNumberOf, type Founders } from '../../../../server/storage/data-dir/bootstrap-disks.js';
+import { datedDisk, firstNumberOf, type BootstrapDisks } from '../../../../server/storage/data-dir/bootstrap-disks.js';
 import { MemoryIdentityFile, readIdentity, writeIdentity } from '../../../../server/storage/data-dir/identity.js';
 
-const founders = (...disks: readonly string[]): Founders => new Map(disks.map((disk, place) => [BigInt(place), disk]));
-const madeAt = (...times: readonly number[]): Founders => founders(...times.map((ms) => datedDisk('d', ms)));
+const founders = (...disks: readonly string[]): BootstrapDisks =>
+  new Map(disks.map((disk, place) => [BigInt(place), disk]));
+const madeAt = (...times: readonly number[]): BootstrapDisks => founders(...times.map((ms) => datedDisk('d', ms)));
 const NOW = Date.UTC(2026, 11, 24);
 
 describe('the first number', () => {

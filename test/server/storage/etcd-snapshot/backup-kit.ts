@@ -61,7 +61,7 @@ export async function restoredFrom(
     members: MEMBERS,
     clear: () => Promise.resolve(),
     newKey: () => 'key',
-    hang: (key, lease) => leased.attach(key, lease),
+    attachLease: (key, lease) => leased.attach(key, lease),
     lastReservedId: LAST_RESERVED,
     nowMs: Date.UTC(2027, 0),
     ...options,

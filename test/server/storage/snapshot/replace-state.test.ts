@@ -48,11 +48,11 @@ async function diverged(hardState: HardState, log: readonly Entry[], applied = 3
   const wrong = { ...state, writes: [putRevision(2, 0, 'k2', 'wrong'), ...state.writes.slice(1)] };
   await first.save({ hardState, entries: log, state: wrong }, SYNC);
   if (trimmedTo > 0) await first.save({ trimTo: meta(trimmedTo, term) }, SYNC);
-  await first.refute(applied);
+  await first.markDiverged(applied);
   engine = engine.crash();
   const store = await open();
   const loaded = await store.load();
-  expect(loaded.refutedIndex).toBe(applied);
+  expect(loaded.divergedIndex).toBe(applied);
   const again = async (): ReturnType<typeof dumpMember> => {
     engine = engine.crash();
     const next = await open();
@@ -108,8 +108,8 @@ describe("replacing a diverged state with the leader's", () => {
     await receive(store, sender);
     const next = await store.replaceState(loaded);
     expect(next).toMatchObject({ boot: loaded.boot, hardState, logStart: meta(40, 3), entries: left });
-    expect(next.refutedIndex).toBeUndefined();
-    expect(store.sums.latest).toEqual(sender.sums.latest);
+    expect(next.divergedIndex).toBeUndefined();
+    expect(store.hashes.latest).toEqual(sender.hashes.latest);
     // Appending continues at the end of the retained log.
     const last = left.at(-1)?.index ?? 40;
     const later = { ...hardState, term: 6, vote: 0n };

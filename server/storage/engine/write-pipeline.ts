@@ -1,7 +1,7 @@
 /** Pipelines unsynced bulk writes, so that the engine writes one batch while the caller prepares the next. */
 import type { Engine, EngineOp } from './engine.js';
 
-export class WritesAhead {
+export class WritePipeline {
   readonly #engine: Pick<Engine, 'write'>;
   readonly #most: number;
   readonly #writes: Promise<void>[] = [];

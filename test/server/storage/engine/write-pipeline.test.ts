@@ -1,16 +1,16 @@
 import { expect, it } from 'vitest';
 import { createDeferred, type Deferred } from '../../../../server/lib/deferred.js';
 import { EngineError } from '../../../../server/storage/engine/engine.js';
-import { WritesAhead } from '../../../../server/storage/engine/writes-ahead.js';
+import { WritePipeline } from '../../../../server/storage/engine/write-pipeline.js';
 
-function staged(): { readonly writes: WritesAhead; readonly begun: Deferred<void>[] } {
+function staged(): { readonly writes: WritePipeline; readonly begun: Deferred<void>[] } {
   const begun: Deferred<void>[] = [];
   const write = (): Promise<void> => {
     const done = createDeferred<void>();
     begun.push(done);
     return done.promise;
   };
-  return { writes: new WritesAhead({ write }, 2), begun };
+  return { writes: new WritePipeline({ write }, 2), begun };
 }
 
 it('lets the caller go on while so many writes are under way, and waits for the first of them then', async () => {
