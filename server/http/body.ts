@@ -1,12 +1,12 @@
-/** The body of a request, for whoever needs all of it. */
+/** Reads a whole request body, with limits on its size and duration. */
 import type { IncomingMessage } from 'node:http';
 import { Http2ServerRequest } from 'node:http2';
 import type { Clock } from '../lib/clock.js';
 
-/** For all of it to arrive. */
+/** The time allowed for the whole body to arrive. */
 const BODY_MS = 300_000;
 
-/** It will not be read. */
+/** The request body was too large (413), or too slow or aborted (408). */
 export class BadBody extends Error {
   override readonly name = 'BadBody';
 
@@ -32,7 +32,7 @@ export function bodyOf(request: IncomingMessage, bytesMax: number, clock: Pick<C
     request.on('data', (chunk: Buffer) => {
       bytes += chunk.length;
       chunks.push(chunk);
-      if (bytes > bytesMax) refuse(413, `the request has more than ${bytesMax} bytes, which is the most`);
+      if (bytes > bytesMax) refuse(413, `the request body exceeds the limit of ${bytesMax} bytes`);
     });
     const complete = (): void => {
       timer.cancel();
@@ -41,12 +41,12 @@ export function bodyOf(request: IncomingMessage, bytesMax: number, clock: Pick<C
     request.on('end', () => {
       if (!(request instanceof Http2ServerRequest) || 'content-length' in request.headers) return complete();
       // A Node.js client that cancels with close() sends END_STREAM and only then RST_STREAM. Without a content-length,
-      // only a round trip tells such a truncated body from a complete one.
+      // only a round trip distinguishes such a truncated body from a complete one.
       const { stream } = request;
       if (stream.session?.destroyed !== false) return;
       stream.session.ping(() => setImmediate(() => stream.closed || complete()));
     });
-    const onClose = (): void => refuse(408, 'the client has gone');
+    const onClose = (): void => refuse(408, 'the client disconnected');
     request.on('close', onClose);
     // The request may have closed while its handler was loading. In HTTP/2 it would still emit 'end', with an empty body.
     if (request instanceof Http2ServerRequest ? request.aborted : request.destroyed) onClose();

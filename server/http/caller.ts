@@ -1,4 +1,4 @@
-/** Who asks over HTTP, for the services that are asked for it. */
+/** Extracts an HTTP request's gRPC metadata and socket, for the in-process calls made on its behalf. */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { InProcessTransport } from '../rpc/call/in-process.js';
@@ -9,7 +9,7 @@ export interface Caller {
   readonly from: Socket;
 }
 
-/** A header with this name in front is metadata of the call. */
+/** As in etcd's gateway, an HTTP header with this prefix carries gRPC metadata. */
 const METADATA = 'grpc-metadata-';
 
 export function callerOf({ headers, socket }: IncomingMessage, door: Caller['door']): Caller {

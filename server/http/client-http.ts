@@ -1,6 +1,6 @@
 /**
- * HTTP for clients that do not speak gRPC, on the port of those that do. Decides who may ask, and hands each request on by its path.
- * Connections and requests come from the client door, which also counts them.
+ * Plain HTTP on the client port. Checks the Origin and Host headers, and routes each request by path to the JSON
+ * gateway, the REST API or the probes. The client port's listeners accept and limit the connections.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createHttp2Server } from 'node:http2';
@@ -24,37 +24,37 @@ import { Turns } from './pipelining.js';
 import { asksForWebSocket, exchangeOn, putBack } from './upgrades.js';
 
 export interface ClientHttpParts {
-  /** Answered on every HTTP port. */
+  /** The probe and metrics routes, which every HTTP port serves. */
   readonly routes: Routes;
   readonly pages: ForeignPages;
   readonly door: Caller['door'];
   readonly leases: OwnLeases;
-  /** Of a message, as gRPC's clients may send it. */
+  /** The maximum size of an encoded request, the same as for gRPC clients. */
   readonly messageBytesMax: number;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** As gRPC's clients may send. */
+/** The maximum size of the request headers, the same as for gRPC clients. */
 const HEADER_BYTES_MAX = 64 * 1024;
 const HEADERS_MS = 10_000;
-/** For a next request. Longer than clients keep a connection, so that none is closed while one is on its way. */
+/** The keep-alive timeout. It exceeds that of common clients, so the server never closes just as a request is sent. */
 const IDLE_MS = 300_000;
 const LIMITS = { maxHeaderSize: HEADER_BYTES_MAX, headersTimeout: HEADERS_MS, keepAliveTimeout: IDLE_MS };
 const CHECK_MS = 1_000;
-/** The log names a caller and why it was refused this often at most. */
+/** Minimum time between two warnings about the same client and reason. */
 const LOG_INTERVAL_MS = 60_000;
 
 export class ClientHttp {
   readonly #parts: ClientHttpParts;
   readonly #log: LogThrottle;
   readonly #closeLog: CloseLog;
-  /** Answered here alone. */
+  /** The routes that only the client port serves. */
   readonly #ownRoutes = new Routes();
   readonly #server: Server;
-  /** Makes of a stream what HTTP/1.1 has: a request and a response. */
+  /** Never listens. It only wraps HTTP/2 streams in Node's HTTP/1.1-compatible request and response objects. */
   readonly #streams = createHttp2Server();
-  /** Loaded for the first who asks: most members never need it. */
+  /** Loaded on first use, because most members never receive a gateway request. */
   #gateway: Promise<Gateway> | undefined;
   readonly #plainApi: PlainApi;
   #isDraining = false;
@@ -67,7 +67,7 @@ export class ClientHttp {
     this.#closeLog = new CloseLog(parts.clock, parts.logger);
     this.#server = createServer({
       ...LIMITS,
-      // Some requests are a stream that goes on for as long as the client likes; whoever reads a whole one has a limit.
+      // No overall timeout, because streaming requests last indefinitely. `bodyOf` limits the other requests.
       requestTimeout: 0,
       connectionsCheckingInterval: CHECK_MS,
     });
@@ -77,12 +77,12 @@ export class ClientHttp {
     );
     this.#server.on('request', (request, response) => turns.take(exchangeOf(request, response)));
     this.#server.on('upgrade', (request, socket: Socket, head) => this.#upgrade(request, socket, head));
-    // It never listens by itself, and looks after its connections only from then on.
+    // This server never listens, but Node.js starts enforcing connection timeouts only after this event.
     this.#server.emit('listening');
     this.#streams.on('request', (request, response) => {
-      // The connection on which it came to this process: see relay.ts.
+      // Expose the client's real socket, and not the in-memory connection of rpc/grpc-js/relay.ts.
       Object.defineProperty(request, 'socket', { value: request.stream.session?.socket });
-      // They are made to be used in place of each other.
+      // Node's HTTP/2 compatibility API mirrors the HTTP/1.1 classes.
       this.#take(exchangeOf(request as unknown as IncomingMessage, response as unknown as ServerResponse));
     });
   }
@@ -103,7 +103,7 @@ export class ClientHttp {
 
   #take(exchange: Exchange): void {
     const { request, response } = exchange;
-    // What breaks a connection is the client's business.
+    // An unhandled 'error' event from a broken connection would end the process.
     for (const side of [request, response]) side.on('error', () => undefined);
     if (request.httpVersionMajor === 1 && this.#isDraining) response.setHeader('connection', 'close');
     response.setHeader('x-content-type-options', 'nosniff');
@@ -133,7 +133,7 @@ export class ClientHttp {
     this.#loadGateway()
       .then((gateway) => {
         if (gateway.upgrade(request, socket, head)) return;
-        reply(exchangeOn(request, socket), text(404, 'WebSockets are for the streams below /v3\n'));
+        reply(exchangeOn(request, socket), text(404, 'WebSockets are supported only for the streaming methods under /v3\n'));
       })
       .catch((error: unknown) => this.#failed(exchangeOn(request, socket), error));
   }
@@ -141,7 +141,7 @@ export class ClientHttp {
   #refusalOf({ headers, socket, url = '' }: IncomingMessage): Answer | undefined {
     const { pages, routes } = this.#parts;
     const refusal = pages.refusalOfOrigin(headers);
-    // TLS has proved the name already.
+    // With TLS, the client has verified the host name, so DNS rebinding is impossible.
     if (refusal !== undefined || routes.has(url) || socket instanceof TLSSocket) return refusal;
     return pages.refusalOfHost(headers);
   }
@@ -156,7 +156,7 @@ export class ClientHttp {
     if (plain !== undefined) return plain;
     const question = { method, target: url };
     const answer = this.#parts.routes.answerTo(question) ?? this.#ownRoutes.answerTo(question);
-    reply(exchange, (await answer) ?? text(404, 'not found: GET / lists what there is\n'));
+    reply(exchange, (await answer) ?? text(404, 'not found: GET / lists the available paths\n'));
   }
 
   #loadGateway(): Promise<Gateway> {
@@ -169,7 +169,7 @@ export class ClientHttp {
 
   #failed(exchange: Exchange, error: unknown): void {
     if (error instanceof InvariantError) throw error;
-    this.#parts.logger.error('a request failed for no foreseen reason', { method: exchange.request.url, error });
+    this.#parts.logger.error('request failed with an unexpected error', { method: exchange.request.url, error });
     if (exchange.response.headersSent) exchange.response.destroy();
     else reply(exchange, text(500, 'quorate: internal error\n'));
   }

@@ -1,26 +1,26 @@
 /**
- * Keeps the pages of other sites out. A browser sends what any page tells it to, also to a port that only its own machine or network
- * can reach. It names the site of the page in `Origin`; and a site that lets its own name lead here is told by `Host`. Programs send no
- * `Origin`, and know their member by its address or by a name that it has.
+ * Protects the client port from cross-site requests and DNS rebinding. A web page can make a browser send requests to a
+ * port that only the browser's machine or network can reach. Such a request names the page's site in `Origin`, or,
+ * after DNS rebinding, in `Host`. Other clients send no `Origin` and use an IP address or a known name of the member.
  */
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
 import { type Answer, text } from './routes.js';
 
 export interface ForeignPagesOptions {
-  /** Sites whose pages may use this port, such as https://example.com. `*`: those of all sites. */
+  /** The origins whose pages may use this port, such as `https://example.com`. `*` allows every origin. */
   readonly origins: readonly string[];
-  /** Names by which this member is known, besides its addresses. `*`: any. */
+  /** The host names that clients may use for this member, in addition to IP addresses. `*` allows every name. */
   readonly hosts: readonly string[];
 }
 
-/** What requests from pages may use, and their answers show. */
+/** The CORS response headers for an allowed origin. */
 const SHARED: OutgoingHttpHeaders = {
   'access-control-allow-methods': 'POST, GET, OPTIONS, PUT, DELETE',
   'access-control-allow-headers': 'accept, content-type, authorization, if-match, if-none-match, last-event-id',
   'access-control-expose-headers': 'etag, quorate-revision',
 };
-/** Names that no registrar sells: whoever is reached by one is in this machine, network or cluster. */
+/** Single-label names and reserved suffixes. Public DNS cannot resolve them, so DNS rebinding cannot use them. */
 const PRIVATE_NAME = /^[^.]+$|\.(localhost|local|internal|svc)$/;
 
 export class ForeignPages {
@@ -32,23 +32,25 @@ export class ForeignPages {
     this.#hosts = new Set(hosts.map((host) => host.toLowerCase()));
   }
 
-  /** Undefined: it may go on. */
+  /** Returns a 403 response if the request comes from a page of a disallowed origin, or else undefined. */
   refusalOfOrigin(headers: IncomingHttpHeaders): Answer | undefined {
     const { origin } = headers;
     if (origin === undefined || this.#isShared(origin) || isOwn(origin, hostOf(headers))) return undefined;
     return text(403, `pages of other sites may not use this member${advice('cors', origin)}\n`);
   }
 
-  /** Only where TLS does not prove the name already. */
+  /**
+   * Returns a 421 response if the Host header is not a known name, or else undefined. TLS requests need no such check.
+   */
   refusalOfHost(headers: IncomingHttpHeaders): Answer | undefined {
     const host = hostOf(headers);
     const name = nameIn(host);
     if (name === '' || isIP(name) !== 0 || PRIVATE_NAME.test(name)) return undefined;
     if (this.#hosts.has('*') || this.#hosts.has(name)) return undefined;
-    return text(421, `the host is no name that this member knows as its own${advice('host-whitelist', name)}\n`);
+    return text(421, `the Host header is not a known name of this member${advice('host-whitelist', name)}\n`);
   }
 
-  /** For the answer to a page that may use this port. */
+  /** Returns the CORS headers for a response. They are empty unless the request's origin is allowed. */
   sharing({ origin }: IncomingHttpHeaders): OutgoingHttpHeaders {
     if (this.#origins.has('*')) return { ...SHARED, 'access-control-allow-origin': '*' };
     if (origin === undefined || !this.#isShared(origin)) return {};
@@ -60,10 +62,10 @@ export class ForeignPages {
   }
 }
 
-/** Only what is harmless in a log and in a shell is said again. */
+/** Returns a hint about the flag that allows `value`. It quotes the value only if that is safe in a log and a shell. */
 function advice(option: string, value: string): string {
   return /^(https?:\/\/)?[\w.-]{1,253}(:\d{1,5})?$/.test(value)
-    ? `: --${option}=${value} changes that`
+    ? `: --${option}=${value} allows it`
     : `: see --${option}`;
 }
 
@@ -71,7 +73,9 @@ function hostOf(headers: IncomingHttpHeaders): string {
   return (headers[':authority'] as string | undefined) ?? headers.host ?? '';
 }
 
-/** Without the port, and without the brackets of an IPv6 address. */
+/**
+ * Returns the lowercase name in a Host header, without the port, a trailing dot, or the brackets of an IPv6 address.
+ */
 function nameIn(host: string): string {
   return host
     .toLowerCase()
@@ -80,7 +84,7 @@ function nameIn(host: string): string {
     .replace(/\.$/, '');
 }
 
-/** A page that this port has served itself. The scheme may be that of a proxy in front. */
+/** Returns true for a same-origin request. The scheme is ignored because a proxy may terminate TLS. */
 function isOwn(origin: string, host: string): boolean {
   return /^https?:\/\/(.+)$/.exec(origin)?.[1]?.toLowerCase() === host.toLowerCase();
 }

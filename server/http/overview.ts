@@ -1,4 +1,4 @@
-/** What somebody sees who looks at the port with a browser or with curl. */
+/** Returns the text of `GET /` on the client port: a list of the HTTP endpoints. */
 export function overview(paths: readonly string[]): string {
   return `This is a member of a Quorate cluster.
 
@@ -9,6 +9,6 @@ POST    /locks/NAME             a lock for a script
 POST    /v3/...                 the JSON gateway of etcd
 ${paths.map((path) => `GET     ${path}`).join('\n')}
 
-docs/reference/http.md describes them. etcd's clients speak gRPC with this port.
+docs/reference/http.md describes them. etcd clients use gRPC on this same port.
 `;
 }

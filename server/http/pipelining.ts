@@ -1,18 +1,20 @@
 /**
- * HTTP/1.1 lets a client send requests before it has the answers to earlier ones. Each may count on what those before it have done, so they
- * are served one after the other.
+ * Serves pipelined HTTP/1.1 requests one at a time per connection, because each may depend on the effects of the
+ * requests before it.
  */
 import type { Socket } from 'node:net';
 import type { Exchange } from './reply.js';
 import { type Answer, text } from './routes.js';
 
-/** Of one connection. Only what is answered keeps Node.js from reading on, so those beyond it are refused at once. */
+/**
+ * Maximum queued requests per connection. More are rejected at once, since only responses make Node.js stop reading.
+ */
 const WAITING_MAX = 1_024;
 
 export class Turns {
   readonly #serve: (exchange: Exchange) => void;
   readonly #refuse: (exchange: Exchange, refusal: Answer) => void;
-  /** Requests that wait, by the connection on which another one is being served. */
+  /** The queued requests of each connection that has a request in progress. */
   readonly #waiting = new WeakMap<Socket, Exchange[]>();
 
   constructor(serve: (exchange: Exchange) => void, refuse: (exchange: Exchange, refusal: Answer) => void) {
@@ -27,7 +29,7 @@ export class Turns {
       this.#waiting.set(socket, []);
       this.#start(exchange);
     } else if (waiting.length < WAITING_MAX) waiting.push(exchange);
-    else this.#refuse(exchange, text(503, `${WAITING_MAX} requests wait on this connection, which is the most\n`));
+    else this.#refuse(exchange, text(503, `too many pipelined requests on this connection: the limit is ${WAITING_MAX}\n`));
   }
 
   #start(exchange: Exchange): void {
@@ -38,7 +40,7 @@ export class Turns {
 
   #goOn(socket: Socket): void {
     const next = this.#waiting.get(socket)?.shift();
-    // Where no answer can be sent any more, nothing is done either.
+    // Drop the queued requests if their responses can no longer be sent.
     if (next === undefined || !socket.writable) this.#waiting.delete(socket);
     else this.#start(next);
   }

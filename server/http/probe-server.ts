@@ -1,6 +1,6 @@
 /**
- * The plain HTTP door: answers probes on addresses of its own, from before a member has looked at its disk until after
- * it has stopped. Each connection carries one request, so that none is left to wait for.
+ * The HTTP server for probes and metrics on their own addresses. It runs from before the member opens its data
+ * directory until after shutdown. Each connection serves one request, so shutdown has no idle connections to wait for.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
@@ -18,9 +18,9 @@ import { reply } from './reply.js';
 import { Routes, text } from './routes.js';
 import { addVersion } from './version.js';
 
-/** A connection beyond it is closed at once. */
+/** Maximum connections per address. Further connections are closed at once. */
 const CONNECTIONS_MAX = 1_024;
-/** For a whole request to arrive. */
+/** The time allowed for a whole request to arrive. */
 const REQUEST_MS = 5_000;
 
 const serverOptions = {
@@ -31,7 +31,7 @@ const serverOptions = {
 } as const;
 
 export class HttpDoor {
-  /** What is added here is answered on the port for clients as well. */
+  /** The routes of this server. The client port serves them too. */
   readonly routes = new Routes();
   readonly #servers: Server[] = [];
   readonly #urls: string[] = [];
@@ -39,9 +39,7 @@ export class HttpDoor {
   readonly #closeLog: CloseLog | undefined;
   #health: Health | undefined;
 
-  /**
-   * `diskCallMs`: for how long the disk has not answered; 0: it has nothing to do. `certificates`: for addresses that begin with https.
-   */
+  /** `diskCallMs` returns the age of the oldest pending disk operation, or 0. `certificates` are for `https` URLs. */
   constructor(diskCallMs: () => number, certificates?: Certificates, closeLog?: CloseLog) {
     this.#closeLog = closeLog;
     this.#certificates = certificates;
@@ -49,17 +47,17 @@ export class HttpDoor {
     addVersion(this.routes);
   }
 
-  /** With the ports that were really taken. */
+  /** The URLs being served, with port 0 replaced by the port that was bound. */
   get urls(): readonly string[] {
     return this.#urls;
   }
 
-  /** Rejects with ListenError when one cannot be taken; close() frees the others. */
+  /** Binds every URL. Rejects with ListenError if one cannot be bound; `close` then releases the others. */
   async listen(urls: readonly EndpointUrl[]): Promise<void> {
     for (const endpoint of urls) this.#urls.push(await this.#listenOn(endpoint));
   }
 
-  /** From now on a member says how it is. */
+  /** Makes the probes report the member's health from now on, instead of "starting". */
   serve(health: Health): void {
     this.#health = health;
   }
@@ -89,7 +87,7 @@ export class HttpDoor {
       );
     }
     return new Promise((resolve, reject) => {
-      // Accepting can fail later, when the process runs out of descriptors; the listener itself goes on.
+      // Accepting can fail later, such as when file descriptors run out. The listener keeps running.
       server.on('error', (error) => reject(new ListenError(`${host} port ${port}`, error)));
       server.listen({ host, port }, () => {
         this.#servers.push(server);
@@ -104,7 +102,7 @@ export class HttpDoor {
       ...serverOptions,
       handshakeTimeout: REQUEST_MS,
       requestCert: certificates?.settings.requiresCallerCert === true,
-      // Whoever shows a wrong one learns why.
+      // We check the certificate for each request instead, so that we can send a rejected client the reason.
       rejectUnauthorized: false,
     });
     if (certificates !== undefined) useCertificates(server, certificates);
@@ -116,7 +114,7 @@ export class HttpDoor {
     const answer =
       refusal === undefined
         ? ((await this.routes.answerTo({ method, target: url })) ??
-          text(404, `not found: there are ${this.routes.paths.join(', ')}\n`))
+          text(404, `not found: the available paths are ${this.routes.paths.join(', ')}\n`))
         : text(403, `${refusal}\n`);
     reply({ response }, answer, { connection: 'close' });
   }

@@ -1,24 +1,24 @@
-/** What is asked of a member's health in plain HTTP, and what it answers: the paths of Kubernetes and of etcd. */
+/** The HTTP health probes: `/livez` and `/readyz` as in Kubernetes, and `/health` as in etcd. */
 import type { Check, Health } from '../member/health.js';
 import { type Answer, JSON_TYPE, type Routes, text } from './routes.js';
 
 export interface Probed {
-  /** Undefined until the member has started. */
+  /** Returns the member's health checks, or undefined until the member has started. */
   readonly health: () => Health | undefined;
-  /** For how long the disk has not answered; 0: it has nothing to do. */
+  /** Returns the age of the oldest pending disk operation in milliseconds, or 0 if there is none. */
   readonly diskCallMs: () => number;
 }
 
-const STARTING = 'this member has not started yet: its log says what it waits for';
+const STARTING = 'this member has not started yet: see its log for the reason';
 
-/** Also a slow disk under load finishes a write sooner. */
+/** `/livez` fails when a disk operation takes this long. Even a slow disk under load finishes a write sooner. */
 const STUCK_MS = 60_000;
 
 export function addProbes(routes: Routes, { health, diskCallMs }: Probed): void {
-  // A restart cures a process that hangs, and nothing else: other members, leaders and load do not count.
+  // Liveness fails only for a hung process, which a restart can fix. Peers, leadership and load do not affect it.
   routes.add('/livez', () =>
     report('livez', [
-      // That there is an answer is the answer.
+      // Responding at all proves that the process is alive.
       { name: 'process', problem: undefined },
       { name: 'disk', problem: diskCallMs() < STUCK_MS ? undefined : stuck(diskCallMs()) },
     ]),
@@ -34,10 +34,10 @@ export function addProbes(routes: Routes, { health, diskCallMs }: Probed): void 
 }
 
 function stuck(ms: number): string {
-  return `it has not answered for ${Math.floor(ms / 1000)} s`;
+  return `an operation has been pending for ${Math.floor(ms / 1000)} s`;
 }
 
-/** In the form of the Kubernetes API server. */
+/** Formats check results in the style of the Kubernetes API server. */
 function report(name: string, checks: readonly Check[]): Answer {
   const isWell = checks.every(({ problem }) => problem === undefined);
   const lines = checks.map((check) =>

@@ -1,4 +1,4 @@
-/** Requests and their answers, over either version of HTTP. */
+/** Helpers for sending responses over both HTTP/1.1 and HTTP/2. */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Http2ServerRequest } from 'node:http2';
 import { REFUSED_BODY_TIMEOUT } from './limit-closes.js';
@@ -7,7 +7,7 @@ import type { Answer } from './routes.js';
 export interface Exchange {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
-  /** Resolves when the client has all of its answer, or has gone. */
+  /** Resolves when the response has been sent completely or the client has disconnected. */
   readonly over: Promise<void>;
 }
 
@@ -16,7 +16,7 @@ export function exchangeOf(request: IncomingMessage, response: ServerResponse): 
   return { request, response, over };
 }
 
-/** An answer that is whole. */
+/** Sends a complete, non-streaming response. */
 export function reply(
   { response }: Pick<Exchange, 'response'>,
   { status, type, body }: Omit<Answer, 'body'> & { readonly body: string | Buffer },
@@ -32,10 +32,10 @@ export function reply(
   response.end(body);
 }
 
-/** A refused caller may take so long to send what is left of its request. */
+/** The time that a client has to finish sending the body of a rejected request. */
 const REST_MS = 5_000;
 
-/** The same, to a caller whose request is of no use any more. */
+/** Sends a response to a rejected request and discards the rest of that request. */
 export function replyAndHangUp(exchange: Exchange, answer: Answer, headers: OutgoingHttpHeaders = {}): void {
   const { request, response } = exchange;
   if (request.httpVersionMajor === 1) {
@@ -50,7 +50,9 @@ function sendsOn({ complete, headers }: IncomingMessage): boolean {
   return !complete && (headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0);
 }
 
-/** Closed while its caller sends, a connection is reset, and the answer can be lost. */
+/**
+ * Reads and discards the rest of a request. Closing while the client sends would reset TCP and could lose the response.
+ */
 function readRest(request: IncomingMessage): void {
   const timer = setTimeout(() => {
     const error = new Error(`the body of a refused request did not end within ${REST_MS} ms`);

@@ -1,22 +1,22 @@
 /**
- * The paths that every HTTP port of a member answers, that of its clients and those of probes: how the member is, and nothing of its data.
- * Whoever has something to tell there adds a path.
+ * The routing table that the client port and the probe ports share. Its routes report on the member (health, version,
+ * metrics) and never expose stored data.
  */
 
 export interface Question {
   readonly method: string;
-  /** As it stands in the request: a path, perhaps with a query. */
+  /** The request target: a path with an optional query string. */
   readonly target: string;
 }
 
 export interface Answer {
   readonly status: number;
-  /** The media type, with its parameters. */
+  /** The Content-Type, including its parameters. */
   readonly type: string;
   readonly body: string;
 }
 
-/** To GET and HEAD. Must not reject. */
+/** Handles a GET or HEAD request. It must not reject. */
 export type Respond = (query: URLSearchParams) => Answer | Promise<Answer>;
 
 export const TEXT = 'text/plain; charset=utf-8';
@@ -25,12 +25,12 @@ export const JSON_TYPE = 'application/json';
 export class Routes {
   readonly #responds = new Map<string, Respond>();
 
-  /** `path`: such as /livez, without a query. */
+  /** Adds a route. `path` has no query string, such as `/livez`. */
   add(path: string, respond: Respond): void {
     this.#responds.set(path, respond);
   }
 
-  /** `target`: as in a question. */
+  /** Returns whether a route exists for `target`, a path with an optional query string. */
   has(target: string): boolean {
     return this.#responds.has(pathOf(target));
   }
@@ -39,7 +39,7 @@ export class Routes {
     return [...this.#responds.keys()];
   }
 
-  /** Undefined: there is no such path. */
+  /** Returns the route's response, or undefined if the path has no route. */
   answerTo({ method, target }: Question): Answer | Promise<Answer> | undefined {
     const respond = this.#responds.get(pathOf(target));
     if (respond === undefined) return undefined;

@@ -1,4 +1,4 @@
-/** How the endings of a call, as gRPC names them, are told in HTTP: with the numbers of etcd's gateway. */
+/** The numeric code of each gRPC status, and the HTTP status that etcd's gateway maps it to. */
 import type { LocalStatus } from '../rpc/call/in-process.js';
 
 interface Numbers {

@@ -1,14 +1,14 @@
-/** Requests that ask for another protocol. Node.js hands their connection over, and leaves everything else to whoever takes it. */
+/** Helpers for HTTP/1.1 requests with an Upgrade header, for which Node.js hands over the raw socket. */
 import { type IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { type Exchange, exchangeOf } from './reply.js';
 
-/** Only WebSockets are spoken here. */
+/** Returns true for a WebSocket upgrade, which is the only upgrade that the member supports. */
 export function asksForWebSocket({ headers }: IncomingMessage): boolean {
   return headers.upgrade?.toLowerCase() === 'websocket';
 }
 
-/** For an answer instead of the other protocol. It ends the connection. */
+/** Returns an exchange for sending a normal response instead of upgrading. The connection closes after the response. */
 export function exchangeOn(request: IncomingMessage, socket: Socket): Exchange {
   const response = new ServerResponse(request);
   response.shouldKeepAlive = false;
@@ -18,8 +18,9 @@ export function exchangeOn(request: IncomingMessage, socket: Socket): Exchange {
 }
 
 /**
- * Puts a request back into its connection without the wish for another protocol, for who reads it next. Some clients, Java's for one, would
- * like HTTP/2 with every request, and are content without it. `head`: what was read behind the request.
+ * Pushes a request back into its socket without the upgrade headers, so that it is parsed again as a normal request.
+ * Some clients, such as Java's, offer an HTTP/2 upgrade with every request and work without it. `head` holds the bytes
+ * that were read after the request headers.
  */
 export function putBack({ method, url, httpVersion, rawHeaders }: IncomingMessage, socket: Socket, head: Buffer): void {
   const lines = [`${method} ${url} HTTP/${httpVersion}`];

@@ -1,4 +1,6 @@
-/** Which etcd this member is like. Clients ask before anything else, and some cannot read an answer without two full versions. */
+/**
+ * `GET /version`: the etcd version that this member is compatible with. Some clients require two full x.y.z versions.
+ */
 import { etcdApiVersion } from '../member/etcd-version.js';
 import { JSON_TYPE, type Routes } from './routes.js';
 

@@ -1,6 +1,6 @@
 /**
- * Who may call what at all. The compiler asks for a rule for each method of each service, so none can be forgotten; what a call may do
- * to which keys is decided where its request is understood.
+ * The access rule of every client RPC. The compiler requires a rule for each method of each service, so none can be
+ * forgotten. Permissions on individual keys are checked later, once the request is decoded.
  */
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
@@ -59,7 +59,7 @@ add(ClusterDefinition, {
   memberPromote: 'change',
 });
 add(MaintenanceDefinition, {
-  // To look at them is for every user; see maintenance-service.ts.
+  // Any user may list alarms, but changing them needs root: see maintenance-service.ts.
   alarm: 'request',
   status: 'user',
   defragment: 'change',
@@ -96,13 +96,15 @@ add(CoordinationDefinition, {
   observe: 'request',
   describe: 'request',
 });
-// What names clients in them is for root; see member/diagnosis.
+// Only root sees the fields of these responses that identify clients: see member/diagnosis.
 add(DiagnosisDefinition, { look: 'userHere', events: 'userHere', renewals: 'rootHere' });
 add(SessionDefinition, { exchange: 'request' });
 
-/** `path`: /package.Service/Method. Throws for a method without a rule, so that no member starts with one. */
+/**
+ * Returns the rule for a method path. Throws if there is none, so that a member cannot start with an unguarded method.
+ */
 export function accessRuleOf(path: string): AccessRule {
   const rule = rules.get(path);
-  if (rule === undefined) throw new Error(`${path} has no rule of access`);
+  if (rule === undefined) throw new Error(`${path} has no access rule`);
   return rule;
 }

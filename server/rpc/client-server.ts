@@ -1,7 +1,6 @@
 /**
- * The client door: etcd's services on every address that clients may use, with a limit on whatever a client can make
- * this member hold. Starts and stops; what requests mean is the services' business. Whoever does not speak gRPC is served by
- * somebody else, on the same port.
+ * The client port: starts and stops the gRPC services on every client URL, with limits on the resources that clients
+ * can use. Requests that are not gRPC go to the HTTP handler, on the same port.
  */
 import type { Socket } from 'node:net';
 import { HealthDefinition } from '@quorate/proto/grpc/health.js';
@@ -26,51 +25,51 @@ import { Pace } from './call/read-throttle.js';
 import type { SessionSource } from './session/session-port.js';
 import { MethodRegistry } from './call/registry.js';
 
-/** Serves those who speak HTTP and not gRPC. */
+/** Serves the requests on the client port that are plain HTTP and not gRPC. */
 export interface PlainHttp {
-  /** A connection of HTTP/1.1, whose first bytes wait in the socket. */
+  /** Takes over an HTTP/1.1 connection. Its first bytes are still unread in the socket. */
   readonly takeConnection: (socket: Socket) => void;
-  /** A request of HTTP/2, on a connection that gRPC may use as well. */
+  /** Takes over one HTTP/2 request. The same connection may also carry gRPC calls. */
   readonly takeStream: StreamListener;
-  /** No connection is kept for another request. */
+  /** Stops keeping connections alive between requests. */
   drain(): void;
 }
 
 export interface ClientServerOptions extends ClientServicesOptions {
-  /** Default: gRPC is all that is spoken. Given the services, for what they are asked in another way, and the leases of the member. */
+  /** Creates the handler for plain HTTP, which calls the services in-process. Default: the port serves only gRPC. */
   readonly plainHttp?: ((inProcess: InProcessTransport, leases: LeaseMember) => PlainHttp) | undefined;
   readonly listen: readonly EndpointUrl[];
-  /** For those of them that begin with https. */
+  /** The TLS certificates for the `https` URLs in `listen`. */
   readonly certificates?: Certificates | undefined;
   /** The gRPC implementation that serves the port. Default: `builtin`. */
   readonly grpcServer?: GrpcServerKind | undefined;
   readonly enableReflection: boolean;
-  /** How many requests wait for the cluster. Default: none ever does. */
+  /** Returns the number of pending proposals and reads, for the read throttle. Default: always 0. */
   readonly backlog?: () => number;
-  /** Where connections are counted; default: nowhere. */
+  /** Counts the bytes that client connections carry. Default: they are not counted. */
   readonly traffic?: Traffic;
 }
 
 export interface ClientServer {
-  /** What clients of sessions reach over gRPC, for whoever reaches this member without it. */
+  /** Opens session exchanges directly, without gRPC. */
   readonly sessions: SessionSource;
-  /** All services, for clients in this process. */
+  /** Calls the services from within this process. */
   readonly door: InProcessTransport;
-  /** In the order of `listen`, with the ports that were really taken. */
+  /** The URLs of `listen`, in order, with port 0 replaced by the port that was bound. */
   readonly addresses: readonly EndpointUrl[];
-  /** Refuses new requests with STOPPED, lets those in flight finish for `graceMs`, then cuts what is left. Idempotent. */
+  /** Fails new requests with STOPPED, waits up to `graceMs` for those in flight, then closes everything. Idempotent. */
   stop(graceMs: number): Promise<void>;
 }
 
 /**
- * 400 Mbit/s at a round trip of 40 ms. Not more, because answers to pings wait behind it: clients give them 3 s, in which a
- * line of 6 Mbit/s carries as much.
+ * The HTTP/2 receive window: enough for 400 Mbit/s at a round trip of 40 ms. A larger window would delay pings, which
+ * queue behind the data. Clients allow a ping 3 s, and a 6 Mbit/s link needs that long to carry this window.
  */
 const WINDOW_BYTES = 2 * 1024 * 1024;
-/** After the last request was answered: time for the answers to leave and for clients to hang up. */
+/** At shutdown, the time after the last response for it to be sent and for clients to disconnect. */
 const lingerMs = 250;
 
-/** Rejects with ListenError when an address cannot be taken; then nothing is left behind. */
+/** Starts serving clients. Rejects with ListenError if an address cannot be bound, after releasing everything. */
 export async function startClientServer(options: ClientServerOptions): Promise<ClientServer> {
   const { member, clock, logger, certificates } = options;
   const methods = new MethodRegistry();
@@ -117,7 +116,7 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
     const idle = services.stop();
     server.drain();
     await before(graceMs, idle);
-    // What is left then are clients that do not hang up.
+    // Give clients a moment to disconnect before their sockets are destroyed.
     await before(lingerMs, listeners.allClosed());
     listeners.destroyConnections();
     inProcess.close();
@@ -125,7 +124,7 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
   }
 }
 
-/** Waits for `event`, but not longer than `ms`, whatever time is for the member: a test that has stopped it does not let any pass. */
+/** Waits for `event`, for at most `ms`. Uses the system clock, because a test may have frozen the member's clock. */
 function before(ms: number, event: Promise<void>): Promise<void> {
   return new Promise((resolve) => {
     const timer = systemClock.setTimer(resolve, ms);

@@ -1,4 +1,4 @@
-/** Everything that clients may ask of this member, on whatever carries their calls; and how it comes to an end. */
+/** Wires all client-facing gRPC services to the member, and stops them at shutdown. */
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
 import { ElectionDefinition } from '@quorate/proto/etcd/election.js';
@@ -55,26 +55,29 @@ export interface ClientServicesOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** Of a request that writes. A message may be larger by receiveOverheadBytes before gRPC itself refuses it. */
+  /** The maximum size of a write request. The transport accepts messages that are `receiveOverheadBytes` larger. */
   readonly maxRequestBytes: number;
   readonly maxTxnOps: number;
   readonly electionMs: number;
   readonly diagnosis: Diagnosis;
-  /** For keys and their history; default 0: none. */
+  /** The storage quota for keys and their history. Default: 0, which means no quota. */
   readonly quotaBytes?: number;
-  /** How long a watcher that wants to know is told nothing before it is told its progress. */
+  /** The interval of progress notifications for idle watchers that requested them. */
   readonly watchProgressIntervalMs: number;
-  /** Where calls are counted; default: for nobody. */
+  /** Collects the call metrics. Default: they are discarded. */
   readonly measures?: CallStats;
 }
 
 export interface ClientServices {
   readonly sessions: SessionSource;
-  /** Refuses new requests with STOPPED and ends what waits; resolves when the rest is answered. */
+  /** Fails new requests and long-running calls with STOPPED. Resolves when all other requests have finished. */
   stop(): Promise<void>;
 }
 
-/** etcd's rule, so that a request which is a little too large gets etcd's own error and not gRPC's. */
+/**
+ * The transport accepts this much above `maxRequestBytes`, as in etcd, so that a slightly oversized request gets etcd's
+ * "request is too large" error instead of gRPC's.
+ */
 export const receiveOverheadBytes = 512 * 1024;
 
 export const servedServices = [

@@ -1,4 +1,4 @@
-/** Where clients are served: every service of a member behind one port. */
+/** Builds the member's services from the configuration and starts the client port. */
 import { randomInt } from 'node:crypto';
 import type { ServerConfig } from '../config/config.js';
 import type { HttpDoor } from '../http/probe-server.js';
@@ -32,7 +32,7 @@ export interface ClientDoorParts extends Pick<NodeParts, 'clock' | 'random' | 'l
 export function openClientDoor(parts: ClientDoorParts, config: ServerConfig): Promise<ClientServer> {
   const { node, clusterId, member, measures, clock, random, logger, heap } = parts;
   const { electionTimeoutMs: electionMs } = config;
-  // Not the one that draws timeouts: with its 32 bits the members would choose the same ids too often.
+  // Lease IDs use a secure generator. The one for timeouts has 32 bits, so members would draw equal IDs too often.
   const ids = { below: (bound: number) => randomInt(bound) };
   const leases = new NodeLeaseMember({ node, clock, random: ids, clusterId, electionMs, heap });
   return startClientServer({

@@ -1,4 +1,4 @@
-/** HTTP on the port for clients, as it is configured. */
+/** Builds the handler for plain HTTP on the client port from the configuration. */
 import { hostname } from 'node:os';
 import type { ServerConfig } from '../config/config.js';
 import { ClientHttp, type ClientHttpParts } from '../http/client-http.js';

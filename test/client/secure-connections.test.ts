@@ -138,7 +138,7 @@ describe('an error of connect names the cause', () => {
 
   it('plain text for TLS, and TLS for plain text', async () => {
     const secure = await serve();
-    expect(await failureOf(secure.replace('https', 'http'), {})).toContain('write https://');
+    expect(await failureOf(secure.replace('https', 'http'), {})).toContain('use https://');
     const plain = await serve({}, 'http');
     expect(await failureOf(plain.replace('http', 'https'), { tls: own() })).toContain('use http://');
   });

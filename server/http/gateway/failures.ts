@@ -1,4 +1,4 @@
-/** What callers of the gateway are told when something fails. Older ones look at `error`, newer ones at `message`. */
+/** The gateway's error responses. They carry the text twice: older clients read `error`, newer clients `message`. */
 import { type OutgoingHttpHeaders, STATUS_CODES } from 'node:http';
 import type { LocalStatus } from '../../rpc/call/in-process.js';
 import { BadBody } from '../body.js';
@@ -9,7 +9,7 @@ import { BadJson } from './json-request.js';
 
 export type Failure = Pick<LocalStatus, 'name' | 'text' | 'quorateCode' | 'quorateDetail'>;
 
-/** Of a request that did not become a call. Throws what is nothing of that kind. */
+/** Converts an error from reading or parsing a request to a failure. Rethrows any other error. */
 export function failureOf(error: unknown): Failure {
   if (error instanceof BadJson) return { name: 'INVALID_ARGUMENT', text: error.message };
   if (error instanceof BadBody)
@@ -21,12 +21,12 @@ export function fail(exchange: Exchange, failure: Failure): void {
   const { code, http } = numbers[failure.name];
   const body = JSON.stringify({ error: failure.text, message: failure.text, code });
   const answer = { status: http, type: JSON_TYPE, body };
-  // After a refusal the rest of a request is not worth reading.
+  // If the request is incomplete, stop reading it: the rest is of no use.
   if (exchange.request.complete) reply(exchange, answer, trailers(failure));
   else replyAndHangUp(exchange, answer, trailers(failure));
 }
 
-/** Of a stream that has told something already, or might have. */
+/** Ends a streaming response with an error object, whether or not messages have already been sent. */
 export function failStream(exchange: Exchange, failure: Failure): void {
   const { response } = exchange;
   const body = `${streamFailure(failure)}\n`;
@@ -40,7 +40,7 @@ export function streamFailure({ name, text: message }: Failure): string {
   return JSON.stringify({ error });
 }
 
-/** The trailers of gRPC, as the gateway names them. */
+/** Returns Quorate's error trailers as HTTP headers, with the gateway's `grpc-metadata-` prefix. */
 function trailers({ quorateCode, quorateDetail }: Failure): OutgoingHttpHeaders {
   return {
     ...(quorateCode !== undefined && { 'grpc-metadata-quorate-code': quorateCode }),

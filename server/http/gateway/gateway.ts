@@ -1,6 +1,6 @@
 /**
- * etcd's JSON gateway: its API for programs that speak HTTP and no gRPC. Each request becomes a call of the services that serve gRPC, so it
- * is checked, limited and logged as any other.
+ * etcd's JSON gateway, which offers the gRPC API over plain HTTP. Each request becomes an in-process call, so it gets
+ * the same authorization, limits and audit logging as a gRPC call.
  */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -25,11 +25,11 @@ export interface GatewayParts {
   readonly door: Caller['door'];
   readonly clock: Clock;
   readonly closeLog: CloseLog;
-  /** Of a request as gRPC's clients would send it. */
+  /** The maximum size of a request after conversion to protobuf, the same as for gRPC clients. */
   readonly messageBytesMax: number;
 }
 
-/** Base64 takes a third more than bytes, and names take their part. */
+/** How much larger than its protobuf form a JSON request may be. Base64 adds a third, and field names add more. */
 const JSON_GROWTH = 2;
 
 const ANSWERED: OutgoingHttpHeaders = {
@@ -40,7 +40,7 @@ const ANSWERED: OutgoingHttpHeaders = {
 
 export class Gateway {
   readonly #parts: GatewayParts;
-  /** Of a request in JSON. */
+  /** The maximum size of a request in JSON. */
   readonly #jsonBytesMax: number;
   readonly #methods = gatewayMethods();
   readonly #webSockets: WebSockets;
@@ -51,7 +51,7 @@ export class Gateway {
     this.#webSockets = new WebSockets(this.#jsonBytesMax, parts.closeLog);
   }
 
-  /** Rejects with what nobody foresaw only. */
+  /** Serves a request under /v3. Rejects only on an unexpected error. */
   async answer(exchange: Exchange): Promise<void> {
     const method = this.#methodOf(exchange.request);
     if (method === undefined) return reply(exchange, text(404, 'Not Found\n'));
@@ -66,7 +66,10 @@ export class Gateway {
     }
   }
 
-  /** False: there is no stream at this path, and nothing has happened. `head`: what was read behind the request. */
+  /**
+   * Upgrades a request to a WebSocket. Returns false, without touching the socket, if the path is not a streaming
+   * method. `head` holds the bytes that were read after the request headers.
+   */
   upgrade(request: IncomingMessage, socket: Socket, head: Buffer): boolean {
     const method = this.#methodOf(request);
     if (method === undefined || method.kind === 'unary') return false;
@@ -78,7 +81,7 @@ export class Gateway {
     return this.#methods.get(url.replace(/\?.*$/s, '').replace(/^\/v3(alpha|beta)\//, '/v3/'));
   }
 
-  /** One request. */
+  /** Serves a unary or server-streaming method, whose HTTP body is a single request. */
   async #ask(exchange: Exchange, method: GatewayMethod): Promise<void> {
     const { door, clock, messageBytesMax } = this.#parts;
     const { request } = exchange;
@@ -116,7 +119,7 @@ export class Gateway {
     response.end();
   }
 
-  /** Requests follow each other, and so do answers. When the last request has come, some calls go on. */
+  /** Serves a bidirectional method: both bodies are sequences of JSON objects. Responses may outlast the requests. */
   #converse(exchange: Exchange, method: GatewayMethod): void {
     const { request } = exchange;
     const splitter = new JsonSplitter(this.#jsonBytesMax);
@@ -157,7 +160,7 @@ export class Gateway {
     const stream = new JsonStream(method, callerOf(request, this.#parts.door), {
       tell(json) {
         if (!response.headersSent) response.writeHead(200, ANSWERED);
-        // Readers take each chunk for one message.
+        // Write each message as one chunk, because gateway clients parse each chunk as one message.
         return response.write(`${json}\n`);
       },
       end: (status) => endStream(exchange, status),
@@ -168,14 +171,14 @@ export class Gateway {
   }
 }
 
-/** Undefined: the client waits for as long as it takes. */
+/** Returns the `Grpc-Timeout` header in milliseconds, or undefined without one. Throws BadJson if it is malformed. */
 function timeoutIn({ headers: { 'grpc-timeout': header } }: IncomingMessage): number | undefined {
   const timeoutMs = timeoutMsFrom(header);
-  if (timeoutMs === undefined) throw new BadJson(`Grpc-Timeout: "${header?.toString()}" is no time such as 5S or 100m`);
+  if (timeoutMs === undefined) throw new BadJson(`Grpc-Timeout: "${header?.toString()}" is not a duration such as 5S or 100m`);
   return timeoutMs === Infinity ? undefined : timeoutMs;
 }
 
-/** Its client takes more, or has gone. */
+/** Resolves when the response accepts more data or is closed. */
 function drained(response: ServerResponse): Promise<void> {
   return new Promise((resolve) => {
     const go = (): void => {

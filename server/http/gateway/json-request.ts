@@ -1,7 +1,7 @@
 /**
- * Requests of etcd's API, from JSON to the bytes of their messages. Fields may be called as in the .proto files or in camelCase, and
- * unknown ones do not count, as in etcd. Bytes are base64. Integers of 64 bits are strings or numbers: clients read ids as numbers and
- * send them back as such, and all their digits count.
+ * Converts a JSON gateway request to an encoded protobuf message. As in etcd, field names may be the .proto names or
+ * camelCase, unknown fields are ignored, and bytes are base64. A 64-bit integer may be a string or a number and keeps
+ * all its digits, because some clients send IDs back as JSON numbers.
  */
 import {
   type DescField,
@@ -13,25 +13,27 @@ import {
   toBinary,
 } from '@bufbuild/protobuf';
 
-/** What is wrong with a request; nothing was done. */
+/** The JSON request is invalid, and was not executed. */
 export class BadJson extends Error {
   override readonly name = 'BadJson';
 }
 
-/** Strings, so that nothing in them is taken for a number, and numbers. Only for what JSON.parse has accepted. */
+/** Matches the strings and numbers in valid JSON. Strings are matched so that digits inside them are skipped. */
 const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
-/** It may be beyond what a number of JavaScript holds. */
+/** Matches an integer that may be too large for a JavaScript number. */
 const LONG_INTEGER = /^-?\d{16,}$/;
-/** Holds the digits of such an integer. No field is called so. */
+/**
+ * The key of the wrapper object that carries a long integer's digits through JSON.parse. No real field has this name.
+ */
 const DIGITS = '#';
 
 /**
- * Of messages in messages. What is deeper is left out: only transactions go so deep, and the service refuses them long before, by the
- * name of its limit.
+ * Messages nested deeper than this are dropped. Only transactions can nest so deeply, and the KV service rejects them
+ * at a much lower depth, with an error that names its limit.
  */
 const DEPTH_MAX = 50;
 
-/** Throws BadJson. Nothing at all is a message without fields. */
+/** Converts JSON to an encoded message. An empty text is an empty message. Throws BadJson. */
 export function messageFromJson(type: DescMessage, text: string): Uint8Array {
   try {
     return toBinary(type, fromJson(type, text.trim() === '' ? {} : knownFields(type, parse(text))));
@@ -52,7 +54,7 @@ function knownFields(type: DescMessage, json: JsonValue, depth = 0): JsonValue {
   if (depth > DEPTH_MAX) return {};
   const known = Object.entries(json).flatMap(([name, value]) => {
     const field = type.fields.find((one) => one.name === name || one.jsonName === name);
-    // To say null is to say nothing.
+    // A null field is treated as absent.
     return field === undefined || value === null ? [] : [[name, valueOf(field, value, depth)] as const];
   });
   return Object.fromEntries(known);
@@ -66,13 +68,13 @@ function valueOf(field: DescField, value: JsonValue, depth: number): JsonValue {
 function oneValue(field: DescField, value: JsonValue, depth: number): JsonValue {
   if (field.message !== undefined) return knownFields(field.message, value, depth + 1);
   if (field.enum !== undefined && typeof value === 'string' && !field.enum.values.some(({ name }) => name === value))
-    throw new BadJson(`${field.name}: "${value}" is none of ${field.enum.values.map(({ name }) => name).join(', ')}`);
+    throw new BadJson(`${field.name}: "${value}" is not one of ${field.enum.values.map(({ name }) => name).join(', ')}`);
   if (field.scalar === ScalarType.BYTES && typeof value === 'number')
     throw new BadJson(`${field.name}: ${value} must be a string in base64`);
   if (!isObject(value)) return value;
   const { [DIGITS]: digits } = value;
   if (typeof digits !== 'string') return value;
-  // As a string it would be taken for base64.
+  // Reject a number here. Passed on as a string, it would be accepted as text or base64.
   if (field.scalar === ScalarType.BYTES || field.scalar === ScalarType.STRING)
     throw new BadJson(`${field.name}: ${digits} must be a string`);
   return digits;

@@ -1,4 +1,4 @@
-/** Finds the JSON objects that follow each other in the body of a request, while it arrives. */
+/** Splits a streaming request body into its consecutive JSON objects as the bytes arrive. */
 import { BadJson } from './json-request.js';
 
 const [QUOTE, BACKSLASH, OPEN, CLOSE] = Buffer.from('"\\{}');
@@ -6,19 +6,19 @@ const SPACE = Buffer.from(' \t\r\n');
 
 export class JsonSplitter {
   readonly #bytesMax: number;
-  /** Of the object that has begun. */
+  /** The pieces of the current, incomplete object. */
   #pieces: Buffer[] = [];
   #bytes = 0;
   #depth = 0;
   #isInText = false;
   #isEscaped = false;
 
-  /** `bytesMax`: of one object. */
+  /** `bytesMax` is the maximum size of one object. */
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
-  /** Those that have ended in `chunk`. Throws BadJson where one would begin with something else, or is too long. */
+  /** Returns the objects that `chunk` completes. Throws BadJson if a value is not an object or is too large. */
   add(chunk: Buffer): readonly string[] {
     const objects: string[] = [];
     let from = 0;
@@ -40,7 +40,7 @@ export class JsonSplitter {
     return objects;
   }
 
-  /** No more comes. Throws BadJson within an object. */
+  /** Marks the end of the body. Throws BadJson if an object is incomplete. */
   end(): void {
     if (this.#depth > 0) throw new BadJson('unexpected end of a JSON object');
   }
@@ -51,7 +51,7 @@ export class JsonSplitter {
     if (this.#bytes > this.#bytesMax) throw new BadJson(`a request has at most ${this.#bytesMax} bytes`);
   }
 
-  /** Whether an object ends with this byte. */
+  /** Advances the scanner by one byte. Returns true if the byte closes a top-level object. */
   #endsWith(byte: number): boolean {
     if (this.#isEscaped) this.#isEscaped = false;
     else if (this.#isInText && byte === BACKSLASH) this.#isEscaped = true;

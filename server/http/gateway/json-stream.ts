@@ -1,15 +1,15 @@
-/** A call that streams, in JSON: each message is an object, told as `{"result": ...}`. */
+/** A streaming call with JSON messages. Each response is wrapped as `{"result": ...}`, as in etcd's gateway. */
 import type { LocalStatus, LocalStream } from '../../rpc/call/in-process.js';
 import type { Caller } from '../caller.js';
 import { messageFromJson } from './json-request.js';
 import { jsonOf } from './json-text.js';
 import type { GatewayMethod } from './methods.js';
 
-/** Who is told. */
+/** Receives the responses of a JsonStream. */
 export interface StreamListener {
-  /** False: it wants no more until the stream is resumed. */
+  /** Receives one response. Returning false pauses the responses until `JsonStream.resume`. */
   tell(json: string): boolean;
-  /** Once, and the last thing. */
+  /** Called once, after the last response. */
   end(status: LocalStatus): void;
 }
 
@@ -32,7 +32,7 @@ export class JsonStream {
     );
   }
 
-  /** Throws BadJson. `taken` is called when the member takes more. */
+  /** Sends one request. `taken` is called when the service has read it. Throws BadJson. */
   send(json: string, taken?: () => void): void {
     this.#stream.send(messageFromJson(this.#method.request, json), taken);
   }
@@ -41,7 +41,7 @@ export class JsonStream {
     this.#stream.resume();
   }
 
-  /** No more is sent. */
+  /** Half-closes the stream: no more requests follow. */
   end(): void {
     this.#stream.end();
   }

@@ -1,34 +1,34 @@
 /**
- * Answers of etcd's API, from the bytes of their messages to JSON as etcd writes it: names as in the .proto files, integers of 64 bits as
- * strings, bytes in base64, and nothing that has its default. It writes in pieces: a large answer takes long, and others must be served
- * meanwhile.
+ * Converts an encoded protobuf response to JSON in etcd's format: .proto field names, 64-bit integers as strings, bytes
+ * in base64, and default values omitted. It produces the text in pieces, so that a large response does not block the
+ * event loop.
  */
 import { type DescField, type DescMessage, ScalarType } from '@bufbuild/protobuf';
 import { BinaryReader } from '@bufbuild/protobuf/wire';
 
-/** In characters: made in well below a millisecond. */
+/** The characters per piece. Producing one piece takes well under a millisecond. */
 export const PIECE = 64 * 1024;
 
-/** One field of a message. */
+/** How to write one field of a message as JSON. */
 interface FieldText {
-  /** Such as `"key":`. */
+  /** The quoted field name and colon, such as `"key":`. */
   readonly label: string;
   readonly isList: boolean;
-  /** Not written where it is the only value; undefined: always written. */
+  /** The JSON text of the default value, which is omitted. Undefined if the field is always written. */
   readonly skipped: string | undefined;
-  /** Undefined for a message. */
+  /** Reads a scalar or enum value and returns its JSON text. Undefined for a nested message. */
   readonly read: ((reader: BinaryReader) => string) | undefined;
   readonly message: DescMessage | undefined;
 }
 
 type MessageText = ReadonlyMap<number, FieldText>;
 
-/** A message that is being written. */
+/** The state of one message on the stack of messages being written. */
 interface Frame {
   readonly fields: MessageText;
-  /** Where its bytes end. */
+  /** The offset at which the message's encoded bytes end. */
   readonly end: number;
-  /** The field whose list is open; 0: none. */
+  /** The number of the repeated field whose JSON array is open, or 0 if none is. */
   list: number;
   isEmpty: boolean;
 }
@@ -45,7 +45,7 @@ export class JsonText {
     this.#open(type, bytes.length);
   }
 
-  /** The next `length` characters or so, more where a value is longer; undefined when there are no more. */
+  /** Returns about `length` more characters, or more to finish a long value. Returns undefined at the end. */
   next(length: number): string | undefined {
     for (let frame = this.#frames.at(-1); frame !== undefined; frame = this.#frames.at(-1)) {
       if (this.#text.length >= length) break;
@@ -97,11 +97,11 @@ export class JsonText {
   }
 }
 
-/** In one piece, for what others wait for as a whole. */
+/** Converts a whole message to JSON at once, for stream messages, which must be written in one piece. */
 export function jsonOf(type: DescMessage, bytes: Uint8Array): string {
   const text = new JsonText(type, bytes);
   const pieces: string[] = [];
-  // Longer pieces cost the garbage collector more than joining them.
+  // Joining small pieces costs less than the garbage collection of one long string built by concatenation.
   for (let piece = text.next(PIECE); piece !== undefined; piece = text.next(PIECE)) pieces.push(piece);
   return pieces.join('');
 }
@@ -144,7 +144,7 @@ function valueText(field: DescField): ValueText {
   return text;
 }
 
-/** Those that etcd's answers have. */
+/** The JSON conversions for the scalar types that occur in etcd's responses. */
 const scalars: Partial<Record<ScalarType, ValueText>> = {
   [ScalarType.INT64]: { read: (reader) => `"${reader.int64()}"`, zero: '"0"' },
   [ScalarType.UINT64]: { read: (reader) => `"${reader.uint64()}"`, zero: '"0"' },

@@ -1,4 +1,4 @@
-/** Which call each path of the gateway makes: those of etcd 3.4 to 3.6. */
+/** Maps the gateway's HTTP paths to gRPC methods. It covers the paths of etcd 3.4 to 3.6. */
 import {
   createFileRegistry,
   type DescMessage,
@@ -10,14 +10,14 @@ import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { descriptors } from '@quorate/proto/etcd/descriptors.js';
 
 export interface GatewayMethod {
-  /** As gRPC names it: /package.Service/Method. */
+  /** The gRPC method path: `/package.Service/Method`. */
   readonly path: string;
   readonly request: DescMessage;
   readonly response: DescMessage;
   readonly kind: DescMethod['methodKind'];
 }
 
-/** By service, below /v3/. */
+/** For each service, the HTTP paths under /v3/ and their method names. */
 const paths: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'etcdserverpb.KV': {
     'kv/range': 'Range',
@@ -83,7 +83,7 @@ const paths: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   },
 };
 
-/** By path, such as /v3/kv/range. */
+/** Returns the gateway's methods by HTTP path, such as `/v3/kv/range`. */
 export function gatewayMethods(): ReadonlyMap<string, GatewayMethod> {
   const registry = createFileRegistry(fromBinary(FileDescriptorSetSchema, Buffer.from(descriptors, 'base64')));
   return new Map(

@@ -1,4 +1,7 @@
-/** The streams of the gateway for browsers: a JSON object in each frame, both ways. A token may come as `Sec-WebSocket-Protocol: Bearer, TOKEN`. */
+/**
+ * The gateway's streaming methods over WebSockets, for browsers. Each message in either direction is one JSON object.
+ * Browsers cannot set headers, so the token may be sent as `Sec-WebSocket-Protocol: Bearer, TOKEN`.
+ */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { type WebSocket, WebSocketServer } from 'ws';
@@ -8,10 +11,10 @@ import { failureOf, streamFailure } from './failures.js';
 import { JsonStream } from './json-stream.js';
 import type { GatewayMethod } from './methods.js';
 
-/** Waits to be sent: beyond it no more is taken from the member. */
+/** Responses are paused while the WebSocket has this many unsent bytes. */
 const UNSENT_BYTES_MAX = 256 * 1024;
 const BEARER = 'Bearer';
-/** How WebSockets number their endings. */
+/** The WebSocket close codes (RFC 6455, section 7.4.1). */
 const ends = { done: 1_000, badMessage: 1_007, failed: 1_011 } as const;
 
 export class WebSockets {
@@ -19,7 +22,7 @@ export class WebSockets {
   readonly #bytesMax: number;
   readonly #closeLog: CloseLog;
 
-  /** `bytesMax`: of a frame that comes in. */
+  /** `bytesMax` is the maximum size of an incoming message. */
   constructor(bytesMax: number, closeLog: CloseLog) {
     this.#bytesMax = bytesMax;
     this.#closeLog = closeLog;

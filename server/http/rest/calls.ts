@@ -1,4 +1,4 @@
-/** The calls that one request makes of the services. They end with it: its client has all of its answer, or has gone. */
+/** Makes in-process calls on behalf of one REST request, and cancels them when that request ends. */
 import type { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
 import type { LocalStatus, LocalStream, LocalStreamHandler } from '../../rpc/call/in-process.js';
 import { type Caller, callerOf } from '../caller.js';
@@ -11,7 +11,7 @@ export class CallFailed extends Error {
     super(status.text);
   }
 
-  /** The member says so, and nothing has changed. Else nobody knows. */
+  /** True if the member definitely rejected the call and nothing changed. Otherwise the outcome is unknown. */
   get isRefusal(): boolean {
     const { quorateCode: code } = this.status;
     return code !== undefined && code !== 'OUTCOME_UNKNOWN';
@@ -41,7 +41,7 @@ export class Calls {
     });
   }
 
-  /** Rejects with CallFailed. After the end of the request it still works, for what has to be put in order. */
+  /** Makes a unary call. Rejects with CallFailed. It also works after the HTTP request has ended, for cleanup. */
   ask<Request, Response>(
     service: Service,
     method: Method<Request, Response>,
@@ -60,7 +60,7 @@ export class Calls {
     });
   }
 
-  /** It ends with the request, too. */
+  /** Opens a stream that is canceled when the HTTP request ends. */
   stream(service: Service, method: { readonly name: string }, handler: LocalStreamHandler): LocalStream {
     const { door, metadata, from } = this.#caller;
     const over = (): void => stream.cancel();

@@ -1,4 +1,4 @@
-/** `If-Match` and `If-None-Match`: a key is tagged with the revision of its last change. */
+/** Conditional requests with `If-Match` and `If-None-Match`. The ETag of a key is its modification revision. */
 import type { IncomingHttpHeaders } from 'node:http';
 import { Compare, Compare_CompareResult as Result, Compare_CompareTarget as Of } from '@quorate/proto/etcd/kv.js';
 import { BadRequest } from './target.js';
@@ -7,7 +7,9 @@ export function tagOf(revision: bigint): string {
   return `"${revision}"`;
 }
 
-/** What must hold for a change of `key`; nothing: it is made in any case. Throws BadRequest. */
+/**
+ * Converts the conditional headers to compares on `key`. Returns none for an unconditional write. Throws BadRequest.
+ */
 export function conditionsOf(key: Buffer, headers: IncomingHttpHeaders): Compare[] {
   const { 'if-match': wanted, 'if-none-match': unwanted } = headers;
   return [
@@ -22,17 +24,17 @@ function conditionOf(key: Buffer, tag: string, isWanted: boolean): Compare {
     return Compare.create({ key, target: Of.VERSION, result, targetUnion: { $case: 'version', value: 0n } });
   }
   const value = revisionIn(tag);
-  if (value === undefined) throw new BadRequest(`${tag} is no tag of a key: one is "7" or *`);
+  if (value === undefined) throw new BadRequest(`${tag} is not a valid ETag: use a revision such as "7", or *`);
   const result = isWanted ? Result.EQUAL : Result.NOT_EQUAL;
   return Compare.create({ key, target: Of.MOD, result, targetUnion: { $case: 'modRevision', value } });
 }
 
-/** Whether a reader has this revision already. */
+/** Returns true if `If-None-Match` matches this revision, which means that the client's cached copy is current. */
 export function isKnown(revision: bigint, { 'if-none-match': known = '' }: IncomingHttpHeaders): boolean {
   return known.split(',').some((tag) => tag.trim() === '*' || revisionIn(tag) === revision);
 }
 
-/** Proxies that compress mark a tag as weak. */
+/** Parses the revision in an ETag. Weak ETags are accepted because compressing proxies add the `W/` prefix. */
 function revisionIn(tag: string): bigint | undefined {
   const digits = /^\s*(?:W\/)?"?(\d{1,16})"?\s*$/.exec(tag)?.[1];
   return digits === undefined ? undefined : BigInt(digits);

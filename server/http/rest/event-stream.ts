@@ -1,4 +1,4 @@
-/** Server-sent events, as browsers read them and as curl shows them. */
+/** Writes a response in the server-sent events (SSE) format. */
 import type { Exchange } from '../reply.js';
 
 export class EventStream {
@@ -17,17 +17,17 @@ export class EventStream {
     this.#exchange.response.flushHeaders();
   }
 
-  /** False: the client takes no more for now. `id`: where a client that comes back goes on; it holds until the next one. */
+  /** Sends an event. Returns false on backpressure. `id` is the revision after which a reconnecting client resumes. */
   tell(event: string, data: object, id?: bigint): boolean {
     return this.#write([`event: ${event}`, ...idLine(id), `data: ${JSON.stringify(data)}`]);
   }
 
-  /** Only where to go on. */
+  /** Sends only an event ID, which advances the client's resume position. */
   mark(id: bigint): boolean {
     return this.#write(idLine(id));
   }
 
-  /** Nobody reads it; it shows that the connection stands. */
+  /** Sends an SSE comment as a heartbeat. Clients ignore it, but it keeps the connection active. */
   beat(): boolean {
     return this.#write([':']);
   }

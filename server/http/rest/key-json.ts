@@ -1,4 +1,6 @@
-/** Keys and values for people: as text, and where they are none, in base64 under another name. */
+/**
+ * JSON for keys and values in the REST API. Bytes that are not UTF-8 are base64, in a field with the suffix `_base64`.
+ */
 import { isUtf8 } from 'node:buffer';
 import type { KeyValue } from '@quorate/proto/etcd/mvcc.js';
 import { leaseText } from './target.js';
@@ -18,10 +20,10 @@ export function keyJson(kv: KeyValue, hasValue = true): object {
   };
 }
 
-/** As the end of a range: there is none. */
+/** The range end that means "no upper bound". */
 export const BOUNDLESS = Buffer.of(0);
 
-/** Where the keys end that begin with `prefix`, as a range writes it. */
+/** Returns the range end that selects all keys starting with `prefix`. */
 export function endOfPrefix(prefix: Buffer): Buffer {
   for (let length = prefix.length; length > 0; length -= 1) {
     const last = prefix[length - 1] ?? 0;

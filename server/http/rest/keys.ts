@@ -1,4 +1,4 @@
-/** /kv/KEY: a value as it is, in the body. */
+/** The REST endpoints GET, PUT and DELETE /kv/KEY. The HTTP body is the raw value. */
 import {
   type Compare,
   KVDefinition,
@@ -18,7 +18,7 @@ import { keyJson } from './key-json.js';
 import { BadRequest, type Target } from './target.js';
 
 const { range, put, deleteRange, txn } = KVDefinition.methods;
-/** As a lease may have. */
+/** The maximum `ttl` in seconds, which is the maximum TTL of a lease. */
 export const TTL_S_MAX = 9_000_000_000;
 const SAFE = Number.MAX_SAFE_INTEGER;
 
@@ -67,7 +67,7 @@ export async function writeKey(exchange: Exchange, target: Target, calls: Calls,
   }
 }
 
-/** False where a condition does not hold. */
+/** Puts the key and sends the response. Returns false if a condition failed. */
 async function write(exchange: Exchange, calls: Calls, request: PutRequest, compare: Compare[]): Promise<boolean> {
   if (compare.length === 0) {
     const { header } = await calls.ask(KVDefinition, put, request);
@@ -106,7 +106,7 @@ async function newLease(calls: Calls, ttl: number): Promise<bigint> {
   return (await calls.ask(LeaseDefinition, LeaseDefinition.methods.leaseGrant, request)).ID;
 }
 
-/** It ends by itself where this fails. */
+/** Revokes a lease and ignores errors, since the lease expires by itself. */
 async function revoke(calls: Calls, ID: bigint): Promise<void> {
   const request = LeaseRevokeRequest.create({ ID });
   await calls.ask(LeaseDefinition, LeaseDefinition.methods.leaseRevoke, request).catch(() => undefined);
@@ -117,7 +117,7 @@ interface Done {
   readonly result: ResponseOp | undefined;
 }
 
-/** Undefined where a condition does not hold: then the client was told so. */
+/** Applies `change` if the compares hold. Otherwise it sends a 412 response and returns undefined. */
 async function changeIf(
   exchange: Exchange,
   calls: Calls,

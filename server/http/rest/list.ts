@@ -1,6 +1,6 @@
 /**
- * /kv/PREFIX?list: the keys that begin with PREFIX, a line each. With a delimiter those that have more of it behind the prefix are counted as
- * folders.
+ * The REST endpoint GET /kv/PREFIX?list: lists the keys that start with PREFIX, one per line. With a `delimiter`, keys
+ * that contain it after the prefix are grouped into `folder` entries with a count, like common prefixes in S3.
  */
 import { KVDefinition, RangeRequest, type RangeResponse } from '@quorate/proto/etcd/kv.js';
 import type { KeyValue } from '@quorate/proto/etcd/mvcc.js';
@@ -12,9 +12,9 @@ import { BadRequest, type Target } from './target.js';
 
 const LIMIT = 100;
 const LIMIT_MAX = 1_000;
-/** Read at once, to find what is a folder. */
+/** The number of keys read per range request when grouping by a delimiter. */
 const PAGE = 1_000;
-/** Of values; the entry that reaches it is the last one. */
+/** A listing ends with the entry whose value brings the total size of the values to this limit. */
 const BYTES_MAX = 4 * 1024 * 1024;
 
 export async function listKeys(exchange: Exchange, target: Target, calls: Calls): Promise<void> {
@@ -30,7 +30,7 @@ export async function listKeys(exchange: Exchange, target: Target, calls: Calls)
 class Listing {
   readonly entries: object[] = [];
   revision = 0;
-  /** Of the last entry, when there are more behind it. */
+  /** The key or prefix of the last entry, set only if more entries follow. */
   last: Buffer | undefined;
   readonly #target: Target;
   readonly #calls: Calls;
@@ -40,7 +40,7 @@ class Listing {
   readonly #end: Buffer;
   #bytes = 0;
   #isBegun = false;
-  /** Undefined: there are no keys behind the last entry. */
+  /** The key at which the next range request starts, or undefined if no key can follow the last entry. */
   #from: Buffer | undefined;
 
   constructor(target: Target, calls: Calls) {
@@ -92,7 +92,7 @@ class Listing {
     }
   }
 
-  /** In a list of folders values are read one by one: most of them are in folders, and of no use. */
+  /** Builds a key's entry. With a delimiter, values are fetched one by one, because most keys are only counted. */
   async #entryOf(kv: KeyValue, isWithoutValue: boolean): Promise<object> {
     const whole = this.#hasValues && isWithoutValue ? ((await this.#range({}, kv.key)).kvs[0] ?? kv) : kv;
     this.#bytes += whole.value.length;
@@ -103,10 +103,10 @@ class Listing {
     return Number((await this.#range({ rangeEnd: endOfPrefix(folder), countOnly: true }, folder)).count);
   }
 
-  /** All at one revision. */
+  /** Reads a range. All reads of one listing use the revision of the first. */
   async #range(wanted: Partial<RangeRequest>, from: Buffer): Promise<RangeResponse> {
     const key = from.length === 0 ? Buffer.of(0) : from;
-    // This member has that revision, once it has answered.
+    // After the first read, this member is known to have the revision, so later reads can be serializable.
     const at = { revision: BigInt(this.revision), serializable: this.#isBegun };
     const request = RangeRequest.create({ ...wanted, ...at, key });
     const answer = await this.#calls.ask(KVDefinition, KVDefinition.methods.range, request);
@@ -121,7 +121,7 @@ class Listing {
     return at < 0 ? undefined : key.subarray(0, at + this.#delimiter.length);
   }
 
-  /** The first key that may follow an entry: behind all of a folder. */
+  /** Returns the smallest key after an entry. For a `folder` entry, that is after all keys with its prefix. */
   #behind(entry: Buffer): Buffer | undefined {
     if (this.#folderOf(entry)?.equals(entry) !== true) return Buffer.concat([entry, Buffer.of(0)]);
     const end = endOfPrefix(entry);
@@ -133,7 +133,7 @@ function startsWith(key: Buffer, prefix: Buffer): boolean {
   return key.subarray(0, prefix.length).equals(prefix);
 }
 
-/** To stand behind `after=`. */
+/** Percent-encodes a key for use as the `after` parameter. */
 function encoded(bytes: Buffer): string {
   return bytes.toString('latin1').replace(/[^\w.~/-]/g, (byte) => `%${Buffer.from(byte, 'latin1').toString('hex')}`);
 }

@@ -1,6 +1,6 @@
 /**
- * /locks/NAME: the locks of the client, for scripts. Each has a lease of its own, which is what its holder shows: it renews and releases by
- * it, and what comes with the lock ends with it.
+ * The REST endpoints under /locks/NAME: the same locks as `client.mutex(NAME)`, for scripts. Each lock gets its own
+ * lease. The holder renews and releases the lock by that lease ID, and keys attached to the lease end with the lock.
  */
 import { randomUUID } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
@@ -31,21 +31,21 @@ import { BadRequest, leaseText, type Target } from './target.js';
 const { acquire, describe } = CoordinationDefinition.methods;
 const { leaseGrant, leaseRevoke, leaseKeepAlive } = LeaseDefinition.methods;
 
-/** What the client puts in front of the name of a mutex. */
+/** The prefix that the client library adds to the name of a mutex. */
 const MUTEX = Buffer.from('mutex/');
 const TTL_S = 60;
 const TTL_S_MAX = 86_400;
 const WAIT_S_MAX = 86_400;
-/** A waiting caller cannot renew by itself. So often within a ttl it is done for it. */
+/** The renewals per TTL that the member makes for a waiting client, which does not know its lease ID yet. */
 const RENEWALS = 3;
-/** Without a leader nothing can be given back. */
+/** The delay before a failed revoke is retried. A lease cannot be revoked while there is no leader. */
 const RETRY_MS = 1_000;
-/** What a holder says of itself is kept with the lock. */
+/** The maximum length of the User-Agent text that is stored with a lock to identify its holder. */
 const AGENT_LENGTH_MAX = 200;
 
 /**
- * On the member's own account. A caller may wait for longer than its token lives, and what it leaves behind must go also when its rights are
- * gone, or when the member stops and serves nobody any more.
+ * Lease operations that run with the member's own permissions. A client may wait longer than its token is valid, and
+ * its lease must be revoked even after it has lost its permissions or the member has stopped serving clients.
  */
 export type OwnLeases = Pick<LeaseMember, 'keepAlive' | 'revoke'>;
 
@@ -55,17 +55,17 @@ export interface LockPorts {
   readonly leases: OwnLeases;
 }
 
-/** Answers once the caller holds it, or does not get it. */
+/** Acquires a lock. Responds when the client holds it, or with 409 if it is not available within `wait` seconds. */
 export async function takeLock(exchange: Exchange, target: Target, { calls, clock, leases }: LockPorts): Promise<void> {
   target.takesOnly('ttl', 'wait');
-  if (hasForm(exchange.request)) throw new BadRequest('parameters stand in the URL, not in the body: ?ttl=60&wait=30');
+  if (hasForm(exchange.request)) throw new BadRequest('pass parameters in the URL, not in the body: ?ttl=60&wait=30');
   const ttl = target.integer('ttl', 1, TTL_S_MAX) ?? TTL_S;
   const wait = target.integer('wait', 0, WAIT_S_MAX) ?? 0;
   const names = namesOf(target);
   const { ID: lease } = await calls.ask(LeaseDefinition, leaseGrant, LeaseGrantRequest.create({ TTL: BigInt(ttl) }));
   const { request, response } = exchange;
   let isHeld = false;
-  // Whoever does not hear of its lock would not release it either.
+  // Revoke the lease unless the client received the lock, because it cannot release a lock that it does not know of.
   void exchange.over.then(() => {
     if (!isHeld || !response.writableFinished) void giveBack(leases, clock, lease);
   });
@@ -94,16 +94,16 @@ export async function takeLock(exchange: Exchange, target: Target, { calls, cloc
   } finally {
     renewing.stop();
   }
-  reply(exchange, text(409, 'somebody else holds the lock\n'));
+  reply(exchange, text(409, 'another client holds the lock\n'));
 }
 
 function asOfCall(error: unknown): never {
   if (!(error instanceof QuorateError)) throw error;
-  const said = 'the lock was given back, because its lease could not be renewed';
+  const said = 'the lock was released because its lease could not be renewed';
   throw new CallFailed({ name: 'UNAVAILABLE', text: said, wasSent: true, quorateCode: error.code });
 }
 
-/** Until it is done: under the next leader the lease would begin anew, and keep the lock for nobody. */
+/** Revokes a lease and retries until that succeeds. A new leader would restart the TTL and keep the lock held. */
 async function giveBack(leases: OwnLeases, clock: Clock, id: bigint): Promise<void> {
   const isOver = await leases.revoke(id, AS_MEMBER).then(
     () => true,
@@ -133,7 +133,7 @@ export async function releaseLock(exchange: Exchange, target: Target, calls: Cal
   exchange.response.writeHead(204).end();
 }
 
-/** Who holds it, and how many wait. */
+/** Responds with the holders of a lock and the number of waiters. */
 export async function showLock(exchange: Exchange, target: Target, calls: Calls): Promise<void> {
   target.takesOnly();
   const queues = await queuesOf(calls, namesOf(target));
@@ -148,15 +148,15 @@ export async function showLock(exchange: Exchange, target: Target, calls: Calls)
   reply(exchange, { status: 200, type: JSON_TYPE, body });
 }
 
-/** As `curl -d` sends one. */
+/** Returns true if the request has a form body, as `curl -d` sends it. */
 function hasForm({ headers }: IncomingMessage): boolean {
   return headers['content-type'] === 'application/x-www-form-urlencoded' && headers['content-length'] !== '0';
 }
 
 interface Names {
-  /** That of `client.mutex(NAME)`. */
+  /** The grant name that `client.mutex(NAME)` uses. */
   readonly own: Buffer;
-  /** Earlier releases took the lock by this one alone. It is taken as well, so that whoever has it from them keeps others out. */
+  /** The unprefixed name that earlier releases used. It is acquired too, for mutual exclusion with their holders. */
   readonly former: Buffer;
 }
 
@@ -165,7 +165,9 @@ function namesOf({ name }: Target): Names {
   return { own: Buffer.concat([MUTEX, name]), former: name };
 }
 
-/** Whoever may take the lock of the client need not have rights on the other name. */
+/**
+ * Returns true for PERMISSION_DENIED. A user who may take the mutex need not have permissions on the unprefixed name.
+ */
 function isForbidden(error: unknown): boolean {
   return error instanceof CallFailed && error.status.name === 'PERMISSION_DENIED';
 }
@@ -173,7 +175,7 @@ function isForbidden(error: unknown): boolean {
 function heldBy(target: Target): { readonly names: Names; readonly lease: bigint } {
   target.takesOnly('lease');
   const lease = target.lease();
-  if (lease === undefined) throw new BadRequest('lease: is needed, as it came with the lock');
+  if (lease === undefined) throw new BadRequest('lease: required; pass the lease ID that was returned with the lock');
   return { names: namesOf(target), lease };
 }
 
@@ -208,7 +210,7 @@ async function holding(calls: Calls, names: Names, lease: bigint): Promise<Grant
   return granted.find((entry) => entry.lease === lease && !entry.isBar);
 }
 
-/** Resolves with the time that is left, in s; 0: the lease has ended. */
+/** Renews a lease. Resolves with its remaining TTL in seconds, or with 0 if it has expired. */
 function renewed(calls: Calls, ID: bigint): Promise<bigint> {
   return new Promise((resolve, reject) => {
     let ttl: bigint | undefined;
@@ -223,7 +225,9 @@ function renewed(calls: Calls, ID: bigint): Promise<bigint> {
   });
 }
 
-/** For as long as a caller waits. What fails once is tried again: the cluster may be without a leader. */
+/**
+ * Renews a lease while its client waits for the lock. It continues after errors, since a leader may be missing briefly.
+ */
 class Renewing {
   #timer: Timer | undefined;
   #isOver = false;

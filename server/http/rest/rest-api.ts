@@ -1,4 +1,4 @@
-/** Keys, watches and locks for people with curl and for scripts: everything that a client does with them is done by the same services. */
+/** The REST API for keys, watches and locks, for curl and scripts. It calls the same services as gRPC clients do. */
 import type { Clock } from '../../lib/clock.js';
 import type { LocalStatus } from '../../rpc/call/in-process.js';
 import { BadBody, bodyOf } from '../body.js';
@@ -26,7 +26,7 @@ const RENEW = /\/renew$/;
 
 export class PlainApi {
   readonly #parts: PlainApiParts;
-  /** By the first part of the path and the method. */
+  /** The handlers, by first path segment and HTTP method. */
   readonly #serves: Readonly<Record<string, Readonly<Record<string, Serve>>>>;
 
   constructor(parts: PlainApiParts) {
@@ -63,17 +63,19 @@ export class PlainApi {
     };
   }
 
-  /** Undefined: the path leads elsewhere. Rejects with what nobody foresaw only. */
+  /**
+   * Serves a request, or returns undefined if its path is not part of this API. Rejects only on an unexpected error.
+   */
   answer(exchange: Exchange): Promise<void> | undefined {
     const { method = '', url = '' } = exchange.request;
     const [, area = '', rest = '', query = ''] = /^\/([a-z]+)\/([^?]*)\??(.*)$/s.exec(url) ?? [];
     const serves = Object.hasOwn(this.#serves, area) ? this.#serves[area] : undefined;
     if (serves === undefined) return undefined;
-    // A lock is renewed under a path of its own.
+    // PUT on a lock is valid only for /locks/NAME/renew.
     const methods = Object.keys(serves).filter((each) => area !== 'locks' || each !== 'PUT' || RENEW.test(rest));
     const serve = methods.includes(method) ? serves[method] : undefined;
     if (serve === undefined) {
-      reply(exchange, text(405, `${method} means nothing here\n`), { allow: methods.join(', ') });
+      reply(exchange, text(405, `${method} is not allowed for this path\n`), { allow: methods.join(', ') });
       return Promise.resolve();
     }
     return this.#serve(
@@ -95,7 +97,7 @@ export class PlainApi {
   }
 }
 
-/** Says what to do where the text of etcd does not. */
+/** Advice that is appended to etcd's error text, by error code. */
 const hints: Readonly<Record<string, string>> = {
   USER_EMPTY: ': log in at /v3/auth/authenticate, and send the token as Authorization',
 };
@@ -111,6 +113,6 @@ function refuse(
 
 function numberOf(name: LocalStatus['name'], code: string): number {
   if (code === 'USER_EMPTY') return 401;
-  // The write may have happened: 503 would say that it was refused, and proxies would send it again.
+  // The write may have been applied. A 503 would imply that it was not, and proxies would retry it.
   return code === 'OUTCOME_UNKNOWN' ? 504 : numbers[name].http;
 }

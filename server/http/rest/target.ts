@@ -1,16 +1,18 @@
-/** What a request names: `/kv/some%2Fkey?ttl=30`. Keys are bytes, so nothing here is taken for text that need not be. */
+/**
+ * Parses the path and query of a REST request, such as `/kv/some%2Fkey?ttl=30`. Keys are decoded as bytes, not text.
+ */
 
-/** The request makes no sense; nothing was done. */
+/** The request is invalid, and was not executed. */
 export class BadRequest extends Error {
   override readonly name = 'BadRequest';
 }
 
 export class Target {
-  /** What stands behind the first part of the path. */
+  /** The key, prefix or lock name: the decoded path after its first segment. */
   readonly name: Buffer;
   readonly #query: ReadonlyMap<string, Buffer>;
 
-  /** `rest`: of the path, without its first part. Throws BadRequest. */
+  /** `rest` is the path after its first segment. Throws BadRequest for an invalid percent-encoding. */
   constructor(rest: string, query: string) {
     this.name = decoded(rest);
     const given = query.split('&').filter((part) => part !== '');
@@ -22,11 +24,11 @@ export class Target {
     );
   }
 
-  /** Throws BadRequest for a parameter that is none of `names`: one with a typo must not be passed over. */
+  /** Throws BadRequest for any query parameter that is not in `names`, so that a typo is not silently ignored. */
   takesOnly(...names: readonly string[]): void {
     const unknown = [...this.#query.keys()].find((name) => !names.includes(name));
     if (unknown === undefined) return;
-    const known = names.length === 0 ? 'there are none here' : `there are ${names.join(', ')}`;
+    const known = names.length === 0 ? 'this request takes no parameters' : `the valid parameters are ${names.join(', ')}`;
     throw new BadRequest(`the parameter "${unknown}" is unknown: ${known}`);
   }
 
@@ -38,27 +40,27 @@ export class Target {
     return this.#query.get(name);
   }
 
-  /** Undefined when it is not given. Throws BadRequest. */
+  /** Returns an integer parameter, or undefined if it is absent. Throws BadRequest if it is invalid or out of range. */
   integer(name: string, min: number, max: number): number | undefined {
     const text = this.#query.get(name)?.toString();
     if (text === undefined) return undefined;
     const value = /^\d{1,16}$/.test(text) ? Number(text) : NaN;
     if (value >= min && value <= max) return value;
-    throw new BadRequest(`${name}: "${text}" is no integer from ${min} to ${max}`);
+    throw new BadRequest(`${name}: "${text}" is not an integer from ${min} to ${max}`);
   }
 
-  /** One of `words`. Throws BadRequest. */
+  /** Returns a parameter that must be one of `words`, or undefined if it is absent. Throws BadRequest. */
   word(name: string, words: readonly string[]): string | undefined {
     const text = this.#query.get(name)?.toString();
     if (text === undefined || words.includes(text)) return text;
     throw new BadRequest(`${name}: "${text}" must be ${words.join(' or ')}`);
   }
 
-  /** In hexadecimal, as etcdctl writes them. */
+  /** Returns the `lease` parameter, which is hexadecimal as etcdctl prints it. Throws BadRequest. */
   lease(): bigint | undefined {
     const text = this.#query.get('lease')?.toString();
     if (text === undefined) return undefined;
-    if (!/^[0-9a-f]{1,16}$/i.test(text)) throw new BadRequest(`lease: "${text}" is no id in hexadecimal`);
+    if (!/^[0-9a-f]{1,16}$/i.test(text)) throw new BadRequest(`lease: "${text}" is not a hexadecimal lease ID`);
     return BigInt.asIntN(64, BigInt(`0x${text}`));
   }
 }
@@ -67,10 +69,12 @@ export function leaseText(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16);
 }
 
-/** Node.js gives a character for each byte of a request. */
+/**
+ * Percent-decodes part of a URL to bytes. Node.js represents each byte of the request line as one Latin-1 character.
+ */
 function decoded(text: string): Buffer {
   const broken = /%(?![0-9a-f]{2}).{0,2}/is.exec(text)?.[0];
-  if (broken !== undefined) throw new BadRequest(`"${broken}" is no percent-encoding: write %25 for %`);
+  if (broken !== undefined) throw new BadRequest(`"${broken}" is not a valid percent-encoding: write %25 for %`);
   const bytes = text.replace(/%(..)/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
   return Buffer.from(bytes, 'latin1');
 }

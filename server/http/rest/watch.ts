@@ -1,6 +1,6 @@
 /**
- * /watch/KEY: every change of a key, or of all keys that begin with it, as a server-sent event. Its id is the revision, so a client that
- * comes back with the last one misses nothing.
+ * The REST endpoint GET /watch/KEY: streams the changes of a key or prefix as server-sent events. The event ID is the
+ * revision, so a client that reconnects with `Last-Event-ID` misses nothing.
  */
 import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { type Event, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
@@ -22,7 +22,7 @@ type KeyRange = Pick<RangeRequest, 'key' | 'rangeEnd'>;
 export interface WatchPorts {
   readonly calls: Calls;
   readonly clock: Clock;
-  /** Tells the client what went wrong before anything else was told. */
+  /** Sends an HTTP error response. Used only before the event stream has started. */
   readonly refuse: (status: Ending) => void;
 }
 
@@ -33,13 +33,13 @@ interface Start {
   readonly needsResync: boolean;
 }
 
-/** Rejects with BadRequest or CallFailed. */
+/** Starts a watch. Rejects with BadRequest or CallFailed. */
 export async function watchKeys(exchange: Exchange, target: Target, ports: WatchPorts): Promise<void> {
   target.takesOnly('prefix', 'rev', 'future');
   const isPrefix = target.has('prefix');
   if (target.name.length === 0 && !isPrefix) throw new BadRequest('name a key: /watch/KEY, or /watch/?prefix for all');
   const last = exchange.request.headers['last-event-id']?.toString();
-  if (last !== undefined && !/^\d{1,16}$/.test(last)) throw new BadRequest(`Last-Event-ID: "${last}" is no revision`);
+  if (last !== undefined && !/^\d{1,16}$/.test(last)) throw new BadRequest(`Last-Event-ID: "${last}" is not a revision`);
   const from = last === undefined ? BigInt(target.integer('rev', 1, Number.MAX_SAFE_INTEGER) ?? 0) : BigInt(last) + 1n;
   const key = target.name.length === 0 ? Buffer.of(0) : target.name;
   const range = { key, rangeEnd: isPrefix ? endOfPrefix(target.name) : Buffer.alloc(0) };
@@ -48,7 +48,10 @@ export async function watchKeys(exchange: Exchange, target: Target, ports: Watch
   void new KeyWatch(exchange, range, start, ports);
 }
 
-/** Moves a start beyond the cluster's next revision, as after a rebuild, back to that revision. */
+/**
+ * Checks the start revision. One beyond the cluster's next revision, as after a rebuild, is moved back to that
+ * revision.
+ */
 async function startOf(calls: Calls, key: Buffer, from: bigint): Promise<Start> {
   const nextRevision = async (serializable: boolean): Promise<bigint> => {
     const request = RangeRequest.create({ key, countOnly: true, serializable });
@@ -95,7 +98,7 @@ class KeyWatch {
     const revision = header?.revision ?? 0n;
     let goesOn = true;
     if (canceled && compactRevision > 0n) {
-      // It has missed something, and should read anew. What is left is told from here on.
+      // The client missed compacted events and must read the keys again. The watch continues at the compact revision.
       this.#begin();
       goesOn = this.#sendCompacted(compactRevision);
       this.#watch(compactRevision);
@@ -117,7 +120,7 @@ class KeyWatch {
     let goesOn = true;
     for (const [at, { type, kv }] of events.entries()) {
       if (kv === undefined) continue;
-      // Who comes back after half of a transaction gets all of it again.
+      // Only a revision's last event has an ID, so a client that disconnects mid-transaction receives all of it again.
       const isLast = events[at + 1]?.kv?.modRevision !== kv.modRevision;
       const id = isLast ? kv.modRevision : undefined;
       goesOn =
@@ -137,7 +140,7 @@ class KeyWatch {
   #beatLater(): void {
     this.#timer = this.#ports.clock.setTimer(() => {
       this.#events.beat();
-      // So that a client that hears of no event still knows where to go on, however much is compacted meanwhile.
+      // Progress advances an idle client's event ID, so that it can resume even after a compaction.
       this.#ask({ $case: 'progressRequest', value: {} });
       this.#beatLater();
     }, BEAT_MS);

@@ -1,4 +1,6 @@
-/** etcdserverpb.Auth: users, roles and what they may do. Converts, and passes on to the member. */
+/**
+ * The gRPC service etcdserverpb.Auth: users, roles and permissions. Converts requests and passes them to the member.
+ */
 import {
   AuthDefinition,
   type AuthUserAddRequest,
@@ -41,7 +43,7 @@ function serveUsers(calls: UnaryCalls, auth: AuthMember): void {
 
   const addUser = async (request: AuthUserAddRequest, { options }: Context) => {
     const { name } = request;
-    // Before a hash is made of the password.
+    // Reject an empty name before spending CPU time on hashing the password.
     if (name === '') throw new QuorateError('USER_EMPTY');
     const password = request.options?.noPassword === true ? undefined : (passwordFrom(request) ?? '');
     return headed(await auth.changePassword({ kind: 'addUser', name, password }, options));
@@ -68,7 +70,9 @@ function serveUsers(calls: UnaryCalls, auth: AuthMember): void {
   });
 }
 
-/** Blocks password logins until the next change. An empty hash would make the user certificate-only for good. */
+/**
+ * A hash that no password matches, stored for an empty password. An empty hash would make the user certificate-only.
+ */
 const NO_PASSWORD_MATCHES = { hash: '!' } as const;
 
 /** As in etcd 3.5, `password` takes precedence over `hashedPassword`. Returns undefined if both are empty. */

@@ -34,7 +34,7 @@ export function serveBackups(ports: BackupPorts): void {
     // An invalid token has already aborted the signal.
     options.signal.throwIfAborted();
     await auth.allow({ kind: 'administer' }, options);
-    if (running >= AT_ONCE_MAX) throw new QuorateError('TOO_MANY_REQUESTS', `${AT_ONCE_MAX} backups are under way`);
+    if (running >= AT_ONCE_MAX) throw new QuorateError('TOO_MANY_REQUESTS', `${AT_ONCE_MAX} backups are already running`);
     running += 1;
     try {
       await send(writer, await member.openBackup(), clock);

@@ -1,4 +1,4 @@
-/** etcdserverpb.Cluster: who the members are, and how they become others. */
+/** The gRPC service etcdserverpb.Cluster: lists, adds, updates, promotes and removes members. */
 import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
 import { parseEndpointUrl } from '../../lib/endpoint-url.js';
 import { compareBigints } from '../../lib/bytes.js';
@@ -12,7 +12,7 @@ export function serveCluster(calls: UnaryCalls, member: Admin): void {
   const { memberList, memberAdd, memberRemove, memberUpdate, memberPromote } = ClusterDefinition.methods;
   const answer = async (members: readonly ListedMember[]) => {
     const { header } = await member.status();
-    // A list of members has no revision.
+    // Membership responses carry revision 0, because membership is not part of the key-value history.
     return { header: headerToWire({ ...header, revision: 0 }), members: listed(members) };
   };
 
@@ -52,7 +52,7 @@ function listed(members: readonly ListedMember[]) {
     .sort((a, b) => compareBigints(a.ID, b.ID));
 }
 
-/** In the one spelling in which members compare them. */
+/** Validates peer URLs and returns them in the canonical form that members compare. Throws MEMBER_BAD_URLS. */
 function checkedUrls(urls: readonly string[]): readonly string[] {
   if (urls.length === 0) throw new QuorateError('MEMBER_BAD_URLS', 'a member needs a peer URL');
   return urls.map((text) => {

@@ -1,4 +1,6 @@
-/** quorate.v1.Diagnosis: converts what a member tells of itself. It works on learners, and without a leader. */
+/**
+ * The gRPC service quorate.v1.Diagnosis: reports this member's own status. It works on learners and without a leader.
+ */
 import {
   DiagnosisDefinition,
   type FolderLoad as WireFolderLoad,

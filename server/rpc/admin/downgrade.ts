@@ -1,6 +1,7 @@
 /**
- * etcd's command that prepares a cluster for the release before. Here nothing has to be prepared: members are replaced one by one, and
- * the features in use decide how far back that goes. So a question is answered, and nothing begins that could be called off.
+ * Maintenance.Downgrade. Quorate needs no preparation for a downgrade: members are replaced one by one, and the
+ * cluster's feature level decides which releases can join. VALIDATE and ENABLE therefore only check the target, and
+ * CANCEL fails.
  */
 import {
   type DowngradeRequest,
@@ -11,7 +12,7 @@ import { QuorateError } from '../../lib/quorate-error.js';
 
 const VERSION = /^v?(\d+\.\d+)(\.\d+)?$/;
 
-/** Throws unless members of the release can take part in a cluster of the feature level `level`. */
+/** Throws unless members of the requested release can run in a cluster at the feature level `level`. */
 export function checkDowngrade({ action, version }: DowngradeRequest, level: number): void {
   if (action === DowngradeAction.CANCEL) throw new QuorateError('NO_DOWNGRADE');
   if (action !== DowngradeAction.VALIDATE && action !== DowngradeAction.ENABLE) {
@@ -19,14 +20,14 @@ export function checkDowngrade({ action, version }: DowngradeRequest, level: num
   }
   const release = VERSION.exec(version)?.[1];
   if (release === undefined)
-    throw new QuorateError('DOWNGRADE_BAD_VERSION', `${JSON.stringify(version)} is not like 0.1`);
+    throw new QuorateError('DOWNGRADE_BAD_VERSION', `${JSON.stringify(version)} is not a version such as 0.1`);
   const known = releaseLevels.get(release);
   if (known === undefined) {
     const releases = [...releaseLevels.keys()].join(', ');
-    throw new QuorateError('DOWNGRADE_BAD_TARGET', `${release} is no earlier release of Quorate: ${releases}`);
+    throw new QuorateError('DOWNGRADE_BAD_TARGET', `${release} is not one of the earlier releases of Quorate: ${releases}`);
   }
   if (level > known) {
-    const detail = `the cluster uses features of level ${level}, and release ${release} knows none above ${known}`;
+    const detail = `the cluster uses features of level ${level}, and release ${release} supports only up to level ${known}`;
     throw new QuorateError('DOWNGRADE_BAD_TARGET', detail);
   }
 }

@@ -1,4 +1,4 @@
-/** etcdserverpb.Maintenance: the state of this member, the alarms of the cluster, and hashes that prove members equal. */
+/** The gRPC service etcdserverpb.Maintenance: status, alarms, defragmentation, leader transfer and state hashes. */
 import {
   type AlarmRequest,
   AlarmRequest_AlarmAction as AlarmAction,
@@ -18,14 +18,14 @@ import { wireErrors } from '../call/errors.js';
 import { headerToWire } from '../kv/kv-answer.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
 
-/** As clusters of etcd agree on it. */
+/** The etcd cluster version that Downgrade responses report. */
 const clusterVersion = '3.5.0';
 
 export interface MaintenancePorts {
   readonly auth: Pick<AuthMember, 'allow'>;
-  /** What an operator should know of this member, though it works. */
+  /** Returns the conditions that an operator should know about even though the member works. */
   readonly warnings: () => readonly string[];
-  /** 0: none. */
+  /** The storage quota, or 0 if there is none. */
   readonly quotaBytes: number;
   readonly logger: Logger;
 }
@@ -47,11 +47,11 @@ export function serveMaintenance(
     return { header: headerToWire(header), alarms: alarms.map(alarmToWire) };
   });
 
-  // etcd blocks its member meanwhile. Here it takes as long, and nobody waits for it.
+  // etcd blocks the member while it defragments. Here it runs in the background, and the call returns at once.
   calls.serve(MaintenanceDefinition, defragment, async () => {
     member.defragment().then(
       () => logger.info('defragmented'),
-      (error: unknown) => logger.warn('defragmenting has failed', { error }),
+      (error: unknown) => logger.warn('defragmentation failed', { error }),
     );
     return { header: undefined };
   });
@@ -104,7 +104,7 @@ async function answerAlarm(
   if (action !== AlarmAction.ACTIVATE && action !== AlarmAction.DEACTIVATE) {
     throw new QuorateError('UNIMPLEMENTED', `/etcdserverpb.Maintenance/Alarm: action ${action}`);
   }
-  // As in etcd: nothing is raised or cleared.
+  // As in etcd, the alarm type NONE raises or clears nothing.
   if (alarm === AlarmType.NONE) return { ...(await member.alarms(options)), alarms: [] };
   const type = (['noSpace', 'corrupt'] as const).find((one) => alarmTypes[one] === alarm);
   if (type === undefined) throw new QuorateError('UNIMPLEMENTED', `/etcdserverpb.Maintenance/Alarm: alarm ${alarm}`);
@@ -112,7 +112,7 @@ async function answerAlarm(
   return member.changeAlarm({ change, alarm: { member: memberID, type, isOwn: false } }, options);
 }
 
-/** The text of etcd 3.5, with the space at its end. */
+/** Formats an alarm exactly as etcd 3.5 does, including the trailing space. */
 function alarmText({ member, type }: Alarm): string {
   return `${member === 0n ? '' : `memberID:${member} `}alarm:${alarmNames[type]} `;
 }

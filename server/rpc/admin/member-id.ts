@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 
-/** Drawn, not computed of the addresses: one that comes back with an empty disk must not be taken for its former self. */
+/** Returns a random ID. It is not derived from URLs: a member that rejoins with an empty disk must get a new ID. */
 export function newMemberId(): bigint {
   return randomBytes(8).readBigUInt64BE(0) || 1n;
 }

@@ -1,6 +1,6 @@
 /**
- * gRPC reflection: lets tools such as grpcurl call this member without having its .proto files. Off unless asked for,
- * because every reader of the port may then list what is served.
+ * gRPC reflection, which lets tools such as grpcurl call a member without its .proto files. It is off by default
+ * because it lets any client list the services.
  */
 import { fromBinary, toBinary } from '@bufbuild/protobuf';
 import { FileDescriptorProtoSchema, FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
@@ -10,14 +10,14 @@ import { descriptors as ofEtcd } from '@quorate/proto/etcd/descriptors.js';
 import { descriptors as ofOthers } from '@quorate/proto/quorate/descriptors.js';
 
 /**
- * `services` are full names. Their files are told as buf compiled them: @grpc/proto-loader forgets which file imports
- * which, and then grpcurl finds no type of another package.
+ * Serves reflection for `services`, given by full name. It uses the descriptors that buf compiled, because those of
+ * `@grpc/proto-loader` lose the imports between files, and grpcurl then cannot resolve types of other packages.
  */
 export function serveReflection(server: Server, services: readonly string[]): void {
   const fileDescriptorProtos = [ofEtcd, ofOthers]
     .flatMap((set) => fromBinary(FileDescriptorSetSchema, Buffer.from(set, 'base64')).file)
     .map((file) => Buffer.from(toBinary(FileDescriptorProtoSchema, file)));
-  // Of a definition, the library reads the files alone.
+  // The reflection library reads only `fileDescriptorProtos` from a package definition.
   const files = { format: 'Protocol Buffer 3 DescriptorProto', type: {}, fileDescriptorProtos } as const;
   new ReflectionService({ files }, { services: [...services] }).addToServer(server);
 }

@@ -1,12 +1,12 @@
-/** The audit trail: a line in the log for each call that changes the cluster, or reads all of it. */
+/** The audit log: one line for each administrative change and each backup. */
 import type { Logger } from '../../lib/logger.js';
 import { traceFields } from '../../lib/trace-context.js';
 import type { Credentials } from '../../member/auth/auth-member.js';
 
 export interface AuditedCall {
-  /** /package.Service/Method. */
+  /** The gRPC method path: `/package.Service/Method`. */
   readonly path: string;
-  /** '': nobody knows. */
+  /** The authenticated user's name, or '' if the client is not authenticated. */
   readonly user: string;
   readonly credentials: Credentials;
 }

@@ -22,7 +22,7 @@ export function credentialsIn(metadata: CallMetadata, socket: Socket | undefined
   };
 }
 
-/** Returns whether the client set etcd's `hasleader: true`, which asks for an error when there is no leader. */
+/** Returns whether the client set etcd's `hasleader: true`, which requests an error when there is no leader. */
 export function requiresLeader(metadata: CallMetadata): boolean {
   return metadata['hasleader'] === 'true';
 }

@@ -1,7 +1,7 @@
 /**
- * THE table: what each error code of ours looks like on the wire. Clients of etcd recognise errors by their exact
- * text, so those texts never change by a byte. Programs of ours read the code itself, from the trailer quorate-code;
- * what exactly was wrong (limit and value) is in quorate-detail, percent-encoded.
+ * Maps each Quorate error code to a gRPC status code and message. etcd clients recognize errors by their exact text, so
+ * the etcd texts must never change. Quorate clients read the code from the `quorate-code` trailer, and the offending
+ * value and limit from the percent-encoded `quorate-detail` trailer.
  */
 import { status } from '@grpc/grpc-js';
 import { InvariantError } from '../../lib/assert.js';
@@ -11,7 +11,7 @@ import { MalformedMessage } from '../framing/codec.js';
 export const codeTrailer = 'quorate-code';
 export const detailTrailer = 'quorate-detail';
 
-/** In characters, of which each may take nine bytes in a header. */
+/** Maximum characters in an error detail. Percent-encoding can expand each character to nine bytes. */
 const DETAIL_LENGTH_MAX = 1_024;
 
 interface WireError {
@@ -35,10 +35,10 @@ export const wireErrors: Readonly<Record<ErrorCode, WireError>> = {
   LEASE_TTL_TOO_LARGE: { status: status.OUT_OF_RANGE, text: 'etcdserver: too large lease TTL' },
   INVALID_LEASE: { status: status.INVALID_ARGUMENT, text: 'quorate: invalid lease' },
   INVALID_GRANT: { status: status.INVALID_ARGUMENT, text: 'quorate: invalid grant' },
-  GRANT_OWNED: { status: status.FAILED_PRECONDITION, text: 'quorate: the owner waits for the grant or holds it' },
+  GRANT_OWNED: { status: status.FAILED_PRECONDITION, text: 'quorate: the owner already holds or waits for the grant' },
   GRANT_NOT_FOUND: { status: status.NOT_FOUND, text: 'quorate: no such grant' },
   TOO_MANY_GRANTS: { status: status.RESOURCE_EXHAUSTED, text: 'quorate: too many grants' },
-  FENCED: { status: status.FAILED_PRECONDITION, text: 'quorate: a newer token was here before' },
+  FENCED: { status: status.FAILED_PRECONDITION, text: 'quorate: the fencing token is stale' },
   INVALID_SESSION: { status: status.INVALID_ARGUMENT, text: 'quorate: invalid session' },
   INVALID_SEQUENCE: { status: status.INVALID_ARGUMENT, text: 'quorate: invalid sequence number' },
   INVALID_FRAME: { status: status.INVALID_ARGUMENT, text: 'quorate: invalid frame' },
@@ -48,7 +48,7 @@ export const wireErrors: Readonly<Record<ErrorCode, WireError>> = {
   KEY_NOT_FOUND: { status: status.INVALID_ARGUMENT, text: 'etcdserver: key not found' },
   LEASE_NOT_FOUND: { status: status.NOT_FOUND, text: 'etcdserver: requested lease not found' },
   LEASE_EXISTS: { status: status.FAILED_PRECONDITION, text: 'etcdserver: lease already exists' },
-  LEASE_TOO_LARGE: { status: status.RESOURCE_EXHAUSTED, text: 'quorate: too much hangs on one lease' },
+  LEASE_TOO_LARGE: { status: status.RESOURCE_EXHAUSTED, text: 'quorate: too much data is attached to one lease' },
   MEMBER_NOT_FOUND: { status: status.NOT_FOUND, text: 'etcdserver: member not found' },
   MEMBER_BAD_URLS: { status: status.INVALID_ARGUMENT, text: 'etcdserver: given member URLs are invalid' },
   PEER_URL_EXISTS: { status: status.FAILED_PRECONDITION, text: 'etcdserver: Peer URLs already exists' },
@@ -76,11 +76,11 @@ export const wireErrors: Readonly<Record<ErrorCode, WireError>> = {
     status: status.UNAVAILABLE,
     text: 'etcdserver: request timed out, leader transfer took too long',
   },
-  // These three have no status of their own in etcd either.
+  // etcd also reports the next three errors with the status UNKNOWN.
   TURN_LOST: { status: status.UNKNOWN, text: 'mutex: session is expired' },
   NOT_ELECTED: { status: status.UNKNOWN, text: 'election: not leader' },
   NO_ELECTED: { status: status.UNKNOWN, text: 'election: no leader' },
-  // A request without a token gets it, too.
+  // etcd also returns this error for a request without a token.
   USER_EMPTY: { status: status.INVALID_ARGUMENT, text: 'etcdserver: user name is empty' },
   PERMISSION_DENIED: { status: status.PERMISSION_DENIED, text: 'etcdserver: permission denied' },
   INVALID_AUTH_TOKEN: { status: status.UNAUTHENTICATED, text: 'etcdserver: invalid auth token' },
@@ -88,7 +88,7 @@ export const wireErrors: Readonly<Record<ErrorCode, WireError>> = {
     status: status.INVALID_ARGUMENT,
     text: 'etcdserver: authentication failed, invalid user ID or password',
   },
-  // It has no status of its own in etcd.
+  // etcd also reports this error with the status UNKNOWN.
   NO_PASSWORD_USER: {
     status: status.UNKNOWN,
     text: 'auth: authentication failed, password was given for no password user',
@@ -129,13 +129,13 @@ export const wireErrors: Readonly<Record<ErrorCode, WireError>> = {
   TOO_MANY_LEASES: { status: status.RESOURCE_EXHAUSTED, text: 'quorate: too many leases' },
   TOO_MANY_SESSIONS: { status: status.RESOURCE_EXHAUSTED, text: 'quorate: too many sessions' },
   SEQUENCE_GAP: { status: status.FAILED_PRECONDITION, text: 'quorate: an earlier write of the session is missing' },
-  SEQUENCE_SETTLED: { status: status.FAILED_PRECONDITION, text: 'quorate: the write was given up' },
+  SEQUENCE_SETTLED: { status: status.FAILED_PRECONDITION, text: 'quorate: the write was abandoned' },
   SESSION_WINDOW_FULL: { status: status.RESOURCE_EXHAUSTED, text: 'quorate: the session keeps too many replies' },
   REPLY_TOO_LARGE: { status: status.OUT_OF_RANGE, text: 'quorate: applied, but the reply was too large to be kept' },
   REPLY_TOO_OLD: { status: status.OUT_OF_RANGE, text: 'quorate: applied, but what the reply reads was compacted' },
   NO_LEADER: { status: status.UNAVAILABLE, text: 'etcdserver: no leader' },
   LEADER_CHANGED: { status: status.UNAVAILABLE, text: 'etcdserver: leader changed' },
-  // etcd declares RESOURCE_EXHAUSTED and sends UNKNOWN by mistake; the declared one tells a client to slow down.
+  // etcd declares RESOURCE_EXHAUSTED but sends UNKNOWN by mistake. We send the declared code, so that clients back off.
   TOO_MANY_REQUESTS: { status: status.RESOURCE_EXHAUSTED, text: 'etcdserver: too many requests' },
   PROPOSAL_DROPPED: { status: status.UNAVAILABLE, text: 'etcdserver: leader changed' },
   STOPPED: { status: status.UNAVAILABLE, text: 'etcdserver: server stopped' },
@@ -150,7 +150,7 @@ export function isErrorCode(text: string): text is ErrorCode {
   return Object.hasOwn(wireErrors, text);
 }
 
-/** A refusal that goes out with its text but without its status. */
+/** Wraps an error so that it is sent with its usual message but with the gRPC status UNKNOWN. */
 export class UntypedRefusal extends Error {
   override readonly name = 'UntypedRefusal';
 
@@ -160,8 +160,8 @@ export class UntypedRefusal extends Error {
 }
 
 /**
- * The status of whatever a handler threw. An InvariantError is thrown again: it must end the process, not a request.
- * Anything else that nobody foresaw is a bug of a door, which costs one request, never the member: `isUnforeseen`.
+ * Converts an error thrown by a handler to a gRPC status. An InvariantError is rethrown, because it must end the
+ * process. Any other unexpected error fails only the request: it becomes INTERNAL, with `isUnexpected` set for logging.
  */
 export function wireStatusOf(error: unknown): WireStatus {
   if (error instanceof QuorateError) return knownStatus(error);
@@ -194,7 +194,7 @@ export interface WireStatus extends GrpcStatus {
   readonly isUnforeseen: boolean;
 }
 
-/** Of leases alone: the texts of others may quote what a user has written. */
+/** The error codes whose detail names a lease ID. Other details are not rewritten because they may quote user input. */
 const NAMES_LEASE: ReadonlySet<ErrorCode> = new Set([
   'LEASE_NOT_FOUND',
   'LEASE_EXISTS',
@@ -204,8 +204,8 @@ const NAMES_LEASE: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /**
- * What people are told. Ids of leases are hexadecimal there, as etcdctl shows them. The state machine writes them in decimal: sessions keep
- * its texts, and members of all releases must keep the same.
+ * Returns an error's detail for display, with the lease ID in hexadecimal as etcdctl prints it. The state machine must
+ * keep writing decimal IDs: sessions store its error texts, and those must be identical on members of all releases.
  */
 export function toldDetail({ code, detail }: QuorateError): string {
   if (!NAMES_LEASE.has(code)) return detail;
@@ -226,9 +226,9 @@ function knownStatus(error: QuorateError): WireStatus {
   };
 }
 
-/** A trailer that is too long costs the whole connection, and what came in may be quoted in it. */
+/** Truncates an error detail. It may quote client input, and an oversized trailer would break the whole connection. */
 function briefly(detail: string): string {
   if (detail.length <= DETAIL_LENGTH_MAX) return detail;
-  // Half a character cannot be encoded.
+  // Drop a trailing half of a surrogate pair, which cannot be percent-encoded.
   return `${detail.slice(0, DETAIL_LENGTH_MAX).replace(/[\ud800-\udbff]$/, '')} ...`;
 }

@@ -1,7 +1,7 @@
-/** What a caller streams, for whoever takes one message after the other: no more is read than a few of them. */
+/** Exposes the request messages of a stream as an async iterator, and buffers only a few of them. */
 import type { MessageStream, StreamReader } from './message-stream.js';
 
-/** Messages that nobody has taken yet. More are read once they are. */
+/** The stream is paused when this many messages are buffered, and resumed when the buffer is empty. */
 const WAITING_MAX = 4;
 const ignore = (): void => undefined;
 
@@ -10,7 +10,7 @@ export class IncomingMessages implements StreamReader, AsyncIterable<Buffer> {
   readonly #waiting: Buffer[] = [];
   #isWhole = false;
   #isBroken = false;
-  /** Wakes whoever waits for more. */
+  /** Wakes the iterator while it waits for the next event. */
   #wake = ignore;
 
   constructor(stream: Pick<MessageStream, 'pause' | 'resume'>) {
@@ -29,7 +29,7 @@ export class IncomingMessages implements StreamReader, AsyncIterable<Buffer> {
   }
 
   drained(): void {
-    // The answer is one message.
+    // The response is a single message, so there is no backpressure to handle.
   }
 
   closed(): void {
@@ -37,7 +37,7 @@ export class IncomingMessages implements StreamReader, AsyncIterable<Buffer> {
     this.#wake();
   }
 
-  /** Throws when the caller goes away before it has said that this was all. */
+  /** Yields each message. Throws if the stream closes before the iterator has seen the sender's half-close. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Buffer, undefined> {
     for (;;) {
       const next = this.#waiting.shift();
@@ -45,8 +45,8 @@ export class IncomingMessages implements StreamReader, AsyncIterable<Buffer> {
         if (this.#waiting.length === 0) this.#stream.resume();
         yield next;
       } else if (this.#isBroken) {
-        // Node.js ends a stream before it takes it back.
-        throw new Error('the sender went away');
+        // Checked before the half-close because a Node.js client sends END_STREAM just before it resets a stream.
+        throw new Error('the sender disconnected');
       } else if (this.#isWhole) return undefined;
       else {
         await new Promise<void>((resolve) => {

@@ -1,12 +1,12 @@
 /**
- * Streams that were opened with `hasleader: true` end when this member has known no leader for three election timeouts,
- * so that their clients go to another member. One timer serves all of them.
+ * Ends the streams that were opened with `hasleader: true` once this member has had no leader for three election
+ * timeouts, so that their clients fail over to another member. All streams share one timer.
  */
 import type { Clock, Timer } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Member } from '../../member/member.js';
 
-/** As in etcd. */
+/** The number of election timeouts without a leader after which streams are ended, as in etcd. */
 const ELECTIONS = 3;
 
 const nothing = (): void => undefined;
@@ -26,8 +26,8 @@ export class LeaderLoss {
   }
 
   /**
-   * `lost` is called at most once: at once where there is no leader now, never for a stream that does not require one.
-   * Returns how to stop listening.
+   * Calls `lost` at most once when the leader is lost, or synchronously if there is no leader now. Does nothing unless
+   * `requiresLeader` is true. Returns a function that unsubscribes.
    */
   attend(requiresLeader: boolean, lost: (error: QuorateError) => void): () => void {
     if (!requiresLeader) return nothing;
@@ -40,7 +40,7 @@ export class LeaderLoss {
     return () => void this.#listeners.delete(tell);
   }
 
-  /** No stream is left to tell. */
+  /** Cancels the timer at shutdown. */
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();

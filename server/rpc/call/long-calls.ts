@@ -1,6 +1,6 @@
 /**
- * Calls that nobody here can finish: streams, and whoever waits for somebody else to make way. A member that stops does
- * not wait for them: it refuses them at once, and their clients go elsewhere.
+ * Tracks the calls that can run indefinitely: streams, and calls that wait for a lock or an election. Shutdown does not
+ * wait for these calls. It fails them with STOPPED at once, so that their clients fail over.
  */
 import { QuorateError } from '../../lib/quorate-error.js';
 
@@ -10,7 +10,7 @@ export class LongCalls {
   readonly #ends = new Set<(error: QuorateError) => void>();
   #isStopped = false;
 
-  /** `end` is called once at most: with STOPPED, at once where that is so already. Returns how to tell that the call is over. */
+  /** Calls `end` with STOPPED at shutdown, or at once if shutdown has begun. Returns a function that unsubscribes. */
   attend(end: (error: QuorateError) => void): () => void {
     if (this.#isStopped) {
       end(new QuorateError('STOPPED'));

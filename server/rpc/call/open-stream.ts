@@ -7,7 +7,7 @@ import type { MessageStream, StreamReader } from './message-stream.js';
 import type { StreamCalls } from './registry.js';
 import type { StreamEnds } from './stream-ends.js';
 
-/** What a service needs to register and run its streaming methods. */
+/** The dependencies of a service's streaming methods. */
 export interface StreamPorts {
   readonly streams: StreamCalls;
   readonly ends: StreamEnds;
@@ -76,7 +76,7 @@ export function openStream(
       () => stream.end(),
       (error: unknown) => {
         const status = wireStatusOf(error);
-        if (status.isUnforeseen) logger.error('a request failed for no foreseen reason', { method, error });
+        if (status.isUnforeseen) logger.error('request failed with an unexpected error', { method, error });
         stream.end(status);
       },
     )

@@ -1,4 +1,4 @@
-/** What is there of a message that is not whole yet. It counts as held for its client: one that never ends it would use up the memory. */
+/** Counts a partly received message against the memory limit, so that unfinished messages cannot exhaust memory. */
 import { countedBytesMin, type RequestGate } from './request-limiter.js';
 
 export type RequestRoom = Pick<RequestGate, 'reserve' | 'release'>;
@@ -14,7 +14,7 @@ export class ArrivingBytes {
     this.#room = room;
   }
 
-  /** `bytes`: that are there by now. Throws TOO_MANY_REQUESTS where there is no room for them. */
+  /** Sets the number of bytes received so far. Throws TOO_MANY_REQUESTS if they exceed the memory limit. */
   are(bytes: number): void {
     const more = bytes - this.#counted;
     if (more < 0) this.#room.release(-more);
@@ -23,7 +23,7 @@ export class ArrivingBytes {
     this.#counted = bytes;
   }
 
-  /** The message is whole, or will never be: to be called in any case. Safe to call again. */
+  /** Releases the counted bytes. It must be called when the message is complete or abandoned. Idempotent. */
   over(): void {
     this.are(0);
   }

@@ -1,16 +1,21 @@
 /**
- * How fast requests are read from callers that send thousands at once: no faster than this member answers them. What is not read yet costs
- * it nothing, and makes nobody wait who asks for little.
+ * Slows down reading from a connection that sends thousands of requests at once to the rate at which the member
+ * completes them. Unread requests stay in the socket, where they cost nothing and do not delay other clients.
  */
 import { performance } from 'node:perf_hooks';
 import type { Clock } from '../../lib/clock.js';
 import { nextTurn } from './time-slices.js';
 
-/** Calls of one caller that wait for the cluster. Each one more makes a turn of a busy member longer. */
+/**
+ * A connection with more pending calls than this is throttled. Each further call lengthens the event loop iterations.
+ */
 const OPEN_MAX = 64;
-/** A member that had nothing to do for so long waits for a disk or for other members. It takes more, if only to refuse them in time. */
+/**
+ * Reading resumes after the event loop has been idle this long, because the member is then waiting for its disk or its
+ * peers. It should read further requests, if only to reject them in time.
+ */
 const IDLE_MS = 10;
-/** A member that is never idle reads on as well. */
+/** Reading resumes after this long in any case, even if the member is never idle. */
 const PATIENCE_MS = 250;
 const LOOK_MS = 1;
 
@@ -19,19 +24,21 @@ export class Pace {
   readonly #backlog: () => number;
   readonly #idleMs: () => number;
 
-  /** `backlog`: how many requests wait for the cluster. `idleMs`: for how long this thread had nothing to do, all in all. */
+  /** `backlog` returns the member's pending proposals and reads. `idleMs` returns the event loop's total idle time. */
   constructor(clock: Pick<Clock, 'now' | 'setTimer'>, backlog: () => number, idleMs: () => number = idleMsOfLoop) {
     this.#clock = clock;
     this.#backlog = backlog;
     this.#idleMs = idleMs;
   }
 
-  /** Whether many calls of a caller wait for the cluster. `open`: its calls without an answer, whatever they wait for. */
+  /** Returns true if both the connection's `open` calls and the member's backlog exceed the threshold. */
   isBehind(open: number): boolean {
     return open > OPEN_MAX && this.#backlog() > OPEN_MAX;
   }
 
-  /** Resolves after others had their turn: when few calls of the caller wait, or this member has time for more. */
+  /**
+   * Yields to other work, and resolves once the connection has caught up, the member is idle, or the wait times out.
+   */
   async caughtUp(open: () => number): Promise<void> {
     const until = this.#clock.now() + PATIENCE_MS;
     const idleUntil = this.#idleMs() + IDLE_MS;

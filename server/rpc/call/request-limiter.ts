@@ -1,21 +1,26 @@
 /**
- * Bounds what clients may make this member hold: requests that are being served, and the bytes of requests and of
- * large answers that are not sent yet. What does not fit is refused by name. Knows when the last request has left.
+ * Limits the requests in flight and the memory that clients can tie up with requests and large unsent responses. A
+ * request over a limit fails with TOO_MANY_REQUESTS. Shutdown uses it to wait for the last request.
  */
 import { getHeapStatistics } from 'node:v8';
 import { createDeferred, type Deferred } from '../../lib/deferred.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 
-/** An answer beyond this is refused: read it in pages. Encoding it needs about three times as much memory. */
+/**
+ * The maximum size of a response. Clients must page larger reads. Encoding needs about three times this much memory.
+ */
 export const answerBytesMax = 128 * 1024 * 1024;
 export const requestsInFlightMax = 32_768;
-/** A quarter of what the heap may grow to: a container gets its memory from the same limit. One answer always fits. */
+/**
+ * The memory limit for all clients together: a quarter of the V8 heap limit, which follows a container's memory limit.
+ * It is at most 512 MiB, and always large enough for one response of the maximum size.
+ */
 export const bytesHeldMax = Math.min(
   512 * 1024 * 1024,
   Math.max(answerBytesMax, Math.floor(getHeapStatistics().heap_size_limit / 4)),
 );
 
-/** Of an answer that nobody has read yet, or a message that is still to become whole: less is not worth counting. */
+/** Unsent responses and partly received messages smaller than this are not counted against the memory limit. */
 export const countedBytesMin = 16 * 1024;
 
 export class RequestGate {
@@ -24,7 +29,7 @@ export class RequestGate {
   #isClosed = false;
   #idle: Deferred<void> | undefined;
 
-  /** Throws STOPPED or TOO_MANY_REQUESTS; then nothing entered, and nothing may leave. */
+  /** Admits a request of this size. Throws STOPPED or TOO_MANY_REQUESTS, in which case `leave` must not be called. */
   enter(bytes: number): void {
     if (this.#isClosed) throw new QuorateError('STOPPED');
     if (this.#inFlight >= requestsInFlightMax) {
@@ -43,16 +48,16 @@ export class RequestGate {
     if (this.#inFlight === 0) this.#idle?.resolve();
   }
 
-  /** Before a large answer is made. Throws TOO_MANY_REQUESTS; else release() gives the room back. */
+  /** Reserves memory, such as for a large response, until `release`. Throws TOO_MANY_REQUESTS if it does not fit. */
   reserve(bytes: number): void {
     if (this.#bytesHeld + bytes > bytesHeldMax) {
-      const detail = `${this.#bytesHeld} bytes held for clients, at most ${bytesHeldMax}: ${bytes} more do not fit`;
+      const detail = `${this.#bytesHeld} bytes in use for clients, at most ${bytesHeldMax}: cannot reserve ${bytes} more`;
       throw new QuorateError('TOO_MANY_REQUESTS', detail);
     }
     this.#bytesHeld += bytes;
   }
 
-  /** For a large answer, until its stream is closed: a client that reads slowly makes us hold it. */
+  /** Counts a response that already exists until `release`, even over the limit. A slow client keeps it in memory. */
   hold(bytes: number): void {
     this.#bytesHeld += bytes;
   }
@@ -69,7 +74,7 @@ export class RequestGate {
     return this.#bytesHeld;
   }
 
-  /** Refuses everything from now on; resolves when all that entered before has left. */
+  /** Rejects all new requests, and resolves when the requests in flight have finished. */
   close(): Promise<void> {
     this.#isClosed = true;
     this.#idle ??= createDeferred();

@@ -1,6 +1,6 @@
 /**
- * Why this member ends a client's stream by itself: it stops, there is no leader where the client wants one, or the client is no user any
- * more. A learner refuses every stream, as in etcd.
+ * Ends a client's stream when the member shuts down, when it loses its leader and the client requires one, or when the
+ * client's authentication is no longer valid. A learner rejects every stream, as in etcd.
  */
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { AuthMember } from '../../member/auth/auth-member.js';
@@ -32,7 +32,7 @@ export class StreamEnds {
     this.#auth = auth;
   }
 
-  /** Who opened the stream. NOBODY also for one with a token that is no good: attend() ends it. */
+  /** Returns the user that opened the stream. Returns NOBODY for an invalid token; `subscribe` then ends the stream. */
   callerOf(call: CallInfo): Caller {
     try {
       return this.#auth.callerOf(call.credentials);
@@ -42,7 +42,9 @@ export class StreamEnds {
     }
   }
 
-  /** `end` is called once at most, perhaps before this returns. Returns how to tell that the stream is over. */
+  /**
+   * Calls `end` at most once, possibly synchronously, when the stream must end. Returns a function that unsubscribes.
+   */
   attend(call: CallInfo, end: (error: QuorateError) => void): () => void {
     const forgets: (() => void)[] = [];
     let isOver = false;
@@ -65,7 +67,7 @@ export class StreamEnds {
   #attendUser(call: CallInfo, end: (error: QuorateError) => void): () => void {
     try {
       const caller = this.#auth.callerOf(call.credentials);
-      // Who may not even look is told so; this member may have to ask first whether that is still so.
+      // Reject a client that is not a valid user. This is asynchronous because the local auth state may be stale.
       this.#auth.allow({ kind: 'anyUser' }, { caller }).catch(end);
       return this.#auth.onCallerRevoked(caller, end);
     } catch (error) {

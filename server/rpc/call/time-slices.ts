@@ -1,7 +1,7 @@
-/** Long work is done in slices, and all of it together takes one slice in each turn of the event loop. */
+/** Time slicing for long work. All sliced tasks together run one slice per event loop iteration, in FIFO order. */
 const waiting: (() => void)[] = [];
 
-/** Resolves when it is the caller's turn. */
+/** Resolves in a later event loop iteration, when the caller may run its next slice. */
 export function nextTurn(): Promise<void> {
   return new Promise((resolve) => {
     waiting.push(resolve);
@@ -9,12 +9,15 @@ export function nextTurn(): Promise<void> {
   });
 }
 
-/** What a turn may do of work that others bring. */
+/** The time that one event loop iteration may spend on reading client requests. */
 const TURN_MS = 2;
-/** Of the turn that goes on, once somebody has asked. */
+/** When `isTurnOver` was first called in the current event loop iteration. */
 let begunAt: number | undefined;
 
-/** Whether other work should have its turn. Ask before the work as well: a turn counts from the first time somebody asks. */
+/**
+ * Returns true if this event loop iteration has used up its time slice. The slice starts at the first call in the
+ * iteration, so call this before the work as well.
+ */
 export function isTurnOver(): boolean {
   const now = performance.now();
   if (begunAt === undefined) {

@@ -1,6 +1,6 @@
 /**
- * Between gRPC and the handlers of unary RPCs: bytes in, bytes out, limits, deadlines, errors. grpc-js is given
- * functions that pass bytes through, so that decoding, encoding and their errors are ours and cost what we make them.
+ * Registers unary methods and wraps each handler with what they all share: request limits, authorization, decoding and
+ * encoding, deadlines, error mapping, metrics and the audit log.
  */
 import { status as codes } from '@grpc/grpc-js';
 import type { Clock } from '../../lib/clock.js';
@@ -41,31 +41,36 @@ export interface UnaryMethod<Request, Response> {
 }
 
 export interface CallContext {
-  /** Of the message as it came in. */
+  /** The size of the encoded request. */
   readonly requestBytes: number;
-  /** Who makes the call, as it says. */
   readonly credentials: Credentials;
-  /** The caller and its deadline, for the member. */
+  /** The authenticated user and the deadline, to pass on to the member. */
   readonly options: RequestOptions;
-  /** Nobody waits for the answer any more. */
+  /** True once the client has canceled the call or disconnected. */
   readonly isGone: boolean;
-  /** Room for an answer that is about to be made, until it is sent or given up. Throws TOO_MANY_REQUESTS. */
+  /** Reserves memory for a large response until it is sent or abandoned. Throws TOO_MANY_REQUESTS or CANCELED. */
   reserve(bytes: number): void;
-  /** For work that is worth ending when the caller is gone: costs more than a small request. */
+  /**
+   * Returns `options` plus a signal that is aborted on cancellation or deadline. The signal has a cost: use it for slow
+   * work.
+   */
   abortable(): RequestOptions;
-  /** For work that may wait as long as others like. Its signal is aborted, with the reason, once nobody waits for it. */
+  /**
+   * Runs work that may block indefinitely, such as waiting for a lock. Its signal is aborted on cancellation, deadline
+   * or shutdown. The call is left out of the latency metrics.
+   */
   waiting<T>(work: (options: RequestOptions) => Promise<T>): Promise<T>;
 }
 
-/** Answers with a message, or with its bytes where it encodes better by itself. */
+/** Handles a decoded request. Returns the response message, or a Buffer if the handler has encoded it itself. */
 export type UnaryHandler<Request, Response> = (request: Request, context: CallContext) => Promise<Response | Buffer>;
 
 export interface MethodTraits<Request> {
-  /** Where the request holds messages, for the check that it is well-formed; default: nowhere. */
+  /** The fields of the request that hold nested messages, for the well-formedness check. Default: none. */
   readonly shape?: MessageShape;
-  /** Reads what comes most faster than the generated code, to the same result. Undefined: that must read it. */
+  /** A hand-written fast decoder for the common encoding. If it returns undefined, the generated decoder is used. */
   readonly read?: (message: Buffer) => Request | undefined;
-  /** Whether a learner serves it too; default: never, as in etcd. */
+  /** Returns whether a learner may serve this request. Default: never, as in etcd. */
   readonly isForLearners?: (request: Request) => boolean;
 }
 
@@ -86,7 +91,7 @@ export interface CallsPorts {
   readonly longCalls: LongCalls;
   readonly member: Pick<Member, 'isReady' | 'isLearner'>;
   readonly auth: Pick<AuthMember, 'callerOf' | 'nameOf' | 'allow' | 'allowLocally'>;
-  /** Throws for a path that has none. */
+  /** Returns the access rule of a method path. Throws if there is none. */
   readonly ruleOf: (path: string) => AccessRule;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -113,7 +118,7 @@ export class UnaryCalls {
     methods.unary.set(path, (call) => void this.#serve(call, served));
   }
 
-  /** Rejects with an InvariantError only: nobody may catch that. */
+  /** Serves one call. Rejects only with an InvariantError, which is left unhandled so that it ends the process. */
   async #serve<Request, Response>(call: UnaryCall, served: ServedMethod<Request, Response>): Promise<void> {
     const bytes = call.request.length;
     const { gate, member, clock, auth, logger } = this.#ports;
@@ -124,7 +129,7 @@ export class UnaryCalls {
     const refuse = (status: WireStatus): void => {
       this.#ports.measures.refused(status.quorateCode ?? '');
       const isPatient = context?.hasWaited === true;
-      // Whoever waits for a lock as long as it likes and leaves has met no failure: alerts on failed calls count deadlines.
+      // A deadline that expires while waiting for a lock counts as a cancellation, so that it does not trigger alerts.
       const code = isPatient && status.code === codes.DEADLINE_EXCEEDED ? codes.CANCELLED : status.code;
       measure.end(code, clock.now() - begunAt, isPatient, 0, call.credentials);
       call.fail(status);
@@ -140,7 +145,7 @@ export class UnaryCalls {
     try {
       if (served.rule !== 'anybody') {
         caller = auth.callerOf(call.credentials);
-        // Now, because the call may end the login of its own caller.
+        // Look up the name first, because the call may invalidate its own user's token.
         if (served.rule === 'change') user = auth.nameOf(caller);
         await this.#admit(caller, served.rule);
       }
@@ -164,7 +169,7 @@ export class UnaryCalls {
     call.respond(answer);
   }
 
-  /** Rejects unless the caller may call this at all. */
+  /** Rejects unless the caller has the permission that the method's access rule requires. */
   async #admit(caller: Caller, rule: AccessRule): Promise<void> {
     const { auth } = this.#ports;
     const action = ACTIONS[rule];
@@ -176,13 +181,13 @@ export class UnaryCalls {
     const status = wireStatusOf(error);
     if (status.isUnforeseen) {
       const trace = traceFields(traceparent?.());
-      this.#ports.logger.error('a request failed for no foreseen reason', { method, error, ...trace });
+      this.#ports.logger.error('request failed with an unexpected error', { method, error, ...trace });
     }
     return status;
   }
 }
 
-/** What must be allowed whatever the request says. */
+/** The permission that each access rule requires, regardless of the request's content. */
 const ACTIONS = {
   anybody: undefined,
   request: undefined,
@@ -197,7 +202,7 @@ class Context implements CallContext {
   readonly requestBytes: number;
   readonly credentials: Credentials;
   readonly options: RequestOptions;
-  /** Stays so while the answer is made, also when the caller has gone: it takes its memory until then. */
+  /** Bytes reserved for the response. They stay reserved while it is being encoded, even if the client has left. */
   reserved = 0;
   hasWaited = false;
   readonly #call: UnaryCall;
@@ -243,7 +248,7 @@ class Context implements CallContext {
     const { clock } = this.#ports;
     const { deadline } = this.options;
     const abort = (reason: QuorateError): void => aborter.abort(reason);
-    // Taken back while it was looked at: nobody tells of that any more.
+    // The call closed during the authorization check, so `onClosed` would never fire.
     if (this.#call.isClosed) {
       abort(new QuorateError('CANCELED'));
       return aborter;
@@ -258,7 +263,10 @@ class Context implements CallContext {
   }
 }
 
-/** A member that stops waits for it. `held`: of the request, and reserved. `answerBytes`: that no room was reserved for. */
+/**
+ * Keeps a call with a large response in flight until the response is sent, so that shutdown waits for it. `held` is the
+ * request size plus the reservation; `responseBytes` is the size of a response that had no reservation.
+ */
 function leaveOnceSent(gate: RequestGate, call: UnaryCall, held: number, answerBytes: number): void {
   gate.hold(answerBytes);
   call.onClosed(() => {

@@ -1,4 +1,6 @@
-/** quorate.v1.Coordination: converts, and passes on to the member. */
+/**
+ * The gRPC service quorate.v1.Coordination: locks, semaphores and elections. Passes converted requests to the member.
+ */
 import {
   CoordinationDefinition,
   GrantObserveRequest,
@@ -69,7 +71,7 @@ export function serveCoordination(calls: UnaryCalls, ports: CoordinationPorts, l
     }
     const { header } = await grants.force(forceFrom(request), options);
     const trace = traceFields(credentials.traceparent?.());
-    logger.warn('a grant was taken away', { name: Buffer.from(request.name).toString(), token, reason, ...trace });
+    logger.warn('grant released by force', { name: Buffer.from(request.name).toString(), token, reason, ...trace });
     return { header: headerToWire(header) };
   });
 
@@ -122,7 +124,7 @@ function serveObserve(ports: CoordinationPorts): void {
   });
 }
 
-/** Ends by throwing. A client that does not read is told nothing more until it does, and then the state of that moment. */
+/** Sends a name's queue after each change, until aborted. A slow client skips changes and gets the latest state. */
 async function observe(
   writer: ResponseWriter,
   request: Buffer,
@@ -131,7 +133,7 @@ async function observe(
 ): Promise<void> {
   const { name: bytes, change } = decodeMessage(GrantObserveRequest, request);
   const name = nameFrom(bytes);
-  // A client that has seen nothing is told how things stand, also where nothing has happened yet.
+  // A client that has seen no change gets the current state at once, even if the name was never used.
   let last = change === 0n ? -1 : changeFrom(change);
   for (;;) {
     const queue = await grants.next(name, last, options);

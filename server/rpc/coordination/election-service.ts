@@ -1,4 +1,4 @@
-/** v3electionpb.Election: converts, and passes on to elections. */
+/** etcd's gRPC service v3electionpb.Election. Converts requests and passes them to the election recipe. */
 import { ElectionDefinition, LeaderRequest, LeaderResponse, type LeaderKey } from '@quorate/proto/etcd/election.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { clampedInteger } from '../../lib/integers.js';
@@ -18,11 +18,11 @@ import type { UnaryCalls } from '../call/unary-calls.js';
 import { FLAT } from '../framing/wire-check.js';
 
 export interface ElectionPorts extends LockPorts, StreamPorts {
-  /** What an answer is headed with that speaks of `revision`. */
+  /** Returns a response header for the given revision. */
   readonly header: (revision: number) => Header;
 }
 
-/** Both requests that prove a leadership hold it in their first field. */
+/** Proclaim and Resign requests both hold a nested LeaderKey message in field 1. */
 const leaderTraits = { shape: { 1: FLAT } };
 
 export function serveElections(calls: UnaryCalls, ports: ElectionPorts, limits: KvLimits): void {

@@ -1,4 +1,4 @@
-/** Answers of the coordination service, from the member's words to the wire. */
+/** Converts the member's results to the response messages of the Coordination service. */
 import {
   GrantMode,
   type GrantAcquireResponse,
@@ -38,14 +38,14 @@ export function describeToWire({ header, queues, more, timeMs }: QueuesReply): G
 
 const NO_PAGE = Buffer.alloc(0);
 
-/** pageFrom() reads it. */
+/** Encodes the pagination cursor that follows `last`. `pageFrom` decodes it. */
 export function pageToWire(last: RankedName | undefined): Buffer {
   return last === undefined ? NO_PAGE : Buffer.concat([Buffer.from(`${last.rank} `), bytesFrom(last.name)]);
 }
 
 const WAITS_MAX = 10_000;
 
-/** Each that is told to wait, for each that is told to hold. */
+/** Returns the wait-for edges: one for each pair of a listed waiter and a listed holder of the same name. */
 function waitsIn(queues: readonly QueueReply[]): Pick<GrantDescribeResponse, 'waits' | 'moreWaits'> {
   const waits: GrantWait[] = [];
   for (const { name, granted, waiting } of queues) {

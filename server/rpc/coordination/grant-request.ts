@@ -1,4 +1,4 @@
-/** Requests of the coordination service, from the wire to commands. Throws QuorateError. */
+/** Validates the requests of the Coordination service and converts them to commands. Throws QuorateError. */
 import type {
   GrantAcquireRequest,
   GrantAwaitRequest,
@@ -91,7 +91,7 @@ function throwIfRefused(refusal: Refusal | undefined): void {
 
 const orders: readonly (GrantOrder | undefined)[] = [undefined, 'oldest', 'mostAwaited'];
 
-/** Undefined: by name. */
+/** Converts the sort order of a Describe request. Returns undefined for the default order, by name. */
 export function orderFrom(wire: WireOrder): GrantOrder | undefined {
   if (!(wire in orders)) throw new QuorateError('INVALID_GRANT', `order ${wire}`);
   return orders[wire];
@@ -99,11 +99,11 @@ export function orderFrom(wire: WireOrder): GrantOrder | undefined {
 
 const PAGE = /^(-?\d{1,16}) (.*)$/s;
 
-/** What pageToWire() has made, as a client brings it back. */
+/** Decodes a pagination cursor made by `pageToWire`. Returns undefined for an empty cursor. */
 export function pageFrom(bytes: Buffer): RankedName | undefined {
   if (bytes.length === 0) return undefined;
   const [, rank, name = ''] = PAGE.exec(byteStringFrom(bytes)) ?? [];
-  if (rank === undefined) throw new QuorateError('INVALID_GRANT', 'a page that no answer has named');
+  if (rank === undefined) throw new QuorateError('INVALID_GRANT', '`after` is not a cursor from an earlier response');
   return { rank: Number(rank), name };
 }
 
@@ -112,7 +112,7 @@ export function changeFrom(change: bigint): number {
   return Number(change);
 }
 
-/** No token is as large as what a number cannot hold. */
+/** Converts a fencing token. Every real token is a positive safe integer. */
 function tokenFrom(token: bigint): number {
   if (token < 1n || token > BigInt(Number.MAX_SAFE_INTEGER)) throw new QuorateError('INVALID_GRANT', `token ${token}`);
   return Number(token);

@@ -1,4 +1,4 @@
-/** v3lockpb.Lock: converts, and passes on to the waiting line. */
+/** etcd's gRPC service v3lockpb.Lock. Converts requests and passes them to the lock's queue of keys. */
 import { LockDefinition } from '@quorate/proto/etcd/lock.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import type { Member } from '../../member/member.js';

@@ -1,6 +1,6 @@
 /**
- * etcd's lock and election services answer what the caller did wrong with the status UNKNOWN, whatever the other services
- * say to the same: their clients know the errors by their texts.
+ * etcd's Lock and Election services report these errors with the gRPC status UNKNOWN, unlike its other services. Their
+ * clients recognize the errors by text.
  */
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { UnaryHandler } from '../call/unary-calls.js';

@@ -1,4 +1,6 @@
-/** How grpc-js calls an address that begins with https: it would give the name of the server as an IP address, which TLS does not allow. */
+/**
+ * TLS credentials for grpc-js clients. The library's own would send an IP address as the SNI name, which TLS forbids.
+ */
 import type { Socket } from 'node:net';
 import { isIP } from 'node:net';
 import { connect, type ConnectionOptions } from 'node:tls';

@@ -1,7 +1,9 @@
 /**
- * A connection within this process: what is written to one end is read from the other, as HTTP/2 sessions of Node.js need it. Such a
- * session reads nothing while a write of its own waits, so two of them would wait for each other: no write waits for the reader, and
- * their windows bound what is on its way. And nothing arrives before the writer is done: Node.js would end the process.
+ * An in-memory connection for two Node.js HTTP/2 sessions in one process.
+ *
+ * Writes complete without waiting for the reader. A session does not read while its own write is pending, so waiting
+ * would deadlock; HTTP/2 flow control bounds the buffered data instead. Data is delivered asynchronously, because
+ * Node.js crashes if a session receives data during its own write.
  */
 import { Duplex } from 'node:stream';
 
@@ -9,7 +11,7 @@ class End extends Duplex {
   other: End | undefined;
 
   override _read(): void {
-    // The other end pushes.
+    // Nothing to do: the other end pushes data as it is written.
   }
 
   override _write(bytes: Buffer, _encoding: string, written: () => void): void {

@@ -1,6 +1,6 @@
 /**
- * What is asked seldom, and what does not speak gRPC: each such request goes on to an HTTP/2 server of Node.js in this process, over a
- * connection that never leaves it.
+ * Forwards the requests that the built-in server does not handle (compressed calls, reflection, plain HTTP/2) to the
+ * Node.js HTTP/2 server inside grpc-js, over an in-memory connection.
  */
 import {
   type ClientHttp2Session,
@@ -27,10 +27,10 @@ const SESSION_RESETS_MAX = 500;
 export class Relay {
   readonly #serve: (connection: Duplex) => void;
   readonly #sessions = new Set<InnerSession>();
-  /** Takes new requests. The other sessions only finish the requests that they have. */
+  /** The session for new requests. The other sessions only finish the requests that they already have. */
   #current: InnerSession | undefined;
 
-  /** `serve`: has the server take a connection. */
+  /** `serve` hands the server end of a new in-memory connection to grpc-js. */
   constructor(serve: (connection: Duplex) => void) {
     this.#serve = serve;
   }
@@ -69,10 +69,10 @@ class InnerSession {
   #isRetired = false;
 
   constructor(connection: Duplex, onClose: () => void) {
-    // As for grpc-js: what many callers send at once is bounded elsewhere.
+    // No session memory limit, as in grpc-js. The request limiter bounds what clients can send at once.
     const maxSessionMemory = Number.MAX_SAFE_INTEGER;
     this.#session = connect('http://localhost', { createConnection: () => connection, maxSessionMemory });
-    // Each request learns of it by itself.
+    // Each request receives its own error event.
     this.#session.on('error', () => undefined);
     this.#session.once('close', onClose);
   }
@@ -111,7 +111,7 @@ class RelayedStream implements DataReader {
   readonly #stream: Http2Stream;
   readonly #request: ClientHttp2Stream;
   readonly #cancellation: AbortController;
-  /** Undefined if a truncated body can be recognized by its length. */
+  /** Used to wait one round trip before ending the request. Undefined if a truncated body shows in its length. */
   readonly #roundTrips: RoundTrips | undefined;
   #pendingEnd: Timer | undefined;
   #hasBody = false;
@@ -130,11 +130,11 @@ class RelayedStream implements DataReader {
     request.on('trailers', (trailers) => {
       this.#trailers = trailers;
     });
-    // Before the response: that the caller may go on, or what it will need.
+    // Forward informational (1xx) responses, such as 100 Continue.
     request.on('headers', (headers) => stream.respond(encodeHeaders(headers)));
     request.on('response', (headers, flags) => {
       stream.respond(encodeHeaders(headers), (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0);
-      // Not before: data would overtake the headers.
+      // Listen only after the headers are forwarded, so that data cannot overtake them.
       request.on('data', (bytes: Buffer) => {
         if (!stream.write(bytes)) request.pause();
       });
@@ -147,7 +147,7 @@ class RelayedStream implements DataReader {
     request.on('drain', () => stream.resume());
     request.on('error', () => undefined);
     request.on('close', () => {
-      // Else the end of the answer may still wait for the caller.
+      // If the response has ended, do not reset: its last bytes may still be queued for the client.
       if (!request.readableEnded) stream.reset(request.rstCode);
     });
   }

@@ -1,6 +1,6 @@
 /**
- * The calling end of a direct stream, on a connection of its own: what members say to each other all the time. Speaks gRPC on
- * the wire without grpc-js, whose layers cost a member that is woken for a single message more than the message does.
+ * An outgoing gRPC stream on a dedicated connection of our own HTTP/2 client, used for Raft traffic between peers. It
+ * avoids grpc-js, whose overhead per message exceeds the cost of handling a typical message.
  */
 import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls, type ConnectionOptions } from 'node:tls';
@@ -15,25 +15,28 @@ import { bytesOf, fill, FRAME_HEADER_BYTES, writeFramed, writeFrameHeader } from
 import { MessageSplitter } from '../framing/message-splitter.js';
 
 export interface DialOptions {
-  /** http://host:port or https://host:port. */
+  /** The peer's URL: `http://host:port` or `https://host:port`. */
   readonly url: string;
-  /** For the latter. */
+  /** The TLS options for an `https` URL. */
   readonly tls?: ConnectionOptions | undefined;
-  /** /package.Service/Method. */
+  /** The gRPC method path: `/package.Service/Method`. */
   readonly path: string;
   readonly receiveBytesMax: number;
   readonly clock: Clock;
-  /** How often the other end is asked for a sign of life, and how long it has for that. */
+  /** The interval between pings, and the time that the peer has to acknowledge each one. */
   readonly keepaliveMs: number;
 }
 
 export interface DialHandler {
   message(bytes: Buffer): void;
-  /** The stream takes more, after a write that said it did not. */
+  /** The stream accepts writes again after `write` returned false. */
   drained(): void;
-  /** A ping was answered, which no data and no disk delays on a connection with little to say. */
+  /** Reports a ping's round-trip time. On a connection with little traffic, it is not affected by queues or disks. */
   answered?(roundTripMs: number): void;
-  /** Once, and the last thing; not after `close`. `isRefusal`: trying again helps only once somebody has changed something. */
+  /**
+   * Called once when the stream ends, but not after `close`. `isRefusal` is true for a TLS or authentication failure,
+   * which retries cannot fix until the configuration changes.
+   */
   ended(reason: string, isRefusal: boolean): void;
 }
 
@@ -47,7 +50,7 @@ export class DialledStream implements ResponseReader {
   #isTurnedAway = false;
   #keepalive: Timer;
   #isOver = false;
-  /** When the other end was asked for a sign of life; undefined: it owes none. */
+  /** When the outstanding ping was sent, or undefined if there is none. */
   #askedAt: number | undefined;
 
   constructor(options: DialOptions, handler: DialHandler) {
@@ -59,7 +62,7 @@ export class DialledStream implements ResponseReader {
     this.#connection = new ClientConnection(this.#socket, this);
     this.#socket.setNoDelay();
     this.#socket.on('data', (chunk: Buffer) => this.#read(chunk));
-    // An answer to a ping may wait behind data, which a slow line takes its time for.
+    // A drained socket also proves that the peer is alive. On a slow link, the ping may be queued behind data.
     this.#socket.on('drain', () => this.#heard());
     this.#socket.on('error', (error: Error) => this.#fail(error));
     this.#socket.on('close', () => this.closed());
@@ -76,7 +79,7 @@ export class DialledStream implements ResponseReader {
     this.#keepalive = this.#lookLater();
   }
 
-  /** One message, in pieces. False: it wants no more before `drained`. */
+  /** Sends the pieces as one message. Returns false if the caller should wait for `drained`. */
   write(...message: readonly Buffer[]): boolean {
     if (this.#isOver) return true;
     const length = bytesOf(message);
@@ -87,16 +90,16 @@ export class DialledStream implements ResponseReader {
     return true;
   }
 
-  /** From here, and without a word. Safe to call again. */
+  /** Closes the connection without calling the handler. Idempotent. */
   close(): void {
     this.#isOver = true;
     this.#keepalive.cancel();
     this.#socket.destroy();
-    // What came with the last word, or waits to leave, is of no interest.
+    // Discard any unread or unsent data.
     this.#connection.stream.close();
   }
 
-  // What the connection tells
+  // ResponseReader: called by the HTTP/2 connection
 
   headers(said: RequestHeaders): void {
     const { 'grpc-message': message, 'grpc-status': code } = said;
@@ -148,7 +151,7 @@ export class DialledStream implements ResponseReader {
   #lookLater(): Timer {
     const { clock, keepaliveMs } = this.#options;
     return clock.setTimer(() => {
-      // While it is still connecting, whoever dialled keeps the time.
+      // No pings while connecting: the owner of this stream enforces the connect timeout.
       if (!this.#connection.hasBegun) {
         this.#keepalive = this.#lookLater();
         return;
@@ -157,9 +160,9 @@ export class DialledStream implements ResponseReader {
       this.#askedAt = askedAt;
       this.#connection.ping();
       this.#keepalive = clock.setTimer(() => {
-        // Where this process stood still meanwhile, the answer is there and was not read yet.
+        // Let pending I/O run first. If this process was paused, the acknowledgment may already be in the socket.
         clock.defer(() => {
-          if (this.#askedAt === askedAt) this.#end('no sign of life');
+          if (this.#askedAt === askedAt) this.#end('keepalive timed out');
         });
       }, keepaliveMs);
     }, keepaliveMs);
@@ -175,12 +178,12 @@ export class DialledStream implements ResponseReader {
 
 function dialSecurely(endpoint: EndpointUrl, tls: ConnectionOptions | undefined): Socket {
   const { host, port } = endpoint;
-  // TLS names no IP addresses.
+  // SNI does not allow IP addresses.
   const name = isIP(host) === 0 ? { servername: host } : {};
   return connectTls({ host, port, ...name, ...tls, ALPNProtocols: ['h2'] });
 }
 
-/** Whoever answers at that address may say anything. */
+/** Decodes a `grpc-message` header. Returns it unchanged if the remote server sent an invalid percent-encoding. */
 function textFrom(encoded: string): string {
   try {
     return decodeURI(encoded);

@@ -31,7 +31,7 @@ export class Http2MessageStream implements MessageStream, DataReader {
   readonly #deadline: Timer | undefined;
   /** Messages from the current DATA frame that the service has not received yet because it paused the stream. */
   readonly #pending: Buffer[] = [];
-  /** Undefined until `serve` has returned, and again once the reader has been told that the stream closed. */
+  /** Undefined until `serve` has returned, and again after the reader's `closed` was called. */
   #reader: StreamReader | undefined;
   #isPaused = false;
   #isDelivering = false;

@@ -1,4 +1,4 @@
-/** One unary call on a stream of HTTP/2: reads its one message, and writes the answer with its status. */
+/** Implements UnaryCall on a stream of the built-in HTTP/2 server. */
 import { status } from '@grpc/grpc-js';
 import type { Credentials } from '../../member/auth/auth-member.js';
 import type { Http2Stream, DataReader } from '../http2/stream.js';
@@ -17,13 +17,13 @@ export interface UnaryStreamOptions {
   readonly requiresLeader: boolean;
   readonly receiveBytesMax: number;
   readonly room: RequestRoom;
-  /** Called once the client has said all that it wants to say, if that is one message. */
+  /** Called when the client has ended the request, if the request is exactly one message. */
   readonly serve: ServeUnary;
 }
 
 const NOT_ONE_MESSAGE: GrpcStatus = {
   code: status.INTERNAL,
-  details: 'a request is one message that is not compressed, and nothing else',
+  details: 'a unary request must be exactly one uncompressed message',
 };
 const NOTHING = Buffer.alloc(0);
 
@@ -47,7 +47,7 @@ export class UnaryStream implements UnaryCall, DataReader {
     this.#received = new OneMessage(options.receiveBytesMax);
   }
 
-  // What the stream tells
+  // DataReader: called by the HTTP/2 stream
 
   data(bytes: Buffer): void {
     const { receiveBytesMax, room } = this.#options;
@@ -79,7 +79,7 @@ export class UnaryStream implements UnaryCall, DataReader {
   }
 
   drained(): void {
-    // There is one answer, and all of it was written.
+    // The response is written in one piece, so there is no backpressure to handle.
   }
 
   closed(): void {
@@ -87,7 +87,7 @@ export class UnaryStream implements UnaryCall, DataReader {
     for (const listener of this.#onClosed ?? []) listener();
   }
 
-  // What the service sees
+  // UnaryCall: used by the service
 
   get isClosed(): boolean {
     return this.#stream.isClosed;

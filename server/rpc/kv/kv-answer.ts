@@ -1,4 +1,4 @@
-/** Answers of the KV service, from the member's words to the wire. */
+/** Converts the member's results to the response messages of the KV service. */
 import type {
   DeleteRangeResponse,
   PutResponse,
@@ -12,7 +12,7 @@ import { bytesFrom } from '../../lib/bytes.js';
 import type { DeleteRangeReply, Header, PutReply, RangeReply, TxnReply, TxnOpReply } from '../../member/member.js';
 import type { KeyValue } from '../../state/model/result.js';
 
-/** The header of a nested transaction's answer: present, and empty. */
+/** The response header of a nested transaction, which is present but all zero. */
 const emptyHeader: ResponseHeader = { clusterId: 0n, memberId: 0n, revision: 0n, raftTerm: 0n };
 
 export function headerToWire(header: Header): ResponseHeader {
@@ -24,7 +24,7 @@ export function headerToWire(header: Header): ResponseHeader {
   };
 }
 
-/** The header of an op inside a transaction's answer shows its revision and nothing else. */
+/** Returns the response header of an operation inside a transaction. It holds only the revision. */
 export function opHeader(revision: number): ResponseHeader {
   return { ...emptyHeader, revision: BigInt(revision) };
 }

@@ -1,7 +1,6 @@
 /**
- * Requests of the KV service, from the wire to commands. Converting and checking are one pass, because a request with
- * two faults must be refused for the one that etcd finds first. Throws QuorateError; whatever is returned may enter
- * the log.
+ * Validates the requests of the KV service and converts them to commands that are safe to propose. Both happen in one
+ * pass, so that a request with two faults fails with the error that etcd finds first. Throws QuorateError.
  */
 import type {
   CompactionRequest,
@@ -103,7 +102,9 @@ export function compactFrom(request: CompactionRequest): CompactCommand {
   return command;
 }
 
-/** `opsMax` holds for each list; a nested txn gets what the longest list of its parent leaves. */
+/**
+ * Converts a transaction. `opsMax` limits each list; a nested transaction gets what its parent's longest list leaves.
+ */
 export function txnFrom(request: TxnRequest, opsMax: number): TxnCommand {
   const command = txnAt(request, opsMax, 1);
   throwIfRefused(checkTxn(command, opsMax));
@@ -140,7 +141,7 @@ function opFrom({ request }: RequestOp, opsMax: number, depth: number): TxnOp {
         token: clampedInteger(request.value.token),
       };
     case undefined:
-      // An op without a request, or of a kind that this release does not know. The code is etcd's.
+      // The operation is empty or of a kind that this release does not know. etcd uses this error code for it.
       throw new QuorateError('KEY_NOT_FOUND', 'an operation of the transaction holds no known request');
   }
 }
@@ -153,7 +154,7 @@ function compareFrom(request: WireCompare): Compare {
   return { ...common, ...operandOf(request) };
 }
 
-/** An operand that is absent, or belongs to another target, counts as zero or empty: etcd's rule. */
+/** Returns the target and operand of a compare. As in etcd, a missing or mismatched operand counts as zero or empty. */
 function operandOf({ target, targetUnion: given }: WireCompare) {
   switch (target) {
     case 0:

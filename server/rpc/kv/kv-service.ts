@@ -1,7 +1,4 @@
-/**
- * etcdserverpb.KV: what a member answers to ranges, puts, deletes, transactions and compactions. Checks and converts,
- * asks the member, converts back; decides nothing about keys and values.
- */
+/** The gRPC service etcdserverpb.KV. Validates and converts requests, calls the member, and converts the results. */
 import {
   KVDefinition,
   type PutRequest,
@@ -30,9 +27,9 @@ import { readPut } from './put-reader.js';
 import type { CallContext, UnaryCalls, UnaryHandler } from '../call/unary-calls.js';
 
 export interface KvLimits {
-  /** Of a request that writes, as it stands on the wire. */
+  /** The maximum encoded size of a write request. */
   readonly maxRequestBytes: number;
-  /** In each list of a transaction. */
+  /** The maximum number of compares, or of operations in one branch, in a transaction. */
   readonly maxTxnOps: number;
 }
 
@@ -70,7 +67,7 @@ export function serveKv(calls: UnaryCalls, member: Member, limits: KvLimits): vo
     const answer = await member.txn(command, context.options);
     const bytes = bytesOfOps(answer.results);
     if (!(isRead ? needsSlices(bytes) : needsSlicesOfWrite(bytes))) return txnToWire(answer);
-    // A write has happened by now: to refuse it would be a lie.
+    // Reserve only for reads. A write has already been applied, so it must not fail with TOO_MANY_REQUESTS now.
     if (isRead) context.reserve(bytes);
     return encodeLargeTxn(answer, context);
   };
@@ -83,7 +80,7 @@ export function serveKv(calls: UnaryCalls, member: Member, limits: KvLimits): vo
   });
 }
 
-/** What goes into the log has a limit; a read, which does not, is bounded by what gRPC receives at all. */
+/** Throws REQUEST_TOO_LARGE for an oversized write. Reads do not enter the log, so only the transport limits them. */
 export function assertFits({ requestBytes }: Pick<CallContext, 'requestBytes'>, { maxRequestBytes }: KvLimits): void {
   if (requestBytes <= maxRequestBytes) return;
   throw new QuorateError('REQUEST_TOO_LARGE', `${requestBytes} bytes, at most ${maxRequestBytes}`);

@@ -1,4 +1,4 @@
-/** Where requests of the KV service hold messages inside messages, by field number: see etcd/kv.proto. */
+/** The fields of a TxnRequest that hold nested messages, by field number, for the well-formedness check. */
 import { FLAT, type MessageShape } from '../framing/wire-check.js';
 
 interface RecursiveShape extends MessageShape {

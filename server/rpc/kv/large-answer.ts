@@ -1,7 +1,6 @@
 /**
- * Answers that take long to encode are encoded in slices, between which the event loop runs: heartbeats do not wait
- * for somebody's range over everything. Rests on two facts of protobuf: fields may stand in any order, and the
- * entries of a repeated field may be written one by one.
+ * Encodes large responses in slices and yields to the event loop between them, so that a huge range does not delay
+ * heartbeats. This relies on protobuf allowing fields in any order and repeated fields to be written entry by entry.
  */
 import { DeleteRangeResponse, RangeResponse, ResponseOp, TxnResponse } from '@quorate/proto/etcd/kv.js';
 import { KeyValue as WireKeyValue } from '@quorate/proto/etcd/mvcc.js';
@@ -13,14 +12,14 @@ import { answerBytesMax } from '../call/request-limiter.js';
 import { nextTurn } from '../call/time-slices.js';
 import { deleteRangeToWire, headerToWire, keyValueToWire, opHeader, opToWire, rangeToWire } from './kv-answer.js';
 
-/** What is encoded in one go, which takes about half a millisecond. */
+/** The bytes encoded in one slice, which takes about half a millisecond. */
 const sliceBytes = 256 * 1024;
-/** What is copied in one go, into memory that is new: as long. */
+/** The bytes copied into a new buffer in one slice, which also takes about half a millisecond. */
 const copiedBytes = 1024 * 1024;
-/** Tags, lengths and numbers of one key-value, at most. */
+/** An upper bound for the tags, lengths and integers of one encoded KeyValue. */
 const keyValueOverheadBytes = 72;
 
-/** The field numbers and wire type 2 (length-delimited), as they stand on the wire. */
+/** Protobuf tags: the field number and wire type 2 (length-delimited). */
 const tags = {
   rangeKvs: (2 << 3) | 2,
   deletedKvs: (3 << 3) | 2,
@@ -30,12 +29,12 @@ const tags = {
   opTxn: (4 << 3) | 2,
 } as const;
 
-/** Whoever waits for an answer. */
+/** The recipient of a response. Encoding stops once `isGone` is true. */
 export interface Reader {
   readonly isGone: boolean;
 }
 
-/** As all of them, rejects with CANCELED once the reader has gone. */
+/** Encodes a range response in slices. Like the other encoders here, it rejects with CANCELED if the client leaves. */
 export async function encodeLargeRange(answer: RangeReply, reader: Reader): Promise<Buffer> {
   const pieces = new Pieces(reader);
   pieces.add(encodeMessage(RangeResponse, rangeToWire({ ...answer, kvs: [] })));
@@ -99,7 +98,7 @@ async function addKeyValues(pieces: Pieces, tag: number, kvs: readonly KeyValue[
   }
 }
 
-/** About what they take when encoded. */
+/** Estimates the encoded size of these key-value pairs. */
 export function bytesOf(kvs: readonly KeyValue[]): number {
   let bytes = kvs.length * keyValueOverheadBytes;
   for (const kv of kvs) bytes += kv.key.length + kv.value.length;
@@ -117,15 +116,18 @@ export function bytesOfOps(results: readonly TxnOpReply[]): number {
   return bytes;
 }
 
-/** Of an answer with so much in it. Throws RESPONSE_TOO_LARGE. */
+/** Returns whether a response of this size must be encoded in slices. Throws RESPONSE_TOO_LARGE over the limit. */
 export function needsSlices(bytes: number): boolean {
   if (bytes > answerBytesMax) throw new QuorateError('RESPONSE_TOO_LARGE', tooLarge(bytes));
   return bytes > sliceBytes;
 }
 
-/** Of the answer to a write, which has happened by now: clients of etcd would take a refusal for the contrary. Throws OUTCOME_UNKNOWN. */
+/**
+ * Like `needsSlices`, for the response to a write. It throws OUTCOME_UNKNOWN over the limit, because the write has been
+ * applied and etcd clients would take any definite error to mean that it was not.
+ */
 export function needsSlicesOfWrite(bytes: number): boolean {
-  if (bytes > answerBytesMax) throw new QuorateError('OUTCOME_UNKNOWN', `done, but the answer has ${tooLarge(bytes)}`);
+  if (bytes > answerBytesMax) throw new QuorateError('OUTCOME_UNKNOWN', `the write was applied, but its response has ${tooLarge(bytes)}`);
   return bytes > sliceBytes;
 }
 
@@ -133,7 +135,7 @@ function tooLarge(bytes: number): string {
   return `about ${bytes} bytes, at most ${answerBytesMax}: use a limit`;
 }
 
-/** Encoded bytes that were not copied together yet. */
+/** A list of encoded buffers that are concatenated only at the end. */
 class Pieces {
   readonly #buffers: Buffer[] = [];
   readonly #reader: Reader;
@@ -143,7 +145,7 @@ class Pieces {
     this.#reader = reader;
   }
 
-  /** Throws CANCELED where nobody waits for the rest. */
+  /** Yields to the event loop. Throws CANCELED if the client has left. */
   async nextTurn(): Promise<void> {
     await nextTurn();
     if (this.#reader.isGone) throw new QuorateError('CANCELED');
@@ -154,7 +156,7 @@ class Pieces {
     this.#length += bytes.length;
   }
 
-  /** A length-delimited field that holds `content`. */
+  /** Appends a length-delimited field that holds `content`. */
   addField(tag: number, content: Pieces): this {
     this.add(encodeWith((to) => to.uint32(tag).uint32(content.#length)));
     for (const buffer of content.#buffers) this.add(buffer);

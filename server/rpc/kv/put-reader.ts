@@ -1,6 +1,6 @@
 /**
- * Puts as nearly all clients write them, read by hand: what comes by far the most. What the generated code makes of the same bytes is the
- * measure, and the way for all others.
+ * A hand-written fast decoder for PutRequest, the most frequent message. It handles the encoding that nearly all
+ * clients produce and must agree with the generated decoder, which handles every other encoding.
  */
 import type { PutRequest } from '@quorate/proto/etcd/kv.js';
 import { WireReader } from '../../lib/wire-reader.js';
@@ -15,7 +15,9 @@ export const putTag = {
 } as const;
 const NOTHING = Buffer.alloc(0);
 
-/** Key and value are views. Undefined: its fields stand in another order, or there is something else. */
+/**
+ * Decodes a put; key and value are views of `bytes`. Returns undefined if fields are reordered, repeated or unknown.
+ */
 export function readPut(bytes: Buffer): PutRequest | undefined {
   const reader = new WireReader(bytes);
   const request = {

@@ -1,7 +1,7 @@
 /**
- * One stream of renewals: an answer for each request, in their order. It reads no further while too many wait for their
- * answer, or while the client does not take the answers: what a stream can make this member hold is bounded. Answers that
- * come together, as those to requests of one moment do, are written together.
+ * Serves one LeaseKeepAlive stream: one response per request, in request order. Reading pauses while too many renewals
+ * are pending, which also happens when the client does not read, so the memory per stream is bounded. Responses that
+ * are ready together are written together.
  */
 import { soon } from '../../lib/soon.js';
 import type { LeaseKeepAliveReply, LeaseMember } from '../../member/lease-member.js';
@@ -17,7 +17,7 @@ export const renewalsPerStreamMax = 1_024;
 interface Renewal {
   readonly bytes: number;
   answer: LeaseKeepAliveReply | undefined;
-  /** Then there is no answer. */
+  /** Set instead of the result if the renewal failed. */
   error: unknown;
 }
 
@@ -25,7 +25,7 @@ export interface KeepAliveParts {
   readonly leases: Pick<LeaseMember, 'keepAlive'>;
   readonly caller: Caller;
   readonly gate: RequestGate;
-  /** The stream ends: it was answered, broken, or refused by `status`. Called once. */
+  /** Called once when the stream ends. `status` is set if the member ended it with an error. */
   readonly ended: (status: WireStatus | undefined) => void;
 }
 
@@ -33,7 +33,7 @@ export class KeepAliveStream implements StreamReader {
   readonly #stream: MessageStream;
   readonly #parts: KeepAliveParts;
   readonly #answers = new RenewalAnswers();
-  /** In the order of the requests. */
+  /** Renewals whose response has not been written, in request order. */
   readonly #waiting: Renewal[] = [];
   #isFlushing = false;
   #isHalfClosed = false;
@@ -59,7 +59,7 @@ export class KeepAliveStream implements StreamReader {
     this.#over(undefined);
   }
 
-  /** Ends the stream with an error, whatever waits. */
+  /** Ends the stream with an error and drops the pending renewals. */
   refuse(error: unknown): void {
     if (this.#isOver) return;
     const status = wireStatusOf(error);
@@ -94,7 +94,7 @@ export class KeepAliveStream implements StreamReader {
     }
   }
 
-  /** Answers of one moment are known one after the other, each in a microtask: this comes after the last of them. */
+  /** Renewals that complete together resolve in consecutive microtasks. This flushes once, after the last of them. */
   #flushSoon(): void {
     if (this.#isFlushing) return;
     this.#isFlushing = true;

@@ -1,4 +1,4 @@
-/** etcdserverpb.Lease. Converts and passes on; what time is left of a lease is the leader's business. */
+/** The gRPC service etcdserverpb.Lease. Converts requests and passes them to the member; the leader tracks expiry. */
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { bytesFrom } from '../../lib/bytes.js';
 import type { LeaseMember } from '../../member/lease-member.js';
@@ -52,7 +52,7 @@ function serveKeepAlive(leases: LeaseMember, { streams, gate, ends, logger }: Le
       ended: (status) => {
         unsubscribe();
         if (status?.isUnforeseen === true)
-          logger.error('a request failed for no foreseen reason', { method: leaseKeepAlive.name });
+          logger.error('request failed with an unexpected error', { method: leaseKeepAlive.name });
       },
     });
     unsubscribe = ends.attend(stream, (error) => keepAlive.refuse(error));

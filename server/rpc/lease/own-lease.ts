@@ -1,4 +1,4 @@
-/** Callers of the lock and election services may leave the lease to the server. */
+/** Grants a lease on the client's behalf when a Lock or Election request does not name one. */
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { RequestOptions } from '../../member/member.js';
 import { callerIn } from '../../member/concurrency/key-queue.js';
@@ -11,10 +11,10 @@ export interface OwnLeases {
   revoke(id: bigint, options?: RequestOptions): Promise<unknown>;
 }
 
-/** As in etcd. Nobody keeps it alive but the caller, who can read its id off the key. */
+/** The TTL of such a lease, as in etcd. The server does not renew it; the client can read its ID from the key. */
 const ownLeaseSeconds = 60n;
 
-/** Runs `work` under `lease`, or under one of its own if that is 0n, which does not outlive a failure. */
+/** Runs `work` with `lease`. If `lease` is 0n, grants a new lease first, and revokes it if `work` fails. */
 export async function withLease<T>(
   leases: OwnLeases,
   lease: bigint,
@@ -28,7 +28,7 @@ export async function withLease<T>(
     return await work(id);
   } catch (error) {
     leases.revoke(id, caller).catch((failure: unknown) => {
-      // It ends by itself then.
+      // If the revoke fails, the lease expires by itself.
       if (!(failure instanceof QuorateError)) throw failure;
     });
     throw error;

@@ -1,6 +1,6 @@
 /**
- * Renewals on the wire, by hand: a client with many leases sends hundreds of them at once. What is written here is what
- * the generated code would write; a request that it would have written differently is left to the generated code.
+ * A hand-written fast codec for keepalive messages, because a client with many leases sends hundreds at once. The
+ * output equals that of the generated code, which also decodes any request in an unusual encoding.
  */
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { WireReader } from '../../lib/wire-reader.js';
@@ -16,10 +16,10 @@ const REQUEST_ID_TAG = 1 << 3;
 /** LeaseKeepAliveResponse.ID and TTL: fields 2 and 3, varints. */
 const ID_TAG = 2 << 3;
 const TTL_TAG = 3 << 3;
-/** The two of them, with their tags. */
+/** The maximum size of the ID and TTL fields together, including their tags. */
 const NUMBERS_BYTES_MAX = 22;
 
-/** The lease that it names. Throws MalformedMessage. */
+/** Returns the lease ID in a LeaseKeepAliveRequest. Throws MalformedMessage. */
 export function decodeRenewal(bytes: Buffer): bigint {
   const reader = new WireReader(bytes);
   if (reader.has(REQUEST_ID_TAG)) {
@@ -29,7 +29,7 @@ export function decodeRenewal(bytes: Buffer): bigint {
   return decodeMessage(LeaseKeepAliveRequest, bytes).ID;
 }
 
-/** The header of answers is nearly always the same: it is encoded once then, and a part of all of them. */
+/** Encodes keepalive responses. The header rarely changes, so it is encoded once and shared between responses. */
 export class RenewalAnswers {
   readonly #writer = new WireWriter();
   #header: Header | undefined;
@@ -52,7 +52,7 @@ export class RenewalAnswers {
   #fieldOf(header: Header): Buffer {
     const known = this.#header;
     if (known?.revision !== header.revision || known.raftTerm !== header.raftTerm) {
-      // The ids in it are those of this member, always.
+      // The cluster ID and member ID never change, so they need no comparison.
       this.#header = header;
       this.#headerField = encodeMessage(LeaseKeepAliveResponse, { header: headerToWire(header), ID: 0n, TTL: 0n });
     }

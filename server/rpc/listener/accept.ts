@@ -1,6 +1,7 @@
 /**
- * A connection until the first word of HTTP is said on it: the TLS handshake where the address asks for one, whether the caller is let
- * in, which version of HTTP it speaks, and how long all that may take. Whoever is turned away is told why, and so is the log.
+ * Handles a new connection until its first HTTP bytes: the TLS handshake, the client certificate check, the choice
+ * between HTTP/1.1 and HTTP/2, and a timeout for all of it. The reason for a rejection is logged and sent to the
+ * client.
  */
 import type { Socket } from 'node:net';
 import { createServer, type Server as TlsServer, TLSSocket } from 'node:tls';
@@ -12,40 +13,43 @@ import { handshakeProblem } from '../../tls/handshake-problems.js';
 import { useCertificates } from '../../tls/secure-server.js';
 import { turnAway } from './reject.js';
 
-/** From the connection to the first word, the handshake included. */
+/** The time allowed from accepting a connection to its first HTTP bytes, including the TLS handshake. */
 export const arrivalMs = 10_000;
-/** Callers that are on their way to it: as many as a member can shake hands with in that time. */
+/** Maximum connections that have not sent HTTP bytes yet: about as many handshakes as a member completes in 10 s. */
 const ARRIVING_MAX = 4_096;
-/** The log names an address and what is wrong with its callers this often at most. */
+/** Minimum time between two warnings about the same host and reason. */
 const LOG_INTERVAL_MS = 60_000;
-/** Each record of a handshake begins with it, and neither version of HTTP does. */
+/** The first byte of a TLS handshake record. Neither HTTP/1.1 nor HTTP/2 starts with it. */
 const HANDSHAKE_RECORD = 22;
-/** HTTP/2 begins with it, and no request of HTTP/1.1 does. */
+/** The start of the HTTP/2 connection preface. No HTTP/1.1 request starts with it. */
 const HTTP2_BEGIN = Buffer.from('PRI ');
-/** HTTP/1.1 has no pings of its own: the system finds out that a caller is gone. */
+/** The TCP keepalive delay for HTTP/1.1 connections, which have no pings to detect a dead client. */
 const SILENCE_MS = 30_000;
-/** Programs in Node.js say no more than that. */
-const HUNG_UP = 'the caller hung up instead of speaking: it may not accept the certificate of this member';
+/**
+ * Logged when a client leaves mid-handshake. Node.js clients do so, without a TLS alert, if they reject our
+ * certificate.
+ */
+const HUNG_UP = 'the client disconnected before its first request: it may not accept the certificate of this member';
 
 export interface ReceptionParts {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Undefined: no address asks for TLS. */
+  /** The TLS certificates, or undefined if no address uses TLS. */
   readonly certificates: Certificates | undefined;
-  /** The first bytes wait in the socket. */
+  /** Receives each accepted HTTP/2 connection. Its first bytes are still unread in the socket. */
   readonly onReady: (socket: Socket) => void;
-  /** The same for callers that do not speak HTTP/2. Default: they are treated as if they did. */
+  /** Receives each accepted HTTP/1.1 connection. Default: such connections also go to `onReady`. */
   readonly onHttp1?: ((socket: Socket) => void) | undefined;
 }
 
 interface Arrival {
   readonly socket: Socket;
-  /** host:port of the caller. */
+  /** The client's `host:port`. */
   readonly caller: string;
   hasSpoken: boolean;
-  /** Why it is not let in, once that is known. */
+  /** The reason for rejecting the connection, once one is known. */
   refusal: string | undefined;
-  /** It has arrived, or will not. */
+  /** Cancels the timeout and stops tracking the connection, whether it was accepted or not. */
   over(): void;
 }
 
@@ -53,7 +57,7 @@ export class Reception {
   readonly #parts: ReceptionParts;
   readonly #log: LogThrottle;
   readonly #tls: TlsServer | undefined;
-  /** By `keyOf`, the oldest first: a socket of TLS does not tell on which one it stands. */
+  /** Pending connections, oldest first. Keyed by `keyOf` because a TLS socket does not expose its TCP socket. */
   readonly #arriving = new Map<string, Arrival>();
 
   constructor(parts: ReceptionParts) {
@@ -64,7 +68,7 @@ export class Reception {
 
   receive(socket: Socket, isSecure: boolean): void {
     if (this.#arriving.size >= ARRIVING_MAX && !this.#makeRoom()) {
-      this.#say(callerOf(socket), `${ARRIVING_MAX} other callers have not spoken yet`);
+      this.#say(callerOf(socket), `${ARRIVING_MAX} other connections are still in their handshake`);
       socket.destroy();
       return;
     }
@@ -73,8 +77,8 @@ export class Reception {
       arrival.hasSpoken = true;
       const speaksTls = bytes[0] === HANDSHAKE_RECORD;
       if (isSecure && speaksTls) this.#tls?.emit('connection', socket);
-      else if (isSecure) this.#refuse(arrival, socket, bytes, 'this port speaks TLS, not plain text: write https://');
-      else if (speaksTls) this.#refuse(arrival, socket, bytes, 'this port speaks plain text, not TLS: write http://');
+      else if (isSecure) this.#refuse(arrival, socket, bytes, 'this port requires TLS: use https://');
+      else if (speaksTls) this.#refuse(arrival, socket, bytes, 'this port does not use TLS: use http://');
       else this.#ready(arrival, socket, bytes);
     });
   }
@@ -101,7 +105,7 @@ export class Reception {
     return arrival;
   }
 
-  /** At the cost of the one that has been silent for longest. */
+  /** Closes the oldest pending connection that has sent nothing. Returns false if there is none. */
   #makeRoom(): boolean {
     for (const arrival of this.#arriving.values()) {
       if (arrival.hasSpoken) continue;
@@ -117,7 +121,7 @@ export class Reception {
     const tls = createServer({
       ALPNProtocols: this.#parts.onHttp1 === undefined ? ['h2'] : ['h2', 'http/1.1'],
       requestCert: certificates.settings.requiresCallerCert,
-      // Whoever is refused here is told why, which Node.js would not do.
+      // We check the certificate ourselves, because Node.js would disconnect without telling the client why.
       rejectUnauthorized: false,
       handshakeTimeout: 2 * arrivalMs,
     });
@@ -171,7 +175,7 @@ export class Reception {
   }
 }
 
-/** Tells them apart as long as they stand. */
+/** Returns a key that is unique among open connections and equal for a TCP socket and its TLS socket. */
 function keyOf(socket: Socket): string {
   return `${callerOf(socket)} ${socket.localPort}`;
 }
@@ -180,12 +184,12 @@ function callerOf({ remoteAddress = '', remotePort = 0 }: Socket): string {
   return `${remoteAddress}:${remotePort}`;
 }
 
-/** As many as it takes to tell what is spoken. They stay in the socket, for whoever reads it next. */
+/** Peeks at enough bytes to identify the protocol. The bytes stay in the socket for the next reader. */
 function onFirstBytes(socket: Socket, use: (bytes: Buffer) => void): void {
   const pieces: Buffer[] = [];
   const look = (): void => {
     const piece = socket.read() as Buffer | null;
-    // The end of what the caller says.
+    // The client closed its side of the connection.
     if (piece === null) return;
     pieces.push(piece);
     const bytes = Buffer.concat(pieces);

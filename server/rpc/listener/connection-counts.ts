@@ -1,11 +1,11 @@
-/** How many connections there are from each address. All clients may share that of a proxy, but some room is left for others. */
+/** Limits the connections per remote address. The limit is high because all clients may share a proxy's address. */
 
 export const connectionsOfOneMax = 15_360;
 
 export class CallerCounts {
   readonly #counts = new Map<string, number>();
 
-  /** False: it has as many as it may have. */
+  /** Counts a new connection. Returns false, without counting it, if the address has reached its limit. */
   add(caller: string): boolean {
     const count = this.#counts.get(caller) ?? 0;
     if (count >= connectionsOfOneMax) return false;

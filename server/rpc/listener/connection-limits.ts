@@ -1,23 +1,24 @@
 /**
- * How many connections a door takes on each address. Each needs a descriptor, and an engine that gets none for its next file ends the member. So a part of
- * those that the system allows stays free.
+ * The maximum number of connections per listen address, derived from the file descriptor limit. Some descriptors are
+ * held back because the member exits if the storage engine cannot open a file.
  */
 import { readFileSync } from 'node:fs';
 
+/** The connection limit of a client listen address when file descriptors are plentiful. */
 const MOST = 16_384;
-/** For the files of the engine, the links to other members, and probes. */
+/** File descriptors reserved for the storage engine, peer connections and probes. */
 const KEPT = 1_024;
-/** Of these, for members on one address. Each needs a few. */
+/** Maximum connections per peer listen address. Each peer needs only a few. */
 const INNER = 256;
 const INNER_SHARE = 1 / 16;
 
-/** `limits`: as Linux tells them of this process. */
+/** Returns the connection limit of a client listen address. `limits` is the content of /proc/self/limits. */
 export function connectionsMaxOf(limits: string): number {
   const descriptors = descriptorsOf(limits);
   return Math.min(MOST, Math.max(descriptors - KEPT, Math.floor(descriptors / 2)));
 }
 
-/** Of a door for members: those of clients stand beside them. */
+/** Returns the connection limit of a peer listen address. These connections use the reserved descriptors. */
 export function innerConnectionsMaxOf(limits: string): number {
   return Math.min(INNER, Math.floor(descriptorsOf(limits) * INNER_SHARE));
 }
@@ -31,11 +32,11 @@ export function innerConnectionsMax(): number {
 }
 
 function descriptorsOf(limits: string): number {
-  // Soft and hard: Node.js raises the one to the other when it starts.
+  // Reads the soft limit, which Node.js raises to the hard limit at startup.
   return Number(/^Max open files\s+(\d+)/m.exec(limits)?.[1] ?? Infinity);
 }
 
-/** Empty where the system does not tell them so. */
+/** Returns the content of /proc/self/limits, or '' on systems that do not have it. */
 function ownLimits(): string {
   try {
     return readFileSync('/proc/self/limits', 'latin1');

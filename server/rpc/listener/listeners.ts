@@ -1,6 +1,6 @@
 /**
- * The sockets of a door: listens on every address, hands each connection over once the caller may speak, bounds how many there are, and
- * can end them all. Knows nothing about what is spoken on them.
+ * The TCP listeners of one port. They bind every address, limit the number of connections, hand each connection over
+ * after its handshake, and can close them all. They do not interpret HTTP or gRPC.
  */
 import { lookup } from 'node:dns/promises';
 import { createServer, type Server, type Socket } from 'node:net';
@@ -14,7 +14,7 @@ import { CallerCounts, connectionsOfOneMax } from './connection-counts.js';
 import { connectionsMax } from './connection-limits.js';
 import { Reception } from './accept.js';
 
-/** An address that cannot be listened on; `cause` is what the system said. */
+/** A listen address could not be bound. `cause` is the system error. */
 export class ListenError extends Error {
   override readonly name = 'ListenError';
 
@@ -23,18 +23,18 @@ export class ListenError extends Error {
   }
 }
 
-/** Refused connections are logged this often at most. */
+/** Minimum time between two warnings about connections dropped for the same limit. */
 const dropLogIntervalMs = 10_000;
 
 export interface ListenersPorts {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** For addresses that begin with https. */
+  /** The TLS certificates for `https` addresses. */
   readonly certificates?: Certificates | undefined;
   readonly onConnection: (socket: Socket) => void;
-  /** See ReceptionParts. */
+  /** Receives each HTTP/1.1 connection. Default: such connections also go to `onConnection`. */
   readonly onHttp1?: ((socket: Socket) => void) | undefined;
-  /** On each address. Default: as many as clients may have. */
+  /** Maximum connections per listen address. Default: the limit for client ports. */
   readonly connectionsMax?: number;
 }
 
@@ -54,7 +54,7 @@ export class Listeners {
     this.#drops = new LogThrottle(clock, dropLogIntervalMs);
   }
 
-  /** Returns the URLs with the ports that were taken. Rejects with ListenError, and then listens nowhere. */
+  /** Binds every URL and returns them with the bound ports. On failure, closes all and rejects with ListenError. */
   async listen(endpoints: readonly EndpointUrl[]): Promise<readonly EndpointUrl[]> {
     const taken: EndpointUrl[] = [];
     for (const endpoint of endpoints) {
@@ -71,7 +71,7 @@ export class Listeners {
     return taken;
   }
 
-  /** No new connections; those that stand stay. */
+  /** Stops accepting connections. Established connections stay open. */
   stopListening(): void {
     for (const server of this.#servers.splice(0)) server.close();
   }
@@ -86,7 +86,7 @@ export class Listeners {
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  /** A name like localhost may have several addresses, and this machine perhaps not all of them. */
+  /** Binds every address that the host name resolves to. One is enough: a machine may lack IPv6 for `localhost`. */
   async #listenOn(endpoint: EndpointUrl): Promise<EndpointUrl> {
     const { host } = endpoint;
     const failures: unknown[] = [];
@@ -99,15 +99,15 @@ export class Listeners {
       }
     }
     if (port === undefined) throw failures[0];
-    if (failures.length > 0) this.#ports.logger.info('listening on a part of the addresses', { host, port, failures });
+    if (failures.length > 0) this.#ports.logger.info('could not bind every address of the host', { host, port, failures });
     return endpointUrl(host, port, schemeOf(endpoint));
   }
 
-  /** Resolves with the port. */
+  /** Binds one IP address and resolves with the bound port. */
   async #bind(host: string, port: number, speaksTls: boolean): Promise<number> {
     const server = createServer((socket) => this.#accept(socket, speaksTls));
     const { connectionsMax: most = connectionsMax() } = this.#ports;
-    // A connection beyond it is closed at once.
+    // Node.js closes connections over this limit at once.
     server.maxConnections = most;
     server.on('drop', () => this.#logDrop({ host, port, connectionsMax: most }));
     const listening = createDeferred<void>();
@@ -115,7 +115,7 @@ export class Listeners {
     server.listen({ host, port }, listening.resolve);
     await listening.promise;
     server.off('error', listening.reject);
-    // Accepting can fail later, when the process runs out of descriptors; the listener itself goes on.
+    // Accepting can fail later, such as when file descriptors run out. The listener keeps running.
     server.on('error', (error) => this.#ports.logger.error('accepting a connection failed', { error }));
     this.#servers.push(server);
     const bound = server.address();
@@ -123,9 +123,9 @@ export class Listeners {
   }
 
   #accept(socket: Socket, speaksTls: boolean): void {
-    // What breaks a connection is the peer's business; without a listener it would end the process.
+    // An unhandled 'error' event, such as a connection reset, would end the process.
     socket.on('error', () => undefined);
-    // Else a small answer waits until the caller's system has confirmed the one before, which takes it 40 ms.
+    // Disable Nagle's algorithm, which would delay a small response by the 40 ms of the client's delayed ACK.
     socket.setNoDelay();
     const { remoteAddress: caller = '' } = socket;
     if (!this.#counts.add(caller)) {

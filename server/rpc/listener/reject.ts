@@ -1,15 +1,17 @@
-/** Tells a caller that is not let in why, in words that it understands, and hangs up. Nothing that it asks is looked at. */
+/**
+ * Rejects a connection with a reason in the client's own protocol (HTTP/1.1, HTTP/2 or gRPC). No request is executed.
+ */
 import { type IncomingHttpHeaders, performServerHandshake, type ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import { status } from '@grpc/grpc-js';
 import type { Clock } from '../../lib/clock.js';
 import { hasGrpcContentType } from '../framing/headers.js';
 
-/** Until then it must have asked something to hear the answer. */
+/** A rejected connection is closed after this long. The client must send a request by then to receive the reason. */
 const HANG_UP_MS = 2_000;
 const PREFACE = 'PRI * HTTP/2';
 
-/** `firstBytes`: what it has said, which is still to be read. */
+/** Responds to every request with `reason`. `firstBytes` are the peeked bytes, still unread in the socket. */
 export function turnAway(socket: Socket, firstBytes: Buffer, reason: string, clock: Clock): void {
   const timer = clock.setTimer(() => socket.destroy(), HANG_UP_MS);
   socket.once('close', () => timer.cancel());
@@ -21,7 +23,7 @@ export function turnAway(socket: Socket, firstBytes: Buffer, reason: string, clo
   session.on('error', () => socket.destroy());
   session.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
     stream.on('error', () => undefined);
-    // To answer a call that was taken back already would throw.
+    // Responding to a stream that is already reset would throw.
     if (stream.closed) return;
     if (!hasGrpcContentType(headers)) {
       stream.respond({ ':status': 403, 'content-type': 'text/plain' });

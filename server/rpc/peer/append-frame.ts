@@ -1,4 +1,4 @@
-/** The frame that carries entries: one append, written and read by hand as the message in it is. */
+/** A hand-written fast codec for the peer frame that carries one Raft append request. */
 import { WireReader } from '../../lib/wire-reader.js';
 import { varintSize, WireWriter } from '../../lib/wire-writer.js';
 import { type AppendRequest, appendSize, readAppend, writeAppend } from '../../node/codec/append-codec.js';
@@ -8,7 +8,7 @@ const MESSAGES_MESSAGE_TAG = 0x0a;
 
 const writer = new WireWriter();
 
-/** In pieces, one after the other: a large entry is not copied for each member that it goes to. */
+/** Returns the frame as consecutive pieces, so that a large entry is not copied for each follower. */
 export function encodeAppendFrame(message: AppendRequest): readonly Buffer[] {
   const size = appendSize(message);
   const messagesSize = 1 + varintSize(size) + size;
@@ -20,7 +20,7 @@ export function encodeAppendFrame(message: AppendRequest): readonly Buffer[] {
   return writer.takePieces();
 }
 
-/** Undefined for every other frame. Entries keep views of `bytes`. */
+/** Decodes a frame that holds exactly one append request, or returns undefined. Entries are views of `bytes`. */
 export function readAppendFrame(bytes: Buffer): AppendRequest | undefined {
   const reader = new WireReader(bytes);
   reader.expect(FRAME_MESSAGES_TAG);

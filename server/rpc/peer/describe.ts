@@ -1,4 +1,4 @@
-/** What a process asks that is about to be a member, before it has an identity to say hello with. */
+/** The peer RPCs Describe and Admit, which a starting process calls before it has a member ID. */
 import { status } from '@grpc/grpc-js';
 import { AdmitReply, AdmitRequest, type Hello, PeerDefinition } from '@quorate/proto/quorate/internal/peer.js';
 import type { EndpointUrl } from '../../lib/endpoint-url.js';
@@ -15,11 +15,11 @@ import { decodeFrame } from './peer-frames.js';
 
 const ADMIT_PATH = methodPath(PeerDefinition, PeerDefinition.methods.admit);
 const TIMEOUT_MS = 2_000;
-/** A change of the members goes through the log. */
+/** Longer than TIMEOUT_MS because a membership change has to be committed to the log. */
 const ADMIT_TIMEOUT_MS = 10_000;
 const NOTHING = Buffer.alloc(0);
 
-/** `describe`: a DescribeReply. */
+/** Registers the Describe RPC. `describe` returns an encoded DescribeReply. */
 export function serveDescription(methods: MethodRegistry, describe: () => Buffer): void {
   methods.unary.set(DESCRIBE_PATH, (call) => call.respond(describe()));
 }
@@ -33,18 +33,18 @@ export function serveAdmission(methods: MethodRegistry, admit: (request: AdmitRe
   });
 }
 
-/** Where a member listens for the others, and the certificates to call it with. */
+/** A member's peer URL, and the certificates for connecting to it. */
 export interface Asked {
   readonly url: string;
   readonly certificates: Certificates | undefined;
 }
 
-/** Rejects when no member answers there. */
+/** Fetches a member's encoded DescribeReply. Rejects if the member does not respond. */
 export function askDescription(asked: Asked): Promise<Buffer> {
   return ask(asked, DESCRIBE_PATH, NOTHING, TIMEOUT_MS);
 }
 
-/** Rejects with what the member says against it. */
+/** Requests that a member add this process to its cluster. Rejects with the member's reason if it refuses. */
 export async function askAdmission(asked: Asked, request: AdmitRequest): Promise<void> {
   await ask(asked, ADMIT_PATH, encodeMessage(AdmitRequest, request), ADMIT_TIMEOUT_MS);
 }
@@ -66,12 +66,15 @@ async function ask({ url, certificates }: Asked, path: string, request: Buffer, 
 
 const NO_MEMBER_YET = { code: status.UNAVAILABLE, details: 'no member yet' };
 
-/** Where a member without data answers, before it is a member. */
+/**
+ * Serves the peer port during bootstrap, while this process has no data and is not a member yet. It always uses
+ * grpc-js.
+ */
 export class DescriptionDoor {
   readonly #server: GrpcJsServer;
   readonly #listeners: Listeners;
 
-  /** `called`: a member wants to speak to this one as to a member of its cluster. It is refused. */
+  /** `onHello` is called when a member opens a Raft stream to this process. The stream is then rejected. */
   constructor(
     describe: () => Buffer,
     parts: Pick<ListenersPorts, 'certificates' | 'clock' | 'logger'>,
@@ -96,7 +99,7 @@ export class DescriptionDoor {
     });
   }
 
-  /** Rejects with ListenError when an address is taken. */
+  /** Rejects with ListenError if an address cannot be bound. */
   async listen(endpoints: readonly EndpointUrl[]): Promise<void> {
     await this.#listeners.listen(endpoints);
   }
@@ -108,7 +111,7 @@ export class DescriptionDoor {
   }
 }
 
-/** Anybody may call. */
+/** Decodes a hello frame. Returns undefined for any other input, since any program can connect to the port. */
 function helloIn(bytes: Buffer): Hello | undefined {
   try {
     const { frame } = decodeFrame(bytes);

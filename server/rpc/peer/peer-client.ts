@@ -1,4 +1,4 @@
-/** A connection of grpc-js to another member, for what is said only now and then. */
+/** A grpc-js client for calls to a peer: snapshots, bootstrap RPCs and, with `--grpc-server=grpc-js`, Raft streams. */
 import {
   type ChannelCredentials,
   Client,
@@ -25,21 +25,21 @@ const PEER_CHANNEL_OPTIONS = {
   'grpc.max_receive_message_length': PEER_MESSAGE_BYTES_MAX,
   'grpc.max_send_message_length': PEER_MESSAGE_BYTES_MAX,
   'grpc.keepalive_time_ms': 2_000,
-  // An answer waits behind the entries or the snapshot on the way, which a slow line takes its time for.
+  // Long because a ping is queued behind the entries or snapshot in transit, which takes a while on a slow link.
   'grpc.keepalive_timeout_ms': 20_000,
   'grpc.keepalive_permit_without_calls': 1,
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.min_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 500,
   'grpc.enable_retries': 0,
-  // Members reach each other directly, whatever proxy for web pages the environment names.
+  // Peers connect directly, even if the environment configures an HTTP proxy.
   'grpc.enable_http_proxy': 0,
 } as const;
 
 /** Deadline for name resolution, the TCP connection, and the TLS and HTTP/2 handshakes together. */
 const PEER_CONNECT_TIMEOUT_MS = 5_000;
 
-/** A client for one call. It fails the call when it cannot connect in time, and `close` destroys its sockets. */
+/** A short-lived client. It fails its calls when it cannot connect in time, and `close` destroys its sockets. */
 class PeerClient extends Client {
   readonly #sockets: AbortController;
   readonly #connectTimer: NodeJS.Timeout;
@@ -74,7 +74,7 @@ class PeerClient extends Client {
   }
 }
 
-/** `url`: where the member listens for the others. */
+/** Returns a client for the member with the peer URL `url`. The caller must close it. */
 export function peerClient(url: string, certificates: Certificates | undefined, onTlsProblem?: OnProblem): Client {
   const endpoint = parseEndpointUrl(url);
   const channelCredentials = isSecure(endpoint)

@@ -1,4 +1,6 @@
-/** What travels between members, as frames: the hello that opens a stream, and everything the driver sends. */
+/**
+ * Encodes and decodes the frames between peers: the hello that opens a stream, and every message that the node sends.
+ */
 import * as wire from '@quorate/proto/quorate/internal/peer.js';
 import { assertNever } from '../../lib/assert.js';
 import { FEATURE_LEVEL } from '../../lib/feature-level.js';
@@ -19,7 +21,7 @@ import { encodeAppendFrame, readAppendFrame } from './append-frame.js';
 import { decodeMessage, encodeMessage } from '../framing/codec.js';
 import { isErrorCode } from '../call/errors.js';
 
-/** Raised when the meaning of a frame changes; both sides must speak the same. */
+/** Incremented when the meaning of a frame changes. Peers with different versions reject each other. */
 export const PEER_PROTOCOL_VERSION = 1;
 
 export type PeerLane = 'control' | 'bulk';
@@ -27,11 +29,11 @@ export type PeerLane = 'control' | 'bulk';
 export interface PeerIdentity {
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** Where this member is reached, for those who have not heard of it yet. */
+  /** This member's peer URLs, for peers whose membership does not include it yet. */
   readonly peerUrls?: readonly string[];
 }
 
-/** What a member that was removed is told, and knows itself by. */
+/** The rejection text for a removed member. Members of all releases match it, so it must not change. */
 export const REMOVED = 'was removed from this cluster';
 
 export function removalOf(member: bigint): string {
@@ -48,7 +50,7 @@ export function hello(identity: PeerIdentity, to: bigint, lane: string): wire.He
   return { ...version, clusterId, from, to, lane, peerUrls: [...peerUrls] };
 }
 
-/** Why this member does not talk to whoever sent `hello`; undefined when it does. */
+/** Returns the reason for rejecting the sender of `hello`, or undefined if the sender is accepted. */
 export function helloRefusal(
   hello: wire.Hello | undefined,
   identity: PeerIdentity,
@@ -64,8 +66,8 @@ export function helloRefusal(
   if (hello.to !== identity.memberId) {
     return `member id mismatch: meant for ${hello.to.toString(16)}, this is ${identity.memberId.toString(16)}`;
   }
-  if (hello.from === identity.memberId) return 'the caller says that it is this member';
-  // One that was added a moment ago may be unknown here, and leads perhaps.
+  if (hello.from === identity.memberId) return 'the sender claims this member's own ID';
+  // An unknown member ID is accepted: the sender may have been added a moment ago, and may even be the leader.
   return isRemoved(hello.from) ? removalOf(hello.from) : undefined;
 }
 
@@ -73,17 +75,19 @@ export function decodeFrame(bytes: Buffer): wire.PeerFrame {
   return decodeMessage(wire.PeerFrame, bytes);
 }
 
-/** Heartbeats, votes and answers never wait behind entries. */
+/**
+ * Returns the channel for a message. Entries and proposals use `bulk`, so heartbeats and votes never wait behind them.
+ */
 export function laneOf(message: PeerMessage): PeerLane {
   if (message.kind === 'forward') return 'bulk';
   return message.kind === 'raft' && message.message.type === 'appendRequest' ? 'bulk' : 'control';
 }
 
 const MESSAGE_OVERHEAD_BYTES = 64;
-/** Of one question or answer about a lease. */
+/** The estimated size of one lease query or lease result. */
 const LEASE_BYTES = 24;
 
-/** Roughly what the message takes on the wire: for limits, not for framing. */
+/** Estimates the encoded size of a message, for queue limits only. */
 export function sizeOf(message: PeerMessage): number {
   let bytes = MESSAGE_OVERHEAD_BYTES;
   if (message.kind === 'forward') {
@@ -96,7 +100,7 @@ export function sizeOf(message: PeerMessage): number {
   return bytes;
 }
 
-/** Each in pieces. Entries have a frame to themselves; other consecutive messages of the core share one. */
+/** Encodes messages as frames, each a list of pieces. Consecutive Raft messages share a frame, except for appends. */
 export function encodeFrames(messages: readonly PeerMessage[]): readonly (readonly Buffer[])[] {
   const frames: (readonly Buffer[])[] = [];
   let batch: wire.RaftMessages['messages'] = [];
@@ -144,7 +148,7 @@ function toWire(message: Exclude<PeerMessage, { readonly kind: 'raft' }>): WireF
 function leaseToWire(message: LeaseQuestions | LeaseAnswers): WireFrame {
   const boot = BigInt(message.boot);
   if (message.kind === 'leaseQuestions') {
-    // A client renews many leases at once: its address goes along once.
+    // Each client address is sent once per frame and referenced by index, because a client renews many leases at once.
     const callers = new Map<string, number>();
     const placeOf = (caller: string | undefined): number => {
       if (caller === undefined) return 0;
@@ -203,7 +207,7 @@ function refusedFromWire({ attempt: number, reason, code, detail }: wire.Forward
     case wire.ForwardRefusal.OLD_MEMBERS:
       return { attempt, reason: 'oldMembers' };
     case wire.ForwardRefusal.REFUSED: {
-      // A newer leader may have reasons that this release has no word for.
+      // A newer leader may send an error code that this release does not know.
       const refusal = isErrorCode(code)
         ? { code, detail }
         : { code: 'UNIMPLEMENTED' as const, detail: `${code}: ${detail}` };
@@ -214,7 +218,9 @@ function refusedFromWire({ attempt: number, reason, code, detail }: wire.Forward
   }
 }
 
-/** What a frame brings, in order. Empty for a hello, and for frames that this release does not know. */
+/**
+ * Decodes the messages of a frame, in order. Returns none for a hello or for a frame that this release does not know.
+ */
 export function messagesFrom(bytes: Buffer): readonly PeerMessage[] {
   const append = readAppendFrame(bytes);
   return append === undefined ? messagesOf(decodeFrame(bytes)) : [{ kind: 'raft', message: append }];

@@ -1,7 +1,8 @@
 /**
- * One direction of one lane to one peer: a bidirectional stream that is opened, checked, refilled and reopened for as
- * long as the member runs. Its queue is bounded: what does not fit is dropped and reported, as if the network had lost
- * it. Small messages have a lane of their own, so that heartbeats never wait behind bulk data.
+ * The outgoing stream of one channel (`control` or `bulk`) to one peer. It connects, verifies the peer's identity,
+ * sends queued messages, and reconnects for as long as the member runs. When its bounded queue overflows, the messages
+ * are dropped and reported like a network loss. The separate `control` channel keeps heartbeats from waiting behind
+ * entries.
  */
 import type { PeerFrame } from '@quorate/proto/quorate/internal/peer.js';
 import type { Clock, Timer } from '../../lib/clock.js';
@@ -17,11 +18,11 @@ import { GrpcJsPeerStream } from './grpc-js-stream.js';
 import { EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX } from './peer-client.js';
 import { decodeFrame, encodeFrames, helloFrame, type PeerIdentity, type PeerLane, sizeOf } from './peer-frames.js';
 
-/** Everything that bounds one lane. */
+/** The limits and timeouts of one link. */
 const LINK_LIMITS = {
   queueItemsMax: 8_192,
   queueBytesMax: 64 * 1024 * 1024,
-  /** One frame carries what has collected, up to about this much. */
+  /** Queued messages are batched into frames of about this size. */
   frameBytesMax: 2 * 1024 * 1024,
   handshakeMs: 3_000,
   reconnectMs: 150,
@@ -33,13 +34,13 @@ export interface PeerLinkParts {
   readonly identity: PeerIdentity;
   readonly peer: bigint;
   readonly lane: PeerLane;
-  /** Where the peer listens now: URLs, tried in turn. */
+  /** Returns the peer's current URLs. Connection attempts rotate through them. */
   readonly urls: () => readonly string[];
   readonly certificates: Certificates | undefined;
   readonly grpcServer: GrpcServerKind | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** What was sent last is probably lost. `reason`: what the peer said, if it did. */
+  /** Called when recently sent messages are probably lost. `reason` is the peer's error text, if it sent one. */
   readonly broken: (reason: string) => void;
   readonly measure: PeerStats;
 }
@@ -54,7 +55,7 @@ interface QueuedMessage {
 export class PeerLink {
   readonly #parts: PeerLinkParts;
   #stream: OutgoingStream | undefined;
-  /** The peer has said who it is, and it is the one we want. */
+  /** True once the peer's hello has confirmed the expected cluster ID and member ID. */
   #isOpen = false;
   #problem: string | undefined;
   #level = 0;
@@ -74,17 +75,17 @@ export class PeerLink {
     this.#refusals = new LogThrottle(parts.clock, LINK_LIMITS.refusalLogMs);
   }
 
-  /** The one in use, or tried last: the peer may be listed elsewhere by now. */
+  /** The URL in use, or the one tried last. The membership may list a different URL by now. */
   get url(): string {
     return this.#url;
   }
 
-  /** The feature level that the peer knows; undefined while it is not there. */
+  /** The highest feature level that the peer supports, or undefined while it is disconnected. */
   get level(): number | undefined {
     return this.#isOpen ? this.#level : undefined;
   }
 
-  /** Why the peer was not reached when that was last tried; undefined while it is there. */
+  /** The reason why the last connection attempt failed, or undefined while the peer is connected. */
   get problem(): string | undefined {
     return this.#isOpen ? undefined : this.#problem;
   }
@@ -93,7 +94,7 @@ export class PeerLink {
     this.#connect();
   }
 
-  /** The peer has called, so it can be reached by now. */
+  /** Reconnects without waiting for the retry timer. Called when the peer has connected to us, and so is running. */
   peerCalled(): void {
     if (this.#stream !== undefined || this.#isStopped) return;
     this.#retry?.cancel();
@@ -106,7 +107,7 @@ export class PeerLink {
     this.#close();
   }
 
-  /** Dropped while the peer is not there; a full queue is dropped as a whole, like a broken stream. */
+  /** Queues a message, or drops it while the peer is disconnected. On overflow, the whole queue is dropped. */
   send(message: PeerMessage): void {
     if (!this.#isOpen) return;
     if (this.#queue.length >= LINK_LIMITS.queueItemsMax || this.#queueBytes >= LINK_LIMITS.queueBytesMax) {
@@ -119,7 +120,7 @@ export class PeerLink {
     this.#queueBytes += bytes;
     if (this.#isFlushing || this.#isBlocked) return;
     this.#isFlushing = true;
-    // Everything sent in this turn shares a frame.
+    // Flush in a microtask, so that messages sent together share a frame.
     soon(() => {
       this.#isFlushing = false;
       this.#flush();
@@ -154,7 +155,7 @@ export class PeerLink {
     const { identity, peer, lane, clock, measure } = this.#parts;
     const urls = this.#parts.urls();
     const url = urls[this.#attempt % urls.length];
-    // It has said where it is reached, and does so no more.
+    // The peer was known only from its hello, and its latest hello lists no URL.
     if (url === undefined) return this.#reconnect();
     this.#url = url;
     const stream: OutgoingStream = this.#dial(url, {
@@ -163,12 +164,12 @@ export class PeerLink {
         this.#isBlocked = false;
         this.#flush();
       },
-      // The other lane's answers may wait behind entries.
+      // Measure round trips only on the control channel. On the bulk channel, pings wait behind entries.
       ...(lane === 'control' && { answered: (ms: number) => measure.roundTrips.add(ms) }),
       ended: (reason, isRefusal) => this.#broke(stream, reason, isRefusal),
     });
     this.#stream = stream;
-    this.#handshake = clock.setTimer(() => this.#broke(stream, 'no answer'), LINK_LIMITS.handshakeMs);
+    this.#handshake = clock.setTimer(() => this.#broke(stream, 'handshake timed out'), LINK_LIMITS.handshakeMs);
     stream.write(helloFrame(identity, peer, lane));
   }
 
@@ -183,13 +184,13 @@ export class PeerLink {
     );
   }
 
-  /** The peer's one frame: its own hello. */
+  /** Handles the peer's hello, which is the only frame that the peer sends on this stream. */
   #answered(frame: PeerFrame): void {
     const { identity, peer, logger, lane } = this.#parts;
     this.#handshake?.cancel();
     const hello = frame.frame?.$case === 'hello' ? frame.frame.value : undefined;
     if (hello === undefined || hello.clusterId !== identity.clusterId || hello.from !== peer) {
-      logger.error('peer is not who it should be', {
+      logger.error('peer has an unexpected identity', {
         peer,
         lane,
         clusterId: hello?.clusterId,

@@ -1,7 +1,6 @@
 /**
- * Members talk to each other over gRPC on the peer port. Each pair keeps two streams in either direction, one for small
- * messages and one for entries, and a stream of its own for a snapshot. Both sides check cluster and member id before
- * anything else is said.
+ * The gRPC transport between members. Each member keeps two streams to each peer, one for small messages and one for
+ * log entries, and opens another connection for each snapshot. Both sides verify cluster ID and member ID first.
  */
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
@@ -41,34 +40,34 @@ import { serveState, type StateSource } from './state-fetch.js';
 
 const SNAPSHOT_PATH = methodPath(PeerDefinition, PeerDefinition.methods.installSnapshot);
 const LANES: readonly PeerLane[] = ['control', 'bulk'];
-/** 1.6 Gbit/s at a round trip of 40 ms. */
+/** The HTTP/2 receive window: enough for 1.6 Gbit/s at a round trip of 40 ms. */
 const WINDOW_BYTES = 8 * 1024 * 1024;
-/** A snapshot that makes no progress for this long is given up. */
+/** A snapshot transfer is canceled if it makes no progress for this long. */
 const SNAPSHOT_STALL_MS = 30_000;
 
-/** The URLs of each other member, tried in turn. */
+/** The URLs of each peer, by member ID. Connection attempts rotate through them. */
 export type PeerUrls = ReadonlyMap<bigint, readonly string[]>;
 
 export interface PeerTransportParts {
   readonly identity: PeerIdentity;
   readonly listen: readonly EndpointUrl[];
-  /** For URLs that begin with https, of this member and of others. */
+  /** The TLS certificates for listening on and connecting to `https` URLs. */
   readonly certificates?: Certificates | undefined;
-  /** Those that this member dials at first. */
+  /** The peers at startup. `update` replaces them. */
   readonly peers: PeerUrls;
-  /** What a member that is about to join is told: a DescribeReply. */
+  /** Returns the encoded DescribeReply for a process that is about to join. */
   readonly describe?: () => Buffer;
-  /** Makes a member of whoever asks. */
+  /** Adds the requesting process to the cluster. */
   readonly admit?: (applicant: { readonly name: string; readonly peerUrls: readonly string[] }) => Promise<void>;
-  /** This member's state, for one that must not serve its own. Rejects unless this one leads. */
+  /** Opens a snapshot of this member's state for a diverged member. Rejects unless this member is the leader. */
   readonly openState?: () => Promise<StateSource>;
-  /** Another member has said that this one was removed. */
+  /** Called when a peer reports that this member was removed from the cluster. */
   readonly onRemoved?: () => void;
   /** The gRPC implementation for incoming calls and outgoing streams. Default: `builtin`. */
   readonly grpcServer?: GrpcServerKind | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Default: for nobody. */
+  /** Collects the per-peer metrics. Default: they are discarded. */
   readonly measures?: PeerStatsTable;
 }
 
@@ -76,9 +75,9 @@ export class GrpcPeerTransport implements PeerTransport {
   readonly #parts: PeerTransportParts;
   readonly #server: GrpcServer;
   readonly #links = new Map<bigint, Readonly<Record<PeerLane, PeerLink>>>();
-  /** Where peers say that they are reached. */
+  /** The URLs that each peer advertised in its hello. */
   readonly #told = new Map<bigint, readonly string[]>();
-  /** Of the members that speak to this one. */
+  /** The sender's member ID for each incoming stream that has passed the hello. */
   readonly #heard = new Map<MessageStream, bigint>();
   readonly #measures: PeerStatsTable;
   #peers: PeerUrls;
@@ -103,12 +102,12 @@ export class GrpcPeerTransport implements PeerTransport {
     this.#server = createGrpcServer(parts.grpcServer, { methods, clock, logger, ...limits });
   }
 
-  /** In the order of `listen`, with the ports that were really taken. */
+  /** The URLs of `listen`, in order, with port 0 replaced by the port that was bound. */
   get listening(): readonly EndpointUrl[] {
     return this.#listening;
   }
 
-  /** Binds before anything is dialled. Rejects with ListenError when an address is taken. */
+  /** Binds the peer URLs. Call it before `start`. Rejects with ListenError if an address cannot be bound. */
   async listen(): Promise<void> {
     const onConnection = (socket: Socket): void => this.#server.accept(socket);
     this.#listeners = new Listeners({ ...this.#parts, onConnection, connectionsMax: innerConnectionsMax() });
@@ -120,7 +119,7 @@ export class GrpcPeerTransport implements PeerTransport {
     this.update(this.#peers, this.#removed);
   }
 
-  /** The members are others now, or are reached elsewhere. `removed`: those that are told so when they call. */
+  /** Applies a membership change. Streams from the members in `removed` are rejected with the REMOVED text. */
   update(peers: PeerUrls, removed: ReadonlySet<bigint>): void {
     this.#peers = peers;
     this.#removed = removed;
@@ -165,7 +164,7 @@ export class GrpcPeerTransport implements PeerTransport {
     return this.#links.get(peer)?.control.level;
   }
 
-  /** Why there is no connection to the peer, where that is known. */
+  /** Returns the reason why the peer is disconnected, if one is known. */
   problemOf(peer: bigint): string | undefined {
     return this.#links.get(peer)?.control.problem;
   }
@@ -221,7 +220,7 @@ export class GrpcPeerTransport implements PeerTransport {
     });
   }
 
-  /** No faster than the receiver takes it. */
+  /** Writes the snapshot's chunks no faster than the receiver reads them. */
   async #pump(call: ClientWritableStream<Buffer>, snapshot: OutgoingSnapshot, progress: () => void): Promise<void> {
     const over = new AbortController();
     call.once('error', () => over.abort());
@@ -251,13 +250,13 @@ export class GrpcPeerTransport implements PeerTransport {
         }
       },
       halfClosed: () => stream.end(),
-      // The hello is all that is ever said this way.
+      // The hello is the only message that this side writes, so there is no backpressure to handle.
       drained: () => undefined,
       closed: () => this.#left(stream),
     };
   }
 
-  /** Whoever is no member is known for as long as it speaks: anybody may call, under any id. */
+  /** Forgets a sender that is not in the membership when its last stream closes. Any client can claim any member ID. */
   #left(stream: MessageStream): void {
     const from = this.#heard.get(stream);
     this.#heard.delete(stream);
@@ -265,7 +264,7 @@ export class GrpcPeerTransport implements PeerTransport {
     this.#unlink(from);
   }
 
-  /** Answers the hello. Undefined when the caller is refused. */
+  /** Validates the hello and replies to it. Returns the sender's member ID, or undefined if the sender is rejected. */
   #greet(stream: MessageStream, frame: ReturnType<typeof decodeFrame>['frame']): bigint | undefined {
     const { identity } = this.#parts;
     const greeting = frame?.$case === 'hello' ? frame.value : undefined;
@@ -276,7 +275,7 @@ export class GrpcPeerTransport implements PeerTransport {
     }
     stream.write(helloFrame(identity, greeting.from, greeting.lane));
     this.#heard.set(stream, greeting.from);
-    // Whoever was added or has moved since this member last heard of the others must get its answers.
+    // Use the advertised URLs too, so that replies reach a peer that joined or moved since our last membership change.
     this.#told.set(greeting.from, greeting.peerUrls.flatMap(canonical));
     this.#link(greeting.from);
     const links = this.#links.get(greeting.from);
@@ -293,16 +292,18 @@ export class GrpcPeerTransport implements PeerTransport {
 
   #deliver(from: bigint, messages: readonly PeerMessage[]): void {
     for (const message of messages) {
-      // Nobody speaks for another member.
+      // Drop a Raft message that claims a different sender than the stream's hello.
       if (message.kind === 'raft' && message.message.from !== from) continue;
       this.#receiver?.receive(from, message);
     }
   }
 
-  /** All data go only to those that have them anyway. */
+  /**
+   * Returns the reason for denying a state transfer. Only current members, which hold the data anyway, may fetch it.
+   */
   #refusalOf(greeting: Hello | undefined): string | undefined {
     const refusal = helloRefusal(greeting, this.#parts.identity, (id) => this.#removed.has(id));
-    return refusal ?? (this.#peers.has(greeting?.from ?? 0n) ? undefined : 'the caller is no member');
+    return refusal ?? (this.#peers.has(greeting?.from ?? 0n) ? undefined : 'the sender is not a member');
   }
 
   #refuse(stream: MessageStream, reason: string): void {
@@ -344,7 +345,7 @@ export class GrpcPeerTransport implements PeerTransport {
   }
 }
 
-/** Of a URL that another member says of itself: it may make no sense here. */
+/** Returns a peer's advertised URL in canonical form, or an empty list if it does not parse. */
 function canonical(url: string): readonly string[] {
   try {
     return [parseEndpointUrl(url).url];

@@ -1,4 +1,4 @@
-/** How a member whose state was refuted gets the leader's: it asks for it before it takes part again, and so before it listens. */
+/** The FetchState RPC: a diverged member downloads the leader's state at startup, before it listens or rejoins Raft. */
 import { status } from '@grpc/grpc-js';
 import { FetchStateRequest, type Hello, PeerDefinition, SnapshotChunk } from '@quorate/proto/quorate/internal/peer.js';
 import type { Clock } from '../../lib/clock.js';
@@ -10,20 +10,20 @@ import type { Asked } from './describe.js';
 import { peerClient } from './peer-client.js';
 
 const FETCH_PATH = methodPath(PeerDefinition, PeerDefinition.methods.fetchState);
-/** A side that hears nothing of the other one for so long gives up. */
+/** Either side aborts the transfer if it makes no progress for this long. */
 const STALLED_MS = 30_000;
 
-/** The state at one moment, in the chunks of a snapshot. */
+/** A consistent snapshot of the state, read chunk by chunk. */
 export interface StateSource {
-  /** Undefined at the end. */
+  /** Resolves with the next chunk, or with undefined at the end. */
   nextChunk(): Promise<Buffer | undefined>;
   close(): Promise<void>;
 }
 
 export interface FetchPorts {
-  /** Why whoever says this hello gets nothing. */
+  /** Returns the reason for denying the sender of `hello`, or undefined if it may fetch the state. */
   readonly refusalOf: (hello: Hello | undefined) => string | undefined;
-  /** Rejects unless this member leads. */
+  /** Opens a snapshot. Rejects unless this member is the leader. */
   readonly openState: () => Promise<StateSource>;
   readonly clock: Clock;
 }
@@ -55,7 +55,7 @@ async function sendState(writer: ResponseWriter, request: Buffer, ports: FetchPo
   }
 }
 
-/** `take` is given one chunk after the other. Rejects with what the member says against it, or with what `take` does. */
+/** Downloads a member's state and passes each chunk to `take`. Rejects if the member refuses or `take` rejects. */
 export async function fetchState(
   { url, certificates }: Asked,
   hello: Hello,
@@ -65,7 +65,7 @@ export async function fetchState(
   const client = peerClient(url, certificates);
   const request = encodeMessage(FetchStateRequest, { hello });
   const call = client.makeServerStreamRequest(FETCH_PATH, passBytes, passBytes, request);
-  // The loop hears of it; what comes after its end concerns nobody.
+  // The loop below receives errors. This listener only absorbs those that arrive after the loop has ended.
   call.on('error', () => undefined);
   const giveUp = (): void => call.cancel();
   let stall = clock.setTimer(giveUp, STALLED_MS);

@@ -1,6 +1,6 @@
 /**
- * The answers that sessions get by far the most of, as bytes and by hand: to a put that asked for nothing, and to a read.
- * What the generated code makes of the same messages is the measure, and the way for all others.
+ * A hand-written fast encoder for the most frequent session replies: puts without a previous value, and ranges. Its
+ * output must equal that of the generated code, which encodes all other replies.
  */
 import { ResponseHeader } from '@quorate/proto/etcd/header.js';
 import { bytesFieldSize, varintFieldSize, varintSize, type WireWriter } from '../../lib/wire-writer.js';
@@ -9,30 +9,30 @@ import type { KeyValue } from '../../state/model/result.js';
 
 export type PlainAnswer =
   | { readonly kind: 'put'; readonly header: Header }
-  /** No key of it hangs on a lease. */
+  /** A range result in which no key has a lease. */
   | { readonly kind: 'range'; readonly answer: RangeReply };
 
 const tag = { number: 0x08, range: 0x1a, put: 0x22 } as const;
 const headerTag = { revision: 0x18, raftTerm: 0x20 } as const;
-/** Of a put's answer and of a range's. */
+/** The field tags of PutResponse and RangeResponse. */
 const answerTag = { header: 0x0a, kv: 0x12, more: 0x18, count: 0x20 } as const;
 const kvTag = { key: 0x0a, createRevision: 0x10, modRevision: 0x18, version: 0x20, value: 0x2a } as const;
 const FLAG_FIELD_BYTES = 2;
 
-/** The ids of a header, which are those of this member every time. */
+/** Caches the encoded cluster ID and member ID, which are the same in every response header of a member. */
 let ids: { readonly clusterId: bigint; readonly memberId: bigint; readonly bytes: Uint8Array } | undefined;
 
 export function isPlainRange({ kvs }: RangeReply): boolean {
   return kvs.every(({ lease }) => lease === 0n);
 }
 
-/** How many bytes writePlainReply writes. */
+/** Returns the number of bytes that `writePlainReply` writes. */
 export function plainReplySize(number: number, plain: PlainAnswer): number {
   const size = plain.kind === 'put' ? putSize(plain.header) : rangeSize(plain.answer);
   return varintFieldSize(number) + 1 + varintSize(size) + size;
 }
 
-/** The fields of a Reply. */
+/** Writes the fields of a Reply message, without an enclosing tag or length. */
 export function writePlainReply(writer: WireWriter, number: number, plain: PlainAnswer): void {
   if (number > 0) writer.varintField(tag.number, number);
   if (plain.kind === 'put') {

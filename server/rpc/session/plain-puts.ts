@@ -1,13 +1,13 @@
 /**
- * Frames of a session that hold puts without a lease and nothing else, read by hand: what comes by far the most, and what
- * costs the generated code an ArrayBuffer for every key and value. What that makes of the same bytes is the measure, and the
- * way for all other frames.
+ * A hand-written fast decoder for the most frequent session frame: one that holds only puts without a lease. The
+ * generated decoder allocates an ArrayBuffer for every key and value. This decoder must agree with it and leaves all
+ * other frames to it.
  */
 import { WireReader } from '../../lib/wire-reader.js';
 import type { PutCommand } from '../../state/model/command.js';
 import { putTag } from '../kv/put-reader.js';
 
-/** As a Request of session.proto, but for the put itself, which is not checked yet. */
+/** Like a Request of session.proto, except that the put is already a command. The command is not validated yet. */
 export interface PlainPut {
   readonly number: bigint;
   readonly sequence: bigint;
@@ -17,7 +17,7 @@ export interface PlainPut {
 }
 
 export interface PlainPuts {
-  /** Each with its size in the frame. */
+  /** The requests, each with its encoded size. */
   readonly requests: readonly { readonly request: PlainPut; readonly bytes: number }[];
   readonly settled: bigint;
 }
@@ -25,12 +25,12 @@ export interface PlainPuts {
 const frameTag = { requests: 0x12 } as const;
 const requestsTag = { request: 0x0a, settled: 0x10 } as const;
 const requestTag = { number: 0x08, sequence: 0x10, timeoutMs: 0x18, put: 0x2a } as const;
-/** Its tag takes two bytes. */
+/** The two bytes of the tag of the `traceparent` field. */
 const traceparentTag = [0xa2, 0x01] as const;
 const TRACEPARENT = /^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$/;
 const TIMEOUT_MS_MAX = 2 ** 32 - 1;
 
-/** Undefined for every other frame, and for one whose fields stand in another order. */
+/** Decodes a frame of plain puts. Returns undefined for any other frame, or if the fields are in an unusual order. */
 export function readPlainPuts(frame: Buffer): PlainPuts | undefined {
   const reader = new WireReader(frame);
   reader.expect(frameTag.requests);
@@ -73,7 +73,7 @@ function readPlainPut(reader: WireReader, requestEnd: number): PlainPut | undefi
   };
 }
 
-/** Undefined: something else stands there. */
+/** Reads the `traceparent` field. Returns undefined if the next field is not a well-formed traceparent. */
 function readTraceparent(reader: WireReader): string | undefined {
   for (const byte of traceparentTag) reader.expect(byte);
   const text = reader.byteString();

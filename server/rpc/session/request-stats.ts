@@ -1,10 +1,10 @@
-/** Where the requests of sessions are counted, by their kind. */
+/** Collects the metrics of session requests, by kind of request. */
 import type { MethodStats, CallStats } from '../../stats/call-stats.js';
 import type { SizedRequest } from './session-frames.js';
 
 type RequestCase = NonNullable<SizedRequest['request']['request']>['$case'];
 
-/** As in session.proto. */
+/** The metric label of each kind of request: its field name in session.proto. */
 const KINDS: Readonly<Record<Exclude<RequestCase, 'cancel'>, string>> = {
   read: 'read',
   put: 'put',
@@ -37,12 +37,14 @@ export class RequestMeasures {
     this.#waits = measures.request(KINDS.grantAwait);
   }
 
-  /** Undefined: of a kind that this release does not know. */
+  /** Returns the stats for a kind of request. `name` is undefined for a kind that this release does not know. */
   of(name: RequestCase | undefined): MethodStats {
     return (name === undefined ? undefined : this.#byCase[name]) ?? this.#unknown;
   }
 
-  /** It waits until somebody else makes way. */
+  /**
+   * Returns true for `grant_await`, which waits for another client by design and is left out of the latency metrics.
+   */
   isPatient(measure: MethodStats): boolean {
     return measure === this.#waits;
   }

@@ -1,4 +1,6 @@
-/** What a member said to a request of a session, from its words to the wire. What is large is encoded when there is room. */
+/**
+ * Converts the member's results to session replies. Large results are encoded later, when the client can accept them.
+ */
 import type { Reply } from '@quorate/proto/quorate/v1/session.js';
 import type { LeaseGrantReply } from '../../member/lease-member.js';
 import type { DeleteRangeReply, RangeReply, TxnReply } from '../../member/member.js';
@@ -17,7 +19,7 @@ import {
 import { isPlainRange, type PlainAnswer } from './plain-answer.js';
 import { answerField } from './session-frames.js';
 
-/** The answer to one request. `bytes`: about what it takes when encoded. */
+/** The payload of one reply. `bytes` is its estimated encoded size. */
 export type Content =
   | { readonly kind: 'small'; readonly reply: NonNullable<Reply['reply']>; readonly bytes: number }
   | { readonly kind: 'plain'; readonly plain: PlainAnswer; readonly bytes: number }
@@ -28,7 +30,7 @@ export type Content =
       readonly encode: (reader: Reader) => Promise<Buffer>;
     };
 
-/** A reply with nothing in it but numbers. */
+/** The estimated size of a reply that holds only integers. */
 const PLAIN_BYTES = 64;
 
 export function small(reply: NonNullable<Reply['reply']>, bytes = PLAIN_BYTES): Content {
@@ -65,7 +67,7 @@ function leaseGrantContent({ header, id, ttl }: LeaseGrantReply): Content {
   return small({ $case: 'leaseGrant', value: { header: headerToWire(header), ID: id, TTL: ttl, error: '' } });
 }
 
-/** Throws RESPONSE_TOO_LARGE. */
+/** Converts the result of a write to a reply payload. Throws RESPONSE_TOO_LARGE. */
 export function writeContent(written: WriteReply): Content {
   switch (written.kind) {
     case 'put': {

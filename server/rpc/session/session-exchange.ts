@@ -1,14 +1,14 @@
 /**
- * One exchange of one client, whatever carries its frames: opens a session or goes on with one, has its requests answered
- * and their replies sent.
+ * The server side of an exchange: one client's stream of session frames, on any transport. It registers a new session
+ * or resumes an existing one, executes the requests and sends their replies. It goes through these stages:
  *
- *     first      nothing has come yet
- *     opening    the session is being registered, or looked for; requests wait
- *     open       requests are answered
- *     leaving    the member stops: what is in flight is answered, nothing else is taken
- *     over       nothing is said or heard any more
+ *     first      no frame has arrived yet
+ *     opening    the session is being registered or looked up; requests wait
+ *     open       requests are executed
+ *     leaving    the member is shutting down: requests in flight finish, and new ones are rejected
+ *     over       nothing is sent or received any more
  *
- * While too many requests wait for their replies to be written, no further ones are taken.
+ * Reading pauses while too many requests are waiting for their replies to be written.
  */
 import { status } from '@grpc/grpc-js';
 import type { Leadership as WireLeadership, Open } from '@quorate/proto/quorate/v1/session.js';
@@ -36,7 +36,7 @@ import { failureContent, SessionReplies } from './session-replies.js';
 import type { SessionRequests } from './session-requests.js';
 
 export const protocolVersion = 1;
-/** Of one exchange: beyond it no further requests are taken. */
+/** Maximum requests in flight on one exchange. At this limit, the member stops reading from the stream. */
 export const requestsInFlightMax = 1_024;
 
 export interface ExchangeParts {
@@ -50,16 +50,16 @@ export interface ExchangeParts {
   readonly measures: RequestMeasures;
 }
 
-/** What came in one go. */
+/** The requests that arrived in one frame. */
 interface Frame {
-  /** Not taken yet, the next one last. One that was taken is kept by nobody here: it may be large, and its answer far away. */
+  /** Requests not started yet, in reverse order. A started request is dropped from here because it may be large. */
   readonly untaken: SizedRequest[];
   readonly settled: number;
-  /** Set: the member has no room for it. */
+  /** Set if the request limiter rejected the frame. All its requests then fail with this error. */
   readonly refusal: QuorateError | undefined;
-  /** Counted by the gate until the last request is answered; 0 where it was refused. */
+  /** The bytes that the request limiter counts until the last reply is written, or 0 if it rejected the frame. */
   readonly bytes: number;
-  /** Requests without an answer, and one for the frame itself until all of it is taken. */
+  /** The number of requests without a written reply, plus one until all of the frame's requests have started. */
   unanswered: number;
 }
 
@@ -67,17 +67,17 @@ interface InFlight {
   readonly number: number;
   readonly frame: Frame;
   readonly isWrite: boolean;
-  /** Empty: the client does not trace it. */
+  /** The request's W3C trace context, or '' if the client sent none. */
   readonly traceparent: string;
   readonly measure: MethodStats;
   readonly begunAt: number;
   abandon: () => void;
-  /** Its reply waits to be written. */
+  /** True once the reply is queued for writing. */
   isAnswered: boolean;
 }
 
 const nothing = (): void => undefined;
-/** Whoever asks is not known, or not any more. */
+/** The errors that mean that the client is not authenticated, or that its token is no longer valid. */
 const LOGIN_CODES: ReadonlySet<string> = new Set(['USER_EMPTY', 'INVALID_AUTH_TOKEN']);
 
 export class Exchange implements SessionExchange {
@@ -88,7 +88,7 @@ export class Exchange implements SessionExchange {
   readonly #origin: Origin;
   readonly #replies: SessionReplies;
   readonly #inFlight = new Map<number, InFlight>();
-  /** Frames with requests that were not taken. */
+  /** Frames that still have requests to start. */
   readonly #unread: Frame[] = [];
   #stage: 'first' | 'opening' | 'open' | 'leaving' | 'over' = 'first';
   #session = 0;
@@ -124,7 +124,7 @@ export class Exchange implements SessionExchange {
       const says = readClientFrame(bytes);
       if (says.kind === 'open') this.#open(says.open);
       else if (says.kind === 'requests') this.#take(says.requests, Number(says.settled), bytes.length);
-      else this.#end(new QuorateError('UNIMPLEMENTED', 'a frame of a kind that this member does not know'));
+      else this.#end(new QuorateError('UNIMPLEMENTED', 'this member does not support this kind of frame'));
     } catch (error) {
       if (!(error instanceof MalformedMessage)) throw error;
       this.#end(new QuorateError('INVALID_FRAME', error.message));
@@ -157,7 +157,7 @@ export class Exchange implements SessionExchange {
 
   #open({ protocolVersion: version, sessionId, clientName }: Open): void {
     if (this.#stage !== 'first') {
-      this.#end(new QuorateError('INVALID_FRAME', 'an exchange is opened once'));
+      this.#end(new QuorateError('INVALID_FRAME', 'the exchange is already open'));
       return;
     }
     const refusal = this.#checkOpen(version);
@@ -181,13 +181,13 @@ export class Exchange implements SessionExchange {
     );
   }
 
-  /** Ids begin anew with a new cluster, which may have given this one to another client: the names tell them apart. */
+  /** Looks up a session to resume. The client name must match too, because a new cluster reuses session IDs. */
   async #find(id: number, clientName: string): Promise<SessionInfo | undefined> {
     const session = await this.#parts.sessions.find(id, { caller: this.#caller });
     if (session === undefined) return undefined;
     const isNamed = clientName !== '' && session.clientName !== '';
     const isSame = session.clientName === clientName;
-    // What was registered before users counted belongs to whoever knows its name, which is hard to guess.
+    // A session from before authentication was enabled has no user. Resuming it requires its hard-to-guess client name.
     const isOfNobody = this.#caller !== NOBODY && session.user === 0;
     return (isOfNobody ? isNamed && isSame : !isNamed || isSame) ? session : undefined;
   }
@@ -261,7 +261,7 @@ export class Exchange implements SessionExchange {
     }
   }
 
-  /** Takes requests as long as there is room. */
+  /** Starts queued requests until the in-flight limit is reached. */
   #proceed(): void {
     for (let frame = this.#unread[0]; frame !== undefined; frame = this.#unread[0]) {
       this.#settled = Math.max(this.#settled, frame.settled);
@@ -334,7 +334,7 @@ export class Exchange implements SessionExchange {
     measure.end(code, clock.now() - begunAt, measures.isPatient(measure), 0, origin);
   }
 
-  /** Whoever has its reply already gets it all the same. */
+  /** Cancels a request in flight. If its reply is already queued, the client still receives the reply. */
   #cancel(number: number): void {
     const entry = this.#inFlight.get(number);
     if (entry === undefined || entry.isAnswered) return;
@@ -354,7 +354,7 @@ export class Exchange implements SessionExchange {
   #fail(entry: InFlight, error: unknown): void {
     if (error instanceof InvariantError) throw error;
     const known = error instanceof QuorateError ? error : this.#unforeseen(error, entry.traceparent);
-    // The client logs in and asks again: the refusal of a single write would leave a hole in its numbers.
+    // End the exchange, so that the client logs in again and resends. Failing one write would leave a sequence gap.
     if (LOGIN_CODES.has(known.code)) return this.#end(known);
     this.#parts.measures.refused(known.code);
     const failure = failureOf(known, entry.isWrite, this.#parts.sessions.revision);
@@ -363,12 +363,12 @@ export class Exchange implements SessionExchange {
 
   #unforeseen(error: unknown, traceparent?: string): QuorateError {
     const trace = traceFields(traceparent);
-    this.#parts.logger.error('a request failed for no foreseen reason', { method: 'Exchange', error, ...trace });
+    this.#parts.logger.error('request failed with an unexpected error', { method: 'Exchange', error, ...trace });
     return new QuorateError('OUTCOME_UNKNOWN', 'internal error');
   }
 
   #written({ number, frame }: InFlight): void {
-    // An earlier reply of the same frame may have let in what ended the exchange: then every frame has left the gate.
+    // An earlier reply in this batch may have started a request that closed the exchange, which released all frames.
     if (!this.#inFlight.delete(number)) return;
     this.#answered(frame);
     this.#proceed();
@@ -392,9 +392,9 @@ export class Exchange implements SessionExchange {
     else this.#sink.resume();
   }
 
-  // The end
+  // Shutdown
 
-  /** The member stops: what is in flight is answered first. */
+  /** Handles member shutdown: rejects the requests that have not started, and ends after those in flight. */
   #leave(error: QuorateError): void {
     if (this.#stage !== 'open') {
       this.#end(error);
@@ -435,7 +435,7 @@ export class Exchange implements SessionExchange {
     if (this.#stage !== 'over') this.#endFor(error);
   }
 
-  /** What was not answered by now never is. */
+  /** Ends the exchange at once. Requests in flight get no reply. */
   #end(goodbye: QuorateError | undefined): void {
     if (this.#stage === 'over') return;
     if (goodbye !== undefined) this.#sink.write(goodbyeFrame({ failure: failureOf(goodbye, false) }));

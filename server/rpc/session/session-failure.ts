@@ -1,21 +1,21 @@
 /**
- * THE table: what each error code says about a request of a session. It speaks of this one request: what became of
- * earlier ones under the same sequence number is for the client to put together.
+ * Classifies each error code for session requests: whether the write was applied, and whether a retry can succeed. The
+ * result describes one attempt. The client combines it with earlier attempts under the same sequence number.
  */
 import { type Failure, Outcome } from '@quorate/proto/quorate/v1/session.js';
 import type { ErrorCode, QuorateError } from '../../lib/quorate-error.js';
 import { toldDetail, wireErrors } from '../call/errors.js';
 
-/** `outcome` is of a write: a read that failed was never applied. */
+/** The classification of one error code. `outcome` applies to writes; a failed read is always NOT_APPLIED. */
 interface Meaning {
   readonly outcome: Outcome;
-  /** The same request, sent again, here or to another member, may succeed. */
+  /** True if the same request may succeed when it is resent, to this member or another. */
   readonly retryable: boolean;
 }
 
-/** The same on every member, for ever: the request is at fault, or the store has refused it. */
+/** A permanent failure on every member: the request is invalid, or the state machine rejected it. */
 const refused: Meaning = { outcome: Outcome.NOT_APPLIED, retryable: false };
-/** Never in the log, or of no effect there; it may fare better later, or elsewhere. */
+/** The request had no effect and may succeed later or on another member. */
 const notTaken: Meaning = { outcome: Outcome.NOT_APPLIED, retryable: true };
 const applied: Meaning = { outcome: Outcome.APPLIED, retryable: false };
 const unknown: Meaning = { outcome: Outcome.UNKNOWN, retryable: true };
@@ -32,7 +32,7 @@ export const failures: Readonly<Record<ErrorCode, Meaning>> = {
   INVALID_REVISION: refused,
   NO_LEADER_KEY: refused,
   REQUEST_TOO_LARGE: refused,
-  // Known only once the answer is there.
+  // The size of a response is known only after the write has been applied.
   RESPONSE_TOO_LARGE: applied,
   LEASE_TTL_TOO_LARGE: refused,
   INVALID_LEASE: refused,
@@ -40,7 +40,7 @@ export const failures: Readonly<Record<ErrorCode, Meaning>> = {
   INVALID_GRANT: refused,
   GRANT_OWNED: refused,
   GRANT_NOT_FOUND: refused,
-  // The session keeps it as the answer under that number: what is asked anew may fare better, what is sent again does not.
+  // Not retryable, because the session stores this result for the sequence number. A new request may succeed.
   TOO_MANY_GRANTS: refused,
   TOO_MANY_LEASES: refused,
   FENCED: refused,
@@ -109,12 +109,12 @@ export const failures: Readonly<Record<ErrorCode, Meaning>> = {
   NOT_ON_LEARNER: notTaken,
   CANCELED: notTaken,
   DEADLINE_EXCEEDED: notTaken,
-  // Of reads alone: a write that is not decided in time is OUTCOME_UNKNOWN.
+  // Only reads fail with TIMEOUT. A write that times out fails with OUTCOME_UNKNOWN.
   TIMEOUT: notTaken,
   OUTCOME_UNKNOWN: unknown,
 };
 
-/** `revision`: of the store, now; 0: it does not matter. */
+/** Converts an error to a Failure message. `revision` is the store's current revision, or 0 if it is irrelevant. */
 export function failureOf(error: QuorateError, isWrite: boolean, revision = 0): Failure {
   const { code } = error;
   const { outcome, retryable } = failures[code];

@@ -1,6 +1,6 @@
 /**
- * The frames of session.proto: read with the size of each request, which has a limit of its own, and written in such
- * portions that one frame never holds the loop. Decides nothing about what they say.
+ * Decodes and encodes the frames of session.proto. Decoding also returns the size of each request, because the request
+ * size limit applies to each one and not to the frame.
  */
 import { BinaryReader } from '@bufbuild/protobuf/wire';
 import {
@@ -21,23 +21,23 @@ import { FLAT, type MessageShape, wireFault } from '../framing/wire-check.js';
 
 export interface SizedRequest {
   readonly request: Request | PlainPut;
-  /** As it stands in the frame. */
+  /** The encoded size of the request. */
   readonly bytes: number;
 }
 
 export type ClientSays =
   | { readonly kind: 'open'; readonly open: Open }
   | { readonly kind: 'requests'; readonly requests: readonly SizedRequest[]; readonly settled: bigint }
-  /** A frame of a later release. */
+  /** A kind of frame that was added in a later release. */
   | { readonly kind: 'unknown' };
 
-/** Where a frame holds messages inside messages, by field number. */
+/** The fields that hold nested messages, by field number, for the well-formedness check. */
 const readShape: MessageShape = { 1: FLAT, 2: FLAT, 3: FLAT, 4: FLAT };
 const flatRequests = Object.fromEntries([5, 6, 8, 9, 10, 11, 12, 13, 14, 15].map((field) => [field, FLAT]));
 const requestShape: MessageShape = { ...flatRequests, 4: readShape, 7: txnRequestShape };
 const clientFrameShape: MessageShape = { 1: FLAT, 2: { 1: requestShape } };
 
-/** Throws MalformedMessage. */
+/** Decodes a client frame. Throws MalformedMessage. */
 export function readClientFrame(bytes: Buffer): ClientSays {
   const puts = readPlainPuts(bytes);
   if (puts !== undefined) return { kind: 'requests', requests: puts.requests, settled: puts.settled };
@@ -90,12 +90,12 @@ export function goodbyeFrame(value: Goodbye): Buffer {
   return encodeMessage(ServerFrame, { frame: { $case: 'goodbye', value } });
 }
 
-/** A reply whose answer is written by hand, or one of any other kind. */
+/** A reply for the generated encoder, or one for the hand-written fast encoder. */
 export type FramedReply = Reply | { readonly number: number; readonly plain: PlainAnswer };
 
-/** `wallTime`: the member's as of now, in whole milliseconds. */
+/** Encodes replies as one frame. `wallTime` is the member's current wall-clock time in whole milliseconds. */
 export function repliesFrame(replies: readonly FramedReply[], wallTime: number): Buffer {
-  // Of those that the generated code writes, the bytes stand for their size as well.
+  // Replies for the generated encoder are encoded first, because that is how their size is determined.
   const encoded = replies.map((reply) => ('plain' in reply ? undefined : encodeMessage(Reply, reply)));
   const sizes = replies.map((reply, place) =>
     'plain' in reply ? plainReplySize(reply.number, reply.plain) : (encoded[place]?.length ?? 0),
@@ -114,7 +114,7 @@ export function repliesFrame(replies: readonly FramedReply[], wallTime: number):
   return writer.take();
 }
 
-/** Of Reply, whose answer is encoded already. */
+/** The field numbers in Reply of the responses that can be large enough to be encoded in slices. */
 export const answerField = { range: 3, deleteRange: 5, txn: 6 } as const;
 const tag = { replies: (2 << 3) | 2, reply: (1 << 3) | 2, number: 1 << 3, wallTime: 2 << 3 } as const;
 const LENGTH_DELIMITED = 2;
@@ -122,7 +122,7 @@ const NOTHING = Buffer.alloc(0);
 
 const writer = new WireWriter();
 
-/** One reply alone, around what took its time to be encoded. */
+/** Wraps one large, already encoded response in a frame. `field` is its field number in Reply. */
 export function largeReplyFrame(number: number, field: number, answer: Buffer, wallTime: number): Buffer {
   const reply = varintFieldSize(number) + bytesFieldSize(answer.length);
   const replies = bytesFieldSize(reply) + varintFieldSize(wallTime);

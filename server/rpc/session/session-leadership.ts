@@ -1,4 +1,4 @@
-/** Who leads, as clients of a session are told. */
+/** Converts the current leader and membership to the Leadership message that session clients receive. */
 import type { Leadership as WireLeadership } from '@quorate/proto/quorate/v1/session.js';
 import type { Leadership } from '../../member/session-member.js';
 

@@ -1,35 +1,38 @@
 /**
- * Sessions without a wire: frames of session.proto as bytes, in and out, with back-pressure both ways. gRPC is one carrier
- * (session-service.ts); a program that embeds a member, or a simulator, may be another.
+ * The transport-independent interface of sessions: encoded frames of session.proto in and out, with backpressure both
+ * ways. The gRPC service uses it (session-service.ts), and so can an embedding program or a simulator.
  */
 
 import type { Origin } from '../../stats/call-stats.js';
 import type { Caller } from '../../state/model/caller.js';
 
-/** What carries frames to a client. */
+/** The transport's side of an exchange. The member calls it to send frames to the client. */
 export interface SessionSink {
-  /** Takes the frame in any case. False: it wants no more before SessionExchange.drained(). */
+  /** Sends a frame, and always accepts it. Returns false if the member should wait for `SessionExchange.drained`. */
   write(frame: Buffer): boolean;
-  /** No more frames of the client, for now. Those that come all the same are kept: it shall not go on for long. */
+  /** Requests that the transport stop delivering client frames. Frames that still arrive are buffered, so stop soon. */
   pause(): void;
   resume(): void;
-  /** That was the last frame. */
+  /** Ends the stream after the frames already written. */
   end(): void;
 }
 
-/** The member's end of an exchange. */
+/** The member's side of an exchange, which is one client's stream of session frames. The transport calls it. */
 export interface SessionExchange {
-  /** A frame of the client, which belongs to the exchange from now on. */
+  /** Delivers a client frame. The exchange keeps the buffer, so the transport must not reuse it. */
   receive(frame: Buffer): void;
-  /** The client says no more, and waits for the rest of its replies. */
+  /** Reports that the client has sent its last frame and is waiting for its remaining replies. */
   halfClosed(): void;
-  /** The sink takes more. */
+  /** Reports that the sink accepts frames again after `write` returned false. */
   drained(): void;
-  /** The client is gone, or does not want to hear any more. Idempotent; needless after SessionSink.end(). */
+  /** Reports that the client has canceled or disconnected. Idempotent, and unnecessary after `SessionSink.end`. */
   close(): void;
 }
 
 export interface SessionSource {
-  /** `caller`: who opens it; default: nobody has said. `origin`: from where; default: this process. */
+  /**
+   * Opens an exchange. `caller` is the authenticated user (default: none); `origin` its address (default: this
+   * process).
+   */
   open(sink: SessionSink, caller?: Caller, origin?: Origin): SessionExchange;
 }

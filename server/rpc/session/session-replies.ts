@@ -1,6 +1,6 @@
 /**
- * Replies on their way to the client. Those of one turn share a frame; one that is large is encoded in slices, alone, while
- * the others pass it by. Nothing is encoded that the client does not take yet.
+ * The queue of replies of one exchange. Small replies that are ready together share a frame. Large replies are encoded
+ * in slices, one at a time, and small replies may overtake them. Nothing is encoded while the client is not reading.
  */
 import type { Failure } from '@quorate/proto/quorate/v1/session.js';
 import type { Clock } from '../../lib/clock.js';
@@ -11,15 +11,15 @@ import { type Content, small } from './session-answers.js';
 import { type FramedReply, largeReplyFrame, repliesFrame } from './session-frames.js';
 import type { SessionSink } from './session-port.js';
 
-/** Replies of about so much go into one frame; the last one counts whole. */
+/** A frame is closed once its replies reach this size. The last reply may exceed it. */
 const frameBytesTarget = 64 * 1024;
-/** What is encoded in one turn, in frames of that size. */
+/** After encoding this many bytes of small replies, the queue yields to the event loop. */
 const turnBytesTarget = 512 * 1024;
 
 export interface PendingReply {
   readonly number: number;
   readonly content: Content;
-  /** It is written. */
+  /** Called when the reply has been written to the sink. */
   readonly written: () => void;
 }
 
@@ -27,9 +27,9 @@ export interface SessionRepliesParts {
   readonly sink: SessionSink;
   readonly gate: Pick<RequestGate, 'hold' | 'release'>;
   readonly clock: Pick<Clock, 'defer' | 'wallTime'>;
-  /** Nothing waits any more. */
+  /** Called when no reply is queued or being encoded. */
   readonly idle: () => void;
-  /** A bug: the exchange cannot go on. */
+  /** Called with an unexpected error, after which the exchange cannot continue. */
   readonly failed: (error: unknown) => void;
 }
 
@@ -41,15 +41,17 @@ export class SessionReplies {
   readonly #parts: SessionRepliesParts;
   #small: PendingReply[] = [];
   readonly #large: PendingReply[] = [];
-  /** Encoded, and not written yet. */
+  /** A large reply that is encoded but not written yet. */
   #encoded: { readonly reply: PendingReply; readonly field: number; readonly answer: Buffer } | undefined;
-  /** Whatever else is to be said: the latest word only. */
+  /** The latest unsent leadership notification. */
   #news: Buffer | undefined;
   #encoding: PendingReply | undefined;
   #isBlocked = false;
   #isScheduled = false;
   #isOver = false;
-  /** Bytes of answers that wait here, and of those that the sink took and has not sent. */
+  /**
+   * `#held` is the reply bytes counted against the memory limit. `#unsent` is the part already written to a full sink.
+   */
   #held = 0;
   #unsent = 0;
 
@@ -65,7 +67,7 @@ export class SessionReplies {
     return this.#small.length + this.#large.length === 0 && this.#encoding === undefined && this.#encoded === undefined;
   }
 
-  /** Goes out when what runs now has run: what else is answered by then goes with it. */
+  /** Queues a reply. It is written in a microtask, together with the other replies that are ready by then. */
   add(reply: PendingReply): void {
     if (this.#isOver) return;
     (reply.content.kind === 'large' ? this.#large : this.#small).push(reply);
@@ -73,19 +75,19 @@ export class SessionReplies {
     this.#schedule();
   }
 
-  /** The first frame of all. */
+  /** Writes the welcome frame, which precedes all replies. */
   begin(frame: Buffer): void {
     this.#write(frame, []);
   }
 
-  /** Takes the place of news that were not sent. */
+  /** Queues a notification frame. It replaces an earlier notification that has not been sent. */
   say(frame: Buffer): void {
     this.#news = frame;
     this.#schedule();
   }
 
   drained(): void {
-    // The sink may tell of it all the same.
+    // The sink may report a drain after the exchange has closed.
     if (this.#isOver) return;
     this.#isBlocked = false;
     this.#release(this.#unsent);
@@ -93,7 +95,7 @@ export class SessionReplies {
     this.#schedule();
   }
 
-  /** Nothing that waits will be written. What is being encoded takes its memory until that is done. */
+  /** Drops all queued replies. The memory of a reply that is being encoded is released when the encoding stops. */
   close(): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -130,7 +132,7 @@ export class SessionReplies {
     if (this.#encoded !== undefined && !this.#isBlocked) {
       const { reply, field, answer } = this.#encoded;
       this.#encoded = undefined;
-      // Framed only now, because the frame says what time it is.
+      // The frame is built only now because it carries the current wall-clock time.
       this.#write(largeReplyFrame(reply.number, field, answer, this.#wallTime), [reply]);
     }
     let bytes = 0;
@@ -179,7 +181,7 @@ export class SessionReplies {
     );
   }
 
-  /** As the wire takes it: a clock may show parts of a millisecond. One that stands before 1970 says nothing. */
+  /** The wall-clock time as the protocol requires it: whole milliseconds, and 0 (unknown) for a time before 1970. */
   get #wallTime(): number {
     return Math.max(0, Math.floor(this.#parts.clock.wallTime()));
   }

@@ -1,7 +1,4 @@
-/**
- * The requests of a session, one by one: checks and converts each, asks the member, and converts what it says. Knows
- * nothing of streams.
- */
+/** Executes individual session requests: validates and converts each one, calls the member, and converts the result. */
 import { RangeRequest } from '@quorate/proto/etcd/kv.js';
 import type { GrantAwaitRequest } from '@quorate/proto/quorate/v1/coordination.js';
 import type { Read, Request } from '@quorate/proto/quorate/v1/session.js';
@@ -38,7 +35,9 @@ export interface SessionRequestsParts {
   readonly limits: KvLimits;
 }
 
-/** Whose request it is, and what its client has settled. */
+/**
+ * The session that a write belongs to, and the sequence number up to which its client no longer needs stored replies.
+ */
 export type Writer = Pick<Stamp, 'session' | 'settled'>;
 
 type WriteRequest =
@@ -47,8 +46,8 @@ type WriteRequest =
 
 const VOID = { kind: 'void' } as const;
 /**
- * Not every member knows the command yet, the caller may not ask for it, or an alarm is raised: a write that was refused so may not have
- * taken its number.
+ * The errors that can reject a write before it is proposed, so that its sequence number may still be unused: a member
+ * is too old for the command, permission is denied, or an alarm is raised.
  */
 const NOT_PROPOSED: ReadonlySet<ErrorCode> = new Set(['UNIMPLEMENTED', 'PERMISSION_DENIED', 'NO_SPACE', 'CORRUPT']);
 const nothing = (): void => undefined;
@@ -60,17 +59,17 @@ export class SessionRequests {
     this.#parts = parts;
   }
 
-  /** Of one request. */
+  /** The maximum size of one write request. */
   get bytesMax(): number {
     return this.#parts.limits.maxRequestBytes;
   }
 
-  /** The request is no cancel. What is wrong with it is told by the answer, which rejects; nothing is thrown. */
+  /** Starts any request except a cancel. Never throws: an invalid request rejects the returned promise. */
   ask({ request, bytes }: SizedRequest, writer: Writer, options: RequestOptions): PendingWrite<Content> {
     const { request: asked, sequence } = request;
     if (asked === undefined || asked.$case === 'cancel') {
       return this.#write(sequence, writer, options, () => {
-        throw new QuorateError('UNIMPLEMENTED', 'a request of a kind that this member does not know');
+        throw new QuorateError('UNIMPLEMENTED', 'this member does not support this kind of request');
       });
     }
     switch (asked.$case) {
@@ -91,7 +90,7 @@ export class SessionRequests {
   }
 
   #reading(sequence: bigint, read: () => Promise<Content>): PendingWrite<Content> {
-    if (sequence !== 0n) return refused(new QuorateError('INVALID_SEQUENCE', `a read with the number ${sequence}`));
+    if (sequence !== 0n) return refused(new QuorateError('INVALID_SEQUENCE', `a read must have sequence number 0, not ${sequence}`));
     try {
       return { answer: read(), abandon: nothing };
     } catch (error) {
@@ -107,7 +106,7 @@ export class SessionRequests {
   async #readTxn(request: Parameters<typeof txnFrom>[0], options: RequestOptions): Promise<Content> {
     const { member, limits } = this.#parts;
     const command = txnFrom(request, limits.maxTxnOps);
-    if (!isReadOnlyTxn(command)) throw new QuorateError('INVALID_SEQUENCE', 'a transaction that writes has a number');
+    if (!isReadOnlyTxn(command)) throw new QuorateError('INVALID_SEQUENCE', 'a transaction that writes needs a sequence number');
     return txnContent(await member.txn(command, options));
   }
 
@@ -134,10 +133,10 @@ export class SessionRequests {
   }
 
   #write(sequence: bigint, writer: Writer, options: RequestOptions, command: () => Converted): PendingWrite<Content> {
-    // Written out here and below: a spread costs V8 more than all the rest that is done for a request.
+    // No object spread here or below: in V8 it costs more than all the other work for a request.
     const stamp = { session: writer.session, sequence: Number(sequence), settled: writer.settled };
     if (stamp.sequence < 1 || !Number.isSafeInteger(stamp.sequence)) {
-      return refused(new QuorateError('INVALID_SEQUENCE', `a write with the number ${sequence}`));
+      return refused(new QuorateError('INVALID_SEQUENCE', `a write cannot have sequence number ${sequence}`));
     }
     let converted: Converted;
     try {
@@ -148,14 +147,14 @@ export class SessionRequests {
     const writing = { command: converted.command, stamp, physical: converted.physical ?? false };
     const { answer, abandon } = this.#parts.sessions.write(writing, options);
     const failed = (error: unknown): Content | Promise<Content> => {
-      // The write that closes a session settles its own number too: the refusal means success.
+      // The write that closes a session also settles its own sequence number, so SEQUENCE_SETTLED means success.
       const isClose = stamp.settled === SETTLED_WHEN_CLOSED && writing.command.kind === 'void';
       if (isClose && error instanceof QuorateError && error.code === 'SEQUENCE_SETTLED') return writeContent(VOID);
       if (!(error instanceof QuorateError) || !NOT_PROPOSED.has(error.code)) throw error;
       return this.#takeNumber(error, stamp, options).answer;
     };
     const told = (written: WriteReply): Content => {
-      // Refused when it came first, and the answer was lost: whatever was wrong then, the write has not happened and never will.
+      // A resent write whose first attempt was rejected and replaced by a no-op. It was not applied and never will be.
       if (written.kind === 'void' && writing.command.kind !== 'void') {
         throw new QuorateError('SEQUENCE_SETTLED', 'the write was refused when it was sent before');
       }
@@ -164,7 +163,7 @@ export class SessionRequests {
     return { answer: answer.then(told, failed), abandon };
   }
 
-  /** Whoever has to wait for a grant is told who has it. */
+  /** Adds the current holder to the result of an acquire request that was not granted. */
   #withHolder(written: WriteReply, command: SessionWrite, options: RequestOptions): WriteReply {
     if (written.kind !== 'grantAcquire' || command.kind !== 'grantAcquire' || written.answer.token > 0) return written;
     const holder = this.#parts.grants.blockingHolder(command.attempt, options);
@@ -172,8 +171,9 @@ export class SessionRequests {
   }
 
   /**
-   * A write that is at fault takes its number all the same: else all those after it would leave a hole, and would have to
-   * be sent again. Where the number was taken before, the answer is the one from then.
+   * Proposes a no-op to consume the sequence number of a rejected write. Otherwise all later writes would hit a
+   * sequence gap and have to be resent. If the number was already used, the client gets the stored result instead of
+   * `refusal`.
    */
   #takeNumber(refusal: QuorateError, stamp: Stamp, options: RequestOptions): PendingWrite<Content> {
     const { answer, abandon } = this.#parts.sessions.write({ command: VOID, stamp }, options);

@@ -1,4 +1,4 @@
-/** The sessions of a member for whoever carries frames: one Exchange for each client, with shared bounds. */
+/** Creates one Exchange for each client stream of a member. All exchanges share the request limits and metrics. */
 import type { CallStats, Origin } from '../../stats/call-stats.js';
 import type { GrantMember } from '../../member/grant-member.js';
 import type { LeaseMember } from '../../member/lease-member.js';

@@ -1,7 +1,7 @@
 /**
- * What a watch stream says, from the hub's words to the bytes of WatchResponse messages. An event is encoded once,
- * however many watchers it goes to: the bytes stay with the event object that they all share, and those of a whole batch
- * with the list of its events. What is left to do for each watcher is to name the three parts of its message.
+ * Encodes watch outputs as WatchResponse messages. Each event is encoded once, however many watchers receive it: the
+ * bytes are cached per event object, and per event list for a batch. A watcher's message then only references three
+ * buffers: the header, the watch ID and the events.
  */
 import { status } from '@grpc/grpc-js';
 import { Event as WireEvent, Event_DeleteCause, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
@@ -14,7 +14,7 @@ import { wireErrors } from '../call/errors.js';
 import { headerToWire, keyValueToWire } from '../kv/kv-answer.js';
 import type { Message } from '../framing/message-bundle.js';
 
-/** Some of them clients know by heart. */
+/** The `cancel_reason` for each rejected watch request. Clients match some of these texts exactly. */
 const refusalTexts: Readonly<Record<WatchFault, string>> = {
   emptyRange: 'mvcc: watcher range is empty',
   duplicateId: 'mvcc: duplicate watch ID provided on the WatchStream',
@@ -22,7 +22,7 @@ const refusalTexts: Readonly<Record<WatchFault, string>> = {
   tooManyWatchers: wireErrors.TOO_MANY_REQUESTS.text,
 };
 
-/** What has to do with rights comes as Go writes an error of gRPC: etcd's clients compare the whole text. */
+/** Returns the `cancel_reason`. Auth errors use Go's gRPC error format, because etcd clients compare the whole text. */
 function reasonText(reason: WatchRefusal): string {
   if (isWatchFault(reason)) return refusalTexts[reason];
   const { status: code, text } = wireErrors[reason];
@@ -34,18 +34,18 @@ function reasonText(reason: WatchRefusal): string {
 }
 
 const NO_WATCHER = -1n;
-/** WatchResponse.events: field 11, length-delimited. */
+/** The protobuf tag of `WatchResponse.events`: field 11, length-delimited. */
 const EVENTS_TAG = (11 << 3) | 2;
-/** What a message takes besides its events, at most. */
+/** An upper bound for the size of a WatchResponse without its events. */
 const HEAD_BYTES = 96;
 
 export interface WatchEncoderOptions {
   readonly headerAt: (revision: number) => Header;
-  /** A message of this size is split where the watcher allows it. */
+  /** Responses are split at this size for watchers that allow fragments. */
   readonly fragmentBytes: number;
 }
 
-/** One for all streams: what it encoded for one it has for the others. */
+/** Encodes watch responses. All streams share one instance, and so share its cache of encoded events. */
 export class WatchEncoder {
   readonly #options: WatchEncoderOptions;
   readonly #lists = new WeakMap<readonly Event[], Buffer>();
@@ -56,7 +56,7 @@ export class WatchEncoder {
     this.#options = options;
   }
 
-  /** One message, or several where the watcher allows fragments. */
+  /** Returns one message, or several fragments if the watcher allows them. */
   encode(output: WatchOutput): readonly Message[] {
     const header = this.#headerField(output.revision);
     switch (output.kind) {
@@ -78,7 +78,7 @@ export class WatchEncoder {
     }
   }
 
-  /** Whether most of encode() was done before, for another watcher. */
+  /** Returns true if this batch of events is already cached from another watcher. */
   knows({ events, spec }: WatchBatch): boolean {
     return this.#listsFor(spec).has(events);
   }
@@ -106,7 +106,7 @@ export class WatchEncoder {
     return prevKv ? this.#listsWithPrevKv : this.#lists;
   }
 
-  /** Most messages that are written together have the same. */
+  /** Returns the encoded header. The last one is cached, because consecutive messages usually share a revision. */
   #headerField(revision: number): Buffer {
     const header = this.#options.headerAt(revision);
     const { raftTerm } = header;
@@ -117,7 +117,7 @@ export class WatchEncoder {
   }
 }
 
-/** The `events` field of one event. Encodes it when nobody has before. */
+/** Returns one event encoded as an `events` field, from the cache if possible. */
 export function eventBytes(event: Event, withPrevKv: boolean): Buffer {
   const cache = withPrevKv && event.prevKv !== undefined ? encodedWithPrevKv : encoded;
   const known = cache.get(event);
@@ -148,7 +148,7 @@ function eventToWire({ type, kv, prevKv, cause }: Event, withPrevKv: boolean): W
   };
 }
 
-/** Each has one event at least, and as many as stay below `bytesMax`. */
+/** Splits encoded events into fragments below `bytesMax`. Each fragment holds at least one event, whatever its size. */
 function fragmentsOf(events: readonly Buffer[], bytesMax: number): readonly (readonly Buffer[])[] {
   const fragments: Buffer[][] = [];
   let current: Buffer[] = [];
@@ -182,7 +182,7 @@ function encodeFields(fields: Partial<WatchResponse>): Buffer {
 
 const moreField = encodeFields({ fragment: true });
 
-/** By id: nearly all that occur, because streams number their watchers from 0 on. */
+/** Caches the encoded `watch_id` field for small IDs. That covers nearly all watchers, as each stream counts from 0. */
 const idFields: Buffer[] = [];
 const idFieldsMax = 1_024;
 

@@ -1,6 +1,6 @@
 /**
- * One watch stream of one client: requests in, answers out, and never more of them in memory than a few. While the
- * client does not read, nothing is taken from the stream's buffer; while it does not read answers, no requests are read.
+ * Serves one Watch stream with bounded memory. While the client does not read, no output is taken from the watch
+ * buffer, and once that buffer holds too many outputs, no further requests are read.
  */
 import { WatchRequest } from '@quorate/proto/etcd/watch.js';
 import type { Clock, Timer } from '../../lib/clock.js';
@@ -24,13 +24,13 @@ export interface WatchCallParts {
   readonly measures: Pick<CallStats, 'refused'>;
   readonly progressIntervalMs: number;
   readonly encoder: WatchEncoder;
-  /** The call is over, whoever ended it. */
+  /** Called once when the call ends, whichever side ends it. */
   readonly over: () => void;
 }
 
-/** Outputs that wait, answers included: beyond it no more requests are read. */
+/** Reading requests pauses when this many outputs (event batches and responses to requests) are queued. */
 const outputsMax = 8_192;
-/** Events encoded in one go. */
+/** The number of events encoded in one event loop iteration. */
 const sliceEvents = 512;
 
 export class WatchCall implements StreamReader {
@@ -55,7 +55,7 @@ export class WatchCall implements StreamReader {
     this.#armTimer();
   }
 
-  /** Ends the call with an error; what the client has not read by then it may not see. */
+  /** Ends the call with an error. Outputs that have not been written yet are dropped. */
   end(error: unknown): void {
     if (this.#isOver) return;
     this.#finish();
@@ -96,14 +96,14 @@ export class WatchCall implements StreamReader {
     this.#parts.clock.defer(() => this.#isPaused || this.#call.resume());
   }
 
-  /** Writes together what fits one write. False when there is nothing. */
+  /** Writes one bundle of queued outputs. Returns false if nothing was queued. */
   #writeSome(): boolean {
     const { encoder, measures } = this.#parts;
     const bundle = new MessageBundle();
     while (!bundle.isFull) {
       const output = this.#stream.take();
       if (output === undefined) break;
-      // The stream goes on, so nobody else counts it.
+      // A rejected watcher does not end the stream, so the stream's status would not count this error.
       if ('reason' in output)
         measures.refused(output.reason === 'tooManyWatchers' ? 'TOO_MANY_REQUESTS' : output.reason);
       if (output.kind === 'events' && output.events.length > sliceEvents && !encoder.knows(output)) {
@@ -117,7 +117,7 @@ export class WatchCall implements StreamReader {
     return !bundle.isEmpty;
   }
 
-  /** A large batch is encoded in slices, between which the loop is free. */
+  /** Encodes a large batch in slices, and yields to the event loop between them. */
   #encodeSliced(output: Extract<WatchOutput, { kind: 'events' }>, from: number): void {
     if (this.#isOver) return;
     const { events, spec } = output;
@@ -150,7 +150,7 @@ export class WatchCall implements StreamReader {
 
   #armTimer(): void {
     const { clock, random, progressIntervalMs } = this.#parts;
-    // So that many streams of one moment do not all speak at once, for ever.
+    // Jitter keeps streams that were opened together from always sending their progress notifications together.
     const jitterMs = random.below(Math.ceil(progressIntervalMs / 10));
     this.#timer = clock.setTimer(() => {
       this.#stream.notifyProgress();

@@ -1,4 +1,4 @@
-/** Requests on a watch stream, from the wire to the stream's calls. */
+/** Converts the requests of a Watch stream to calls on the member's WatchStream. */
 import {
   type WatchCreateRequest,
   WatchCreateRequest_FilterType,
@@ -11,7 +11,7 @@ import { FLAT, type MessageShape } from '../framing/wire-check.js';
 
 export const watchRequestShape: MessageShape = { 1: FLAT, 2: FLAT, 3: FLAT };
 
-/** An empty request asks for nothing. */
+/** Applies one request to the stream. An empty request is ignored. */
 export function handleRequest(stream: WatchStream, { requestUnion }: WatchRequest): void {
   switch (requestUnion?.$case) {
     case 'createRequest':
@@ -31,7 +31,7 @@ export function handleRequest(stream: WatchStream, { requestUnion }: WatchReques
 function specFrom(request: WatchCreateRequest): WatchSpec {
   const { filters } = request;
   return {
-    // The empty key stands for the lowest one: with an open end that is everything.
+    // An empty key means the smallest key, so with an open range end it watches all keys.
     key: byteStringFrom(request.key) || '\0',
     rangeEnd: byteStringFrom(request.rangeEnd),
     startRevision: clampedInteger(request.startRevision),

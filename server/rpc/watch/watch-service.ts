@@ -1,4 +1,4 @@
-/** etcdserverpb.Watch: streams of watchers on this member's own state. */
+/** The gRPC service etcdserverpb.Watch. Watchers are served from this member's local state. */
 import { WatchDefinition } from '@quorate/proto/etcd/watch.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Random } from '../../lib/random.js';
@@ -15,10 +15,10 @@ export interface WatchServiceOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly measures: Pick<CallStats, 'refused'>;
-  /** After this long without an event a watcher that asked for it is told its progress; up to a tenth is added. */
+  /** The interval of progress notifications for idle watchers that requested them. Up to 10 % of jitter is added. */
   readonly progressIntervalMs: number;
   readonly ends: StreamEnds;
-  /** A message of this size is split where the watcher allows it. */
+  /** Responses are split at this size for watchers that allow fragments. */
   readonly fragmentBytes: number;
 }
 

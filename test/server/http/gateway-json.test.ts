@@ -81,7 +81,7 @@ describe('a request', () => {
     ['{"limit":"x"}', 'limit'],
     ['{"limit":1.5}', 'limit'],
     ['{"limit":99999999999999999999}', 'limit'],
-    ['{"sort_order":"UP"}', 'sort_order: "UP" is none of NONE, ASCEND, DESCEND'],
+    ['{"sort_order":"UP"}', 'sort_order: "UP" is not one of NONE, ASCEND, DESCEND'],
     ['{"serializable":"true"}', 'serializable'],
     ['{"key":["YQ=="]}', 'key'],
     [`{"key":${'{"a":'.repeat(100_000)}1${'}'.repeat(100_000)}}`, 'key'],

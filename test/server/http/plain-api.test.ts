@@ -120,11 +120,11 @@ describe('a key', () => {
 
   it.each([
     ['GET', '/kv/', 'name a key'],
-    ['GET', '/kv/a?revision=5', 'the parameter "revision" is unknown: there are rev'],
-    ['GET', '/kv/a?rev=x', 'rev: "x" is no integer from 1 to'],
-    ['GET', '/kv/a%2', 'no percent-encoding'],
+    ['GET', '/kv/a?revision=5', 'the parameter "revision" is unknown: the valid parameters are rev'],
+    ['GET', '/kv/a?rev=x', 'rev: "x" is not an integer from 1 to'],
+    ['GET', '/kv/a%2', 'not a valid percent-encoding'],
     ['PUT', '/kv/a?ttl=0', 'ttl: "0" is no integer'],
-    ['PUT', '/kv/a?lease=xyz', 'is no id in hexadecimal'],
+    ['PUT', '/kv/a?lease=xyz', 'is not a hexadecimal lease ID'],
     ['PUT', '/kv/a?lease=5&ttl=5', 'not both'],
     ['GET', '/watch/', 'name a key'],
     ['GET', '/kv/a?list&delimiter=', 'delimiter: must not be empty'],
@@ -360,7 +360,7 @@ describe('a lock', () => {
     const answers = await port.raw(`POST /locks/a?wait=1 ${head}${`GET /livez ${head}`.repeat(1_100)}`);
     const statuses = Array.from(answers.matchAll(/^HTTP\/1.1 (\d+)/gm), ([, status]) => status);
     expect(statuses).toEqual(['409', ...Array<string>(1_024).fill('200'), '503']);
-    expect(answers).toMatch(/1024 requests wait on this connection, which is the most\n$/);
+    expect(answers).toMatch(/too many pipelined requests on this connection: the limit is 1024\n$/);
   });
 
   it('leaves nothing behind when it is not got', async () => {

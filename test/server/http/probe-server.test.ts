@@ -59,7 +59,7 @@ describe('a member', () => {
     diskCallMs = 61_500;
     expect(await ask('/livez')).toEqual([
       503,
-      '[+]process ok\n[-]disk failed: it has not answered for 61 s\nlivez check failed\n',
+      '[+]process ok\n[-]disk failed: an operation has been pending for 61 s\nlivez check failed\n',
     ]);
   });
 

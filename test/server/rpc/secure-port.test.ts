@@ -98,7 +98,7 @@ describe('a caller that is not let in is told why, and so is the log', () => {
 
   it('that speaks plain text, whether HTTP/2 or HTTP/1', async () => {
     const { port, said } = await serve();
-    const reason = 'this port speaks TLS, not plain text: write https://';
+    const reason = 'this port requires TLS: use https://';
     const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure());
     ends.push(() => client.close());
     const error = await new Promise((resolve) => {
@@ -114,7 +114,7 @@ describe('a caller that is not let in is told why, and so is the log', () => {
   it('that speaks TLS where nobody does', async () => {
     const { port, said } = await serve({}, 'http');
     expect(await ask(port)).toMatch(/wrong version number|packet length/i);
-    expect(said).toEqual([expect.stringContaining('this port speaks plain text, not TLS: write http://')]);
+    expect(said).toEqual([expect.stringContaining('this port does not use TLS: use http://')]);
   });
 
   it('that does not accept the certificate of this member', async () => {

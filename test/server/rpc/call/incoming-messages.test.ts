@@ -51,5 +51,5 @@ it('fails when the caller goes away before it has said that this was all', async
   const texts = textsOf(messages);
   await Promise.resolve();
   messages.closed();
-  await expect(texts).rejects.toThrow('the sender went away');
+  await expect(texts).rejects.toThrow('the sender disconnected');
 });

@@ -233,7 +233,7 @@ describe('a stream without grpc-js, at both ends', () => {
   it('is given up when the other end gives no sign of life, and when nobody is there', async () => {
     const mute = createTcpServer((socket) => socket.on('error', nothing).resume());
     const caller = new Caller(await portOf(mute), 50);
-    await expect.poll(() => caller.ends, { timeout: 5_000 }).toEqual(['no sign of life']);
+    await expect.poll(() => caller.ends, { timeout: 5_000 }).toEqual(['keepalive timed out']);
     const gone = new Caller(1);
     await expect.poll(() => gone.ends.join()).toContain('ECONNREFUSED');
   });
@@ -265,7 +265,7 @@ describe('a stream without grpc-js, at both ends', () => {
     }
     expect(caller.ends).toEqual([]);
     await clock.advance(200);
-    expect(caller.ends).toEqual(['no sign of life']);
+    expect(caller.ends).toEqual(['keepalive timed out']);
   });
 
   it('lives on as long as there are signs of life', async () => {

@@ -648,13 +648,13 @@ describe('what the member refuses', () => {
     });
   });
 
-  it('for no foreseen reason costs one request and is logged', async () => {
+  it('with an unexpected error fails only that request and is logged', async () => {
     const logged: unknown[] = [];
     const other = await Door.open({ logger: { ...silentLogger, error: (...line) => void logged.push(line) } });
     other.member.failure = new TypeError('x is undefined');
     const refused = await refusalOf(other.call(KVDefinition, put, PutRequest.fromPartial({ key })));
     expect(refused).toMatchObject({ code: 13, text: 'quorate: internal error' });
-    expect(logged).toMatchObject([['a request failed for no foreseen reason', { method: 'Put' }]]);
+    expect(logged).toMatchObject([['request failed with an unexpected error', { method: 'Put' }]]);
     other.member.failure = undefined;
     await other.call(KVDefinition, put, PutRequest.fromPartial({ key }));
     await other.close();

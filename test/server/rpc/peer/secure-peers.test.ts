@@ -156,8 +156,8 @@ it.each<[name: string, caller: () => Options, callee: () => Options, atCaller: s
 });
 
 it.each<[name: string, spoken: Scheme, dialled: Scheme, atCaller: string, atCallee: string]>([
-  ['TLS where plain text is spoken', 'http', 'https', 'the other side speaks plain text, not TLS', 'write http://'],
-  ['plain text where TLS is spoken', 'https', 'http', 'write https://', 'write https://'],
+  ['TLS where plain text is spoken', 'http', 'https', 'the other side speaks plain text, not TLS', 'use http://'],
+  ['plain text where TLS is spoken', 'https', 'http', 'use https://', 'use https://'],
 ])('%s', async (_, spoken, dialled, atCaller, atCallee) => {
   const options = { ...TRUSTED(), ...showing(good) };
   const called = await member(2n, options, spoken);

@@ -57,7 +57,7 @@ it('comes whole and in order, no faster than it is taken', async () => {
 });
 
 it.each([
-  ['a stranger', 9n, CLUSTER, 'the caller is no member'],
+  ['a stranger', 9n, CLUSTER, 'the sender is not a member'],
   ['a member of another cluster', 2n, 8n, 'cluster id mismatch: 8'],
 ])('is not for %s', async (_, from, clusterId, reason) => {
   const url = await listen(1);
