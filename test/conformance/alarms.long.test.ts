@@ -1,6 +1,6 @@
 /**
- * Alarms as an operator raises and clears them, at real etcd and at ours: what is refused meanwhile, in which words, and what etcdctl says
- * of it. The one difference is wanted: leases are granted although there is no space.
+ * Raises and clears alarms on Quorate and on etcd, and compares the rejected calls, their error texts and etcdctl's
+ * output. One difference is intended: Quorate still grants leases during a NOSPACE alarm.
  */
 import { Client, credentials } from '@grpc/grpc-js';
 import { ElectionDefinition } from '@quorate/proto/etcd/election.js';

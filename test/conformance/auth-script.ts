@@ -1,6 +1,6 @@
 /**
- * Calls about users and their rights, in an order in which each finds what it speaks of: good ones and bad ones, by everybody
- * who may try.
+ * A script of valid and invalid calls about users, roles and permissions, made by every kind of user. Each step depends
+ * on the state that the earlier steps leave.
  */
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
@@ -13,13 +13,13 @@ import { Permission_Type } from '@quorate/proto/etcd/permission.js';
 
 import { printable } from './printable.js';
 
-/** `nobody` has no token, `liar` one that is none; the others have the one that they were given last. */
+/** The sender of a step. `nobody` has no token and `liar` an invalid one; the others use their latest token. */
 export type Who = 'nobody' | 'liar' | 'root' | 'alice' | 'bob' | 'empty';
 
 export interface Step {
-  /** For people; each its own. */
+  /** A unique title, for failure messages. */
   readonly title: string;
-  /** Whose token the answer holds. */
+  /** The user whose token the response contains. */
   readonly logsIn?: Who;
   readonly who: Who;
   readonly path: string;
@@ -151,7 +151,7 @@ const logins: readonly Step[] = [
   logIn('empty', ''),
 ];
 
-/** By everybody; only root may do most of it, and for root it changes nothing that matters later. */
+/** Steps for any user. Most need root, and when root runs them they change nothing that later steps depend on. */
 const tries = (who: Who): readonly Step[] => [
   auth(who, AUTH.authStatus, {}),
   auth(who, AUTH.authEnable, {}),
@@ -202,7 +202,7 @@ const tries = (who: Who): readonly Step[] => [
 ];
 
 const changes: readonly Step[] = [
-  // A user does not give itself another password.
+  // A user without the root role may not change its own password.
   auth('alice', AUTH.userChangePassword, { name: 'alice', password: 'mine' }),
   auth('root', AUTH.userChangePassword, { name: 'alice', password: 'new' }),
   step('alice', KVDefinition, KV.range, { key: bytes('k') }),
@@ -231,7 +231,7 @@ const changes: readonly Step[] = [
   auth('nobody', AUTH.authEnable, {}),
   auth('nobody', AUTH.userGrantRole, { user: 'root', role: 'root' }),
   auth('nobody', AUTH.authEnable, {}),
-  // The token of before.
+  // This call still uses the old token.
   auth('root', AUTH.userList, {}),
   logIn('root', 'r'),
   auth('root', AUTH.userList, {}),
@@ -253,7 +253,7 @@ export interface Difference {
 
 const REFUSED = /^code (3|7|16): etcdserver: (user name is empty|permission denied|invalid auth token)$/;
 
-/** Where Quorate is stricter, or newer, than etcd 3.4. */
+/** The known differences, where Quorate is stricter or newer than etcd 3.4. */
 export const DIFFERENCES: readonly Difference[] = [
   { step: / AuthStatus /, ours: /authRevision: /, reason: 'etcd 3.4 does not have it' },
   { step: /^liar (UserList|Range) /, ours: /^\{/, reason: 'newer releases ignore tokens while users do not count' },

@@ -1,4 +1,6 @@
-/** Users, roles and rights as etcd 3.4 answers them: one script of calls to both, whose codes, texts and answers must be equal. */
+/**
+ * Runs one script of auth calls against Quorate and etcd 3.4. Status codes, error texts and responses must be equal.
+ */
 import { describe, expect, it } from 'vitest';
 import { requirePeer, targetProgram, useMembers } from '../harness/etcd.js';
 import { RawClient } from '../harness/raw-client.js';

@@ -1,4 +1,4 @@
-/** A backup that etcdctl saves from one of the two becomes a cluster of the other, which then works with the file as with its own. */
+/** Restores a backup that etcdctl saved from Quorate into etcd, and one from etcd into Quorate. */
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

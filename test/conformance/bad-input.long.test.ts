@@ -1,6 +1,6 @@
 /**
- * What a client must not send. Every row of the table is answered with its refusal, by Quorate and by etcd where etcd
- * survives it; afterwards the hash and the revision are as before and the member still serves.
+ * Sends every invalid request of bad-requests.ts to Quorate, and to etcd if it survives the request. Each must fail as
+ * listed, leave the hash and revision unchanged, and leave the member serving.
  */
 import { HashKVRequest, HashKVResponse } from '@quorate/proto/etcd/maintenance.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * The table of requests that must be refused, with the code and text of the refusal. Where etcd 3.4 answers otherwise,
- * the row says how and why; where the request ends etcd, it is not sent there.
+ * Requests that must be rejected, with the expected status code and text. Where etcd 3.4 behaves differently, the row
+ * records how and why. A request that crashes etcd is not sent to it.
  */
 import { bytesField, nested, repeated, tag, varint, varintField } from './wire.js';
 
@@ -13,7 +13,7 @@ export interface BadRequest {
   readonly method: string;
   readonly bytes: () => Buffer;
   readonly outcome: Outcome;
-  /** Absent: the same outcome. */
+  /** etcd's outcome, if it differs from Quorate's. */
   readonly onEtcd?: { readonly outcome: Outcome | 'its process ends'; readonly why: string };
 }
 
@@ -36,7 +36,7 @@ const messageBytesMax = requestBytesMax + 524_288;
 
 const methods = ['Range', 'Put', 'DeleteRange', 'Txn', 'Compact'];
 
-/** Each breaks the first field of a message, or one that no message has, so it breaks every message. */
+/** Each input corrupts field 1 or an unused field, so it is malformed for every message type. */
 const malformedMessages: readonly (readonly [string, Buffer])[] = [
   ['a field without its value', Buffer.from([0x0a])],
   ['a length beyond the end', Buffer.from([0x0a, 0x7f, 0x61])],
@@ -81,7 +81,7 @@ const messageTooLarge = (bytes: number): Outcome =>
 const messageTooLargeForEtcd = (bytes: number): Outcome =>
   refused(8, `grpc: received message larger than max (${bytes} vs. ${messageBytesMax})`);
 
-/** A message of exactly `bytes`, with one long field 1. */
+/** Returns a message of exactly `bytes` bytes that consists of one long field 1. */
 function ofLength(bytes: number): Buffer {
   const head = 1 + varint(bytes - 5).length;
   return bytesField(1, Buffer.alloc(bytes - head, 'k'));
@@ -227,7 +227,7 @@ const sortRows: readonly BadRequest[] = [99, -1].flatMap((number) => [
   },
 ]);
 
-/** The texts are those of the gRPC library on either side; clients read the code. */
+/** Calls of unknown methods. The error texts come from each side's gRPC library; clients read only the code. */
 const unknownRows: readonly BadRequest[] = [
   ['an unknown method', kv('Nope'), refused(12, 'unknown method Nope for service etcdserverpb.KV')] as const,
   ['an unknown service', '/nope.Service/Put', refused(12, 'unknown service nope.Service')] as const,
@@ -240,7 +240,7 @@ const unknownRows: readonly BadRequest[] = [
   onEtcd: { outcome: onEtcd, why: 'the text of another gRPC library' },
 }));
 
-/** Not refused: a newer client may send fields that this release does not know. */
+/** Requests that must be accepted, because a newer client may send fields that this release does not know. */
 const toleratedRows: readonly BadRequest[] = [
   {
     title: 'Range: unknown fields of every wire type',

@@ -1,7 +1,7 @@
 /**
- * The seeded stream of calls for the differential suite. A seed and equal answers give equal calls.
+ * Generates the calls of the differential suite. The same seed and the same responses yield the same calls.
  *
- * Not sent, because Quorate refuses at the door, on purpose, what etcd 3.4 lets through or dies of:
+ * These requests are never generated, because Quorate rejects them while etcd 3.4 accepts them or crashes:
  *
  * | request                                       | etcd 3.4                     | Quorate                        |
  * | sort_target that no enum names                | the process crashes          | invalid sort option            |
@@ -11,7 +11,7 @@
  * | put keeping the value or lease of a key that  | the process crashes          | duplicate key                  |
  * |   the same txn deletes by an inverted range   |                              |                                |
  *
- * Sent, and equal but for the words: a message larger than gRPC receives, refused by the gRPC library itself.
+ * Messages over the gRPC size limit are generated. Both servers reject them, with different texts.
  */
 import type { Call } from './call.js';
 import { Draw } from './draw.js';
@@ -19,12 +19,14 @@ import { bigKey, noBytes, openEnd } from './key-space.js';
 import { drawRange, drawRevision, type History, plainRange } from './range-generator.js';
 import { drawDelete, drawnLeases, drawPut, drawTxn, plainPut } from './txn-generator.js';
 
-/** etcd's --max-request-bytes counts the replicated form of a request: up to this much on top of a put's own bytes. */
+/**
+ * etcd's --max-request-bytes. It applies to the replicated request, which is up to `framingBytesMax` larger than a put.
+ */
 const requestBytesMax = 1_572_864;
 const framingBytesMax = 18;
-/** What the gRPC layer takes at most. */
+/** The largest message that the gRPC layer accepts. */
 const messageBytesMax = requestBytesMax + 524_288;
-/** Key, value tag and lengths of the put of a big value. */
+/** The bytes that a put of a big value needs besides the value: the key, tags and lengths. */
 const bigPutOverhead = 2 + bigKey.length + 4;
 
 export class CallGenerator {
@@ -65,11 +67,11 @@ export class CallGenerator {
   }
 }
 
-/** Leases that never run out during a suite. */
+/** Draws a lease call. The TTLs are long enough that no lease expires during the suite. */
 function drawLeaseCall(draw: Draw): Call {
   const ID = draw.pick([...drawnLeases, ...drawnLeases, 0n, 77n]);
   return draw.weighted<Call>(
-    // Id 0 lets a member choose, and every one chooses another.
+    // Avoid ID 0, for which each server would choose a different ID.
     [10, () => ({ kind: 'leaseGrant', request: { ID: ID === 0n ? 77n : ID, TTL: draw.pick(ttls) } })],
     [6, () => ({ kind: 'leaseRevoke', request: { ID } })],
     [6, () => ({ kind: 'leaseTimeToLive', request: { ID, keys: draw.chance(700) } })],
@@ -81,14 +83,14 @@ const ttls = [100_000n, 1_000_000n, 9_000_000_000n, 9_000_000_001n] as const;
 function drawCompaction(draw: Draw, history: History): { revision: bigint; physical: boolean } {
   const revision = draw.weighted<bigint>(
     [5, () => BigInt(draw.between(Math.max(history.compacted + 1, 0), history.revision))],
-    // Compactions are few: what no revision has reached yet is drawn on purpose, or a run now and then meets none.
+    // Compactions are rare, so draw future revisions explicitly. Otherwise some runs would never test one.
     [2, () => BigInt(history.revision + draw.between(1, 3))],
     [3, () => drawRevision(draw, history)],
   );
   return { revision, physical: draw.chance(100) };
 }
 
-/** Reads everything, now and at each of up to `revisionsMax` revisions spread over what is not compacted. */
+/** Returns calls that read all keys at the current revision and at up to `revisionsMax` uncompacted revisions. */
 export function sweep(history: History, revisionsMax: number): readonly Call[] {
   const oldest = Math.max(history.compacted, 1);
   const step = Math.max(1, Math.ceil((history.revision - oldest) / revisionsMax));

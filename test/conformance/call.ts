@@ -1,4 +1,4 @@
-/** One call of the KV or the lease service and its answer, between the typed messages and the bytes on the wire. */
+/** Typed calls of the KV and Lease services and their responses, with conversion to and from encoded messages. */
 import {
   CompactionRequest,
   CompactionResponse,
@@ -109,7 +109,7 @@ function decodeResponse(kind: Call['kind'], bytes: Buffer): Response {
   }
 }
 
-/** A member as the suites call it: RawClient, or a fake. */
+/** The server that a suite calls: a RawClient or a fake. */
 export interface Caller {
   call(method: string, message: Uint8Array): Promise<RawAnswer>;
 }
@@ -119,7 +119,7 @@ export async function sendCall(client: Caller, call: Call): Promise<Answer> {
   return decodeAnswer(call.kind, await client.call(method, bytes));
 }
 
-/** The store revision in the answer's header; undefined for an error. */
+/** Returns the revision in the response header, or undefined for an error. */
 export function revisionOf(answer: Answer): number | undefined {
   const revision = answer.ok ? answer.response.message.header?.revision : undefined;
   return revision === undefined ? undefined : Number(revision);

@@ -1,6 +1,6 @@
 /**
- * The part of an answer in which two members must agree: everything but the ids and the term of the header, the time that
- * a lease has left, and, where etcd leaves the order of equally sorted keys open, everything but that order.
+ * Reduces a response to the parts in which Quorate and etcd must agree. It drops the IDs and term in the header, a
+ * lease's remaining TTL, and the order of keys that sort equally, which etcd leaves unspecified.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type {
@@ -14,7 +14,7 @@ import type {
 import type { LeaseTimeToLiveResponse } from '@quorate/proto/etcd/lease.js';
 import type { Answer, Call, Response } from './call.js';
 
-/** Go sorts up to this many elements by insertion, which keeps equal ones in key order; beyond, the order is open. */
+/** Go's sort is stable only up to this many elements, for which it uses insertion sort. */
 const stableSortMax = 12n;
 
 type KeyValue = RangeResponse['kvs'][number];
@@ -29,7 +29,9 @@ export function comparable(call: Call, answer: Answer): unknown {
   return { ...comparableBody(call, response), header: comparableHeader(response) };
 }
 
-/** Oversized messages are refused by the gRPC libraries, each in its own words; the two sizes must agree. */
+/**
+ * Normalizes the error for an oversized message. The two gRPC libraries word it differently, but the sizes must agree.
+ */
 function comparableText(text: string): string {
   const sizes = /^(?:grpc: r|R)eceived message larger than max \((\d+) vs\.? (\d+)\)$/.exec(text);
   return sizes === null ? text : `message larger than max: ${sizes[1]} of ${sizes[2]}`;
@@ -46,7 +48,7 @@ function comparableBody(call: Call, response: Response): object {
   return response.message;
 }
 
-/** Time passes here and there, and a restart begins it anew; the keys come in no order. */
+/** Normalizes a TimeToLive response. The remaining TTL depends on timing and restarts, and the keys are unordered. */
 function comparableTimeToLive(response: LeaseTimeToLiveResponse): object {
   const keys = response.keys.map((key) => key.toString('latin1')).toSorted();
   return { ...response, TTL: response.TTL < 0n ? 'none' : response.TTL <= response.grantedTTL, keys };
@@ -74,7 +76,9 @@ function comparableRange(request: RangeRequest, response: RangeResponse): object
   return { ...response, kvs: tieGroups(request, response) };
 }
 
-/** Runs of keys that sort equally, each in key order. Of a run that the limit may have cut, only its length counts. */
+/**
+ * Groups keys that sort equally, each group in key order. A group that the limit may have cut is reduced to its length.
+ */
 function tieGroups(request: RangeRequest, response: RangeResponse): readonly unknown[] {
   const groups: { readonly sortKey: unknown; readonly kvs: KeyValue[] }[] = [];
   for (const kv of response.kvs) {

@@ -1,6 +1,6 @@
 /**
- * Events carry a field that etcd does not have: why a key was deleted. etcd's own clients must not notice it. etcdctl and
- * the etcd3 package from npm show the same of Quorate's deletions as of etcd's, live and in history.
+ * Quorate adds the cause of a deletion to watch events. This field must not affect etcd's clients: etcdctl and the npm
+ * package etcd3 show the same live and historical deletions as with etcd.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { Etcd3 } from 'etcd3';

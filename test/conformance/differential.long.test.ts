@@ -1,9 +1,9 @@
 /**
- * Quorate against real etcd, call by call: seeded random Range, Put, DeleteRange, Txn, Compact and lease requests in lockstep,
- * every answer and every error equal but for ids, terms and the order that etcd leaves open. Now and then
- * Quorate is killed and goes on from its disk. Other such calls go through the JSON gateways.
+ * Sends seeded random Range, Put, DeleteRange, Txn, Compact and lease requests to Quorate and etcd in lockstep, over
+ * gRPC and over the JSON gateway. Responses and errors must be equal, except for IDs, terms and any order that etcd
+ * leaves unspecified. Quorate is killed from time to time and restarts from its disk.
  *
- *   QUORATE_SEED=123     repeats a run          QUORATE_RUNS=200000   makes it longer
+ * QUORATE_SEED=123 repeats a run, and QUORATE_RUNS=200000 makes it longer.
  */
 import { describe, expect, it } from 'vitest';
 import { type Members, type Program, requirePeer, targetProgram, useMembers } from '../harness/etcd.js';

@@ -1,4 +1,4 @@
-/** Random choices for generated calls, all from one seed. Owns no knowledge of what is drawn. */
+/** Seeded random choices for the call generators. */
 import { type Random, seededRandom } from '../../server/lib/random.js';
 
 export class Draw {
@@ -18,7 +18,7 @@ export class Draw {
     return min + this.#random.below(max - min + 1);
   }
 
-  /** True once in `perMille` out of a thousand times. */
+  /** Returns true with a probability of `perMille` in 1,000. */
   chance(perMille: number): boolean {
     return this.#random.below(1000) < perMille;
   }
@@ -27,7 +27,7 @@ export class Draw {
     return choices[this.#random.below(choices.length)] ?? choices[0];
   }
 
-  /** Picks by weight and runs only what was picked. */
+  /** Picks one choice by weight and evaluates only that choice. */
   weighted<T>(...choices: readonly [Weighted<T>, ...Weighted<T>[]]): T {
     const total = choices.reduce((sum, [weight]) => sum + weight, 0);
     let left = this.#random.below(total);

@@ -1,4 +1,4 @@
-/** An etcdctl that runs until somebody ends it: what it prints, line by line, and how it ended. */
+/** Runs a long-lived etcdctl command, and collects its output lines and exit status. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { onTestFinished } from 'vitest';
 
@@ -32,7 +32,7 @@ export class EtcdctlProcess {
     });
   }
 
-  /** It does not outlive the calling test. `input` is all that it reads for now. */
+  /** Starts etcdctl and writes `input` to its stdin. The process is ended when the calling test finishes. */
   static start(endpoints: readonly string[], args: readonly string[], input = ''): EtcdctlProcess {
     const started = new EtcdctlProcess(endpoints, args);
     if (input !== '') started.#process.stdin?.write(input);
@@ -40,7 +40,7 @@ export class EtcdctlProcess {
     return started;
   }
 
-  /** Those that are complete. */
+  /** The complete lines of output so far. */
   get lines(): readonly string[] {
     return this.#output.split('\n').slice(0, -1);
   }

@@ -1,7 +1,6 @@
 /**
- * `etcdctl lock` and `etcdctl elect` against three members whose leader is killed: one holder at a time, in the order in
- * which they came, who stays it as long as it keeps its lease alive, and no longer. QUORATE_TARGET=etcd runs the same
- * against etcd.
+ * Runs `etcdctl lock` and `etcdctl elect` against three members while the leader is killed. There is one holder at a
+ * time, in arrival order, for exactly as long as it keeps its lease alive. QUORATE_TARGET=etcd runs this against etcd.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { Client, credentials } from '@grpc/grpc-js';

@@ -1,17 +1,16 @@
-/**
- * What etcdctl is made to do with keys: commands in the words of its manual, good and bad, in an order in which each
- * finds what the ones before left.
- */
+/** Scripts of valid and invalid etcdctl key commands. Each step depends on the state that the earlier steps leave. */
 export interface Step {
   readonly args: readonly string[];
   readonly stdin?: string;
-  /** What etcdctl must exit with, on etcd too. */
+  /** The expected exit code, against both Quorate and etcd. */
   readonly exitCode: number;
 }
 
 export interface StepGroup {
   readonly title: string;
-  /** `prefix` begins every key; `revision` is the store's before the first step. */
+  /**
+   * Returns the steps. Every key starts with `prefix`, and `revision` is the store's revision before the first step.
+   */
   readonly steps: (prefix: string, revision: number) => readonly Step[];
 }
 

@@ -1,6 +1,6 @@
 /**
- * Debian's etcdctl against three members: every command runs at once against Quorate and against a real etcd cluster
- * that has seen the very same commands, and must print the same and exit with the same code. At every endpoint.
+ * Runs each etcdctl command at every endpoint of a three-member Quorate cluster and of an etcd cluster with the same
+ * history. Output and exit codes must be equal.
  */
 import { describe, expect, it } from 'vitest';
 import { type Members, requirePeer, targetProgram, useMembers } from '../harness/etcd.js';

@@ -1,4 +1,4 @@
-/** Runs etcdctl against one cluster, and puts its output into the form in which two clusters must agree. */
+/** Runs etcdctl against a cluster, and normalizes its output so that two clusters can be compared. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import type { Members } from '../harness/etcd.js';
@@ -11,7 +11,7 @@ export interface CommandOutput {
   readonly stderr: string;
 }
 
-/** `stdin` is given as text; the command always sees its end. `folder`: where to look for etcdctl first. */
+/** Runs etcdctl with `stdin` as its complete input. `folder` is searched for the executable first. */
 export function etcdctl(
   endpoints: readonly string[],
   args: readonly string[],
@@ -30,16 +30,15 @@ export function etcdctl(
         else reject(new Error(`etcdctl ${args.join(' ')} did not end by itself: ${stderr}`, { cause: error }));
       },
     );
-    // A command that reads nothing may end before its input does.
+    // A command that does not read stdin may exit before the input is written.
     child.stdin?.on('error', () => undefined);
     child.stdin?.end(stdin);
   });
 }
 
 /**
- * What differs between two clusters by nature is replaced: addresses by member names, ids by `<id>`, the log's time
- * stamps by `<time>`, the raft term in JSON and field output by 0; padding is squeezed, and lines that stand in the
- * order of random ids are sorted.
+ * Normalizes what always differs between two clusters: addresses become member names, IDs `<id>`, log timestamps
+ * `<time>`, and the Raft term 0. Padding is collapsed, and lines that are ordered by random IDs are sorted.
  */
 export function comparableOutput(output: CommandOutput, cluster: Members, inIdOrder = false): CommandOutput {
   const comparable = (text: string): string => {

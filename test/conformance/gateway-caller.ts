@@ -1,6 +1,6 @@
 /**
- * Calls over the JSON gateway, for suites that compare messages: requests and answers are turned into JSON and back on the way. An answer
- * counts only if its JSON is how etcd writes that message: names as in the .proto files, long integers as strings, no defaults.
+ * Makes protobuf calls through the JSON gateway, by converting requests and responses to JSON and back. A response is
+ * accepted only in etcd's JSON format: .proto field names, 64-bit integers as strings, and no default values.
  */
 import { Agent, request } from 'node:http';
 import { text } from 'node:stream/consumers';
@@ -10,10 +10,10 @@ import { gatewayMethods } from '../../server/http/gateway/methods.js';
 import type { RawAnswer } from '../harness/raw-client.js';
 import type { Caller } from './call.js';
 
-/** By what gRPC calls them. */
+/** The gateway's methods, by gRPC method path. */
 const methods = new Map([...gatewayMethods()].map(([url, method]) => [method.path, { url, ...method }]));
 
-/** Fields of 64 bits. No value in base64 looks like them. */
+/** Matches the 64-bit integer fields. No base64 value can match. */
 const longIntegers = /"(limit|lease|version|ID|TTL|\w*revision|\w*Revision)":"(-?\d+)"/g;
 
 export class GatewayCaller implements Caller {
@@ -23,7 +23,7 @@ export class GatewayCaller implements Caller {
   /** `endpoint` is host:port. */
   constructor(readonly endpoint: string) {}
 
-  /** Rejects when the answer is not one of etcd's gateway. */
+  /** Rejects if the response is not in the format of etcd's gateway. */
   async call(path: string, message: Uint8Array): Promise<RawAnswer> {
     const method = methods.get(path);
     if (method === undefined) throw new Error(`the gateway has no path for ${path}`);
@@ -40,7 +40,7 @@ export class GatewayCaller implements Caller {
     this.#agent.destroy();
   }
 
-  /** In each of the four ways that clients use: two of naming fields, two of writing long integers. */
+  /** Writes a request as JSON. Rotates through four styles: two for field names times two for 64-bit integers. */
   #spell(type: DescMessage, message: Uint8Array): string {
     const way = this.#sent % 4;
     this.#sent += 1;

@@ -1,6 +1,6 @@
 /**
- * Programs that use etcd through its JSON gateway: Patroni, and the tests of etcd3gw. Debian's packages are downloaded for it, so it runs in
- * `npm run explore` only. It needs root on Linux, for a network in which the ports of etcd are free.
+ * Runs Patroni and the tests of etcd3gw against the JSON gateway. It downloads Debian packages, so it runs only in `npm
+ * run explore`. It needs root on Linux, to create a network namespace in which etcd's ports are free.
  */
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';

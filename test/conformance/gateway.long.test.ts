@@ -1,6 +1,6 @@
 /**
- * The JSON gateway of Quorate and of a real etcd: the same requests in the same order get the same status, the same type and the same JSON,
- * but for ids and terms. What the libraries say about JSON that makes no sense is in their own words.
+ * Sends the same requests to the JSON gateways of Quorate and etcd. Status, content type and JSON must be equal, except
+ * for IDs, terms and the JSON parsers' own error texts.
  */
 import { request } from 'node:http';
 import { text } from 'node:stream/consumers';

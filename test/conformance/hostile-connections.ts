@@ -1,6 +1,6 @@
 /**
- * Peers that do not speak gRPC properly: broken frames, bombs, other protocols. What matters is that nothing of it
- * counts as a request and that the member goes on.
+ * Clients that violate the gRPC protocol with broken frames, compression bombs or other protocols. The member must not
+ * execute any of it, and must keep serving.
  */
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
 import { connect as connectTcp } from 'node:net';
@@ -13,7 +13,7 @@ const preface = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n';
 
 export interface HostileConnection {
   readonly title: string;
-  /** Says how the member ended it; 'served' would be a success that nothing earned. */
+  /** Sends the input and returns how the member reacted. 'served' means that the member wrongly accepted it. */
   readonly attack: (endpoint: string) => Promise<string>;
 }
 
@@ -59,7 +59,7 @@ function grpcFrame(message: Buffer, length = message.length, compressed = 0): Bu
   return Buffer.concat([head, message]);
 }
 
-/** The preface, empty settings, then a frame that claims 16 MB on a stream that nobody opened. */
+/** Returns the HTTP/2 preface, an empty SETTINGS frame, and a frame that claims 16 MB on an unopened stream. */
 function brokenFrame(): Buffer {
   const settings = Buffer.from([0, 0, 0, 4, 0, 0, 0, 0, 0]);
   const tooLong = Buffer.from([0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 7]);
@@ -82,7 +82,7 @@ function overTcp(endpoint: string, bytes: Buffer): Promise<string> {
   });
 }
 
-/** One Put call with the given body, half-closed after it. */
+/** Sends one Put call with the given raw body, and then half-closes. */
 function overGrpc(endpoint: string, body: Buffer, headers: Readonly<Record<string, string>> = {}): Promise<string> {
   const session = connectHttp2(`http://${endpoint}`);
   return new Promise<string>((resolve) => {

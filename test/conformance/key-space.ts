@@ -1,13 +1,13 @@
 /**
- * The keys, range ends and values that generated calls use: few, so that calls meet, and odd, so that byte order,
- * prefixes and the special range ends are all met.
+ * The keys, range ends and values of generated calls. There are few, so that calls collide, and they are unusual, so
+ * that byte order, prefixes and the special range ends are all covered.
  */
 import type { Draw } from './draw.js';
 
 const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1');
 
 export const noBytes = Buffer.alloc(0);
-/** As range end: every key from the start of the range on. */
+/** The range end that means "no upper bound". */
 export const openEnd = latin1('\x00');
 
 const keys: readonly [Buffer, ...Buffer[]] = [
@@ -22,7 +22,7 @@ const values: readonly [Buffer, ...Buffer[]] = [
   ...['\x00', '0', 'v', 'v', 'v\x00', 'w', '\xff', '\xff\xff', 'value \xe2\x82\xac'].map(latin1),
 ];
 
-/** Where oversized values go: a key that is deleted at once, or every later answer would carry megabytes. */
+/** The key for oversized values. It is deleted at once, because later responses would otherwise carry megabytes. */
 export const bigKey = latin1('big');
 
 export function drawKey(draw: Draw): Buffer {
@@ -36,7 +36,7 @@ export function drawValue(draw: Draw): Buffer {
   return draw.pick(values);
 }
 
-/** Every form of range end; an inverted or empty range is as legal as a full one. */
+/** Draws any form of range end, including inverted and empty ranges, which are valid too. */
 export function drawRangeEnd(draw: Draw, key: Buffer): Buffer {
   return draw.weighted(
     [35, () => noBytes],

@@ -1,7 +1,6 @@
 /**
- * What a learner refuses: every call of the API, bare, to a learner of real etcd and to one of ours, which both must
- * refuse or serve, in the same words. The code is that of etcd 3.5 and later, which is 9 where 3.4 has 14. Left out is what
- * one of them does not serve.
+ * Sends an empty request for every method that both serve to a Quorate learner and an etcd learner. Both must serve it,
+ * or reject it with the same text. Quorate uses the status code of etcd 3.5 (9), where 3.4 uses 14.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

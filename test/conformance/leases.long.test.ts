@@ -1,7 +1,7 @@
 /**
- * Leases as etcd answers them. First one script of calls, to etcd and to the subject at every member, whose answers must
- * be equal but for ids that a member chose and for seconds that pass. Then Debian's etcdctl in the same way. Last the
- * subject alone: its leader is killed while etcdctl keeps a lease alive.
+ * Compares leases with etcd's, first through a script of calls at every member and then through etcdctl. Responses must
+ * be equal except for server-chosen IDs and remaining TTLs. A last test kills the leader while etcdctl keeps a lease
+ * alive.
  */
 import { spawn } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';

@@ -1,17 +1,14 @@
-/**
- * Sends one stream of calls to two members, each call to both at once and the next only after both have answered, and
- * stops at the first answer in which they disagree.
- */
+/** Sends each call to two servers at once, waits for both responses, and stops at the first difference. */
 import { type Answer, type Call, type Caller, type Response, revisionOf, sendCall } from './call.js';
 import { areEqual } from './comparable.js';
 import { printable } from './printable.js';
 import type { History } from './range-generator.js';
 
 const shownCallsBefore = 8;
-/** More keys than these sort in an order that etcd leaves open where they tie. */
+/** With more keys than this, etcd leaves the order of equally sorted keys unspecified. */
 const manyKeys = 12;
 
-/** How often each kind of call and each kind of answer was met: a suite that meets nothing proves nothing. */
+/** How often each kind of call and response occurred, so that a suite can check its own coverage. */
 export type Tally = ReadonlyMap<string, number>;
 
 export class Lockstep {
@@ -38,7 +35,7 @@ export class Lockstep {
     return this.#sent;
   }
 
-  /** Throws when the two answers differ; the members have gone apart then and nothing more can be compared. */
+  /** Sends one call to both servers. Throws if the responses differ, after which the states cannot be compared. */
   async send(call: Call): Promise<void> {
     const [expected, actual] = await Promise.all([sendCall(this.expected, call), sendCall(this.actual, call)]);
     this.#sent += 1;

@@ -1,4 +1,4 @@
-/** etcdctl's commands about members, against three members of Quorate and of etcd: the same words, and the same exit codes. */
+/** Runs etcdctl's member commands against three members of Quorate and of etcd. Output and exit codes must be equal. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { type Members, requirePeer, useMembers } from '../harness/etcd.js';

@@ -1,7 +1,7 @@
-/** Calls and answers as one readable line each, for failure messages. Never used to decide whether two are equal. */
+/** Formats calls and responses as one line each, for failure messages only. */
 const shownBytesMax = 60;
 
-/** Bytes as a quoted string with escapes, 64-bit numbers as digits, fields at their default left out. */
+/** Formats a value with bytes as an escaped string, 64-bit integers as digits, and default fields omitted. */
 export function printable(value: unknown): string {
   if (Buffer.isBuffer(value)) return printableBytes(value);
   if (Array.isArray(value)) return printableList(value);

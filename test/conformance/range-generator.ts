@@ -3,11 +3,11 @@ import type { RangeRequest } from '@quorate/proto/etcd/kv.js';
 import type { Draw } from './draw.js';
 import { drawKey, drawRangeEnd, noBytes, openEnd } from './key-space.js';
 
-/** What the answers so far have told: the generator aims at the edges of it. */
+/** The state of the store as seen in the responses so far. The generator aims at its boundary values. */
 export interface History {
   /** The store revision. */
   readonly revision: number;
-  /** -1: nothing was compacted yet. */
+  /** The compacted revision, or -1 if nothing has been compacted. */
   readonly compacted: number;
 }
 
@@ -71,7 +71,7 @@ export function drawRevision(draw: Draw, { revision, compacted }: History): bigi
   );
 }
 
-/** Sort orders 0 to 2 and targets 0 to 4: unknown numbers are in the table of what is not sent. */
+/** Draws only valid sort options. call-generator.ts explains why unknown enum values are not sent. */
 function drawSort(draw: Draw): Pick<RangeRequest, 'sortOrder' | 'sortTarget'> {
   if (draw.chance(400)) return { sortOrder: 0, sortTarget: 0 };
   return { sortOrder: draw.pick([0, 1, 2]), sortTarget: draw.pick([0, 1, 2, 3, 4]) };
@@ -89,7 +89,7 @@ function drawFilters(draw: Draw, history: History): Pick<RangeRequest, Filters> 
   };
 }
 
-/** Mostly near the current revision, where the values of a small key space live. */
+/** Draws a revision filter, mostly near the current revision, where the keys of a small key space were last written. */
 function drawBound(draw: Draw, { revision }: History): bigint {
   return draw.weighted(
     [60, () => 0n],

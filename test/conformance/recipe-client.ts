@@ -1,6 +1,6 @@
 /**
- * The lock and election services, and what stands in the store behind them, as one client meets them: every answer in
- * one line of words in which two members must agree. Only ids that a member chose by itself are masked.
+ * A client of the Lock and Election services. It formats each response as one line of text, on which Quorate and etcd
+ * must agree. Only IDs that the server chose are masked.
  */
 import { type CallOptions, Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { ElectionDefinition, type LeaderKey, LeaderRequest, LeaderResponse } from '@quorate/proto/etcd/election.js';
@@ -13,7 +13,7 @@ import type { UnaryMethod } from '../../server/rpc/call/unary-calls.js';
 import { until } from '../harness/cluster.js';
 
 const timeoutMs = 20_000;
-/** Longer than any id of a lease that a suite chooses. */
+/** A lease ID with this many digits was chosen by the server. The suites use shorter IDs. */
 const chosenIdDigits = 9;
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');
 const text = (of: Uint8Array | undefined): string => Buffer.from(of ?? []).toString('latin1');
@@ -23,7 +23,7 @@ interface Headed {
   readonly header?: { readonly revision: bigint } | undefined;
 }
 
-/** A call that is not over yet, or is. */
+/** A call that may still be pending. `outcome` is set when it ends. */
 export class Waiting {
   outcome: string | undefined;
   #cancel = (): void => undefined;
@@ -41,7 +41,7 @@ export class Waiting {
     this.#cancel();
   }
 
-  /** In vain when it takes as long as everything else: then it says so. */
+  /** Resolves with the outcome. Rejects if the call is still pending after the suite's timeout. */
   async told(): Promise<string> {
     return until('an answer', timeoutMs, async () => this.outcome);
   }
@@ -71,7 +71,7 @@ export class RecipeClient {
     return this.#words(KVDefinition, KVDefinition.methods.put, request, () => 'put');
   }
 
-  /** A write that changes nothing but the revision. */
+  /** Rewrites a key without changing its value or lease. */
   touch(key: string): Promise<string> {
     const request = PutRequest.fromPartial({ key: bytes(key), ignoreValue: true, ignoreLease: true });
     return this.#words(KVDefinition, KVDefinition.methods.put, request, () => 'touched');
@@ -82,7 +82,7 @@ export class RecipeClient {
     return this.#words(KVDefinition, KVDefinition.methods.deleteRange, request, ({ deleted }) => `removed ${deleted}`);
   }
 
-  /** Everything there is. */
+  /** Returns all keys in the store. */
   async store(): Promise<readonly string[]> {
     const everything = RangeRequest.fromPartial({ key: bytes('\0'), rangeEnd: bytes('\0') });
     const answer = await this.#call(KVDefinition, KVDefinition.methods.range, everything);
@@ -90,7 +90,7 @@ export class RecipeClient {
     return answer.message.kvs.map(inWords);
   }
 
-  /** Resolves once so many keys are there: calls that wait have taken their places. */
+  /** Resolves once the store has `count` keys, which means that the pending calls have joined the queue. */
   async until(count: number): Promise<void> {
     await until(`${count} keys`, timeoutMs, async () => (await this.store()).length === count || undefined);
   }
@@ -143,7 +143,7 @@ export class RecipeClient {
     return this.#words(ElectionDefinition, ElectionDefinition.methods.leader, request, ({ kv }) => inWords(kv));
   }
 
-  /** What it is told, in order; its end too. */
+  /** Observes an election, and records each response and the end of the stream in order. */
   observe(name: string): { readonly told: readonly string[]; cancel(): void } {
     const path = `/${ElectionDefinition.fullName}/${ElectionDefinition.methods.observe.name}`;
     const request = encodeMessage(LeaderRequest, { name: bytes(name) });

@@ -1,7 +1,7 @@
 /**
- * The lock and election services on three members while leaders are killed: who waits at a member that lives waits on,
- * whoever waited at the dead one finds the place again elsewhere, and observers are told every leader in order.
- * QUORATE_TARGET=etcd runs the elections against etcd; who waits there for a lock may be refused for a change of leaders.
+ * Tests the Lock and Election services on three members while leaders are killed. Waiters on a surviving member keep
+ * waiting, waiters from the dead member regain their position elsewhere, and observers see every elected leader in
+ * order. QUORATE_TARGET=etcd runs only the elections against etcd, whose lock waiters can fail on a leader change.
  */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type Cluster, type ClusterMember, until, withCluster } from '../harness/cluster.js';

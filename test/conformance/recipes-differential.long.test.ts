@@ -1,7 +1,7 @@
 /**
- * The lock and election services of Quorate and of a real etcd in step: the same calls in the same order, the same
- * answers, errors and keys. Where we differ on purpose stands in the last suite: who asks again for a place that its lease
- * has already writes the key anew, and who waits is told at once that its place is gone.
+ * Sends the same Lock and Election calls to Quorate and etcd, and compares responses, errors and keys. The last suite
+ * covers the intended differences: a repeated request with the same lease rewrites its key, and a waiter fails at once
+ * when its key is deleted.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';

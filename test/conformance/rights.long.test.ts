@@ -1,4 +1,7 @@
-/** Random requests of random users for keys: Quorate lets in whom etcd lets in, but for what 3.4 forgets to check. */
+/**
+ * Sends random key requests from random users. Quorate must allow the same ones as etcd, except where 3.4 omits a
+ * check.
+ */
 import { KVDefinition } from '@quorate/proto/etcd/kv.js';
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';

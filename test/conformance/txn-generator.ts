@@ -1,6 +1,6 @@
 /**
- * Draws Put, DeleteRange and Txn requests. Transactions nest, repeat keys, stand at the limits of the operation count
- * and hold empty operations; `withoutCrash` keeps out the one form that ends etcd 3.4 itself.
+ * Draws Put, DeleteRange and Txn requests. Transactions are nested, repeat keys, reach the operation limit and contain
+ * empty operations. `withoutCrash` excludes the one form that crashes etcd 3.4.
  */
 import type {
   Compare,
@@ -17,13 +17,13 @@ import { drawRange, type History, plainRange } from './range-generator.js';
 /** etcd's --max-txn-ops. */
 const opsMax = 128;
 const depthMax = 6;
-/** Begins the keys of transactions that write as many as they may; deleted often, or they would fill every answer. */
+/** The key prefix for transactions of the maximum size. These keys are deleted often, to keep responses small. */
 const manyKeys = Buffer.from('many/');
 
-/** Puts name them, granted or not. */
+/** The lease IDs that puts use, whether or not they have been granted. */
 export const drawnLeases = [1n, -1n, 2n ** 63n - 1n] as const;
 
-/** One in ten with all flags at random, the others mostly without any. */
+/** Draws a put. One in ten has all flags set at random; the rest mostly have none. */
 export function drawPut(draw: Draw): PutRequest {
   const isOdd = draw.chance(100);
   const ignoreValue = draw.chance(isOdd ? 500 : 60);
@@ -66,7 +66,7 @@ function drawTree(draw: Draw, history: History, depthLeft: number): TxnRequest {
   };
 }
 
-/** Answered without consensus: ranges alone, serializable or not. */
+/** Draws a read-only transaction, serializable or not. */
 function drawReads(draw: Draw, history: History): TxnRequest {
   const isSerializable = draw.chance(500);
   const read = (): RequestOp => rangeOp({ ...drawRange(draw, history), serializable: isSerializable });
@@ -77,7 +77,7 @@ function drawReads(draw: Draw, history: History): TxnRequest {
   };
 }
 
-/** A transaction in a transaction in a transaction. */
+/** Draws a chain of transactions nested `depth` levels deep. */
 function drawChain(draw: Draw, depth: number): TxnRequest {
   const inner = depth === 0 ? putOp(drawPut(draw)) : txnOp(drawChain(draw, depth - 1));
   const inSuccess = draw.chance(700);
@@ -88,7 +88,7 @@ function drawChain(draw: Draw, depth: number): TxnRequest {
   };
 }
 
-/** One list at the limit, just below or just above; or a nested one at what its parent leaves of the limit. */
+/** Draws a transaction in which a top-level or nested list is within one operation of its limit. */
 function drawOpCountEdge(draw: Draw): TxnRequest {
   const count = opsMax + draw.between(-1, 1);
   const puts = (length: number): RequestOp[] =>

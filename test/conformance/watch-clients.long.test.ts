@@ -1,7 +1,6 @@
 /**
- * The watches of etcdctl and of the etcd3 package from npm against three members, while the leader is killed and comes
- * back: every key is created once, in order, and every watcher must tell just that. QUORATE_TARGET=etcd runs the same
- * against etcd.
+ * Watches with etcdctl and the npm package etcd3 on three members while the leader is killed and restarted. Every
+ * watcher must see each key created exactly once, in order. QUORATE_TARGET=etcd runs this against etcd.
  */
 import { Etcd3, type Watcher } from 'etcd3';
 import { describe, expect, it, onTestFinished } from 'vitest';

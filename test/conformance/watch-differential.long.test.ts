@@ -1,7 +1,7 @@
 /**
- * The same requests on a watch stream of Quorate and of a real etcd, after the same writes: both must say the same to
- * every watcher. Left out is what etcd leaves open (how events are cut into messages, what comes first on different
- * watchers) and where we say less on purpose: the header of a watcher that still catches up.
+ * Sends the same writes and watch requests to Quorate and etcd. Each watcher must receive the same responses. Not
+ * compared: how events are batched, the order across watchers, and the header while a watcher catches up, which differs
+ * by design.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { Client, credentials } from '@grpc/grpc-js';

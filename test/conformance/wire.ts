@@ -1,4 +1,4 @@
-/** Protobuf by hand: the bytes that no correct encoder writes. */
+/** Hand-encodes protobuf, to produce bytes that a correct encoder would never write. */
 
 export function varint(value: bigint | number): Buffer {
   const bytes: number[] = [];
@@ -22,7 +22,7 @@ export function bytesField(field: number, payload: Uint8Array): Buffer {
   return Buffer.concat([tag(field, 2), varint(payload.length), payload]);
 }
 
-/** `levels` messages, each the only content of the one around it through the same chain of fields. */
+/** Returns `innermost` wrapped in `levels` levels of messages, each through the same chain of field numbers. */
 export function nested(levels: number, fields: readonly number[], innermost: Buffer): Buffer {
   const parts = [innermost];
   let length = innermost.length;

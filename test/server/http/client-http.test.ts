@@ -1,4 +1,4 @@
-/** The port for clients, asked in HTTP: whoever speaks it, in whichever version, beside those who speak gRPC. */
+/** Plain HTTP/1.1 and HTTP/2 on the client port, alongside gRPC. */
 import { once } from 'node:events';
 import { Agent, get, type IncomingMessage } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';

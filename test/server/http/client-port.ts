@@ -1,4 +1,4 @@
-/** A real member in memory whose port for clients also speaks HTTP, and what asks it. */
+/** Starts an in-memory member whose client port also serves plain HTTP, with helpers for sending requests to it. */
 import { type IncomingHttpHeaders, request } from 'node:http';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
@@ -25,7 +25,7 @@ export interface ClientPort extends ServedMember {
   /** http://host:port */
   readonly url: string;
   ask(path: string, asked?: Asked): Promise<Answered>;
-  /** Bytes as they are, and all that comes back. */
+  /** Sends raw bytes on a new connection, and resolves with everything that the server sends back. */
   raw(...pieces: readonly string[]): Promise<string>;
 }
 
@@ -53,7 +53,7 @@ export async function openPort({ pages, logger = silentLogger, ...options }: Por
       const answer = text(socket);
       for (const piece of pieces) {
         await new Promise((resolve) => socket.write(piece, resolve));
-        // So that they arrive one by one.
+        // Yield, so that the pieces arrive separately.
         await new Promise((resolve) => setImmediate(resolve));
       }
       return answer;
@@ -61,7 +61,7 @@ export async function openPort({ pages, logger = silentLogger, ...options }: Por
   };
 }
 
-/** fetch() would not send every header. */
+/** Sends a request with node:http, because fetch() forbids some headers. */
 function askOf(url: string, { method = 'GET', headers = {}, body }: Asked = {}): Promise<Answered> {
   return new Promise((resolve, reject) => {
     const asking = request(url, { method, headers, agent: false }, (answer) => {

@@ -1,4 +1,4 @@
-/** JSON of etcd's gateway, compared with what the protobuf library makes of the same messages. */
+/** Compares the gateway's JSON conversion with that of the protobuf library. */
 import { create, type DescField, type DescMessage, fromBinary, ScalarType, toBinary, toJson } from '@bufbuild/protobuf';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';

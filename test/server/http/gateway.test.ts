@@ -1,4 +1,4 @@
-/** etcd's JSON gateway on a real member: calls, streams, their failures and their ends. */
+/** The JSON gateway on a real member: unary calls, streams, errors and cancellation. */
 import { once } from 'node:events';
 import { type ClientRequest, type IncomingMessage, request } from 'node:http';
 import { connect } from 'node:net';

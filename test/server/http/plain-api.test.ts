@@ -1,4 +1,4 @@
-/** Keys, watches and locks for people with curl, on a real member. */
+/** The REST API for keys, watches and locks, on a real member. */
 import { once } from 'node:events';
 import { type ClientRequest, get, type IncomingMessage, request } from 'node:http';
 import { connect } from 'node:net';

@@ -1,4 +1,4 @@
-/** What a refused HTTP/1 caller finds out, and how long it is listened to. */
+/** The response to a rejected HTTP/1.1 request, and how long the rest of its body is read. */
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';

@@ -1,4 +1,4 @@
-/** Health probes over TLS: with the certificates of the port for clients. */
+/** Health probes over TLS, with the certificates of the client port. */
 import { get, type RequestOptions } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeAll, expect, it } from 'vitest';

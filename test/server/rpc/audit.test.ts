@@ -1,4 +1,4 @@
-/** Whom the audit trail names. */
+/** The user and address that the audit log records. */
 import { AuthDefinition, AuthUserChangePasswordRequest } from '@quorate/proto/etcd/auth.js';
 import { expect, it } from 'vitest';
 import { type LogFields, silentLogger } from '../../../server/lib/logger.js';

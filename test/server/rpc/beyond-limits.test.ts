@@ -1,4 +1,4 @@
-/** Numbers and lengths from outside, far beyond what is meant: an answer each, and the connection survives. */
+/** Requests with numbers and lengths far over their limits each get a response, and the connection survives. */
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http2';
 import { status } from '@grpc/grpc-js';

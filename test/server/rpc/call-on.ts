@@ -1,4 +1,4 @@
-/** Calls on one connection to a served member, in typed messages. */
+/** Helpers for typed gRPC calls on a client connection. */
 import { type Client, Metadata } from '@grpc/grpc-js';
 import { decodeMessage, encodeMessage } from '../../../server/rpc/framing/codec.js';
 import type { UnaryMethod } from '../../../server/rpc/call/unary-calls.js';
@@ -22,7 +22,7 @@ export function callOn<Request, Response>(
   });
 }
 
-/** A call of any kind, and how it ended. What it is told is of no interest. */
+/** A streaming call that discards its responses and records its final status. */
 export class OpenStream {
   readonly ended: Promise<{ readonly code: number; readonly text: string; readonly quorateCode: string | undefined }>;
   told = 0;
@@ -51,12 +51,12 @@ export class OpenStream {
     return new OpenStream(client.makeUnaryRequest(path, passBytes, passBytes, request, metadata, () => undefined));
   }
 
-  /** Of one request. */
+  /** Opens a server-streaming call. */
   static server(client: Client, path: string, request: Buffer, metadata = new Metadata()): OpenStream {
     return new OpenStream(client.makeServerStreamRequest(path, passBytes, passBytes, request, metadata));
   }
 
-  /** Of requests, of which these are the first. */
+  /** Opens a bidirectional call and sends `requests`, without half-closing. */
   static bidi(client: Client, path: string, requests: readonly Buffer[], metadata = new Metadata()): OpenStream {
     const stream = client.makeBidiStreamRequest(path, passBytes, passBytes, metadata);
     for (const request of requests) stream.write(request);

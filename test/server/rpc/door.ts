@@ -1,4 +1,4 @@
-/** The client door over a FakeMember on a free port, and one connection to it. */
+/** Starts the client port over a FakeMember on a free port, with one gRPC client connected to it. */
 import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { systemClock } from '../../../server/lib/clock.js';
 import { endpointUrl } from '../../../server/lib/endpoint-url.js';
@@ -26,12 +26,12 @@ export interface CallOptions {
 export interface Refused {
   readonly code: number;
   readonly text: string;
-  /** From the trailers. */
+  /** The `quorate-code` trailer. */
   readonly quorateCode: string | undefined;
   readonly detail: string | undefined;
 }
 
-/** Watches on a store in which nothing ever happens. */
+/** Returns a watch source for a store that never changes. */
 function watchesOf(member: FakeMember): WatchSource {
   const hub = new WatchHub({ revision: 1, wake: () => undefined });
   return {
@@ -124,7 +124,7 @@ export class Door {
   }
 }
 
-/** What a call that must fail failed with. */
+/** Returns the status of a call that is expected to fail. Throws if the call succeeds. */
 export async function refusalOf(call: Promise<unknown>): Promise<Refused> {
   const error: unknown = await call.then(
     () => undefined,

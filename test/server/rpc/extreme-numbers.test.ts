@@ -1,4 +1,4 @@
-/** Every number of every unary request, as large and as small as the wire can say it: an answer each, and no bug. */
+/** Sets each integer field of each unary request to its extreme values. No call may fail with an internal error. */
 import { type Client, status } from '@grpc/grpc-js';
 import { KVDefinition } from '@quorate/proto/etcd/kv.js';
 import { ElectionDefinition } from '@quorate/proto/etcd/election.js';

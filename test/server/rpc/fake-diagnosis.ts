@@ -1,8 +1,8 @@
-/** For doors behind which nobody asks how the member is. */
+/** A Diagnosis that throws when used, for tests that do not need one. */
 import type { Diagnosis } from '../../../server/member/diagnosis/diagnosis.js';
 
 const nobody = (): never => {
-  throw new Error('nobody asks for a diagnosis here');
+  throw new Error('this test does not expect a diagnosis call');
 };
 
 export const NO_DIAGNOSIS: Diagnosis = {

@@ -1,8 +1,8 @@
-/** For doors behind which nobody asks for grants: they are tested with real members. */
+/** A GrantMember that throws when used. Grants are tested with real members. */
 import type { GrantMember } from '../../../server/member/grant-member.js';
 
 const nobody = (): never => {
-  throw new Error('nobody asks for grants here');
+  throw new Error('this test does not expect a grant call');
 };
 
 export const NO_GRANTS: GrantMember = {

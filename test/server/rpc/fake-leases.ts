@@ -1,4 +1,4 @@
-/** A LeaseMember that answers from what a test puts in, and remembers what it was asked. */
+/** A LeaseMember that returns the results that a test sets, and records its calls. */
 import type {
   LeaseGrantReply,
   LeaseKeepAliveReply,
@@ -11,7 +11,7 @@ import { header } from './fake-member.js';
 export class FakeLeases implements LeaseMember {
   readonly asked: (readonly [method: string, request: unknown])[] = [];
   failure: Error | undefined;
-  /** Answers to renewals, each awaited before it is given. */
+  /** Supplies the TTL for each renewal. */
   onKeepAlive: (id: bigint) => Promise<bigint> = async () => 60n;
   onTimeToLive: Omit<LeaseTimeToLiveReply, 'header' | 'id'> = { ttl: 5n, grantedTtl: 60n, keys: ['\xff', 'a'] };
   onLeases: readonly bigint[] = [];

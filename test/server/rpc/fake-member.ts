@@ -1,4 +1,4 @@
-/** A Member that answers from what a test puts in, and remembers what it was asked. */
+/** A Member that returns the results that a test sets, and records its calls. */
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import { createDeferred } from '../../../server/lib/deferred.js';
 import type {
@@ -23,7 +23,7 @@ export interface Asked {
   readonly options: RequestOptions | undefined;
 }
 
-/** Ids and numbers that do not survive a detour through doubles or 32 bits. */
+/** A header whose values would be corrupted by a conversion to a double or to 32 bits. */
 export const header: Header = {
   clusterId: 0xfedc_ba98_7654_3211n,
   memberId: 0x8000_0000_0000_0001n,
@@ -36,7 +36,7 @@ export class FakeMember implements Member, Admin {
   readonly asked: Asked[] = [];
   isReady = true;
   isLearner = false;
-  /** Awaited before every answer. */
+  /** Awaited before every result, so that a test can keep calls pending. */
   hold: Promise<void> = Promise.resolve();
   failure: Error | undefined;
   onRange: RangeReply = { header, kvs: [], more: false, count: 0 };
@@ -84,7 +84,7 @@ export class FakeMember implements Member, Admin {
     this.#listeners.push(listener);
   }
 
-  /** Settles when the test says so. */
+  /** The result of `defragment`, which the test settles. */
   readonly defragmenting = createDeferred<void>();
   defragment(): Promise<void> {
     return this.defragmenting.promise;

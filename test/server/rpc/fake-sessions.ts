@@ -1,4 +1,4 @@
-/** A SessionMember whose answers a test gives, one by one, and that remembers what it was asked. */
+/** A SessionMember that records its calls and lets a test complete them one by one. */
 import { createDeferred, type Deferred } from '../../../server/lib/deferred.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import type { Consistency } from '../../../server/member/consistency.js';
@@ -82,7 +82,7 @@ export class FakeSessions implements SessionMember {
     return () => void this.listeners.delete(listener);
   }
 
-  /** Answers all writes that wait, as puts. */
+  /** Completes every pending write with a put result. */
   answerWrites(): void {
     for (const { answer } of this.writes) answer.resolve({ kind: 'put', answer: { header, prevKv: undefined } });
   }

@@ -1,4 +1,4 @@
-/** What a learner serves: its status and reads that may be old, and nothing else, as in etcd. */
+/** A learner serves only its status and serializable reads, as in etcd. */
 import { type Client, Metadata } from '@grpc/grpc-js';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';

@@ -1,4 +1,4 @@
-/** What a caller can make a member hold or do on its connections, on a door of our own. */
+/** The connection limits and timeouts of the client port. */
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';

@@ -1,4 +1,4 @@
-/** As a member answers about users while there are none that count: everybody may do everything. */
+/** An AuthMember for a cluster with authentication disabled: every call is allowed. */
 import { CallStats } from '../../../server/stats/call-stats.js';
 import type { AuthMember, Credentials } from '../../../server/member/auth/auth-member.js';
 import { MEMBER, NOBODY } from '../../../server/state/model/caller.js';
@@ -22,7 +22,7 @@ export const openAuth: AuthMember = {
   names: refuse,
 };
 
-/** The same for calls that members make on their own account. */
+/** Like `openAuth`, but every call runs as the member itself. */
 export const memberAuth: AuthMember = { ...openAuth, callerOf: () => MEMBER };
 export const memberDoor = { auth: memberAuth, ruleOf: accessRuleOf, measures: new CallStats() };
 

@@ -1,4 +1,4 @@
-/** Certificates that are replaced fifty times on both ports of a member, while clients and members call without a break. */
+/** Rotates the certificates of both ports fifty times while clients and peers keep making calls. */
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Client } from '@grpc/grpc-js';

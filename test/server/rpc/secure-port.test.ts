@@ -1,4 +1,4 @@
-/** The port for clients with TLS: who is let in, and what the others and the log are told. */
+/** The client port with TLS: which clients are accepted, and the reason that is logged and sent to the others. */
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect as connectHttp2, createServer, type ServerHttp2Stream } from 'node:http2';
 import { connect as connectPlain, type Socket } from 'node:net';

@@ -1,4 +1,7 @@
-/** A real member on a disk in memory behind the client door, on real time: for what a fake cannot answer. */
+/**
+ * Starts a real member with in-memory storage and the system clock behind a client port, for tests that need more than
+ * a fake.
+ */
 import { Client, credentials } from '@grpc/grpc-js';
 import { systemClock } from '../../../server/lib/clock.js';
 import { endpointUrl } from '../../../server/lib/endpoint-url.js';
@@ -36,11 +39,11 @@ export interface ServedMember {
 }
 
 export interface ServedOptions extends Partial<ClientServerOptions> {
-  /** How many voters there are, of which only this one runs; default 1. */
+  /** The number of voters in the cluster, of which only this member runs. Default: 1. */
   readonly voters?: number;
-  /** This member learns, and none of the voters runs. */
+  /** Makes this member a learner. None of the voters runs. */
   readonly isLearner?: boolean;
-  /** Users can be made, and count when they shall; default: nobody asks who calls. */
+  /** Uses the real auth implementation, so that users can be added and enforced. Default: every call is allowed. */
   readonly hasUsers?: boolean;
 }
 

@@ -1,7 +1,4 @@
-/**
- * A client of a session that is told everything frame by frame: over gRPC, or in memory, where a test says how much the
- * client takes.
- */
+/** Frame-level session clients for tests: one over gRPC, and one in memory whose backpressure the test controls. */
 import { type Client, type ClientDuplexStream, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { RangeRequest, PutRequest } from '@quorate/proto/etcd/kv.js';
 import {
@@ -22,7 +19,7 @@ import type { SessionExchange, SessionSource } from '../../../server/rpc/session
 
 export type Asked = NonNullable<Request['request']>;
 
-/** Everything that a client was told, in order. */
+/** Records every frame that a client received, in order. */
 export class Heard {
   readonly frames: ServerFrame[] = [];
   isEnded = false;
@@ -40,11 +37,11 @@ export class Heard {
   get leaderships(): readonly Leadership[] {
     return this.frames.flatMap(({ frame }) => (frame?.$case === 'leadership' ? [frame.value] : []));
   }
-  /** One for each frame. */
+  /** The replies, grouped by frame. */
   get batches(): readonly (readonly Reply[])[] {
     return this.frames.flatMap(({ frame }) => (frame?.$case === 'replies' ? [frame.value.replies] : []));
   }
-  /** When each of these frames was written, as the member says. */
+  /** The member's wall-clock time in each frame of replies. */
   get times(): readonly number[] {
     return this.frames.flatMap(({ frame }) => (frame?.$case === 'replies' ? [Number(frame.value.wallTimeMs)] : []));
   }
@@ -60,7 +57,7 @@ export class Heard {
   }
 }
 
-/** The code, what it says of the outcome, and whether it is worth another try. */
+/** Formats a failure as its code, its outcome and whether it is retryable. */
 export function describe({ code, outcome, retryable }: Failure): string {
   const said = Object.entries(Outcome).find(([, value]) => value === outcome)?.[0];
   return `${code} ${said}${retryable ? ' again' : ''}`;
@@ -93,11 +90,11 @@ export function reading(
   return { $case: 'read', value: { range, consistency } };
 }
 
-/** Without a wire: takes what it is sent at once, unless told not to. */
+/** An in-memory session client. It accepts every frame at once unless the test turns on backpressure. */
 export class MemoryClient {
   readonly heard = new Heard();
   readonly exchange: SessionExchange;
-  /** False: every frame fills it, until it is drained. */
+  /** If false, every write reports backpressure until the test drains the client. */
   takesMore = true;
   isPaused = false;
 

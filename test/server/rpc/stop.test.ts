@@ -1,6 +1,6 @@
 /**
- * A member stops while calls are open that nobody can finish: whoever waits for a lock, leads, observes, keeps a lease
- * alive or watches is refused at once, and the stop does not wait for any of them.
+ * Shutdown with long-running calls open. Lock waits, campaigns, observers, keepalives and watches fail at once, and
+ * shutdown does not wait for them.
  */
 import type { Client } from '@grpc/grpc-js';
 import { ElectionDefinition, LeaderRequest } from '@quorate/proto/etcd/election.js';

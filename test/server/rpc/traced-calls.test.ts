@@ -1,4 +1,4 @@
-/** What a member's log says of the trace that a call belongs to, whatever carried the call. */
+/** The trace context of a call appears in the member's log, on every transport. */
 import { AuthDefinition, AuthRoleAddRequest } from '@quorate/proto/etcd/auth.js';
 import { RangeRequest, KVDefinition } from '@quorate/proto/etcd/kv.js';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-/** A watch stream as a client sees it: what it was told, in order, and how the stream ended. */
+/** A Watch stream client that records its responses and final status. */
 import { type Client, type ClientDuplexStream, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { Event_DeleteCause as DeleteCause } from '@quorate/proto/etcd/mvcc.js';
 import { WatchCreateRequest, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
@@ -56,7 +56,7 @@ export class WatchClient {
     this.call.write(Buffer.from(WatchRequest.encode({ requestUnion }).finish()));
   }
 
-  /** Resolves once `holds`; the runner's time limit ends a wait in vain. */
+  /** Resolves once `holds` returns true. Only the test timeout bounds the wait. */
   async until(holds: () => boolean): Promise<void> {
     while (!holds()) {
       await new Promise<void>((resolve) => {
@@ -65,7 +65,7 @@ export class WatchClient {
     }
   }
 
-  /** The first `count` responses, in words. */
+  /** Waits for the first `count` responses and returns them as text. */
   async told(count: number): Promise<readonly string[]> {
     await this.until(() => this.responses.length >= count);
     return this.responses.map(inWords);
@@ -86,7 +86,7 @@ const causes: Readonly<Record<DeleteCause, string>> = {
   [DeleteCause.UNRECOGNIZED]: ' by something unknown',
 };
 
-/** `created 0 @3`, `0 @4 put a=1@4 delete b@4 by txn`, `canceled 0 @4 compacted 3`, `progress -1 @4`. */
+/** Formats a response, such as `created 0 @3`, `0 @4 put a=1@4 delete b@4 by txn` or `canceled 0 @4 compacted 3`. */
 export function inWords(response: WatchResponse): string {
   const { watchId, created, canceled, compactRevision, cancelReason, fragment, events, header } = response;
   const words = [created ? 'created' : '', canceled ? 'canceled' : '', fragment ? 'fragment' : ''];

@@ -1,4 +1,4 @@
-/** The diagnosis over gRPC, where everything else fails: without a leader, and on a learner. */
+/** The Diagnosis service works where other services fail: without a leader, and on a learner. */
 import { afterEach, expect, it } from 'vitest';
 import { KVDefinition, PutRequest } from '@quorate/proto/etcd/kv.js';
 import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';

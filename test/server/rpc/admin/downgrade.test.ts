@@ -1,4 +1,4 @@
-/** Maintenance.Downgrade: whether older releases of the server can take part again. */
+/** Maintenance.Downgrade checks whether members of an older release can join the cluster. */
 import { DowngradeRequest_DowngradeAction as Action, MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { releaseLevels } from '../../../../server/lib/feature-level.js';

@@ -1,4 +1,4 @@
-/** Requests that never become whole take room like others, and are refused when there is none. */
+/** Incomplete request messages count against the memory limit, and are rejected when it is reached. */
 import { once } from 'node:events';
 import { type ClientHttp2Stream, connect, constants } from 'node:http2';
 import { type AddressInfo, createServer } from 'node:net';

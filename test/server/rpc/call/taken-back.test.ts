@@ -1,4 +1,6 @@
-/** Calls that their callers take back in the same breath. An exception that nobody catches would end the member; here it fails the run. */
+/**
+ * Calls that the client resets right after opening them. An uncaught exception would end a member, and fails this run.
+ */
 import { once } from 'node:events';
 import { constants } from 'node:http2';
 import { connect, createServer, type Socket } from 'node:net';

@@ -1,4 +1,4 @@
-/** That windows are as wide as they should be, as the other end of a connection sees it. */
+/** The HTTP/2 flow-control windows of the client and peer ports, as the remote side sees them. */
 import { type ClientHttp2Session, connect, createServer, type Http2Session } from 'node:http2';
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';

@@ -1,4 +1,4 @@
-/** quorate.v1.Coordination and the grants of a session through a real client: fields, refusals, limits. */
+/** The Coordination service and session grant requests through a real gRPC client: fields, errors and limits. */
 import { type Client, Metadata } from '@grpc/grpc-js';
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import {

@@ -1,4 +1,4 @@
-/** etcd's lock and election services through a real client: keys, headers, statuses and texts as etcd gives them. */
+/** The Lock and Election services through a real gRPC client. Keys, headers, status codes and texts match etcd's. */
 import { type Client, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { ElectionDefinition, LeaderRequest, LeaderResponse } from '@quorate/proto/etcd/election.js';
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';

@@ -1,4 +1,4 @@
-/** What goes on to Node's own server in this process: plain HTTP, and calls of gRPC that are compressed. */
+/** The requests that the built-in server relays to Node's HTTP/2 server: plain HTTP and compressed gRPC calls. */
 import { once } from 'node:events';
 import {
   type ClientHttp2Session,

@@ -1,4 +1,6 @@
-/** Real calls, recorded and then damaged. Whatever comes, nothing throws, nothing is held afterwards, and others are served. */
+/**
+ * Replays recorded calls with random corruption. The server must not throw, leak memory or stop serving other clients.
+ */
 import { once } from 'node:events';
 import { connect, createServer, type Http2Server } from 'node:http2';
 import type { Socket } from 'node:net';

@@ -1,4 +1,4 @@
-/** What one stream of renewals writes when; test/server/rpc/lease/lease-service.test.ts has it behind a real connection. */
+/** How a keepalive stream orders and batches its responses. lease-service.test.ts tests it over a real connection. */
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { expect, it } from 'vitest';
 import { createDeferred } from '../../../../server/lib/deferred.js';

@@ -1,4 +1,4 @@
-/** The lease service on the wire: what goes to the member, what comes back, and how streams of renewals behave. */
+/** The Lease service over gRPC: the conversion of requests and responses, and the behavior of keepalive streams. */
 import { type ClientDuplexStream, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { LeaseDefinition, LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';

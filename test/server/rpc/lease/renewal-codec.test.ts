@@ -1,4 +1,4 @@
-/** Renewals written and read by hand are what the generated code writes and reads. */
+/** The hand-written keepalive codec agrees with the generated code. */
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';

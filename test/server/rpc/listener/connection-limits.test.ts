@@ -1,4 +1,4 @@
-/** Connections leave descriptors for the files of the data. */
+/** The connection limits leave file descriptors free for the storage engine. */
 import { expect, test } from 'vitest';
 import { connectionsMaxOf, innerConnectionsMaxOf } from '../../../../server/rpc/listener/connection-limits.js';
 

@@ -1,4 +1,4 @@
-/** Appends by hand: the bytes are those of the generated code, and so is what is read from any bytes. */
+/** The hand-written codec for append frames agrees with the generated code, for any input. */
 import { PeerFrame } from '@quorate/proto/quorate/internal/peer.js';
 import { Entry as WireEntry, EntryKind } from '@quorate/proto/quorate/internal/raft.js';
 import fc from 'fast-check';

@@ -1,4 +1,4 @@
-/** What travels between members arrives as it was sent. */
+/** Peer messages survive encoding and decoding unchanged. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { PeerFrame, StateCheckPurpose } from '@quorate/proto/quorate/internal/peer.js';

@@ -1,4 +1,4 @@
-/** Members on loopback that talk to each other, and to nobody else. */
+/** Peer transports that connect to each other over loopback. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { systemClock } from '../../../../server/lib/clock.js';

@@ -1,4 +1,4 @@
-/** A member that calls another one over TLS: whatever is wrong with their certificates, both logs say what. */
+/** Peer connections over TLS. For each certificate problem, both members log the reason. */
 import { afterEach, beforeAll, expect, it } from 'vitest';
 import { createConfig } from '../../../../server/config/config.js';
 import type { OptionName } from '../../../../server/config/config-options.js';

@@ -1,4 +1,4 @@
-/** Who gets a member's whole state, and what becomes of both ends when the other one goes. */
+/** FetchState: which senders may download a member's state, and how each side handles a disconnect. */
 import { afterEach, expect, it } from 'vitest';
 import { systemClock } from '../../../../server/lib/clock.js';
 import { endpointUrl } from '../../../../server/lib/endpoint-url.js';

@@ -1,4 +1,4 @@
-/** Written by hand, replies are byte for byte what the generated code makes of them. */
+/** The hand-written reply encoder produces the same bytes as the generated code. */
 import { RangeResponse } from '@quorate/proto/etcd/kv.js';
 import { type Replies, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
 import fc from 'fast-check';

@@ -1,4 +1,4 @@
-/** Read by hand, a frame of puts says what the generated code reads in it; whatever else a frame holds is left to that. */
+/** The hand-written decoder for frames of puts agrees with the generated code, and declines every other frame. */
 import { ClientFrame, Request } from '@quorate/proto/quorate/v1/session.js';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';

@@ -1,4 +1,4 @@
-/** An exchange without a wire, over a member whose answers the test gives: what is taken, told, bounded and refused. */
+/** A session exchange over an in-memory transport and a fake member: requests, replies, limits and errors. */
 import {
   CompactionRequest,
   Compare,

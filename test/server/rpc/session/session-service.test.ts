@@ -1,4 +1,4 @@
-/** Sessions over gRPC, on a real member: once over lost connections, bounded by what a client reads, ended when it stops. */
+/** Sessions over gRPC on a real member: exactly-once writes across reconnects, backpressure, and shutdown. */
 import type { Client } from '@grpc/grpc-js';
 import { TxnRequest } from '@quorate/proto/etcd/kv.js';
 import { Reply } from '@quorate/proto/quorate/v1/session.js';

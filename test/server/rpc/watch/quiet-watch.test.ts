@@ -1,4 +1,4 @@
-/** Watches of keys that hardly ever change: the API server of Kubernetes has one for each kind of object. */
+/** Watches on keys that rarely change. The Kubernetes API server keeps one for each kind of object. */
 import { WatchCreateRequest, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
 import { expect, it } from 'vitest';
 import { connect, type Revision } from '../../../../client/index.js';
