@@ -5,6 +5,8 @@ import type { Clock } from '../lib/clock.js';
 
 /** The time allowed for the whole body to arrive. */
 const BODY_MS = 300_000;
+/** The longest wait for an HTTP/2 client to acknowledge the PING that follows a body of unknown length. */
+const ROUND_TRIP_MS_MAX = 1_000;
 
 /** The request body was too large (413), or too slow or aborted (408). */
 export class BadBody extends Error {
@@ -39,12 +41,18 @@ export function bodyOf(request: IncomingMessage, bytesMax: number, clock: Pick<C
       resolve(Buffer.concat(chunks));
     };
     request.on('end', () => {
-      if (!(request instanceof Http2ServerRequest) || 'content-length' in request.headers) return complete();
+      if (!(request instanceof Http2ServerRequest) || bytes === 0 || 'content-length' in request.headers) return complete();
       // A Node.js client that cancels with close() sends END_STREAM and only then RST_STREAM. Without a content-length,
       // only a round trip distinguishes such a truncated body from a complete one.
       const { stream } = request;
       if (stream.session?.destroyed !== false) return;
-      stream.session.ping(() => setImmediate(() => stream.closed || complete()));
+      const decide = (): void => {
+        unacknowledged.cancel();
+        // Deferred because the RST_STREAM may follow the acknowledgment in the same read.
+        setImmediate(() => stream.closed || complete());
+      };
+      const unacknowledged = clock.setTimer(decide, ROUND_TRIP_MS_MAX);
+      stream.session.ping(decide);
     });
     const onClose = (): void => refuse(408, 'the client disconnected');
     request.on('close', onClose);

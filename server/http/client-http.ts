@@ -133,7 +133,10 @@ export class ClientHttp {
     this.#loadGateway()
       .then((gateway) => {
         if (gateway.upgrade(request, socket, head)) return;
-        reply(exchangeOn(request, socket), text(404, 'WebSockets are supported only for the streaming methods under /v3\n'));
+        reply(
+          exchangeOn(request, socket),
+          text(404, 'WebSockets are supported only for the streaming methods under /v3\n'),
+        );
       })
       .catch((error: unknown) => this.#failed(exchangeOn(request, socket), error));
   }

@@ -29,7 +29,11 @@ export class Turns {
       this.#waiting.set(socket, []);
       this.#start(exchange);
     } else if (waiting.length < WAITING_MAX) waiting.push(exchange);
-    else this.#refuse(exchange, text(503, `too many pipelined requests on this connection: the limit is ${WAITING_MAX}\n`));
+    else
+      this.#refuse(
+        exchange,
+        text(503, `too many pipelined requests on this connection: the limit is ${WAITING_MAX}\n`),
+      );
   }
 
   #start(exchange: Exchange): void {

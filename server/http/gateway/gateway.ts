@@ -174,7 +174,8 @@ export class Gateway {
 /** Returns the `Grpc-Timeout` header in milliseconds, or undefined without one. Throws BadJson if it is malformed. */
 function timeoutIn({ headers: { 'grpc-timeout': header } }: IncomingMessage): number | undefined {
   const timeoutMs = timeoutMsFrom(header);
-  if (timeoutMs === undefined) throw new BadJson(`Grpc-Timeout: "${header?.toString()}" is not a duration such as 5S or 100m`);
+  if (timeoutMs === undefined)
+    throw new BadJson(`Grpc-Timeout: "${header?.toString()}" is not a duration such as 5S or 100m`);
   return timeoutMs === Infinity ? undefined : timeoutMs;
 }
 

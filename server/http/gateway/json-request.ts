@@ -68,7 +68,9 @@ function valueOf(field: DescField, value: JsonValue, depth: number): JsonValue {
 function oneValue(field: DescField, value: JsonValue, depth: number): JsonValue {
   if (field.message !== undefined) return knownFields(field.message, value, depth + 1);
   if (field.enum !== undefined && typeof value === 'string' && !field.enum.values.some(({ name }) => name === value))
-    throw new BadJson(`${field.name}: "${value}" is not one of ${field.enum.values.map(({ name }) => name).join(', ')}`);
+    throw new BadJson(
+      `${field.name}: "${value}" is not one of ${field.enum.values.map(({ name }) => name).join(', ')}`,
+    );
   if (field.scalar === ScalarType.BYTES && typeof value === 'number')
     throw new BadJson(`${field.name}: ${value} must be a string in base64`);
   if (!isObject(value)) return value;

@@ -28,7 +28,8 @@ export class Target {
   takesOnly(...names: readonly string[]): void {
     const unknown = [...this.#query.keys()].find((name) => !names.includes(name));
     if (unknown === undefined) return;
-    const known = names.length === 0 ? 'this request takes no parameters' : `the valid parameters are ${names.join(', ')}`;
+    const known =
+      names.length === 0 ? 'this request takes no parameters' : `the valid parameters are ${names.join(', ')}`;
     throw new BadRequest(`the parameter "${unknown}" is unknown: ${known}`);
   }
 

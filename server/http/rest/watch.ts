@@ -39,7 +39,8 @@ export async function watchKeys(exchange: Exchange, target: Target, ports: Watch
   const isPrefix = target.has('prefix');
   if (target.name.length === 0 && !isPrefix) throw new BadRequest('name a key: /watch/KEY, or /watch/?prefix for all');
   const last = exchange.request.headers['last-event-id']?.toString();
-  if (last !== undefined && !/^\d{1,16}$/.test(last)) throw new BadRequest(`Last-Event-ID: "${last}" is not a revision`);
+  if (last !== undefined && !/^\d{1,16}$/.test(last))
+    throw new BadRequest(`Last-Event-ID: "${last}" is not a revision`);
   const from = last === undefined ? BigInt(target.integer('rev', 1, Number.MAX_SAFE_INTEGER) ?? 0) : BigInt(last) + 1n;
   const key = target.name.length === 0 ? Buffer.of(0) : target.name;
   const range = { key, rangeEnd: isPrefix ? endOfPrefix(target.name) : Buffer.alloc(0) };

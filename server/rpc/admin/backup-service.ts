@@ -34,7 +34,8 @@ export function serveBackups(ports: BackupPorts): void {
     // An invalid token has already aborted the signal.
     options.signal.throwIfAborted();
     await auth.allow({ kind: 'administer' }, options);
-    if (running >= AT_ONCE_MAX) throw new QuorateError('TOO_MANY_REQUESTS', `${AT_ONCE_MAX} backups are already running`);
+    if (running >= AT_ONCE_MAX)
+      throw new QuorateError('TOO_MANY_REQUESTS', `${AT_ONCE_MAX} backups are already running`);
     running += 1;
     try {
       await send(writer, await member.openBackup(), clock);

@@ -24,7 +24,10 @@ export function checkDowngrade({ action, version }: DowngradeRequest, level: num
   const known = releaseLevels.get(release);
   if (known === undefined) {
     const releases = [...releaseLevels.keys()].join(', ');
-    throw new QuorateError('DOWNGRADE_BAD_TARGET', `${release} is not one of the earlier releases of Quorate: ${releases}`);
+    throw new QuorateError(
+      'DOWNGRADE_BAD_TARGET',
+      `${release} is not one of the earlier releases of Quorate: ${releases}`,
+    );
   }
   if (level > known) {
     const detail = `the cluster uses features of level ${level}, and release ${release} supports only up to level ${known}`;

@@ -127,7 +127,8 @@ export function needsSlices(bytes: number): boolean {
  * applied and etcd clients would take any definite error to mean that it was not.
  */
 export function needsSlicesOfWrite(bytes: number): boolean {
-  if (bytes > answerBytesMax) throw new QuorateError('OUTCOME_UNKNOWN', `the write was applied, but its response has ${tooLarge(bytes)}`);
+  if (bytes > answerBytesMax)
+    throw new QuorateError('OUTCOME_UNKNOWN', `the write was applied, but its response has ${tooLarge(bytes)}`);
   return bytes > sliceBytes;
 }
 

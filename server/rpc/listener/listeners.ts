@@ -99,7 +99,8 @@ export class Listeners {
       }
     }
     if (port === undefined) throw failures[0];
-    if (failures.length > 0) this.#ports.logger.info('could not bind every address of the host', { host, port, failures });
+    if (failures.length > 0)
+      this.#ports.logger.info('could not bind every address of the host', { host, port, failures });
     return endpointUrl(host, port, schemeOf(endpoint));
   }
 

@@ -66,7 +66,7 @@ export function helloRefusal(
   if (hello.to !== identity.memberId) {
     return `member id mismatch: meant for ${hello.to.toString(16)}, this is ${identity.memberId.toString(16)}`;
   }
-  if (hello.from === identity.memberId) return 'the sender claims this member's own ID';
+  if (hello.from === identity.memberId) return 'the sender claims the ID of this member';
   // An unknown member ID is accepted: the sender may have been added a moment ago, and may even be the leader.
   return isRemoved(hello.from) ? removalOf(hello.from) : undefined;
 }

@@ -90,7 +90,8 @@ export class SessionRequests {
   }
 
   #reading(sequence: bigint, read: () => Promise<Content>): PendingWrite<Content> {
-    if (sequence !== 0n) return refused(new QuorateError('INVALID_SEQUENCE', `a read must have sequence number 0, not ${sequence}`));
+    if (sequence !== 0n)
+      return refused(new QuorateError('INVALID_SEQUENCE', `a read must have sequence number 0, not ${sequence}`));
     try {
       return { answer: read(), abandon: nothing };
     } catch (error) {
@@ -106,7 +107,8 @@ export class SessionRequests {
   async #readTxn(request: Parameters<typeof txnFrom>[0], options: RequestOptions): Promise<Content> {
     const { member, limits } = this.#parts;
     const command = txnFrom(request, limits.maxTxnOps);
-    if (!isReadOnlyTxn(command)) throw new QuorateError('INVALID_SEQUENCE', 'a transaction that writes needs a sequence number');
+    if (!isReadOnlyTxn(command))
+      throw new QuorateError('INVALID_SEQUENCE', 'a transaction that writes needs a sequence number');
     return txnContent(await member.txn(command, options));
   }
 
