@@ -41,7 +41,8 @@ export function bodyOf(request: IncomingMessage, bytesMax: number, clock: Pick<C
       resolve(Buffer.concat(chunks));
     };
     request.on('end', () => {
-      if (!(request instanceof Http2ServerRequest) || bytes === 0 || 'content-length' in request.headers) return complete();
+      if (!(request instanceof Http2ServerRequest) || bytes === 0 || 'content-length' in request.headers)
+        return complete();
       // A Node.js client that cancels with close() sends END_STREAM and only then RST_STREAM. Without a content-length,
       // only a round trip distinguishes such a truncated body from a complete one.
       const { stream } = request;

@@ -123,14 +123,14 @@ describe('a key', () => {
     ['GET', '/kv/a?revision=5', 'the parameter "revision" is unknown: the valid parameters are rev'],
     ['GET', '/kv/a?rev=x', 'rev: "x" is not an integer from 1 to'],
     ['GET', '/kv/a%2', 'not a valid percent-encoding'],
-    ['PUT', '/kv/a?ttl=0', 'ttl: "0" is no integer'],
+    ['PUT', '/kv/a?ttl=0', 'ttl: "0" is not an integer'],
     ['PUT', '/kv/a?lease=xyz', 'is not a hexadecimal lease ID'],
     ['PUT', '/kv/a?lease=5&ttl=5', 'not both'],
     ['GET', '/watch/', 'name a key'],
     ['GET', '/kv/a?list&delimiter=', 'delimiter: must not be empty'],
     ['GET', '/kv/a?list&after=b', 'after: must begin with the prefix'],
-    ['DELETE', '/locks/a', 'lease: is needed'],
-    ['POST', '/locks/a?wait=-1', 'wait: "-1" is no integer'],
+    ['DELETE', '/locks/a', 'lease: required'],
+    ['POST', '/locks/a?wait=-1', 'wait: "-1" is not an integer'],
   ])('%s %s is refused, and says why', async (method, path, why) => {
     const { status, body } = await port.ask(path, { method });
     expect([status, body]).toEqual([400, expect.stringContaining(why)]);
