@@ -54,7 +54,10 @@ export class WatchReading {
     this.door = watches;
     this.#parts = parts;
     this.lastHeardMs = parts.ports.clock.now();
-    const listener = { told: (told: SimWatchResponse) => this.#told(told), broken: (why: string) => parts.broken(why) };
+    const listener = {
+      onResponse: (told: SimWatchResponse) => this.#told(told),
+      onBroken: (why: string) => parts.broken(why),
+    };
     this.#connection = watches.open(listener, wish);
   }
 
