@@ -1,6 +1,4 @@
-/**
- * Tracks which running calls enclose the current async code, so that a nested call can avoid waiting for its caller.
- */
+/** Tracks which running calls enclose the current async code, so that a nested call need not wait for its caller. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 
 interface Frame<Value> {

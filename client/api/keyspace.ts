@@ -90,9 +90,7 @@ export type ScannedEntry<Key, Value> =
 /** The precondition of {@link Keyspace.compareAndSwap}: the key is absent, or was last modified at this revision. */
 export type EntryExpected = 'absent' | { readonly modRevision: Revision };
 
-/**
- * The result of {@link Keyspace.compareAndSwap}. On failure, `current` is the stored entry, or null if there is none.
- */
+/** The result of {@link Keyspace.compareAndSwap}. On failure, `current` is the stored entry, or null if absent. */
 export type EntrySwapResult<Key, Value> =
   | { readonly ok: true; readonly revision: Revision }
   | { readonly ok: false; readonly revision: Revision; readonly current: Entry<Key, Value> | null };
@@ -155,9 +153,7 @@ export class Keyspace<Input, Output, Key> {
     this.#codec = codec;
   }
 
-  /**
-   * Returns the entry, or null if the key does not exist. Rejects with INVALID_VALUE if the stored value is invalid.
-   */
+  /** Returns the entry, or null if the key is absent. Rejects with INVALID_VALUE if the stored value is invalid. */
   async get(key: Key, options: ReadOptions = {}): Promise<Entry<Key, Output> | null> {
     const found = await this.#kv.get(this.#path(key), options);
     return found === null ? null : this.#entry(found);
@@ -216,9 +212,7 @@ export class Keyspace<Input, Output, Key> {
     return { ok: false, revision, current: current === null ? null : await this.#entry(current) };
   }
 
-  /**
-   * Like {@link Kv.update}, with validated values: calls `change` again after a conflicting write by another client.
-   */
+  /** Like {@link Kv.update}, with validated values: calls `change` again after another client's conflicting write. */
   update(
     key: Key,
     change: (current: Entry<Key, Output> | null) => Input | undefined | Promise<Input | undefined>,

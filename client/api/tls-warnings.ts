@@ -1,6 +1,4 @@
-/**
- * Detects `tls` settings that are probably mistakes. They only cause warnings, so that existing programs keep running.
- */
+/** Detects `tls` settings that are probably mistakes. They only cause warnings, so existing programs keep running. */
 import { type NamesOf, unknownOptionsWarning } from '../core/option-names.js';
 import type { TlsOptions } from '../transport/tls-credentials.js';
 
@@ -14,9 +12,7 @@ const NAMES: NamesOf<TlsOptions> = {
   serverName: true,
 };
 
-/**
- * Returns one warning or undefined per check. `isSecure`: the endpoints use https; undefined if they have no scheme.
- */
+/** Returns a warning or undefined per check. `isSecure`: the endpoints use https; undefined if they have no scheme. */
 export function tlsWarnings(
   tls: TlsOptions | boolean | undefined,
   isSecure: boolean | undefined,

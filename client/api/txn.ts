@@ -16,10 +16,7 @@ declare const resultType: unique symbol;
 /** Marks an `Op` across copies of this package, where `instanceof` fails: `import` and `require` may each load one. */
 const brand = Symbol.for('@quorate/client/Op');
 
-/**
- * A transaction operation that yields a `Result`. Create it with {@link put}, {@link get}, {@link del} or {@link
- * fence}.
- */
+/** A transaction operation that yields a `Result`. Created by {@link put}, {@link get}, {@link del}, {@link fence}. */
 export class Op<Result> {
   declare readonly [resultType]: Result;
   /** @internal */
@@ -175,9 +172,7 @@ export type Results<List extends Ops> = {
   -readonly [Place in keyof List]: List[Place] extends Op<infer R> ? R : never;
 };
 
-/**
- * The result of {@link Txn.commit}. `ok` is true if the `then` operations ran, and false if the `else` operations ran.
- */
+/** The result of {@link Txn.commit}. `ok` is true if the `then` operations ran, and false if the `else` ones ran. */
 export type TxnResult<Then extends Ops, Else extends Ops> =
   | { readonly ok: true; readonly revision: Revision; readonly results: Results<Then> }
   | { readonly ok: false; readonly revision: Revision; readonly results: Results<Else> };

@@ -46,9 +46,7 @@ export type WatchBatch =
   | { readonly kind: 'initial'; readonly entries: readonly KeyValue[]; readonly revision: Revision }
   /** The watch is up to date through `revision`, and all later batches are newer. Not emitted with `from`. */
   | { readonly kind: 'synced'; readonly revision: Revision }
-  /**
-   * Events in order. The events of one revision are never split across batches. `revision` is that of the last event.
-   */
+  /** Events in order. A batch never splits the events of one revision. `revision` is that of the last event. */
   | { readonly kind: 'events'; readonly events: readonly WatchEvent[]; readonly revision: Revision }
   /**
    * Undelivered events before `revision` are lost, because they were compacted or the cluster's history was replaced.

@@ -18,10 +18,7 @@ export class KeyedQueue {
     this.#waitingMax = waitingMax;
   }
 
-  /**
-   * Runs `work` after the earlier tasks of `name`. Rejects with DEADLINE_EXCEEDED or CANCELED if it cannot start in
-   * time.
-   */
+  /** Runs `work` after earlier tasks of `name`. Rejects with DEADLINE_EXCEEDED or CANCELED if it cannot start. */
   async run<Result>(name: string, work: () => Promise<Result>, options: CallOptions): Promise<Result> {
     const queue = this.#queues.get(name);
     if (queue === undefined) this.#queues.set(name, new Set());

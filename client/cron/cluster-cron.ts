@@ -32,9 +32,7 @@ export interface RunCoordinator {
 
 export type ClusterPolicy = Pick<Spec, 'timezone' | 'overlap' | 'startWithin' | 'keep'>;
 
-/**
- * Carries the slot from `shouldRun` into the async context of the job, so that `close` can detect a call from a job.
- */
+/** Carries the slot from `shouldRun` into the job's async context, so that `close` can detect a call from a job. */
 const jobContext = new AsyncLocalStorage<{ readonly of: ClusterCron; readonly slot: number }>();
 
 const TWO_TASKS = 'two tasks claim the same slot: give each its own name and its own clusterCron';
@@ -49,13 +47,9 @@ export class ClusterCron implements AsyncDisposable {
   readonly timezone: string;
   /** Makes `node-cron` call `runCoordinator`. */
   readonly distributed = true;
-  /**
-   * Off because the cluster handles overlap. With it on, `node-cron` would skip slots without calling the coordinator.
-   */
+  /** Off because the cluster handles overlap. If on, `node-cron` would skip slots without calling the coordinator. */
   readonly noOverlap = false;
-  /**
-   * A run has no time limit. Infinity does not survive the transfer to a file job's process, which reveals such jobs.
-   */
+  /** A run has no time limit. Infinity is lost in the transfer to a file job's process, which reveals such jobs. */
   readonly distributedLease = Infinity;
   readonly runCoordinator: RunCoordinator = {
     shouldRun: (key, leaseMs) => {
@@ -161,10 +155,7 @@ export class ClusterCron implements AsyncDisposable {
     }
   }
 
-  /**
-   * Waits until the slot is due by the cluster's clock too. Returns false if that is over five minutes away, or on
-   * abort.
-   */
+  /** Waits until the slot is also due in cluster time. Returns false if that is over five minutes away, or on abort. */
   async #isDue(slot: number, signal: AbortSignal): Promise<boolean> {
     for (let left = slot - this.#time.now(); left > 0; left = slot - this.#time.now()) {
       if (left > SKEW_MS_MAX) return false;
@@ -173,9 +164,7 @@ export class ClusterCron implements AsyncDisposable {
     return !signal.aborted;
   }
 
-  /**
-   * Returns whether to claim the slot. The instance that ran last does so at once; others wait and check `last` first.
-   */
+  /** Returns whether to claim the slot. The instance that ran last claims at once; others wait, then check `last`. */
   async #shouldClaim(slot: number, signal: AbortSignal): Promise<boolean> {
     const { txn, clock, random } = this.#ports;
     // Wait for the previous claim instead of canceling it: a canceled claim may still win, and its slot would never
@@ -232,9 +221,7 @@ export class ClusterCron implements AsyncDisposable {
   }
 }
 
-/**
- * Parses the slot at the end of a `node-cron` key. It goes by length, because both name and slot may contain colons.
- */
+/** Parses the slot at the end of a `node-cron` key by its length, because both name and slot may contain colons. */
 function slotOf(key: string): number {
   const slot = slotIn(key.slice(-slotText(0).length));
   if (slot === undefined)

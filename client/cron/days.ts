@@ -112,9 +112,7 @@ function dayOfWeekTest(value: number | string): Test {
   };
 }
 
-/**
- * Returns the error for day syntax that only a newer node-cron knows. Ignoring that syntax would silently skip runs.
- */
+/** Returns the error for day syntax that only a newer node-cron knows. Ignoring the syntax would silently skip runs. */
 function unknownDay(value: string): QuorateError {
   return new QuorateError('INVALID_ARGUMENT', {
     detail: `the rule has an unsupported day: ${JSON.stringify(value)}`,

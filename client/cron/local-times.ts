@@ -25,9 +25,7 @@ export class LocalTimes {
     if (this.#count === 0) throw new QuorateError('INVALID_ARGUMENT', { detail: 'the rule matches no time of day' });
   }
 
-  /**
-   * Returns the nearest matching local time in the direction, including `local` itself, or undefined if there is none.
-   */
+  /** Returns the nearest matching local time in the direction, including `local` itself, or undefined if none. */
   nearest(local: number, direction: Direction): number | undefined {
     const today = Math.floor(local / DAY_MS);
     const day = this.#days.nearest(today, direction);
@@ -37,9 +35,7 @@ export class LocalTimes {
     return this.nearest(direction === 1 ? (today + 1) * DAY_MS : today * DAY_MS - SECOND_MS, direction);
   }
 
-  /**
-   * Returns the index of a day's first matching time when searching forward, and of its last when searching backward.
-   */
+  /** Returns the index of a day's first matching time in a forward search, and of its last in a backward search. */
   #outermost(direction: Direction): number {
     return direction === 1 ? 0 : this.#count - 1;
   }

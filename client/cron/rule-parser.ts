@@ -50,9 +50,7 @@ function isMissing(error: unknown): boolean {
   return code === 'ERR_MODULE_NOT_FOUND' || code === 'MODULE_NOT_FOUND';
 }
 
-/**
- * Returns the message for a failed import. node-cron locates its own files on load, which fails in a CommonJS bundle.
- */
+/** Returns the message for a failed import. On load, node-cron locates its files, which fails in a CommonJS bundle. */
 function notLoaded(error: unknown): string {
   const reason = error instanceof Error ? error.message : String(error);
   return `node-cron failed to load (${reason}): exclude it from your bundle, for example with esbuild --external:node-cron`;

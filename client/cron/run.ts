@@ -18,9 +18,7 @@ export class CronRun {
     this.#grant = grant;
   }
 
-  /**
-   * The fencing token, higher than that of every earlier run. A resource can check it to reject a stale run's writes.
-   */
+  /** The fencing token, higher than any earlier run's. A resource can check it to reject a stale run's writes. */
   get token(): number {
     return this.#grant.token;
   }

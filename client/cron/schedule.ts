@@ -136,9 +136,7 @@ export class Schedule implements AsyncDisposable {
     });
   }
 
-  /**
-   * Repeats `work` until the schedule closes. Every error is logged and retried, since an operator may fix its cause.
-   */
+  /** Repeats `work` until the schedule closes. Logs and retries every error, since an operator may fix its cause. */
   async #untilClosed(work: () => Promise<void>): Promise<void> {
     const { clock, random } = this.#parts.ports;
     const { signal } = this.#closing;

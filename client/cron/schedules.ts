@@ -29,9 +29,7 @@ export interface PastRun {
   readonly attempt: number;
   /** The instance that claimed the run: the `name` option of its client, or its host name and process ID. */
   readonly by: string;
-  /**
-   * When the job started. Undefined if it was skipped or has not ended, because the end of a run records both times.
-   */
+  /** When the job started. Undefined if it was skipped or has not ended, because both times are recorded at the end. */
   readonly startedAt: Date | undefined;
   /** When the job ended. Undefined if it was skipped or has not ended. */
   readonly endedAt: Date | undefined;
@@ -180,9 +178,7 @@ export class Schedules {
     if (warning !== undefined) this.#ports.logger.warn(`schedule ${JSON.stringify(name)}: ${warning}`);
   }
 
-  /**
-   * Creates and tracks a schedule. Rejects a duplicate name, as the two would mistake each other's runs for their own.
-   */
+  /** Creates and tracks a schedule. Rejects a duplicate name, as each would mistake the other's runs for its own. */
   #admit<Item extends Closable>(name: string, make: (onClosed: () => void) => Item): Item {
     if (this.#isClosed) throw new QuorateError('CLOSED');
     if (!this.#ports.isExactlyOnce) {

@@ -50,9 +50,7 @@ function wholeSecond(instant: number): number {
   return Math.floor(instant / SECOND_MS) * SECOND_MS;
 }
 
-/**
- * Returns the search for a rule with fixed hours. Slots are monotonic in local time, so one calendar lookup suffices.
- */
+/** Returns the search for a rule with fixed hours. Slots are monotonic in local time, so one lookup suffices. */
 function oncePerTime(times: LocalTimes, zone: Zone): Search {
   return (instant, direction) => {
     const local =
@@ -63,9 +61,7 @@ function oncePerTime(times: LocalTimes, zone: Zone): Search {
   };
 }
 
-/**
- * Returns the search for a rule that matches all hours. It assumes a constant UTC offset, and restarts at any change.
- */
+/** Returns the search for a rule that matches all hours. It assumes a fixed UTC offset, and restarts at any change. */
 function inRealTime(times: LocalTimes, zone: Zone): Search {
   return (instant, direction) => {
     let start = instant;

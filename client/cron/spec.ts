@@ -29,9 +29,7 @@ export interface CronOptions {
   readonly overlap?: 'forbid' | 'queue' | 'allow';
   /** The maximum number of retries after a run fails or its instance dies, up to 100. Default: 0 (at most once). */
   readonly retries?: number;
-  /**
-   * Delays each run by a hash-based jitter of up to this many ms, so that schedules do not start together. Default: 0.
-   */
+  /** Delays each run by a hash-based jitter of up to this many ms, so schedules do not start together. Default: 0. */
   readonly spread?: number;
   /** The number of runs to retain in the history, from 1 to 1,000. Default: 50. */
   readonly keep?: number;
@@ -54,9 +52,7 @@ export const CRON_OPTIONS: NamesOf<CronOptions> = {
 
 export type Spec = Required<CronOptions>;
 
-/**
- * The minimum of `startWithin`. A lower value would lose runs to an ordinary leader election or a slow process start.
- */
+/** The minimum of `startWithin`. A lower value would lose runs to a normal leader election or a slow process start. */
 const START_WITHIN_MS_MIN = 10_000;
 export const MISSED_MAX = 50;
 const KEEP_MAX = 1_000;
@@ -64,10 +60,7 @@ const RETRIES_MAX = 100;
 const DAY_MS = 86_400_000;
 const RULE_LENGTH_MAX = 1_000;
 
-/**
- * Returns the options with defaults, or throws INVALID_ARGUMENT. The syntax of the rule is checked later, by its
- * parser.
- */
+/** Returns the options with defaults, or throws INVALID_ARGUMENT. The rule's syntax is checked later, by its parser. */
 export function specFrom(options: Readonly<Record<string, unknown>> | CronOptions): Spec {
   const { rule, timezone, dayFields = 'both', missed = 'once', overlap = 'forbid' } = options;
   const { retries = 0, spread = 0, keep = 50, version = 0 } = options;

@@ -8,9 +8,7 @@ export interface GracePorts {
   readonly timeoutMs: number;
 }
 
-/**
- * Runs `work` with a signal that aborts `timeoutMs` after `closing` does, or after the call if `closing` already has.
- */
+/** Runs `work` with a signal that aborts `timeoutMs` after `closing` does, or from now if `closing` already has. */
 export async function withGrace<Result>(
   { clock, timeoutMs }: GracePorts,
   closing: AbortSignal,

@@ -30,9 +30,7 @@ export class Zone {
     return sign === '-' ? -size : size;
   }
 
-  /**
-   * Returns the instant in `(from, to]` at which the UTC offset changes, if any. The span must not exceed `WINDOW_MS`.
-   */
+  /** Returns the instant in `(from, to]` when the UTC offset changes, if any. The span must not exceed `WINDOW_MS`. */
   changeWithin(from: number, to: number): number | undefined {
     const before = this.offsetAt(from);
     if (this.offsetAt(to) === before) return undefined;
@@ -45,10 +43,7 @@ export class Zone {
     return high;
   }
 
-  /**
-   * Returns the highest local time reached up to `instant`. It exceeds the current one just after the clock is set
-   * back.
-   */
+  /** Returns the highest local time reached up to `instant`. It is ahead of the clock just after that is set back. */
   latestShown(instant: number): number {
     const shown = instant + this.offsetAt(instant);
     const change = this.changeWithin(instant - WINDOW_MS, instant);
@@ -57,9 +52,7 @@ export class Zone {
     return Math.max(shown, beforeChange + this.offsetAt(beforeChange));
   }
 
-  /**
-   * Returns the first instant whose local time is `local`, or the instant of the jump if that local time is skipped.
-   */
+  /** Returns the first instant whose local time is `local`, or the instant of the jump if `local` is skipped. */
   reaches(local: number): number {
     const [from, to] = [local - DAY_MS, local + DAY_MS];
     const early = local - this.offsetAt(from);

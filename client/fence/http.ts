@@ -55,9 +55,7 @@ export function fenceStatus(error: unknown): 400 | 409 | undefined {
 export interface FenceOptions {
   /** The name of the resource that the request accesses, or a function that derives it from the request. */
   readonly name: string | ((request: IncomingMessage) => string);
-  /**
-   * Stores the token in the service's database or throws FENCED, as `(claim) => fenced(pool, claim, async () => {})`.
-   */
+  /** Stores the token in the service's database or throws FENCED: `(claim) => fenced(pool, claim, async () => {})`. */
   readonly claim: (claim: Claim) => Promise<unknown>;
 }
 

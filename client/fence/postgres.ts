@@ -15,9 +15,7 @@ export interface PgPool {
   connect(): Promise<PgConnection>;
 }
 
-/**
- * The connection type of a `pg` pool. `ReturnType` alone would pick the last overload of `connect`, the callback form.
- */
+/** The connection type of a `pg` pool. `ReturnType` alone would pick the last `connect` overload, the callback form. */
 export type PgConnectionOf<Pool extends PgPool> = Pool extends {
   connect: { (): Promise<infer Connection extends PgConnection>; (done: never): void };
 }
@@ -29,17 +27,13 @@ const CREATE = `
   SELECT pg_advisory_xact_lock(hashtext('quorate fences'));
   CREATE TABLE IF NOT EXISTS fences (name text PRIMARY KEY, token bigint NOT NULL)`;
 
-/**
- * Stores the token, or returns no row if the stored one is higher. It waits for a concurrent claim before comparing.
- */
+/** Stores the token, or returns no row if the stored one is higher. Waits for a concurrent claim before comparing. */
 const CLAIM = `
   INSERT INTO fences AS mark (name, token) VALUES ($1, $2)
   ON CONFLICT (name) DO UPDATE SET token = excluded.token WHERE mark.token <= excluded.token
   RETURNING token`;
 
-/**
- * BEGIN and COMMIT each take one round trip. The savepoint dies with the transaction, which reveals an early COMMIT.
- */
+/** BEGIN and COMMIT each take one round trip. The savepoint ends with the transaction, revealing an early COMMIT. */
 const BEGIN = 'BEGIN; SAVEPOINT quorate_fence';
 const COMMIT = 'RELEASE SAVEPOINT quorate_fence; COMMIT';
 

@@ -59,9 +59,7 @@ export interface AcquireOptions {
 
 export interface GrantSpec extends Pick<AcquireFields, 'names' | 'mode' | 'weight' | 'capacity' | 'value'> {
   readonly target: GrantKind;
-  /**
-   * Called on release of an exclusive grant. Returns true if it cached the grant, which then stays held in the cluster.
-   */
+  /** Called on release of an exclusive grant. Returns true if it cached the grant, which stays held in the cluster. */
   readonly keep?: (grant: GrantParts, options: AcquireOptions) => boolean;
 }
 
@@ -194,9 +192,7 @@ interface Granted extends Omit<AcquireResponse, 'place' | 'holder'> {
   readonly hasWaited: boolean;
 }
 
-/**
- * Sends the acquire request and waits for the grant. Returns undefined if it is unavailable and waiting is not allowed.
- */
+/** Sends the acquire request and waits for the grant. Returns undefined if it is taken and waiting is not allowed. */
 async function queued(
   ports: GrantPorts,
   attempt: Attempt,

@@ -17,9 +17,7 @@ interface Shared {
   readonly granted: Promise<Lease>;
   lease: Lease | undefined;
   users: number;
-  /**
-   * True if an orphaned grant or key may be attached. The lease then gets no new users and is revoked after the last.
-   */
+  /** True if an orphaned grant or key may be attached. The lease gets no new users and is revoked after the last. */
   isRetired: boolean;
   idle: Timer | undefined;
 }
@@ -29,9 +27,7 @@ export interface LeaseUse {
   readonly lease: Lease;
   /** True if an orphaned grant or key may be attached to the lease, which should therefore end soon. */
   readonly isRetired: boolean;
-  /**
-   * Drops the reference. Pass `isClean` false if a grant or key may remain on the lease, which retires it. Idempotent.
-   */
+  /** Drops the reference. `isClean` false means a grant or key may remain, and retires the lease. Idempotent. */
   end(isClean: boolean): void;
 }
 

@@ -170,9 +170,7 @@ export class Barrier {
     return keys.get(this.#ready)?.createRevision ?? (members.length >= count ? 'enough' : undefined);
   }
 
-  /**
-   * Deletes the participant's key, waits for its group to leave, and deletes `ready` so that the next group can enter.
-   */
+  /** Deletes the participant's key, waits for its group to leave, and deletes `ready` so the next group can enter. */
   async #leave(
     { own, use }: Participant,
     readyRevision: Revision,

@@ -50,9 +50,7 @@ export class KeptLock {
     this.#idleMs = idleMs;
   }
 
-  /**
-   * Returns the cached grant if it is usable and was acquired with the same options, or else undefined. Never rejects.
-   */
+  /** Returns the cached grant if it is usable and was acquired with the same options, else undefined. Never rejects. */
   async take(options: AcquireOptions): Promise<Grant | undefined> {
     const { timeout = Infinity } = options;
     const isAborted = (): boolean => options.signal?.aborted === true;

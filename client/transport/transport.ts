@@ -76,10 +76,7 @@ export interface Stream {
 
 /** A connection to one member. It connects on first use, and reconnects after a failure. */
 export interface Connection {
-  /**
-   * Bytes received since the last reconnect, including partial messages. Undefined if the transport does not count
-   * them.
-   */
+  /** Bytes received since the last reconnect, including partial messages. Undefined if the transport has no count. */
   readonly bytesReceived?: number;
   /**
    * Starts a unary call to `method`, such as `/etcdserverpb.KV/Range`.

@@ -47,9 +47,7 @@ export class WorkerLease implements HeldLease {
     this.#deadline = new LeaseDeadline(granted, ttlMs);
   }
 
-  /**
-   * Defers the first check, so that `onLost` cannot fire before the caller has the lease, which may already be expired.
-   */
+  /** Defers the first check, so that `onLost` cannot fire before the caller has the lease, which may have expired. */
   checkSoon(): void {
     this.#timer = sharedClock.setTimer(() => this.check(), 0);
   }

@@ -1,6 +1,4 @@
-/**
- * The exit codes of the `quorate` command. Service managers and scripts rely on them, so their meanings never change.
- */
+/** The exit codes of the `quorate` command. Service managers and scripts rely on them, so they never change meaning. */
 export const exitCodes = {
   /** The member shut down cleanly on request. */
   stopped: 0,

@@ -20,9 +20,7 @@ export interface LogOutput {
   close(): Promise<void>;
 }
 
-/**
- * When stderr is blocked, lines beyond this buffer are dropped: logging must not exhaust memory or block the member.
- */
+/** When stderr is blocked, lines beyond this buffer are dropped: logging must not exhaust memory or block a member. */
 const bufferedBytesMax = 8 * 1024 * 1024;
 const flushTimeoutMs = 500;
 const stderrDescriptor = 2;

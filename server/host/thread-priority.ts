@@ -14,9 +14,7 @@ const MAIN_NICE = -10;
  * delay it.
  */
 const HELPER_NICE = -4;
-/**
- * Nice offset of background threads: about half the CPU share of the parent. At a tenth, backups take a third longer.
- */
+/** Nice offset of background threads: about half the parent's CPU share. At a tenth, backups take a third longer. */
 const BACKGROUND_OFFSET = 3;
 /** Name prefix of RocksDB's compaction threads. */
 const COMPACTION_THREAD = 'rocksdb:';

@@ -9,10 +9,7 @@ import { codeOf } from '../storage/files.js';
 import { CertificateError } from '../tls/credentials.js';
 import { CORRUPTION_ADVICE, DataDirectoryError, isCorruption } from '../storage/storage-errors.js';
 
-/**
- * Wraps a startup error in a FatalError with its exit reason. Errors without an exit code of their own are returned
- * unchanged.
- */
+/** Wraps a startup error in a FatalError with its exit reason. Returns an error that has no exit code unchanged. */
 export function startFailure(error: unknown): unknown {
   const fatal = (reason: ExitReason): FatalError =>
     new FatalError(reason, error instanceof Error ? error.message : String(error), { cause: error });
@@ -41,18 +38,14 @@ export function startFailure(error: unknown): unknown {
   }
 }
 
-/**
- * Returns whether the error is a permission error on a data file. Ports and certificates have their own error types.
- */
+/** Returns whether the error is a permission error on a data file. Ports and certificates have other error types. */
 function isForbidden(error: unknown): error is Error {
   if (error instanceof EngineError) return isForbidden(error.cause) || /Permission denied/.test(error.message);
   const code = codeOf(error);
   return (code === 'EACCES' || code === 'EPERM') && error instanceof Error && 'path' in error;
 }
 
-/**
- * Returns advice for the usual cause: a restore or an earlier start ran as root and left files that only root can read.
- */
+/** Returns advice for the usual cause: a restore or an earlier start ran as root and left files only root can read. */
 function ownerAdvice(): string {
   const user = process.getuid?.();
   const who = user === undefined ? 'the user that runs this process' : `user ${user}, which runs this process`;

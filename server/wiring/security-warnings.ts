@@ -1,10 +1,7 @@
 import type { ServerConfig } from '../config/config.js';
 import { isLoopback, isSecure } from '../lib/endpoint-url.js';
 
-/**
- * Returns a warning for each non-loopback client URL without TLS or without authentication. Status responses include
- * them.
- */
+/** Returns a warning for each non-loopback client URL without TLS or authentication. Status responses include them. */
 export function securityWarnings(
   { listenClientUrls, clientTls }: Pick<ServerConfig, 'listenClientUrls' | 'clientTls'>,
   hasUsers: boolean,

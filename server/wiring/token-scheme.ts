@@ -3,10 +3,7 @@ import { FatalError } from '../host/exit-codes.js';
 import { type TokenScheme, Tokens } from '../member/auth/tokens.js';
 import { nodeSecrets } from '../secrets/node-secrets.js';
 
-/**
- * Returns the configured auth token scheme (simple or JWT). Rejects with FatalError `badConfig` if a JWT key is
- * unusable.
- */
+/** Returns the configured token scheme (simple or JWT). Rejects with FatalError `badConfig` for an unusable JWT key. */
 export async function tokenSchemeOf({ authToken, authTokenTtlMs }: ServerConfig): Promise<TokenScheme> {
   if (authToken === 'simple') return new Tokens({ secrets: nodeSecrets, ttlMs: authTokenTtlMs });
   try {

@@ -36,10 +36,7 @@ export class ReadBalancer {
     this.#slots = new Map(options.addresses.map((address) => [address, slot()]));
   }
 
-  /**
-   * Sends the read to the next member. Returns false if that is `main`, the main stream's member, or has no open
-   * stream.
-   */
+  /** Sends the read to the next member. Returns false if that member has the main stream (`main`) or no open stream. */
   take(call: PendingCall, main: string): boolean {
     const { addresses } = this.#options;
     this.#nextIndex = (this.#nextIndex + 1) % addresses.length;
