@@ -6,7 +6,7 @@
 import { assert } from '../../../server/lib/assert.js';
 import { type Random, seededRandom } from '../../../server/lib/random.js';
 import type { RaftConfig } from '../../../server/raft/config.js';
-import { describeMessage } from '../../../server/raft/describe.js';
+import { describeMessage } from './describe.js';
 import { type ConfChange, membersOf } from '../../../server/raft/membership.js';
 import type { ConfState, InstallSnapshot, LogIndex, Message, NodeId } from '../../../server/raft/types.js';
 import { RaftCluster, TEST_SETTINGS } from './raft-cluster.js';

@@ -6,7 +6,7 @@
 import { assert } from '../../../server/lib/assert.js';
 import type { Random } from '../../../server/lib/random.js';
 import type { RaftConfig } from '../../../server/raft/config.js';
-import { describeMessage, describeReady } from '../../../server/raft/describe.js';
+import { describeMessage, describeReady } from './describe.js';
 import { checkState, checkStep } from '../../../server/raft/invariants.js';
 import type { ConfChange } from '../../../server/raft/membership.js';
 import { type ProposeResult, Raft, type RaftStatus } from '../../../server/raft/raft.js';

@@ -4,7 +4,7 @@
  */
 import { InvariantError } from '../../../server/lib/assert.js';
 import { RAFT_DEFAULTS } from '../../../server/raft/config.js';
-import { describeMessage, describePeer, describeStatus } from '../../../server/raft/describe.js';
+import { describeMessage, describePeer, describeStatus } from './describe.js';
 import type { ConfChange } from '../../../server/raft/membership.js';
 import type { ProposeResult } from '../../../server/raft/raft.js';
 import type { ConfState, Entry, Message, NodeId } from '../../../server/raft/types.js';

@@ -2,7 +2,7 @@
  * Checks elections. Each term has at most one leader, elected by a quorum. A new leader has all previously committed
  * entries. A vote, including a candidate's own, is durable before it is sent and never changes within its term.
  */
-import { describeMessage } from '../../../server/raft/describe.js';
+import { describeMessage } from '../../server/raft/describe.js';
 import type { Message, NodeId, Term, VoteRequest, VoteResponse } from '../../../server/raft/types.js';
 import type { CoreView } from '../../../server/raft/raft.js';
 import type { Committed } from './committed.js';

@@ -4,7 +4,7 @@
  * is checked against its predecessor, so whole logs match by induction.
  */
 import type { RaftNode } from '../../../server/node/raft-node.js';
-import { describeMessage } from '../../../server/raft/describe.js';
+import { describeMessage } from '../../server/raft/describe.js';
 import type { RaftStatus } from '../../../server/raft/raft.js';
 import type { PeerStatus } from '../../../server/raft/progress.js';
 import type { AppendResponse, LogIndex, NodeId, Term } from '../../../server/raft/types.js';

@@ -6,7 +6,7 @@
  * was taken is of no further use.
  */
 import type { Core } from '../../../server/raft/core.js';
-import { describeConf, describeEntry, describeHardState, describeMessage } from '../../../server/raft/describe.js';
+import { describeConf, describeEntry, describeHardState, describeMessage } from '../../server/raft/describe.js';
 import type { Progress } from '../../../server/raft/progress.js';
 import type { Entry, LogIndex } from '../../../server/raft/types.js';
 import type { DiskImage } from '../../server/raft/fake-disk.js';

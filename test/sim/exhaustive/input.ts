@@ -1,5 +1,5 @@
 /** What can happen to one member. */
-import { describeMessage } from '../../../server/raft/describe.js';
+import { describeMessage } from '../../server/raft/describe.js';
 import type { ConfChange } from '../../../server/raft/membership.js';
 import type { Message } from '../../../server/raft/types.js';
 

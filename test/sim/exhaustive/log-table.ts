@@ -1,6 +1,6 @@
 /** Logs as numbers: equal logs, equal numbers. Log 0 is the empty one. */
 import { assert } from '../../../server/lib/assert.js';
-import { describeEntry } from '../../../server/raft/describe.js';
+import { describeEntry } from '../../server/raft/describe.js';
 import type { Entry, LogIndex, Term } from '../../../server/raft/types.js';
 
 export interface Log {

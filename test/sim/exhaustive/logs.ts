@@ -1,5 +1,5 @@
 /** Logs, each kept once: equal logs are the same object. */
-import { describeEntry } from '../../../server/raft/describe.js';
+import { describeEntry } from '../../server/raft/describe.js';
 import type { Entry, Term } from '../../../server/raft/types.js';
 
 export interface Log {

@@ -6,7 +6,7 @@
  */
 import { createHash } from 'node:crypto';
 import { InvariantError, assert } from '../../../server/lib/assert.js';
-import { describeMessage } from '../../../server/raft/describe.js';
+import { describeMessage } from '../../server/raft/describe.js';
 import type { LogIndex, Message, NodeId, Role, Term } from '../../../server/raft/types.js';
 import type { DiskImage } from '../../server/raft/fake-disk.js';
 import { takeFingerprint } from './fingerprint.js';

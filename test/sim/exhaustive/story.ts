@@ -1,5 +1,5 @@
 /** A path to a violation, told so that a person can follow it. */
-import { describeMessage } from '../../../server/raft/describe.js';
+import { describeMessage } from '../../server/raft/describe.js';
 import { describeInput } from './input.js';
 import type { MemberGraph, MemberState } from './member-graph.js';
 import type { Action, Violation } from './search.js';

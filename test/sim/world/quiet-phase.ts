@@ -4,7 +4,7 @@
  * converge to the same state, and have no pending work. A step that does not finish in time is a `liveness` violation.
  */
 import type { Random } from '../../../server/lib/random.js';
-import { describeConf } from '../../../server/raft/describe.js';
+import { describeConf } from '../../server/raft/describe.js';
 import { membersOf } from '../../../server/raft/membership.js';
 import { quorumSize } from '../../../server/raft/quorum.js';
 import type { ConfState, NodeId } from '../../../server/raft/types.js';

@@ -5,7 +5,7 @@
 import { assertNever } from '../../../server/lib/assert.js';
 import type { Random } from '../../../server/lib/random.js';
 import type { PeerMessage, StateCheck } from '../../../server/node/ports.js';
-import { describeMessage } from '../../../server/raft/describe.js';
+import { describeMessage } from '../../server/raft/describe.js';
 import type { Message, NodeId } from '../../../server/raft/types.js';
 import { encodeFrames, laneOf, messagesFrom, type PeerLane } from '../../../server/rpc/peer/peer-frames.js';
 import { between, chance, longTail, pick, streamOf } from '../plan/draws.js';

@@ -1,12 +1,12 @@
 /**
- * Formats messages, entries and Readys for golden tests, traces and debug logs. The format is stable: decimal IDs,
+ * Formats messages, entries and Readys for golden tests and simulator traces. The format is stable: decimal IDs,
  * fields in a fixed order, and data shown as its length unless it is short printable text.
  */
-import { assertNever } from '../lib/assert.js';
-import type { PeerStatus } from './progress.js';
-import type { RaftStatus } from './raft.js';
-import type { Ready } from './ready.js';
-import type { ConfState, Entry, EntryId, HardState, Message, SnapshotMeta } from './types.js';
+import { assertNever } from '../../../server/lib/assert.js';
+import type { PeerStatus } from '../../../server/raft/progress.js';
+import type { RaftStatus } from '../../../server/raft/raft.js';
+import type { Ready } from '../../../server/raft/ready.js';
+import type { ConfState, Entry, EntryId, HardState, Message, SnapshotMeta } from '../../../server/raft/types.js';
 
 const SHOWN_DATA_BYTES_MAX = 16;
 
