@@ -8,7 +8,7 @@ import type { Client } from '../../client/client.js';
 import { cmp, del, get, put } from '../../client/api/txn.js';
 import { connect } from '../../client/connect.js';
 import { isQuorateError } from '../../client/core/quorate-error.js';
-import { CuttingProxy } from '../harness/cutting-proxy.js';
+import { FaultProxy } from '../harness/fault-proxy.js';
 import { requirePeer, startMember, useMembers } from '../harness/etcd.js';
 import { RawClient } from '../harness/raw-client.js';
 
@@ -225,12 +225,12 @@ describe.each(['etcd', 'quorate'] as const)('a cluster of %s', (program) => {
 
 describe.skipIf(!requirePeer('etcd'))('a lost reply of plain etcd', () => {
   const cluster = useMembers('etcd', 1);
-  let proxy: CuttingProxy;
+  let proxy: FaultProxy;
   let client: Client;
   let direct: Client;
 
   beforeAll(async () => {
-    proxy = await CuttingProxy.start(cluster().endpoints[0] ?? '');
+    proxy = await FaultProxy.start(cluster().endpoints[0] ?? '');
     client = await connect(proxy.endpoint);
     direct = await connect(cluster().endpoints);
   });
@@ -243,7 +243,7 @@ describe.skipIf(!requirePeer('etcd'))('a lost reply of plain etcd', () => {
 
   it('leaves the outcome unknown, and the write is not sent again: it happened once', async () => {
     await client.kv.put('warm', '');
-    proxy.swallowsReplies = true;
+    proxy.dropsResponses = true;
     const put = client.kv.put('once', 'v').catch((error: unknown) => error);
     await later(300);
     proxy.cut();
@@ -254,7 +254,7 @@ describe.skipIf(!requirePeer('etcd'))('a lost reply of plain etcd', () => {
 
   it('leaves the outcome unknown also of a write that never happened', async () => {
     await client.kv.put('warm', '');
-    proxy.swallowsRequests = true;
+    proxy.dropsRequests = true;
     const put = client.kv.put('never', 'v').catch((error: unknown) => error);
     await later(300);
     proxy.cut();
@@ -265,7 +265,7 @@ describe.skipIf(!requirePeer('etcd'))('a lost reply of plain etcd', () => {
 
   it('of a read costs another request', async () => {
     await client.kv.put('read', 'v');
-    proxy.swallowsReplies = true;
+    proxy.dropsResponses = true;
     const got = client.kv.get('read');
     await later(300);
     proxy.cut();

@@ -11,7 +11,8 @@ import { seededRandom } from '../../server/lib/random.js';
 import { seed } from '../e2e/subject.js';
 import { type Cluster, withCluster } from '../harness/cluster.js';
 import { requirePeer } from '../harness/etcd.js';
-import { ArmedFaults, type FaultKind, UnreliableProxy } from '../harness/unreliable-proxy.js';
+import { FaultProxy } from '../harness/fault-proxy.js';
+import { ArmedFaults, type FaultKind } from '../harness/random-faults.js';
 import { judge, type Verdict } from './once/judge.js';
 import { LeaderKills } from './once/leader-kills.js';
 import { openAccounts, runLoad, total } from './once/load.js';
@@ -42,7 +43,7 @@ const violationsShown = 20;
 interface Run {
   readonly calls: readonly WriteCall[];
   readonly verdict: Verdict;
-  readonly struck: Readonly<Record<FaultKind, number>>;
+  readonly injected: Readonly<Record<FaultKind, number>>;
   readonly kills: number;
   readonly retries: number;
   readonly reconnects: number;
@@ -58,9 +59,9 @@ async function withProxies<T>(
   faults: ArmedFaults,
   use: (cluster: Cluster, behind: readonly string[]) => Promise<T>,
 ): Promise<T> {
-  const proxies: UnreliableProxy[] = [];
+  const proxies: FaultProxy[] = [];
   const forClients = async (endpoint: string): Promise<string> => {
-    const proxy = await UnreliableProxy.start(endpoint, faults);
+    const proxy = await FaultProxy.start(endpoint, { randomFaults: faults });
     proxies.push(proxy);
     return proxy.endpoint;
   };
@@ -109,7 +110,7 @@ async function run(kind: DoorKind, { puts, transfers, callsPerKill, callsPerFaul
     return {
       calls,
       verdict,
-      struck: faults.struck,
+      injected: faults.injected,
       kills: kills.count,
       retries: counts.reduce((sum, { retries }) => sum + retries, 0),
       reconnects: counts.reduce((sum, { reconnects }) => sum + reconnects, 0),
@@ -171,12 +172,12 @@ function countsBy(texts: readonly string[]): Readonly<Record<string, number>> {
 }
 
 function report(kind: DoorKind, outcome: Run): void {
-  const { calls, verdict, struck, kills, retries, reconnects, lastRevision, resumed, seconds } = outcome;
+  const { calls, verdict, injected, kills, retries, reconnects, lastRevision, resumed, seconds } = outcome;
   const puts = calls.filter(({ keys }) => keys.length === 1).length;
   const codes = countsBy(calls.flatMap(({ ending }) => ('code' in ending ? [`${ending.outcome} ${ending.code}`] : [])));
   console.log(
     `${kind}: seed ${seed}, ${puts} puts and ${calls.length - puts} transfers (${verdict.moved} moved) in ` +
-      `${seconds.toFixed(1)} s; faults ${JSON.stringify(struck)}, ${kills} leaders killed; ` +
+      `${seconds.toFixed(1)} s; faults ${JSON.stringify(injected)}, ${kills} leaders killed; ` +
       `${retries} writes sent again, ${reconnects} connections lost; endings ${JSON.stringify(verdict.endings)}, ` +
       `codes ${JSON.stringify(codes)}; log of ${lastRevision} revisions, resumed ${resumed} times; ` +
       `violations ${JSON.stringify(countsBy(verdict.violations.map(({ kind: what }) => what)))}`,
@@ -184,15 +185,15 @@ function report(kind: DoorKind, outcome: Run): void {
 }
 
 /** Checks that the run had enough calls and faults to be meaningful. */
-function expectEnough({ calls, verdict: { endings, moved }, struck, kills, retries }: Run): void {
+function expectEnough({ calls, verdict: { endings, moved }, injected, kills, retries }: Run): void {
   const made = size.puts + size.transfers;
   const faults = made / size.callsPerFault;
   expect(calls.length).toBe(made);
   expect(kills).toBe(made / size.callsPerKill);
   for (const kind of ['beforeRequest', 'afterRequest', 'beforeReply', 'afterReply'] as const) {
-    expect(struck[kind], kind).toBeGreaterThan(faults / 10);
+    expect(injected[kind], kind).toBeGreaterThan(faults / 10);
   }
-  for (const kind of ['halfOpen', 'pause'] as const) expect(struck[kind], kind).toBeGreaterThan(faults / 100);
+  for (const kind of ['halfOpen', 'pause'] as const) expect(injected[kind], kind).toBeGreaterThan(faults / 100);
   expect(retries).toBeGreaterThan(made / 10);
   expect(endings.ok).toBeGreaterThan(made / 2);
   expect(moved).toBeGreaterThan(size.transfers / 5);

@@ -12,7 +12,7 @@ import { connect } from '../../client/connect.js';
 import { revision } from '../../client/core/ids.js';
 import { until } from '../harness/cluster.js';
 import { requirePeer, useMembers } from '../harness/etcd.js';
-import { StallingProxy } from '../harness/stalling-proxy.js';
+import { FaultProxy } from '../harness/fault-proxy.js';
 import { seededRandom } from '../../server/lib/random.js';
 import { HistoryWitness } from './watches/history-witness.js';
 import { judgeWatched } from './watches/judge.js';
@@ -54,7 +54,7 @@ const readers: readonly ReaderOptions[] = [
 describe.skipIf(!requirePeer('quorate'))('watches of the client', () => {
   // Advertise an unusable address, so that a client cannot bypass the proxies.
   const cluster = useMembers('quorate', 3, ['--advertise-client-urls', 'http://127.0.0.1:1']);
-  let proxies: readonly StallingProxy[] = [];
+  let proxies: readonly FaultProxy[] = [];
   let writer: Client;
   let client: Client;
   let witness: HistoryWitness;
@@ -62,7 +62,7 @@ describe.skipIf(!requirePeer('quorate'))('watches of the client', () => {
 
   beforeAll(async () => {
     const { endpoints } = cluster();
-    proxies = await Promise.all(endpoints.map((endpoint) => StallingProxy.start(endpoint)));
+    proxies = await Promise.all(endpoints.map((endpoint) => FaultProxy.start(endpoint)));
     writer = await connect(endpoints, { connectTimeout: 60_000, timeout: 30_000 });
     client = await connect(
       proxies.map(({ endpoint }) => endpoint),
@@ -116,11 +116,11 @@ describe.skipIf(!requirePeer('quorate'))('watches of the client', () => {
     /** Writes and compacts while the readers are disconnected, so that they lose events. */
     const compactPastReaders = async (): Promise<void> => {
       await areAbreast(watching.filter((reader) => !reader.isPaused));
-      for (const proxy of proxies) proxy.refuse();
+      for (const proxy of proxies) proxy.reject();
       await workload.write(WRITES_UNSEEN);
       compacted = (await writer.kv.put(ONE_KEY, 'compacted')).revision;
       await writer.kv.compact(revision(compacted));
-      for (const proxy of proxies) proxy.letGo();
+      for (const proxy of proxies) proxy.resume();
     };
     let killing: Promise<void> | undefined;
     let kills = 0;

@@ -6,14 +6,14 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
 import { Authority } from '../harness/certificates.js';
-import { CuttingProxy } from '../harness/cutting-proxy.js';
+import { FaultProxy } from '../harness/fault-proxy.js';
 import { type Member, type MemberSpec, planMembers, requirePeer, startMember, untilServing } from '../harness/etcd.js';
 import { secureArgs } from '../harness/secure-members.js';
 import { runCtl } from './fake-host.js';
 import { RunningCommand } from './running-command.js';
 
 describe.skipIf(!requirePeer('quorate'))('doctor', () => {
-  const proxies: CuttingProxy[] = [];
+  const proxies: FaultProxy[] = [];
   const clients: Client[] = [];
   let root = '';
   let members: Member[] = [];
@@ -31,7 +31,7 @@ describe.skipIf(!requirePeer('quorate'))('doctor', () => {
   beforeAll(async () => {
     root = await mkdtemp(join(tmpdir(), 'quorate-doctor-'));
     const forPeers = async (endpoint: string): Promise<string> => {
-      const proxy = await CuttingProxy.start(endpoint);
+      const proxy = await FaultProxy.start(endpoint);
       proxies.push(proxy);
       return proxy.endpoint;
     };

@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
-import { CuttingProxy } from '../harness/cutting-proxy.js';
+import { FaultProxy } from '../harness/fault-proxy.js';
 import { requirePeer, useMembers } from '../harness/etcd.js';
 import { isExploring, runs } from '../harness/seed.js';
 import { childrenOf, type CommandEnd, RunningCommand } from './running-command.js';
@@ -56,7 +56,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', () => {
   it.each(trials)('%s: a holder that is %s never overlaps the next one', async (name, fault) => {
     const file = join(folder, name);
     const beats = (): readonly string[] => (existsSync(file) ? readFileSync(file, 'utf8').trim().split('\n') : []);
-    const proxy = await CuttingProxy.start(endpoint);
+    const proxy = await FaultProxy.start(endpoint);
     const worker = `while :; do echo $EPOCHREALTIME >> '${file}'; sleep 0.01; done`;
     // It does not end when it is asked to.
     const script = `trap '' TERM; (${worker}) & wait; wait`;
@@ -180,7 +180,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', () => {
   });
 
   it('does not say that somebody else has the lock when the cluster was away at the end of the wait', async () => {
-    const proxy = await CuttingProxy.start(endpoint);
+    const proxy = await FaultProxy.start(endpoint);
     const holding = await client.mutex('away').acquire();
     const patience = ['--wait', '12s', '--timeout', '5s'];
     const waiting = run(proxy.endpoint, 'away', ...patience, '--if-held', 'skip', '--', 'true');
@@ -235,7 +235,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', () => {
   });
 });
 
-async function happens(fault: Fault, holder: RunningCommand, proxy: CuttingProxy): Promise<void> {
+async function happens(fault: Fault, holder: RunningCommand, proxy: FaultProxy): Promise<void> {
   const [watchdog = 0] = holder.children();
   switch (fault) {
     case 'stopped':

@@ -5,7 +5,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import { DelayingProxy } from './delaying-proxy.js';
+import { FaultProxy } from './fault-proxy.js';
 
 type Order =
   | { readonly kind: 'open'; readonly target: string }
@@ -45,16 +45,16 @@ export class DelayedLinks {
 }
 
 function serve(): void {
-  const proxies: DelayingProxy[] = [];
+  const proxies: FaultProxy[] = [];
   const obey = async (order: Order): Promise<void> => {
     if (order.kind === 'open') {
-      const proxy = await DelayingProxy.start(order.target);
+      const proxy = await FaultProxy.start(order.target);
       proxies.push(proxy);
       process.send?.(proxy.endpoint);
       return;
     }
     const proxy = proxies[order.place];
-    if (proxy !== undefined) proxy.delayMs = order.delayMs;
+    if (proxy !== undefined) proxy.requestDelayMs = order.delayMs;
   };
   process.on('message', (order: Order) => void obey(order));
   // Nobody is there to stop it any more.

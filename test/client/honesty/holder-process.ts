@@ -4,7 +4,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { monotonicMs } from '../../harness/monotonic.js';
-import { StallingProxy } from '../../harness/stalling-proxy.js';
+import { FaultProxy } from '../../harness/fault-proxy.js';
 import { type Cut, type FaultPlan, planDurationMs } from './fault-plan.js';
 import type { FromHolder, HolderOrder, RoundReport, ToHolder } from './messages.js';
 import { type AnsweredRenewal, RenewalTap } from './renewal-tap.js';
@@ -25,11 +25,11 @@ export interface HolderKind {
 
 export class HolderProcess {
   readonly #child: ChildProcess;
-  readonly #proxies: readonly StallingProxy[];
+  readonly #proxies: readonly FaultProxy[];
   readonly #failed: Promise<never>;
   readonly #renewals: readonly AnsweredRenewal[];
 
-  private constructor(child: ChildProcess, proxies: readonly StallingProxy[], renewals: readonly AnsweredRenewal[]) {
+  private constructor(child: ChildProcess, proxies: readonly FaultProxy[], renewals: readonly AnsweredRenewal[]) {
     this.#child = child;
     this.#proxies = proxies;
     this.#renewals = renewals;
@@ -41,8 +41,8 @@ export class HolderProcess {
   static async start(endpoint: string, { renewer, isFar }: HolderKind): Promise<HolderProcess> {
     const renewals: AnsweredRenewal[] = [];
     const tapOf = (): RenewalTap => new RenewalTap((renewal) => renewals.push(renewal));
-    const options = { tapOf, answersLateMs: isFar ? FAR_MS : 0 };
-    const proxies = await Promise.all(Array.from({ length: PROXIES }, () => StallingProxy.start(endpoint, options)));
+    const options = { tapOf, responseDelayMs: isFar ? FAR_MS : 0 };
+    const proxies = await Promise.all(Array.from({ length: PROXIES }, () => FaultProxy.start(endpoint, options)));
     const order: HolderOrder = { endpoints: proxies.map((proxy) => proxy.endpoint), renewer };
     // Use the built packages, because the renewal worker thread is loaded from the build output.
     const child = fork(join(import.meta.dirname, 'holder.ts'), [JSON.stringify(order)], {
@@ -100,12 +100,12 @@ export class HolderProcess {
     const proxies = isPartial ? this.#proxies.slice(1) : this.#proxies;
     await delay(from);
     for (const proxy of proxies) {
-      if (how === 'refuse') proxy.refuse();
+      if (how === 'refuse') proxy.reject();
       else if (how === 'stall') proxy.hold('toMember', 'toClient');
       else proxy.hold(how === 'stallRequests' ? 'toMember' : 'toClient');
     }
     await delay(ms);
-    for (const proxy of proxies) proxy.letGo();
+    for (const proxy of proxies) proxy.resume();
   }
 
   #send(message: ToHolder): void {

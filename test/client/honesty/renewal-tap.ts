@@ -1,7 +1,7 @@
 /** Records the successful lease renewals that pass through a proxy, independently of the client and the member. */
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { monotonicMs } from '../../harness/monotonic.js';
-import type { Tap } from '../../harness/stalling-proxy.js';
+import type { Tap } from '../../harness/fault-proxy.js';
 import { GrpcMessages } from './grpc-messages.js';
 
 export interface AnsweredRenewal {

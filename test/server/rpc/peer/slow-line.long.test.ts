@@ -4,7 +4,7 @@ import { silentLogger } from '../../../../server/lib/logger.js';
 import { systemClock } from '../../../../server/lib/clock.js';
 import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
 import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.js';
-import { StallingProxy } from '../../../harness/stalling-proxy.js';
+import { FaultProxy } from '../../../harness/fault-proxy.js';
 
 async function listening(memberId: bigint, peers: ReadonlyMap<bigint, readonly string[]>): Promise<GrpcPeerTransport> {
   const parts = { identity: { memberId, clusterId: 7n }, listen: [endpointUrl('127.0.0.1', 0)], peers };
@@ -15,7 +15,7 @@ async function listening(memberId: bigint, peers: ReadonlyMap<bigint, readonly s
 
 it('a snapshot arrives over a line on which answers take 5 s', async () => {
   const receiver = await listening(2n, new Map([[1n, ['http://127.0.0.1:1']]]));
-  const proxy = await StallingProxy.start(`127.0.0.1:${receiver.listening[0]?.port}`);
+  const proxy = await FaultProxy.start(`127.0.0.1:${receiver.listening[0]?.port}`);
   const sender = await listening(1n, new Map([[2n, [`http://${proxy.endpoint}`]]]));
   const unused = { receive: () => undefined, unreachable: () => undefined };
   await sender.start({ ...unused, receiveSnapshot: () => Promise.reject(new Error('none is sent')) });
@@ -28,6 +28,6 @@ it('a snapshot arrives over a line on which answers take 5 s', async () => {
   });
   const chunks = [Buffer.from('a')];
   const sending = sender.sendSnapshot(2n, { term: 1, nextChunk: async () => chunks.shift() });
-  await Promise.all([expect(sending).resolves.toBe(9), delay(5_000).then(() => proxy.letGo())]);
+  await Promise.all([expect(sending).resolves.toBe(9), delay(5_000).then(() => proxy.resume())]);
   await Promise.all([sender.stop(), receiver.stop(), proxy.stop()]);
 });
