@@ -1,7 +1,7 @@
-/** The same question as the checker's, answered without any thought: is there an order in which all of it is true? */
+/** A brute-force reference for `checkAppendCycles`: searches for a serial order that explains a list-append history. */
 import type { AppendRecord } from './append-op.js';
 
-/** For a handful of transactions: every order of them is tried, with and without each unknown one. */
+/** Tries every order, with and without each indeterminate transaction. Only feasible for a handful of transactions. */
 export function hasSomeOrder(records: readonly AppendRecord[]): boolean {
   const mayHappen = records.filter(({ outcome }) => outcome !== 'failed');
   return isPossible(mayHappen, new Map());
@@ -21,7 +21,7 @@ function isBefore(a: AppendRecord, b: AppendRecord, isRecordedFirst: boolean): b
   if (a.outcome === 'unknown') return false;
   if (a.endMs < b.startMs) return true;
   if (a.client !== b.client || a.endMs !== b.startMs) return false;
-  // Of two calls that took no time only the record tells which was first.
+  // If both calls took zero time, only the recording order shows which came first.
   return a.startMs < b.startMs || isRecordedFirst;
 }
 

@@ -1,4 +1,4 @@
-/** What one transaction says about one key, once what it did itself is told apart from what it saw of others. */
+/** What one transaction observed of one key, with its own appends separated from those of other transactions. */
 import { describeList, describeRecord } from './append-cycles-describe.js';
 import type { Findings } from './append-cycles-findings.js';
 import { type ReadOp, type Seen, sharedLength } from './append-cycles-seen.js';
@@ -7,11 +7,11 @@ import type { AppendRecord } from './append-op.js';
 export interface Claim {
   readonly record: AppendRecord;
   readonly key: string;
-  /** What was there before the record's own appends: so many elements of `list`. */
+  /** The number of leading elements of `list` that existed before this transaction's own appends. */
   readonly baseLength: number;
-  /** As it was read last. After the base, it holds what the record had appended by then. */
+  /** The transaction's last read of the key: `baseLength` elements, then its own appends up to that read. */
   readonly list: readonly string[];
-  /** What the record appended after that read. */
+  /** The elements that the transaction appended after its last read of the key. */
   readonly added: readonly string[];
 }
 
@@ -21,7 +21,7 @@ interface Draft {
   isBroken: boolean;
 }
 
-/** Of the keys that the record read, and of which its reads make sense. */
+/** Returns a claim for each key that the transaction read consistently. Reports internal and intermediate reads. */
 export function claimsOf(record: AppendRecord, { appended, unsound }: Seen, findings: Findings): readonly Claim[] {
   const claims: Claim[] = [];
   for (const [key, { own, last, isBroken }] of draftsOf(record, unsound, findings)) {
@@ -67,7 +67,9 @@ function draftsOf(record: AppendRecord, unsound: Seen['unsound'], findings: Find
   return drafts;
 }
 
-/** A list that is read ends with the record's own appends, and nothing else has changed since it was last read. */
+/**
+ * Checks internal consistency: the list ends with the transaction's own appends, and the rest matches its last read.
+ */
 function follows(list: readonly string[], { own, last }: Draft): boolean {
   const baseLength = list.length - own.length;
   if (baseLength < 0 || own.some((element, place) => list[baseLength + place] !== element)) return false;

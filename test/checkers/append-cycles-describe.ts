@@ -1,4 +1,4 @@
-/** List transactions in one line, for the sentences of their checker: `client 1 (0-10 ms): r x [1 2], a x 3`. */
+/** Formats list-append transactions for violation messages: `client 1 (0-10 ms): r x [1 2], a x 3`. */
 import type { AppendOp, AppendRecord } from './append-op.js';
 
 const elementsMax = 8;
@@ -9,7 +9,7 @@ export function describeRecord({ client, ops, outcome, startMs, endMs }: AppendR
   return `client ${client} (${startMs}-${end} ms${failed}): ${ops.map(describeOp).join(', ')}`;
 }
 
-/** The end of a long list says the most. */
+/** Formats a list. A long list is truncated to its last elements, which are the most informative. */
 export function describeList(list: readonly string[]): string {
   const shown = list.length > elementsMax ? [`(${list.length - elementsMax} more)`, ...list.slice(-elementsMax)] : list;
   return `[${shown.join(' ')}]`;

@@ -1,6 +1,7 @@
 /**
- * Faults to plant in a valid history of list transactions. Each picks a place where the fault can be told from the
- * history alone, and gives the history with it; nothing where there is no such place.
+ * Injects anomalies into a valid list-append history, to test the checker. Each fault picks a position where the
+ * anomaly is detectable from the history alone, and returns the modified history, or undefined if there is no such
+ * position.
  */
 import type { Random } from '../../server/lib/random.js';
 import type { AppendOp, AppendRecord } from './append-op.js';
@@ -12,7 +13,7 @@ export interface Fault {
   readonly plant: (history: History, random: Random) => History | undefined;
 }
 
-/** A read, where it stands. */
+/** A read operation and the transaction that contains it. */
 interface Reading {
   readonly record: AppendRecord;
   readonly op: Extract<AppendOp, { kind: 'read' }>;
@@ -288,7 +289,7 @@ function readsOf(history: History): readonly Reading[] {
   return history.flatMap((record) => record.ops.flatMap((op) => (op.kind === 'read' ? [{ record, op }] : [])));
 }
 
-/** Reads that were answered, with nothing in them that the record did before. */
+/** Returns the reads of successful transactions that are the transaction's first operation on their key. */
 function plainReads(history: History): readonly Reading[] {
   return readsOf(history).filter(
     ({ record, op }) => record.outcome === 'ok' && record.ops.find(({ key }) => key === op.key) === op,
@@ -349,7 +350,7 @@ function pickFrom<T>(random: Random, items: readonly T[]): T | undefined {
   return items.length === 0 ? undefined : items[random.below(items.length)];
 }
 
-/** What `choose` makes of some item, of those that it makes anything of. */
+/** Returns the first defined result of `choose`, trying the items cyclically from a random index. */
 function someOf<T, U>(random: Random, items: readonly T[], choose: (item: T) => U | undefined): U | undefined {
   const from = random.below(Math.max(1, items.length));
   for (const item of [...items.slice(from), ...items.slice(0, from)]) {

@@ -1,8 +1,8 @@
-/** Violations, of which one that shows up in thousands of reads is told once. */
+/** Collects violations and deduplicates them, because one anomaly can show up in thousands of reads. */
 export class Findings {
   readonly #messages = new Map<string, string>();
 
-  /** Keeps the first message about a subject. */
+  /** Records the message, unless one with the same `subject` is already recorded. */
   add(subject: string, message: () => string): void {
     if (!this.#messages.has(subject)) this.#messages.set(subject, message());
   }

@@ -1,13 +1,13 @@
-/** Valid histories of list transactions: a store that takes them one after the other, at times between start and end. */
+/** Generates valid list-append histories: a serial store runs each transaction between its invocation and response. */
 import type { Random } from '../../server/lib/random.js';
 import type { AppendOp, AppendRecord } from './append-op.js';
 
 export interface Shape {
   readonly records: number;
   readonly clients: number;
-  /** How many keys are in use at a time. */
+  /** The number of keys in use at a time. */
   readonly keys: number;
-  /** A key is retired when its list is so long. */
+  /** A key is replaced by a new one when its list reaches this length. */
   readonly lengthMax: number;
 }
 
@@ -15,14 +15,14 @@ interface Draft {
   readonly client: number;
   readonly startMs: number;
   readonly endMs: number;
-  /** When it takes effect, if ever. */
+  /** When the transaction takes effect. Infinity means never. */
   readonly effectMs: number;
   readonly outcome: AppendRecord['outcome'];
 }
 
 const callMsMax = 30;
 const pauseMsMax = 10;
-/** An unknown transaction may happen so long after its client has given up. */
+/** A transaction with an indeterminate outcome takes effect at most this long after its invocation. */
 const lateMsMax = 200;
 
 export function generatedHistory(
@@ -77,7 +77,7 @@ class Store {
     this.#keysUsed = keys;
   }
 
-  /** One that does not happen reads what is there and leaves no trace. */
+  /** Runs a random transaction. If `happens` is false, it runs on a copy and leaves the lists unchanged. */
   run(happens: boolean): readonly AppendOp[] {
     const lists = happens ? this.#lists : new Map(this.#lists);
     return Array.from({ length: 1 + this.#random.below(4) }, (): AppendOp => {

@@ -1,4 +1,4 @@
-/** Appends that are not in the list although it was read after they were sure to be there. */
+/** Detects lost appends and partial writes: elements missing from a read that began after they were known to exist. */
 import type { Claim } from './append-cycles-claims.js';
 import { describeRecord } from './append-cycles-describe.js';
 import type { Findings } from './append-cycles-findings.js';
@@ -6,7 +6,7 @@ import type { KeyOrder } from './append-cycles-orders.js';
 import type { Seen } from './append-cycles-seen.js';
 import type { AppendRecord } from './append-op.js';
 
-/** The orders without the appends that are told of here: those are not just late. */
+/** Reports missing appends, and returns the orders without them so that they do not also cause a cycle. */
 export function withoutMissing(
   orders: readonly KeyOrder[],
   { appended }: Seen,
@@ -21,7 +21,7 @@ export function withoutMissing(
     const late = unseen.filter(({ element, record }) => {
       const sighting = sightings.get(record);
       const isLost = record.outcome === 'ok' && record.endMs < startMs;
-      // A record that began after it was seen is wrong in another way.
+      // A transaction that was observed before its own invocation is a different anomaly.
       const isPartial = sighting !== undefined && sighting.record.endMs < startMs && last.record !== record;
       if (!isLost && !isPartial) return true;
       findings.add(`missing ${element}`, () => {
@@ -36,7 +36,7 @@ export function withoutMissing(
   });
 }
 
-/** Of every record, the answer that was the first to show one of its elements. */
+/** Maps each transaction to the earliest completed read that observed one of its elements. */
 function firstSightings(orders: readonly KeyOrder[], appended: Seen['appended']): ReadonlyMap<AppendRecord, Claim> {
   const sightings = new Map<AppendRecord, Claim>();
   for (const { elements, claims } of orders) {

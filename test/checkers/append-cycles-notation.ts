@@ -1,5 +1,5 @@
 /**
- * Histories of list transactions as text, a transaction in a line, and tests of pairs of them.
+ * A text notation for list-append histories, with one transaction per line, and a test helper for pairs of histories.
  *
  *   c1 0-10 ok       a x 1, r y [1 2]
  *   c2 5-20 unknown  r x [], a x 2
@@ -8,10 +8,10 @@ import { describe, expect, test } from 'vitest';
 import { checkAppendCycles } from './append-cycles.js';
 import type { AppendOp, AppendRecord } from './append-op.js';
 
-/** Two histories that look alike. */
+/** An invalid history and a similar valid one. `bad` and `good` are their test titles. */
 export interface Pair {
   readonly bad: string;
-  /** Part of the only sentence that the checker says about it. */
+  /** A substring of the single violation message expected for `badHistory`. */
   readonly says: string;
   readonly badHistory: string;
   readonly good: string;

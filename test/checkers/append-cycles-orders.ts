@@ -1,6 +1,6 @@
 /**
- * The order of a key's elements: the longest list that was read, and what its reader then appended to it. Every other
- * list must be a start of it; what happened and is not in it can only come later.
+ * The version order of one key: the longest list that was read, followed by that reader's own appends. Every other read
+ * must be a prefix of it. Committed appends that it lacks can only come later.
  */
 import type { Claim } from './append-cycles-claims.js';
 import { describeList, describeRecord } from './append-cycles-describe.js';
@@ -11,9 +11,9 @@ import type { AppendRecord } from './append-op.js';
 export interface KeyOrder {
   readonly key: string;
   readonly elements: readonly string[];
-  /** Those that agree with the order. */
+  /** The claims whose list is a prefix of `elements`. */
   readonly claims: readonly Claim[];
-  /** What was surely appended, and stands in no list that was read. */
+  /** Elements that were definitely appended but appear in no read. */
   readonly unseen: readonly Element[];
 }
 
@@ -65,7 +65,7 @@ function agreed(
     });
     return false;
   });
-  // Its appends stand right after what it read, so that it never waits for itself below.
+  // The appends of the longest list's reader directly follow that list. Placing them avoids a false self-dependency.
   const goesOn = agreeing.find(({ list, added }) => list.length === longest.list.length && added.length > 0);
   return { elements: [...longest.list, ...(goesOn?.added ?? [])], agreeing };
 }

@@ -1,6 +1,6 @@
 /**
- * Who appended what, and what was seen of it. Tells which transactions happened: those that were answered, and of the
- * unknown ones those of which a transaction that happened has seen an element.
+ * Maps each element to the transaction that appended it, and infers which transactions committed: the successful ones,
+ * and each indeterminate one whose element a committed transaction has read.
  */
 import { describeList, describeRecord } from './append-cycles-describe.js';
 import type { Findings } from './append-cycles-findings.js';
@@ -9,16 +9,16 @@ import type { AppendOp, AppendRecord } from './append-op.js';
 export interface Appended {
   readonly record: AppendRecord;
   readonly key: string;
-  /** What the same record appended to the same key just before and just after. */
+  /** The elements that the same transaction appended to the same key just before and just after this one. */
   readonly previous: string | undefined;
   readonly next: string | undefined;
 }
 
 export interface Seen {
   readonly appended: ReadonlyMap<string, Appended>;
-  /** As they were recorded: of two calls of a client that took no time, this tells which was first. */
+  /** The committed transactions in recording order, which orders a client's calls that took zero time. */
   readonly happened: readonly AppendRecord[];
-  /** Reads that hold what no list can hold: nothing more is concluded from them. */
+  /** Reads that contain a duplicate, garbage or aborted element. No dependencies are inferred from them. */
   readonly unsound: ReadonlySet<AppendOp>;
 }
 
@@ -30,7 +30,7 @@ export function lookAt(records: readonly AppendRecord[], findings: Findings): Se
   const happened = new Set(queue);
   const unsound = new Set<AppendOp>();
   const scans = new Map<string, Scan>();
-  // Grows while it is walked: a record that was seen to have happened has seen others.
+  // The queue grows during iteration: once a transaction is known to have committed, its reads count too.
   for (const record of queue) {
     for (const op of record.ops) {
       if (op.kind === 'append') continue;
@@ -79,22 +79,24 @@ function faultOf(
 ): string | undefined {
   if (source?.key === key && source.record.outcome !== 'failed' && !isAgain) return undefined;
   const where = `${key} ${describeList(list)}`;
-  if (isAgain) return `duplicate: ${element} stands twice in ${where}`;
-  if (source === undefined) return `garbage: ${element} in ${where} was appended by nobody`;
+  if (isAgain) return `duplicate: ${element} appears twice in ${where}`;
+  if (source === undefined) return `garbage: ${element} in ${where} was never appended`;
   const by = describeRecord(source.record);
   if (source.key !== key) return `garbage: ${element} in ${where} was appended to ${source.key}, by ${by}`;
-  return `aborted read: ${element} in ${where} is of a failed transaction, ${by}`;
+  return `aborted read: ${element} in ${where} comes from a failed transaction, ${by}`;
 }
 
-/** The lists that were read of one key. Of a list that goes on from the longest one only the new end is looked at. */
+/**
+ * Validates the lists read from one key incrementally: the prefix shared with the longest list is not checked again.
+ */
 class Scan {
   #longest: readonly string[] = [];
-  /** How many elements of the longest list come before the first unsound one. */
+  /** The length of the valid prefix of the longest list. */
   #soundLength = 0;
   readonly #elements = new Set<string>();
 
-  /** Whether all of the list is sound. */
-  take(list: readonly string[], look: (element: string, isAgain: boolean) => boolean): boolean {
+  /** Calls `checkElement` on each new element, and returns whether the whole list is valid. */
+  take(list: readonly string[], checkElement: (element: string, isAgain: boolean) => boolean): boolean {
     const shared = sharedLength(list, this.#longest);
     if (shared === list.length) return shared <= this.#soundLength;
     const isLonger = shared === this.#longest.length;
@@ -102,7 +104,7 @@ class Scan {
     let soundLength = Math.min(shared, this.#soundLength);
     for (const [place, element] of list.entries()) {
       if (place < shared) continue;
-      if (look(element, before.has(element)) && soundLength === place) soundLength += 1;
+      if (checkElement(element, before.has(element)) && soundLength === place) soundLength += 1;
       before.add(element);
     }
     if (isLonger) {
@@ -113,7 +115,7 @@ class Scan {
   }
 }
 
-/** How many elements at their start two lists have in common. */
+/** Returns the length of the common prefix of two lists. */
 export function sharedLength(a: readonly string[], b: readonly string[]): number {
   const end = Math.min(a.length, b.length);
   let length = 0;

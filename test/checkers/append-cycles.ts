@@ -1,7 +1,7 @@
 /**
- * Whether transactions over lists took place one after the other, each at a time between its start and its end. After
- * Elle (Kingsbury and Alvaro, VLDB 2020): elements are unique, so lists tell who came after whom, and a cycle of that
- * is a violation; names of cycles are Adya's.
+ * Checks a list-append history for strict serializability, following Elle (Kingsbury and Alvaro, VLDB 2020). Elements
+ * are unique, so the lists reveal the dependencies between transactions, and a dependency cycle is an anomaly. The
+ * anomaly names (G0, G1c, G-single, G2) are Adya's.
  */
 import { type Claim, claimsOf } from './append-cycles-claims.js';
 import { describeRecord } from './append-cycles-describe.js';
@@ -14,10 +14,10 @@ import { type Cycle, shortCycles } from './append-graph-cycles.js';
 import { graphOf } from './append-graph-edges.js';
 import type { AppendRecord } from './append-op.js';
 
-/** Of a long cycle, what comes first will do. */
+/** The description of a cycle is truncated to this many characters. */
 const cycleTextMax = 4_000;
 
-/** Nothing when all is well; otherwise a sentence for each thing that cannot be. */
+/** Returns one message for each anomaly, or an empty array if the history is valid. */
 export function checkAppendCycles(records: readonly AppendRecord[]): readonly string[] {
   const findings = new Findings();
   for (const [place, record] of records.entries()) {
@@ -30,7 +30,7 @@ export function checkAppendCycles(records: readonly AppendRecord[]): readonly st
   const orders = withoutMissing(ordersOf(seen, claims, findings), seen, findings);
   const graph = graphOf(seen, orders);
   const startOf = (node: number): number => seen.happened[node]?.startMs ?? 0;
-  // An edge that leads far back in time is the likeliest to be wrong.
+  // Start with the edges that point furthest back in time, because they are the most likely cause.
   const cycles = shortCycles(graph, ({ from, to }) => startOf(to) - startOf(from));
   return [...findings.messages, ...cycles.map((cycle) => describeCycle(cycle, seen.happened))];
 }
@@ -47,7 +47,7 @@ function describeCycle(cycle: Cycle, happened: readonly AppendRecord[]): string 
   return text.length > cycleTextMax ? `${text.slice(0, cycleTextMax)}...` : text;
 }
 
-/** Without the nodes that are no transactions: an edge that goes on from there belongs to the one that led there. */
+/** Removes auxiliary nodes from a cycle by merging each `on` edge into the preceding edge. */
 function joined(cycle: Cycle): readonly Edge[] {
   const edges: Edge[] = [];
   for (const edge of cycle) {

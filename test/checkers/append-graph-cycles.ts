@@ -1,12 +1,12 @@
 /**
- * One short cycle out of every cyclic part of a graph, the worst kind first: a cycle of writes alone is found before one
- * that takes a read, and one of dependencies alone before one that takes the clock.
+ * Finds one short cycle in each strongly connected component, most severe anomaly first: write cycles before cycles
+ * with reads, and pure dependency cycles before cycles that need real-time edges.
  */
 import { cyclicParts, type Edge, type EdgeKind, type Graph } from './append-graph.js';
 
 export type Cycle = readonly Edge[];
 
-/** A cycle is looked for that has a `first` edge and goes on by `rest` edges. */
+/** One search pass, for cycles that start with a `first` edge and continue with `rest` edges. */
 interface Stage {
   readonly first: EdgeKind;
   readonly rest: ReadonlySet<EdgeKind>;
@@ -25,13 +25,13 @@ const stages: readonly Stage[] = [[], ['clock', 'client'] as const].flatMap((tim
 
 const allKinds: ReadonlySet<EdgeKind> = new Set(['ww', 'wr', 'rw', 'clock', 'client', 'on']);
 
-/** Longer cycles than that tell nobody anything, and are looked for only where there is nothing else. */
+/** Longer cycles are hard to read, so they are reported only if a component has no shorter one. */
 const lengthMax = 6;
 
-/** How many edges are looked at in one part, after the first cycle was found, for a shorter one. */
+/** The search for a shorter cycle in one component stops after visiting this many edges. */
 const stepsMax = 2_000_000;
 
-/** `order` says where a cycle best begins: edges with a small one are tried first. */
+/** Returns one short cycle per cyclic component. Edges with a lower `order` are tried first as a cycle's start. */
 export function shortCycles(graph: Graph, order: (edge: Edge) => number): readonly Cycle[] {
   const suspects = cyclicParts(
     graph,
@@ -78,7 +78,7 @@ function shortestIn(
   return best;
 }
 
-/** Edges that only go `on` count for nothing. */
+/** Returns the length of a path, not counting `on` edges. */
 function lengthOf(path: Cycle): number {
   return path.filter(({ kind }) => kind !== 'on').length;
 }
@@ -87,7 +87,7 @@ class Search {
   readonly #graph: Graph;
   readonly #kinds: ReadonlySet<EdgeKind>;
   readonly #within: ReadonlySet<number>;
-  /** How many edges were looked at so far. */
+  /** The number of edges visited so far. */
   steps = 0;
 
   constructor(graph: Graph, kinds: ReadonlySet<EdgeKind>, within: ReadonlySet<number>) {
@@ -102,7 +102,7 @@ class Search {
     let next: Edge[] = [];
     this.#expand(from, level, next);
     for (let length = 0; length <= longest && level.length + next.length > 0; length += 1) {
-      // Grows while it is walked, by edges that count for nothing.
+      // `level` grows during iteration, because `on` edges have length zero.
       for (const edge of level) {
         if (via.has(edge.to) || edge.to === from) continue;
         via.set(edge.to, edge);

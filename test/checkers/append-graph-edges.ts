@@ -1,4 +1,7 @@
-/** The graph of a history of list transactions. Node n is the n-th transaction that happened; others only pass edges on. */
+/**
+ * Builds the dependency graph of a list-append history. Node n is the n-th committed transaction. Later nodes are
+ * auxiliary.
+ */
 import { Graph } from './append-graph.js';
 import type { KeyOrder } from './append-cycles-orders.js';
 import type { Seen } from './append-cycles-seen.js';
@@ -21,7 +24,7 @@ function addDependencies(
   nodeOf: (record: AppendRecord) => number,
   appenderOf: (element: string | undefined) => number,
 ): void {
-  // All that is unseen comes after all that was seen, in whatever order.
+  // Appends that no read observed come after all observed appends, in an unknown order.
   const later = unseen.length === 0 ? undefined : graph.addNode();
   for (const { element, record } of unseen) graph.addEdge(later ?? -1, nodeOf(record), 'on', `${key} ${element}`);
   if (later !== undefined && elements.length > 0) graph.addEdge(appenderOf(elements.at(-1)), later, 'ww');
@@ -39,8 +42,9 @@ function addDependencies(
 }
 
 /**
- * A chain of all ends keeps the edges few. Whoever ends leads into the chain where it ends, and the chain leads to
- * whoever begins at the last end before that. An unknown record has no end.
+ * Adds real-time edges. A chain of auxiliary nodes, one per completion time, keeps the edge count linear: a transaction
+ * points to the node of its completion, and the last node before an invocation points to the invoked transaction. An
+ * indeterminate transaction has no completion.
  *
  *   a  |--|             a -> end of a -> end of b -> c
  *   b    |---|          b -> end of b
@@ -64,7 +68,7 @@ function addClock(graph: Graph, happened: readonly AppendRecord[], nodeOf: (reco
   }
 }
 
-/** Calls of one client follow each other even when the clock did not move in between. */
+/** Adds process-order edges: a client's calls are ordered even if their timestamps are equal. */
 function addClients(graph: Graph, happened: readonly AppendRecord[], nodeOf: (record: AppendRecord) => number): void {
   const last = new Map<number, AppendRecord>();
   for (const record of happened.toSorted((a, b) => a.startMs - b.startMs)) {

@@ -1,9 +1,9 @@
-/** A directed graph of what came before what, and the parts of it in which things come before themselves. */
+/** A dependency graph of transactions, and its strongly connected components. */
 
 /**
- * `ww`: appended right after. `wr`: read what the other appended last. `rw`: read the list before the other's append.
- * `clock`: had ended before the other began. `client`: the calls of one client. `on`: goes on from a node that stands for
- * no transaction but for many edges.
+ * The kind of an edge from A to B. `ww`: B appended directly after A. `wr`: B read A's append as the last element.
+ * `rw`: A read the list as it was before B's append. `clock`: A completed before B was invoked. `client`: A and B are
+ * consecutive calls of one client. `on`: the edge leaves an auxiliary node, which replaces many direct edges.
  */
 export type EdgeKind = 'ww' | 'wr' | 'rw' | 'clock' | 'client' | 'on';
 
@@ -11,7 +11,7 @@ export interface Edge {
   readonly from: number;
   readonly to: number;
   readonly kind: EdgeKind;
-  /** What it is about: `x 3`. Empty where the kind says it all. */
+  /** The key and element that cause the dependency, such as `x 3`, or an empty string. */
   readonly about: string;
 }
 
@@ -22,7 +22,7 @@ export class Graph {
     return this.#out.push([]) - 1;
   }
 
-  /** Not from a node to itself: nothing waits for itself. */
+  /** Adds an edge, unless it is a self-loop. */
   addEdge(from: number, to: number, kind: EdgeKind, about = ''): void {
     if (from !== to) this.#out[from]?.push({ from, to, kind, about });
   }
@@ -42,8 +42,8 @@ interface Visit {
 }
 
 /**
- * The strongly connected components of at least two nodes, by edges of some kinds, among `nodes` (Tarjan 1972). Without
- * recursion: chains are as long as histories.
+ * Returns the strongly connected components of at least two nodes that are reachable from `nodes` over edges of the
+ * given kinds (Tarjan 1972). It is iterative, because a path can be as long as the history.
  */
 export function cyclicParts(graph: Graph, kinds: ReadonlySet<EdgeKind>, nodes: Iterable<number>): readonly number[][] {
   const unvisited = -1;

@@ -1,31 +1,31 @@
 /**
- * Transactions over lists, as clients make them of guarded key-value transactions: a key's value is its whole list, and
- * appending is writing the longer list provided that the key is still as it was read.
+ * The list-append workload, built on etcd transactions. A key's value is its whole list, and an append writes the
+ * longer list on the condition that the key is unchanged since it was read.
  */
 
-/** One attempt. An attempt that is made again is another record, with other elements. */
+/** One attempt at a transaction. A retry is a separate record with new elements. */
 export interface AppendRecord {
   readonly client: number;
-  /** In the order in which they take place inside the transaction. */
+  /** The operations in execution order. */
   readonly ops: readonly AppendOp[];
   /**
-   * `failed`: it surely never happened, as when its guard did not hold. `unknown`: it may have happened, and if so its
-   * reads, which its guard vouches for, are true.
+   * `failed`: the transaction definitely did not commit, for example because a comparison failed. `unknown`: it may
+   * have committed, and if so its comparisons guarantee that its reads were current.
    */
   readonly outcome: 'ok' | 'failed' | 'unknown';
-  /** Of the guarded transaction: reads that were made before it to learn the lists do not count. */
+  /** The invocation time of the conditional transaction, excluding the earlier reads that fetched the lists. */
   readonly startMs: number;
   readonly endMs: number;
 }
 
 export type AppendOp =
-  /** No element is appended twice, to whatever key, by whatever attempt. */
+  /** Each `element` is unique across all keys and attempts. */
   | { readonly kind: 'append'; readonly key: string; readonly element: string }
   | { readonly kind: 'read'; readonly key: string; readonly list: readonly string[] };
 
 const separator = ' ';
 
-/** Elements hold no space. The value of a key that is not there stands for the empty list. */
+/** Encodes a list as a value. Elements must not contain spaces. A missing key represents the empty list. */
 export function encodeList(list: readonly string[]): string {
   return list.join(separator);
 }

@@ -1,4 +1,6 @@
-/** The transaction that a load appends to lists with: it holds only while every list is as it was seen. */
+/**
+ * Builds the transaction of the list-append workload, which succeeds only if every list is unchanged since its read.
+ */
 import { encodeList } from './append-op.js';
 import type { Txn } from './operation.js';
 

@@ -1,4 +1,4 @@
-/** Runs every checker that applies to one history. */
+/** Runs all checkers that apply to a key-value history. */
 import { checkAppendCycles } from './append-cycles.js';
 import type { AppendRecord } from './append-op.js';
 import type { FinalHistory } from './final-history.js';
@@ -8,21 +8,22 @@ import { checkRevisionOrder } from './revision-order.js';
 
 export interface HistoryViolation {
   readonly checker: 'revision order' | 'linearizability' | 'append cycles';
-  /** One sentence: client, call, and what contradicts it. */
+  /** Names the client, the call and the evidence that contradicts it. */
   readonly message: string;
 }
 
 export interface HistoryContext {
-  /** The list transactions among the operations, as their client understood them. */
+  /** The list-append transactions among the operations, as their clients recorded them. */
   readonly appends?: readonly AppendRecord[];
   readonly finalHistory?: FinalHistory;
-  /** The revision of the empty store that the history started on; 1 when absent. */
+  /** The revision of the empty store at the start of the history. Default: 1. */
   readonly firstRevision?: number;
 }
 
 /**
- * Nothing when all is well. The history must hold every write that anybody sent. Keys that begin with `r` are registers
- * and see at most 200 operations each: more throws.
+ * Returns the violations in a history, which must contain every write that any client sent. Keys that start with `r`
+ * are checked as registers.
+ * @throws If a register has more than 200 operations.
  */
 export function checkHistory(
   history: readonly Operation[],

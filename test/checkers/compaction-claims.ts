@@ -1,7 +1,7 @@
 /**
- * Compaction against the clock. It has no revision of its own, but only ever moves forward: once anybody was told that
- * history begins at some revision, nobody who asks later may still read what lies before it, and nobody may ever be
- * told so without a call that compacted as far.
+ * Checks compaction against real time. A compaction has no revision of its own, but the compacted revision only rises.
+ * Once a response has shown that a revision is compacted, no later request may read it. A COMPACTED error also requires
+ * a compact call that reached that revision.
  */
 import { describeOperation } from './describe.js';
 import { firstIndex } from './kv-spec.js';
@@ -9,7 +9,7 @@ import type { Operation } from './operation.js';
 import { type Answered, isAnswered, isSerializable, looksOf } from './operation-facts.js';
 import type { Floors, Placed } from './real-time.js';
 
-/** From `atMs` on, at the latest, reads before `revision` are refused. */
+/** A compaction to `revision`, requested or confirmed at `atMs` by the operation `by`. */
 interface Bound {
   readonly revision: number;
   readonly atMs: number;
@@ -32,7 +32,7 @@ export function checkCompaction(
   });
 }
 
-/** A store that refuses what was compacted has at least the revision that it was compacted to. */
+/** Returns the minimum store revision that each COMPACTED error implies, which is the compacted revision. */
 export function revisionsRefusedFrom(history: readonly Operation[]): readonly Placed[] {
   const all = history.flatMap(asked);
   return history
@@ -41,7 +41,7 @@ export function revisionsRefusedFrom(history: readonly Operation[]): readonly Pl
     .map(({ revision, by }) => ({ operation: by, revision, isWrite: false }));
 }
 
-/** The highest bound at any time. */
+/** The highest compacted revision as a function of time. */
 class Bounds {
   readonly #highest: Bound[] = [];
 
@@ -58,13 +58,15 @@ class Bounds {
     return this.#highest[firstIndex(this.#highest.length, (index) => (this.#highest[index]?.atMs ?? 0) >= ms) - 1];
   }
 
-  /** Also those of `ms` itself. */
+  /** Like `before`, but includes bounds at exactly `ms`. */
   upTo(ms: number): Bound | undefined {
     return this.#highest[firstIndex(this.#highest.length, (index) => (this.#highest[index]?.atMs ?? 0) > ms) - 1];
   }
 }
 
-/** What the end of an operation makes known; a refusal: that the nearest compaction that explains it took place. */
+/**
+ * Returns the compaction that a response confirms. A COMPACTED error confirms the lowest compaction that explains it.
+ */
 function told(operation: Operation, wanted: readonly Bound[]): readonly Bound[] {
   const { call, outcome, endMs } = operation;
   const isDone = call.kind === 'compact' && outcome.kind === 'ok';
@@ -75,13 +77,13 @@ function told(operation: Operation, wanted: readonly Bound[]): readonly Bound[] 
   return [{ revision: Math.min(...explaining.map(({ revision }) => revision)), atMs: endMs, by: operation }];
 }
 
-/** How far history must have been compacted for `refused` to be told so. */
+/** Returns the lowest compacted revision that justifies the COMPACTED error of `refused`. */
 function neededFor(refused: Operation): number {
   const { call } = refused;
   return call.kind === 'compact' ? call.revision : Math.min(...revisionsRead(refused)) + 1;
 }
 
-/** What an operation may bring about from its start on. */
+/** Returns the compaction that an operation may cause at any time after its invocation. */
 function asked(operation: Operation): readonly Bound[] {
   const { call, outcome, startMs } = operation;
   if (call.kind !== 'compact' || outcome.kind === 'failed') return [];

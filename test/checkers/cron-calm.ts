@@ -1,11 +1,11 @@
 /**
- * Whether a schedule goes on when all is well: whatever is due, late, or to be tried again is taken up soon, and runs come again.
+ * The liveness check for cron: in a fault-free period, due, late and retried slots are claimed promptly, and jobs run.
  */
 import type { CronCalm, CronInstance, CronStart } from './cron-record.js';
 import { text } from './cron-checker.js';
 import { type CronClaim, type CronSpec, type CronStory, lastRunClaim, nextSlot } from './cron-story.js';
 
-/** A run that has no instance any more keeps the others out for as long as its lease lives, by the slowest clock. */
+/** How long the run of a dead instance can block other runs: its lease's lifetime on the slowest clock. */
 const DEAD_MS = 14_500;
 const RETRY_MS = 1_000;
 
@@ -33,7 +33,7 @@ export function checkCalm(
     const dueAt = Math.min(slotDueAt(spec, claim), againAt);
     const waitedMs = until - Math.max(from, dueAt);
     if (waitedMs <= calm.takenUpMs) continue;
-    idle.push(`${schedule}: due at ${text(dueAt)}, and nobody had taken it up by ${text(until)}`);
+    idle.push(`${schedule}: due at ${text(dueAt)}, but no instance had claimed it by ${text(until)}`);
   }
   const spec = specs.at(-1)?.spec;
   const free = calm.from + DEAD_MS;
@@ -48,7 +48,7 @@ export function checkCalm(
     const open = attempts.filter(({ slot }) => !ended.some((end) => end.slot === slot));
     const [first = attempts[0]] = open;
     if (first === undefined) return Infinity;
-    // All but the first have not begun.
+    // Of the attempts without an end, only the first can have started.
     if (open.length < 2 && first.attempt > retries) return Infinity;
     if (open.length > 0) {
       const diedAt = instances.find(({ name }) => name === by)?.until ?? Infinity;

@@ -1,6 +1,6 @@
 /**
- * What a schedule promises, held against its story in the log and the jobs that were started: each slot once, in order, on time and by the
- * rule in force, and nothing given up without a reason.
+ * Checks a schedule's guarantees against its records in the log and the jobs that started. Each slot (a scheduled run
+ * time) runs once, in order, on time and under the rule in force, and no slot is dropped without a reason.
  */
 import type { CronStart } from './cron-record.js';
 import {
@@ -21,13 +21,15 @@ export interface CronComplaint {
 }
 
 export interface CronContext {
-  /** By how much an instance may take the time to be later than it is; undefined: nobody knows what time it is. */
+  /**
+   * Returns how far the instance's estimate of the time may be ahead of real time, or undefined if there is no bound.
+   */
   readonly earlyMs: (by: string, at: number) => number | undefined;
-  /** Whether another run kept the place of this slot at some moment in between. */
+  /** Returns whether another run blocked this slot at some time between `from` and `to`. */
   readonly wasTaken: (slot: number, overlap: CronSpec['overlap'], from: number, to: number) => boolean;
 }
 
-/** `starts` in the order in which they happened. */
+/** Returns the violations of one schedule. `starts` must be in chronological order. */
 export function checkSchedule(
   story: CronStory,
   starts: readonly CronStart[],
@@ -59,7 +61,7 @@ function droppedByRuleChange({ specs }: CronStory): readonly string[] {
   });
 }
 
-/** The claim says what may start: that each start has its own is looked at elsewhere. */
+/** Checks that a claim was legal. `startsWithoutClaim` checks that every started job has a claim. */
 function claimComplaints(claim: CronClaim, story: CronStory, context: CronContext): readonly string[] {
   const { kind, attempts, decided, newest, at, by = '' } = claim;
   if (kind === 'begin') return newest >= decided ? [] : [`${text(newest)} follows ${text(decided)}`];
@@ -72,7 +74,7 @@ function claimComplaints(claim: CronClaim, story: CronStory, context: CronContex
   return earlyMs === undefined ? wrong : [...wrong, ...wrongTime(claim, at + earlyMs)];
 }
 
-/** An older slot of the claim before has no end: this one has waited for it, and nobody has begun it. */
+/** Returns whether the previous claim had this attempt queued behind an unfinished slot, so that it never started. */
 function isUntouched(each: CronAttempt, claim: CronClaim, story: CronStory): boolean {
   const { ends } = story;
   const before = attemptsBefore(claim, story);
@@ -93,7 +95,7 @@ function attemptsBefore(claim: CronClaim, story: CronStory): readonly CronAttemp
   return (before && lastRunClaim(story, before).claim?.attempts) ?? [];
 }
 
-/** What has begun is tried again whatever the rule says by now. */
+/** Checks a retry. A slot that has started may be retried even if the current rule no longer includes it. */
 function wrongRetry({ slot, attempt }: CronAttempt, claim: CronClaim, story: CronStory): readonly string[] {
   const { ends } = story;
   const first = { slot, attempt: attempt - 1 };
@@ -106,7 +108,7 @@ function wrongRetry({ slot, attempt }: CronAttempt, claim: CronClaim, story: Cro
   ];
 }
 
-/** `now`: the latest that it could be taken to be. */
+/** Checks the timing of a claim. `now` is the latest time that the claiming instance could have assumed. */
 function wrongTime({ kind, attempts, spec, decided, newest, at, by }: CronClaim, now: number): readonly string[] {
   const what = `${text(newest)}, claimed by ${by} at ${text(at)},`;
   if (newest > now) return [`${what} is not due`];
@@ -116,7 +118,7 @@ function wrongTime({ kind, attempts, spec, decided, newest, at, by }: CronClaim,
   for (let slot = nextNamed(spec, decided); slot <= newest; slot = nextNamed(spec, slot)) {
     wanted.push(slot);
   }
-  // Those that were asked for are among them.
+  // Manually triggered slots count toward the `missed.all` limit.
   const count = Math.max(0, spec.missed.all - attempts.filter(({ slot }) => !isNamed(spec, slot)).length);
   const left = wanted
     .slice(Math.max(0, wanted.length - count))
@@ -124,7 +126,7 @@ function wrongTime({ kind, attempts, spec, decided, newest, at, by }: CronClaim,
   return left.map((slot) => `${what} leaves out ${text(slot)}`);
 }
 
-/** So a slot starts as often as it was claimed, and its claims are counted. */
+/** Checks that each attempt starts at most once, and only on the instance that claimed it. */
 function startsWithoutClaim({ claims }: CronStory, starts: readonly CronStart[]): readonly string[] {
   const started = new Map<string, CronStart>();
   return starts.flatMap((start) => {
@@ -137,7 +139,7 @@ function startsWithoutClaim({ claims }: CronStory, starts: readonly CronStart[])
   });
 }
 
-/** Runs that may overlap have a lock each, and no order. */
+/** Checks that slots and tokens rise. Runs with `overlap: 'allow'` are exempt, because each has its own lock. */
 function startsOutOfOrder({ claims }: CronStory, starts: readonly CronStart[]): readonly string[] {
   const alone = starts.filter((start) => isAlone(claims, start));
   return alone.flatMap((start, place) => {
@@ -163,10 +165,10 @@ function describeStart(start: CronStart): string {
   return `${describe(start)} with token ${start.token} by ${start.by} at ${text(start.at)}`;
 }
 
-/** A slot that was claimed is left out for a newer one, for the run before it, or because it is too late. */
+/** A claimed slot may be dropped only if a newer slot replaced it, another run blocked it, or it was too late. */
 function givenUpForNothing(end: CronEnd, { claims }: CronStory, context: CronContext): readonly string[] {
   const claim = claims.find(({ id }) => id === end.claim);
-  if (claim === undefined) return [`${describe(end)} ended, and nobody has claimed it`];
+  if (claim === undefined) return [`${describe(end)} ended, but it was never claimed`];
   const { spec, at } = claim;
   const what = `${describe(end)}, claimed by ${claim.by} at ${text(at)}, is ${end.state} at ${text(end.at)}`;
   if (end.state === 'missed') {
@@ -177,10 +179,10 @@ function givenUpForNothing(end: CronEnd, { claims }: CronStory, context: CronCon
   const isPassed = claims.some(({ newest, at: movedAt }) => newest > claim.newest && movedAt <= end.at);
   return isPassed || context.wasTaken(end.slot, spec.overlap, at, end.at)
     ? []
-    : [`${what}, and nothing was in its way`];
+    : [`${what}, but no other run blocked it`];
 }
 
-/** So late any run may start, unless its schedule says less. */
+/** Any run may start this late, unless the schedule's `startWithin` is shorter. */
 const LATE_MS = 10_000;
 
 function isTooLate(spec: CronSpec, slot: number, now: number): boolean {
@@ -190,7 +192,7 @@ function isTooLate(spec: CronSpec, slot: number, now: number): boolean {
   return lateMs > LATE_MS && (missed === 'skip' || (missed === 'once' && nextSlot(spec, slot) <= now));
 }
 
-/** The last one: what nobody has begun may be claimed again. */
+/** Returns the latest claim of an attempt. An attempt that never started can be claimed more than once. */
 export function claimOf(claims: readonly CronClaim[], attempt: CronAttempt): CronClaim | undefined {
   return claims.findLast(({ kind, attempts }) => kind === 'run' && attempts.some((each) => isSame(each, attempt)));
 }

@@ -1,42 +1,41 @@
-/** What a run with schedules is judged by, as plain data. All times are those of a wall clock that is right, in ms since 1970. */
+/** The input of the cron checkers, as plain data. All times are real time in ms since the Unix epoch. */
 
-/** A change of one key of a schedule, as the committed log has it. */
+/** A committed write to one key of a schedule. */
 export interface CronWrite {
   readonly schedule: string;
   readonly revision: number;
-  /** When anybody first knew it to be committed. */
+  /** When the write was first known to be committed. */
   readonly at: number;
-  /** What follows the name: `last`, or `runs/` and a slot. */
+  /** The part of the key after the schedule's name, such as `last` or `runs/<slot>`. */
   readonly key: string;
-  /** Undefined: it was deleted. */
+  /** Undefined for a delete. */
   readonly value: string | undefined;
 }
 
-/** A job that was started. */
+/** One invocation of a job's handler. */
 export interface CronStart {
   readonly schedule: string;
   readonly slot: number;
   readonly attempt: number;
   readonly token: number;
-  /** The instance. */
+  /** The name of the instance that started the job. */
   readonly by: string;
   readonly at: number;
-  /** Other runs of the schedule that could be relied on at that moment. */
+  /** The other runs of the schedule whose locks were still valid when this one started. */
   readonly besides: readonly CronStart[];
 }
 
-/** A process that runs schedules. */
 export interface CronInstance {
   readonly name: string;
   readonly from: number;
-  /** When it died or began to close; Infinity: it has done neither. */
+  /** When the process died or began to close, or Infinity if it is still running. */
   readonly until: number;
 }
 
-/** A time in which nothing went wrong, and an instance was there whose clock was not late. */
+/** A fault-free period in which at least one instance was running with a clock that was not behind. */
 export interface CronCalm {
   readonly from: number;
   readonly until: number;
-  /** How long it may take until somebody takes up what is due. */
+  /** The longest acceptable delay between a slot becoming due and its claim. */
   readonly takenUpMs: number;
 }

@@ -1,23 +1,23 @@
 /**
- * The story of one schedule, told by its keys in the committed log: which rule was in force when, who claimed what, and what became of it.
- * Only rules that name seconds are understood, and those in whichever zone: none is off by parts of a minute.
+ * Reconstructs a schedule's history from its keys in the committed log: the rules in force, the claims, and their
+ * results. It supports only rules that restrict the seconds field, which are the same in every time zone.
  */
 import type { CronWrite } from './cron-record.js';
 
 export interface CronSpec {
   readonly rule: string;
-  /** Of each minute. */
+  /** The seconds of each minute at which the rule fires. */
   readonly seconds: ReadonlySet<number>;
   readonly missed: 'once' | 'skip' | { readonly all: number };
   readonly startWithin: number;
   readonly overlap: 'forbid' | 'queue' | 'allow';
   readonly retries: number;
   readonly spread: number;
-  /** Of the slots up to this time, only `carried` may run. */
+  /** When the rule was registered. Of the slots up to this time, only those in `carried` may run. */
   readonly since: number;
-  /** Slots that were pending at a rule change and that both rules name. Computed here, not read from the record. */
+  /** Slots that were pending at a rule change and match both rules. The checker computes them independently. */
   readonly carried: readonly number[];
-  /** Slots that somebody asked for by hand, in order; of the whole story. */
+  /** All manually triggered slots in the schedule's history, in order. */
   readonly asked: readonly number[];
 }
 
@@ -26,22 +26,23 @@ export interface CronAttempt {
   readonly attempt: number;
 }
 
-/** Somebody moved the schedule on. */
+/** A transaction that advanced the schedule past one or more slots. */
 export interface CronClaim {
   readonly id: string;
   readonly at: number;
   readonly revision: number;
-  /** Undefined: whoever registered it first. */
+  /** The claiming instance. Undefined for the first registration of the schedule. */
   readonly by: string | undefined;
-  /** `begin`: the schedule was new. `miss`: nobody is to run the slots. */
+  /**
+   * `begin`: the schedule was first registered. `run`: the slots are to run. `miss`: the slots are skipped as missed.
+   */
   readonly kind: 'begin' | 'run' | 'miss';
-  /** In order. */
   readonly attempts: readonly CronAttempt[];
-  /** In force then. */
+  /** The schedule's settings at the time of the claim. */
   readonly spec: CronSpec;
-  /** Everything up to here was decided before. */
+  /** The newest slot that was decided before this claim. */
   readonly decided: number;
-  /** Up to here it is now. */
+  /** The newest slot that is decided after this claim. */
   readonly newest: number;
 }
 
@@ -70,7 +71,7 @@ const MINUTE_MS = 60_000;
 /** The highest `missed.all`: older slots can never run. */
 const CARRIED_MAX = 50;
 
-/** `writes` of one schedule, in the order of the log. */
+/** Builds the history of one schedule from its writes, which must be in log order. */
 export function storyFrom(schedule: string, writes: readonly CronWrite[]): CronStory {
   const specs: CronRegistration[] = [];
   const claims: CronClaim[] = [];
@@ -97,7 +98,7 @@ export function storyFrom(schedule: string, writes: readonly CronWrite[]): CronS
     }
     const newest = Date.parse(text.slice(0, SLOT_LENGTH));
     const { claim: id } = JSON.parse(text.slice(SLOT_LENGTH)) as { claim: string };
-    // A new rule says anew what comes next.
+    // A rule change rewrites `last` only to update the next slot. That is not a new claim.
     if (id === last.id && newest === last.slot) continue;
     const kind = runs.length === 0 ? 'begin' : runs.some(({ state }) => state === 'missed') ? 'miss' : 'run';
     claims.push({ id, at, revision, by: runs[0]?.by, kind, attempts: runs, spec, decided: last.slot, newest });
@@ -106,7 +107,10 @@ export function storyFrom(schedule: string, writes: readonly CronWrite[]): CronS
   return { schedule, specs, claims, ends };
 }
 
-/** The newest claim up to `claim` of which not all was left out for the run before it, and when it came to be that. */
+/**
+ * Returns the newest claim up to `claim` that was not entirely skipped for overlap. `since` is when the last of the
+ * claims after it was skipped.
+ */
 export function lastRunClaim(
   { claims, ends }: CronStory,
   claim: CronClaim,
@@ -122,7 +126,7 @@ export function lastRunClaim(
   return { claim: found, since };
 }
 
-/** The first slot after `after` that the rule names or somebody asked for. */
+/** Returns the first slot after `after` that matches the rule or was triggered manually. */
 export function nextSlot(spec: CronSpec, after: number): number {
   return Math.min(nextNamed(spec, after), ...spec.asked.filter((slot) => slot > after));
 }
@@ -181,7 +185,7 @@ function specFrom(text: string): Omit<CronSpec, 'asked' | 'carried'> {
 
 function secondsOf(rule: string): ReadonlySet<number> {
   const [seconds = '', ...others] = rule.split(' ');
-  if (others.join(' ') !== '* * * * *') throw new Error(`no rule of seconds: ${rule}`);
+  if (others.join(' ') !== '* * * * *') throw new Error(`only rules that restrict the seconds field are supported: ${rule}`);
   const all = Array.from({ length: 60 }, (_, second) => second);
   if (seconds === '*') return new Set(all);
   if (!seconds.startsWith('*/')) return new Set(seconds.split(',').map(Number));

@@ -1,7 +1,7 @@
 /**
- * What must have been done by calls that nobody knows of: a key that was there and is gone was deleted, one that jumped
- * two versions was put twice. While guesses are made, every demand that is still open must find its calls and the
- * revisions for them.
+ * Infers writes that indeterminate calls must have made: a key that disappeared was deleted, and a key whose version
+ * rose by two was put twice. The replay uses these demands to prune its guesses: each open demand needs enough
+ * remaining calls and unexplained revisions.
  */
 import type { KeyFacts, Revisions, Stay } from './key-facts.js';
 import type { KvSpec } from './kv-spec.js';
@@ -9,11 +9,11 @@ import type { KvSpec } from './kv-spec.js';
 export interface Demand {
   readonly key: string;
   readonly kind: 'put' | 'delete';
-  /** At one of the revisions in doubt, after this one ... */
+  /** The writes happened at unexplained revisions greater than this one. */
   readonly after: number;
-  /** ... and at this one at the latest, */
+  /** The highest revision at which the writes can have happened. */
   readonly upTo: number;
-  /** this many times. */
+  /** The number of required writes. */
   readonly count: number;
 }
 
@@ -38,14 +38,14 @@ function demandsBetween(key: string, facts: KeyFacts, last: Stay, next: Stay): r
   return [{ key, kind: 'put', after: last.to, upTo: next.from, count }];
 }
 
-/** A version that was gone before the next one came, and nobody is known to have deleted it. */
+/** Demands a delete if the key was seen absent before its next version, and no known call can have deleted it. */
 function demandOfDelete(key: string, facts: KeyFacts, last: Stay, before: number): readonly Demand[] {
   const upTo = facts.absences.firstFrom(last.to + 1);
   if (upTo >= before || facts.deletes.has(upTo) || facts.maybeDeletes.countBetween(last.to, upTo) > 0) return [];
   return [{ key, kind: 'delete', after: last.to, upTo, count: 1 }];
 }
 
-/** How many of what is demanded is still to be done after all that `spec` has done at revisions in doubt. */
+/** Returns how many of the demanded writes `spec` has not yet made at the unexplained revisions `inDoubt`. */
 export function openCount({ key, kind, after, upTo, count }: Demand, spec: KvSpec, inDoubt: Revisions): number {
   const done = spec
     .versionsAfter(key, after)

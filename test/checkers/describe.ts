@@ -1,4 +1,4 @@
-/** Operations in one line, for the sentences of checkers. */
+/** Formats operations as single lines for violation messages. */
 import { finalClient } from './final-history.js';
 import { logClient } from './lease-ends.js';
 import type { Answer, Compare, KeyValue, Operation, Outcome, TxnOp } from './operation.js';

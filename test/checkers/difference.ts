@@ -1,8 +1,8 @@
-/** Two answers side by side. */
+/** Compares an actual response with the model's response. */
 import { describeKeyValue } from './describe.js';
 import type { Answer, KeyValue, RangeAnswer } from './operation.js';
 
-/** The first difference in words, undefined when there is none. */
+/** Describes the first difference, or returns undefined if the responses are equal. */
 export function differenceOf(actual: Answer, expected: Answer): string | undefined {
   if (actual.kind === 'range' && expected.kind === 'range') return rangeDifference(actual, expected);
   if (actual.kind === 'deleteRange' && expected.kind === 'deleteRange') {

@@ -1,22 +1,22 @@
 /**
- * What one member holds when all is quiet: asked for at the end of a run, of one member alone, it says how unknown calls
- * ended. A member that forgot something, or kept what nobody wrote, is found out by it.
+ * The contents of one member's store, read at the end of a run after all activity has stopped. They resolve
+ * indeterminate calls, and expose a member that lost a write or holds a value that no client wrote.
  */
 import type { KeyValue, Operation } from './operation.js';
 
 export interface FinalHistory {
   /** The store revision of the member. */
   readonly revision: number;
-  /** Every key-value that is there at `revision`, and no other, in the order of their keys. */
+  /** All key-values at `revision`, sorted by key. */
   readonly current: readonly KeyValue[];
-  /** Earlier versions, of these keys or of deleted ones, as far as they were looked up; empty is fine. */
+  /** Any earlier versions that were also read, including those of deleted keys. May be empty. */
   readonly past: readonly KeyValue[];
 }
 
-/** The client of the reads below: it comes after all others. */
+/** The client ID of the final reads, which are ordered after all other operations. */
 export const finalClient = -1;
 
-/** The same as answers to reads. */
+/** Converts the final store contents into equivalent read operations. */
 export function readsFrom({ revision, current, past }: FinalHistory): readonly Operation[] {
   const all = { key: '\0', rangeEnd: '\0', revision: 0, limit: 0 };
   return [

@@ -1,6 +1,6 @@
 /**
- * Which call with an unknown outcome may have made a revision that nobody else made and whose values nobody saw. All
- * that is known of the keys it would write must allow it, and it must leave enough calls for what else is missing.
+ * Finds the indeterminate calls that could have created a gap: a revision with no known writer and no observed value. A
+ * candidate must be consistent with the known facts about its keys, and must leave enough calls for the other gaps.
  */
 import { type Demand, demandsFrom, openCount } from './demands.js';
 import { type KeyFacts, keyFactsFrom, Revisions } from './key-facts.js';
@@ -14,19 +14,19 @@ export type WriteCall = Put | DeleteRange | Txn;
 export interface Filler {
   readonly operation: Operation;
   readonly call: WriteCall;
-  /** It must come after this revision, which had been seen before it began. */
+  /** The highest revision observed before the call's invocation. The call can only have taken effect after it. */
   readonly after: number;
 }
 
 export interface GapFillersOptions {
-  /** The unknown calls whose revision nobody saw. */
+  /** The indeterminate calls whose writes no read observed. */
   readonly unplaced: readonly Operation[];
-  /** The unknown calls whose revision somebody saw. */
+  /** The indeterminate calls whose revision a read revealed. */
   readonly placed: readonly Placed[];
   readonly history: readonly Operation[];
   readonly answered: readonly Answered[];
   readonly floors: Floors;
-  /** The revisions to be filled. */
+  /** The revisions with no known writer. */
   readonly inDoubt: readonly number[];
 }
 
@@ -35,15 +35,15 @@ export function isWriteCall(call: Operation['call']): call is WriteCall {
 }
 
 export class GapFillers {
-  /** By `after`. */
+  /** Sorted by `after`. */
   readonly #fillers: readonly Filler[];
   readonly #facts: ReadonlyMap<string, KeyFacts>;
   readonly #inDoubt = new Revisions();
-  /** Of each key, by their end. */
+  /** The demands of each key, sorted by `upTo`. */
   readonly #demands: ReadonlyMap<string, readonly Demand[]>;
-  /** The keys that a revision in doubt must or may have to do with. */
+  /** For each gap, the keys with a demand that covers that revision. */
   readonly #keysAt = new Map<number, readonly string[]>();
-  /** Who could do what is demanded of a key. */
+  /** Caches the calls that could satisfy a demand, by the demand's kind and key. */
   readonly #capable = new Map<string, readonly Filler[]>();
   readonly #comparedValues: ReadonlySet<string>;
 
@@ -60,7 +60,7 @@ export class GapFillers {
     this.#comparedValues = new Set(history.flatMap(valuesCompared));
   }
 
-  /** For the revision that follows upon `spec`, the most urgent first. Of calls that can stand for each other, one. */
+  /** Returns the candidates for the next revision of `spec`, most urgent first. Equivalent calls appear only once. */
   next(spec: KvSpec, used: ReadonlySet<Operation>): readonly Filler[] {
     const revision = spec.revision + 1;
     const possible = new Map<string, { readonly filler: Filler; readonly deadline: number }>();
@@ -76,13 +76,16 @@ export class GapFillers {
       .map(({ filler }) => filler);
   }
 
-  /** Two puts of one key whose values nobody saw or asked for cannot be told apart, nor can equal deletes. */
+  /** Returns a name shared by equivalent calls: equal deletes, or puts to one key whose values are never compared. */
   #nameOf(call: WriteCall): string | undefined {
     if (call.kind === 'put') return this.#comparedValues.has(call.value) ? undefined : `put ${call.key}`;
     return call.kind === 'deleteRange' ? `delete ${call.key} ${call.rangeEnd ?? ''}` : undefined;
   }
 
-  /** The revision by which something like this call is needed, Infinity when it is not; undefined: it cannot be. */
+  /**
+   * Returns the revision by which such a write is needed, Infinity if it is not needed, or undefined if it is
+   * impossible.
+   */
   #deadlineOf(filler: Filler, spec: KvSpec, used: ReadonlySet<Operation>): number | undefined {
     const { revision, compacted } = spec;
     spec.apply(filler.call);
@@ -94,7 +97,7 @@ export class GapFillers {
     return deadline;
   }
 
-  /** Whether the version of `key` that was just written agrees with what is known of the key. */
+  /** Returns whether the version of `key` that was just written is consistent with the known facts about the key. */
   #isAllowed(key: string, spec: KvSpec): boolean {
     const { revision } = spec;
     const facts = this.#facts.get(key);
@@ -107,7 +110,7 @@ export class GapFillers {
     return stay.counts.createRevision > revision || continues(written, stay.counts, facts, stay.from);
   }
 
-  /** What is demanded of the keys that `filler` has to do with, or of those that now run out of revisions. */
+  /** Returns whether the demands on the call's keys, and those that cover this revision, can still be satisfied. */
   #leavesEnough(filler: Filler, spec: KvSpec, used: ReadonlySet<Operation>): boolean {
     const keys = new Set([...(this.#keysAt.get(spec.revision) ?? []), ...keysOf(filler.call)]);
     return [...keys].every((key) => this.#isProvidedFor(key, filler, spec, used));
@@ -138,7 +141,7 @@ export class GapFillers {
     return count;
   }
 
-  /** Until when the version of `key` that was just written was waited for. */
+  /** Returns the latest revision by which the write to `key` that was just applied had to happen. */
   #neededBy(key: string, spec: KvSpec): number {
     const { revision } = spec;
     const kind = spec.get(key) === undefined ? 'delete' : 'put';
@@ -155,7 +158,7 @@ export class GapFillers {
   }
 }
 
-/** Whether the life of a key can go on from this version to that one. */
+/** Returns whether the version `written` can lead to the version `later` without a delete in between. */
 function continues(
   written: KeyValue | undefined,
   later: Pick<KeyValue, 'createRevision' | 'version'>,
@@ -171,7 +174,7 @@ function opsOf(call: WriteCall): readonly TxnOp[] {
   return call.kind === 'txn' ? [...call.success, ...call.failure] : [call];
 }
 
-/** Without those inside the intervals that it deletes. */
+/** Returns the keys that the call may write. For a range delete, it returns only the start key. */
 function keysOf(call: WriteCall): readonly string[] {
   return opsOf(call).flatMap((op) => (op.kind === 'range' ? [] : [op.key]));
 }

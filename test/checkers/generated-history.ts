@@ -1,7 +1,7 @@
 /**
- * Valid histories of any length: clients with random timing call a store that does one thing at a time, at some moment
- * between the start and the end of each call. Some are never told how their call ended; its effect may come late or
- * never. Members may lag behind, which serializable reads show.
+ * Generates valid key-value histories of any length. Clients with random timing call a serial store, which applies each
+ * call between its invocation and response. Some outcomes are indeterminate: those calls take effect late or never.
+ * Serializable reads may be stale, as on a lagging member.
  */
 import type { Random } from '../../server/lib/random.js';
 import { seededRandom } from '../../server/lib/random.js';
@@ -12,20 +12,20 @@ import type { Answer, Call, Compare, KeyValue, Operation, Outcome, TxnOp } from 
 export interface GeneratedOptions {
   readonly seed: number;
   readonly operations: number;
-  /** 6 when absent. */
+  /** Default: 6. */
   readonly clients?: number;
-  /** Keys that many calls touch; 10 when absent. */
+  /** The number of keys that the calls contend for. Default: 10. */
   readonly hotKeys?: number;
-  /** Percent of calls whose outcome is unknown; 5 when absent. */
+  /** The percentage of calls with an indeterminate outcome. Default: 5. */
   readonly unknownPercent?: number;
-  /** What the hot keys begin with; `k` when absent. */
+  /** The prefix of all keys. Default: `k`. */
   readonly prefix?: string;
 }
 
 export interface Generated {
   readonly history: readonly Operation[];
   readonly finalHistory: FinalHistory;
-  /** What a read of everything at an old revision finds at the end, as one more operation. */
+  /** Returns an additional operation that reads all keys at an old revision after the history has ended. */
   readAll(revision: number): Operation;
 }
 
@@ -47,7 +47,7 @@ class Generator {
   readonly #spec = new KvSpec();
   readonly #history: Operation[] = [];
   readonly #pending: Pending[] = [];
-  /** The newest version of each key that any client saw, for guards. */
+  /** The last version of each key that any client read, used to build transaction comparisons. */
   readonly #seen = new Map<string, KeyValue>();
   #values = 0;
   #started = 0;

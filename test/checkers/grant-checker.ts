@@ -1,7 +1,7 @@
 /**
- * What clients were told of grants, against the lives that the log tells of. What was told must have been so at some moment
- * up to the answer; what was told not to have happened must have left nothing; and observers see each name as it was at the
- * version that they are told of, the versions only rise.
+ * Checks the responses to grant calls against the grant lifetimes in the committed log. A response must have been true
+ * at some time before it arrived, and a definite failure must have had no effect. Observers must see each name exactly
+ * as it was at the reported version, and versions must only rise.
  */
 import {
   describeGrantOperation,
@@ -17,7 +17,7 @@ export interface GrantHistory {
   readonly operations: readonly GrantOperation[];
   readonly lives: Iterable<GrantLife>;
   stateAt(name: string, change: number): ToldQueue;
-  /** The revision at which the value was written; undefined: it never was. */
+  /** Returns the revision at which the value was written, or undefined if it never was. */
   revisionOf(value: string): number | undefined;
 }
 
@@ -26,7 +26,6 @@ export interface GrantViolation {
   readonly message: string;
 }
 
-/** Nothing when all is well. */
 export function checkGrants(history: GrantHistory): readonly GrantViolation[] {
   const told = new Told(history);
   return history.operations.flatMap((operation) => {
@@ -43,7 +42,7 @@ type Answered<K extends GrantAnswer['kind']> = Extract<GrantAnswer, { kind: K }>
 class Told {
   readonly #history: GrantHistory;
   readonly #lives = new Map<string, GrantLife[]>();
-  /** Attempts of which a call may have had an effect. */
+  /** The attempts for which at least one acquire call may have taken effect. */
   readonly #mayHaveHappened = new Set<string>();
   readonly #versions: { readonly endMs: number; readonly change: number }[];
 
@@ -55,7 +54,7 @@ class Told {
       lives.push(life);
     }
     for (const { call, outcome } of history.operations) {
-      // Who waited, and is told that it is lost, had a place.
+      // GRANT_NOT_FOUND means that the attempt was queued and then lost, so the call did take effect.
       const isRefused = outcome.kind === 'failed' && outcome.code !== 'GRANT_NOT_FOUND';
       if (call.kind === 'acquire' && !isRefused) this.#mayHaveHappened.add(call.wish.attempt);
     }
@@ -74,23 +73,23 @@ class Told {
     const { answer } = outcome;
     switch (answer.kind) {
       case 'acquire':
-        return call.kind === 'acquire' ? this.#acquired(call, answer, endMs) : 'another answer';
+        return call.kind === 'acquire' ? this.#acquired(call, answer, endMs) : 'wrong response kind';
       case 'granted':
-        return call.kind === 'granted' ? this.#granted(call, answer, endMs) : 'another answer';
+        return call.kind === 'granted' ? this.#granted(call, answer, endMs) : 'wrong response kind';
       case 'release':
         return call.kind === 'release'
           ? this.#released(call.attempt, answer.released, startMs, endMs)
-          : 'another answer';
+          : 'wrong response kind';
       case 'describe':
         return this.#described(answer.queues, startMs);
       case 'next':
-        return call.kind === 'next' ? this.#observed(call, answer.queue) : 'another answer';
+        return call.kind === 'next' ? this.#observed(call, answer.queue) : 'wrong response kind';
       case 'guarded':
         return call.kind === 'guarded'
           ? this.#written(call.value, answer.succeeded ? answer.revision : undefined)
-          : 'another answer';
+          : 'wrong response kind';
       case 'fenced':
-        return call.kind === 'fenced' ? this.#written(call.value, answer.revision) : 'another answer';
+        return call.kind === 'fenced' ? this.#written(call.value, answer.revision) : 'wrong response kind';
       default:
         return undefined;
     }
@@ -100,12 +99,12 @@ class Told {
     if (call.kind === 'acquire' && code !== 'GRANT_NOT_FOUND') {
       const { attempt } = call.wish;
       const lives = this.#lives.get(attempt) ?? [];
-      return lives.length > 0 && !this.#mayHaveHappened.has(attempt) ? 'it stood in the log' : undefined;
+      return lives.length > 0 && !this.#mayHaveHappened.has(attempt) ? 'the call failed, but the attempt is in the log' : undefined;
     }
     if ((call.kind === 'granted' || call.kind === 'acquire') && code === 'GRANT_NOT_FOUND') {
       const { attempt } = call.kind === 'granted' ? call : call.wish;
       const isOver = (this.#lives.get(attempt) ?? []).some(({ endedMs }) => endedMs !== undefined && endedMs <= endMs);
-      return isOver ? undefined : 'it was not over';
+      return isOver ? undefined : 'the attempt had not ended';
     }
     return call.kind === 'guarded' || call.kind === 'fenced' ? this.#written(call.value, undefined) : undefined;
   }
@@ -116,9 +115,9 @@ class Told {
     endMs: number,
   ): string | undefined {
     const { place, token, slots } = answer;
-    if (place === 0) return mayWait || token > 0 ? 'no place, and it may wait' : undefined;
+    if (place === 0) return mayWait || token > 0 ? 'the attempt was not queued, although it may wait' : undefined;
     const life = this.#lives.get(wish.attempt)?.find((one) => one.place === place);
-    if (life === undefined || life.begunMs > endMs) return 'it did not stand there';
+    if (life === undefined || life.begunMs > endMs) return 'the attempt did not have that queue position';
     if (waitsThere && token === 0) return 'neither granted nor refused';
     return token === 0 ? undefined : tokenComplaint(life, token, slots, endMs);
   }
@@ -130,9 +129,9 @@ class Told {
   ): string | undefined {
     const { token, slots } = answer;
     if (token === 0) return undefined;
-    if (answer.change < change) return `told of version ${answer.change}`;
+    if (answer.change < change) return `stale version ${answer.change}`;
     const life = this.#lives.get(attempt)?.find((one) => one.token === token);
-    return life === undefined ? 'it was never granted that' : tokenComplaint(life, token, slots, endMs);
+    return life === undefined ? 'the attempt was never granted that token' : tokenComplaint(life, token, slots, endMs);
   }
 
   #released(attempt: string, released: boolean, startMs: number, endMs: number): string | undefined {
@@ -144,13 +143,13 @@ class Told {
       return isSo ? undefined : 'it was not released then';
     }
     const isThere = lives.some(({ begunMs, endedMs = Infinity }) => begunMs < startMs && endedMs > endMs);
-    return isThere ? 'it was there all the time' : undefined;
+    return isThere ? 'the attempt existed throughout the call' : undefined;
   }
 
   #described(queues: readonly ToldQueue[], startMs: number): string | undefined {
     const floor = this.#versions.findLast(({ endMs }) => endMs < startMs)?.change ?? 0;
     for (const queue of queues) {
-      if (queue.change < floor) return `told of version ${queue.change}, and ${floor} was told before it was asked`;
+      if (queue.change < floor) return `stale version ${queue.change}: version ${floor} was returned before the call began`;
       const complaint = this.#stateComplaint(queue);
       if (complaint !== undefined) return complaint;
     }
@@ -158,7 +157,7 @@ class Told {
   }
 
   #observed({ change }: Extract<GrantCall, { kind: 'next' }>, queue: ToldQueue): string | undefined {
-    // Version 0 is news to an observer that has seen nothing: nothing has happened yet.
+    // An observer that starts at version 0 may receive version 0, which is the initial state.
     const isNews = queue.change > change || change === 0;
     return isNews ? this.#stateComplaint(queue) : `version ${queue.change} is no newer`;
   }

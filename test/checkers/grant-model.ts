@@ -1,6 +1,6 @@
 /**
- * Grants as plainly as they can be said: one list of attempts, searched from the beginning for everything. It has no
- * queues, no indexes and no order that is kept: what may be granted is decided anew by looking at all there is.
+ * A deliberately naive reference model of grants: one list of attempts, searched linearly. It keeps no queues or
+ * indexes, and recomputes from the whole list which attempt to grant next.
  */
 import type { GrantEntry, AcquireRequest } from '../../server/state/model/grant-entry.js';
 
@@ -11,7 +11,7 @@ export interface ModelEntry {
   token: number;
   slots: readonly number[];
   barsUntilMs: number;
-  /** Of what was lost: how often the time was told since. */
+  /** For a lost grant, the number of cluster time entries since the loss. The second one starts the lock-delay. */
   timesTold: number;
   value: string;
 }
@@ -26,7 +26,7 @@ export class GrantModel {
     this.lastToken = last;
   }
 
-  /** What is to be told of the attempt afterwards. */
+  /** Returns the attempt's entry, or 'taken' if the attempt cannot be granted now and may not wait. */
   acquire(wish: AcquireRequest, mayWait: boolean): ModelEntry | 'taken' {
     const known = this.living(wish.attempt);
     if (known !== undefined) return known;
@@ -66,7 +66,7 @@ export class GrantModel {
     this.settle();
   }
 
-  /** All of them are gone before anything is granted. */
+  /** Ends all attempts on these leases, and only then grants waiters. */
   endLeases(leases: readonly bigint[], isLoss: boolean): void {
     for (const entry of this.entries.filter((one) => leases.includes(one.wish.lease) && one.barsUntilMs === 0)) {
       this.end(entry, isLoss);
@@ -88,7 +88,7 @@ export class GrantModel {
     return this.entries.find(({ wish, barsUntilMs }) => wish.attempt === attempt && barsUntilMs === 0);
   }
 
-  /** Whoever holds something under the token. */
+  /** Returns the current holder whose token range includes `token`. */
   holder(token: number): ModelEntry | undefined {
     const own = ({ token: first, wish, barsUntilMs }: ModelEntry): boolean =>
       first > 0 && barsUntilMs === 0 && token - first >= 0 && token - first < wish.tokens;
@@ -99,7 +99,7 @@ export class GrantModel {
     return this.entries.filter(({ wish }) => wish.names.includes(name));
   }
 
-  /** Everything that waits and may be granted is, the first turn first. */
+  /** Grants every waiter that can be granted, in queue order. */
   private settle(): void {
     for (;;) {
       const candidates = this.entries.filter((entry) => entry.token === 0 && this.mayBeGranted(entry));
@@ -144,7 +144,7 @@ function comesBefore(a: ModelEntry, b: ModelEntry): boolean {
   return a.place < b.place;
 }
 
-/** Both in the same words. */
+/** Converts a model entry or a state machine entry to a common form for comparison. */
 export function plain(entry: ModelEntry | GrantEntry): object {
   const { wish, place, isFirst, token, slots, barsUntilMs, value } =
     'wish' in entry ? entry : { ...entry, wish: entry };

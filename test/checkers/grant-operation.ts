@@ -1,4 +1,4 @@
-/** Calls about grants, and what became of them, as plain data. */
+/** The history format for grants: calls and their outcomes, as plain data. */
 import type { GrantEntry, AcquireRequest } from '../../server/state/model/grant-entry.js';
 
 export interface GrantOperation {
@@ -6,7 +6,7 @@ export interface GrantOperation {
   readonly member: string;
   readonly call: GrantCall;
   readonly outcome: GrantOutcome;
-  /** True time, in milliseconds. */
+  /** The invocation time, in ms of real time. */
   readonly startMs: number;
   readonly endMs: number;
 }
@@ -16,18 +16,18 @@ export type GrantCall =
       readonly kind: 'acquire';
       readonly wish: AcquireRequest;
       readonly mayWait: boolean;
-      /** It is answered when it is granted, not when it has a place. */
+      /** If true, the response is sent when the attempt is granted, not when it is queued. */
       readonly waitsThere: boolean;
     }
-  /** Waits until it is granted. `change`: of the answer that told of its place. */
+  /** Waits until a queued attempt is granted. `change` is the version in the acquire response. */
   | { readonly kind: 'granted'; readonly attempt: string; readonly name: string; readonly change: number }
   | { readonly kind: 'release'; readonly attempt: string; readonly to: string }
   | { readonly kind: 'force'; readonly name: string; readonly token: number }
   | { readonly kind: 'proclaim'; readonly attempt: string; readonly token: number; readonly value: string }
   | { readonly kind: 'describe' }
-  /** What an observer of the name is told next. */
+  /** Waits for the next state of the name after version `change`. */
   | { readonly kind: 'next'; readonly name: string; readonly change: number }
-  /** A put, if the token is that of a current grant of the name. */
+  /** A put that succeeds only if the token belongs to a current grant of the name. */
   | {
       readonly kind: 'guarded';
       readonly name: string;
@@ -35,7 +35,7 @@ export type GrantCall =
       readonly key: string;
       readonly value: string;
     }
-  /** A put, after the mark was raised to the token. */
+  /** A put that first raises the fence key `mark` to the token, and fails if the fence is already higher. */
   | {
       readonly kind: 'fenced';
       readonly mark: string;
@@ -46,12 +46,12 @@ export type GrantCall =
 
 export type GrantOutcome =
   | { readonly kind: 'ok'; readonly answer: GrantAnswer }
-  /** It surely did not and never will happen. */
+  /** The call definitely did not and will not take effect. */
   | { readonly kind: 'failed'; readonly code: string }
-  /** It may have happened, or may still happen. */
+  /** Indeterminate: the call may have taken effect, or may still do so. */
   | { readonly kind: 'unknown'; readonly code: string };
 
-/** A name, its holders and those who wait, as of a version of all grants. */
+/** The holders and waiters of a name at version `change`, which counts the changes to all grants. */
 export interface ToldQueue {
   readonly name: string;
   readonly change: number;

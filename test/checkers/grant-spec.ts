@@ -1,7 +1,7 @@
 /**
- * What the committed log makes of grants, entry by entry: grant-model.ts is told every command, and must come to what the
- * state machine comes to, in answers and in what there is afterwards. What every lock promises is looked at besides, in
- * words of its own: tokens only rise, whatever is granted fits together, and nobody holds anything on a lease that is gone.
+ * Checks the state machine's grants entry by entry: it applies each committed command to `GrantModel` and compares
+ * results and state. It also checks the lock invariants without the model: tokens only rise, concurrent holders are
+ * compatible, and no grant outlives its lease.
  */
 import type { Command, GrantAcquireCommand } from '../../server/state/model/command.js';
 import type { GrantEntry } from '../../server/state/model/grant-entry.js';
@@ -15,14 +15,14 @@ export interface GrantedEntry {
   readonly atMs: number;
   readonly command: Command;
   readonly applied: Applied;
-  /** As it is after the entry. */
+  /** The state machine's grants after the entry. */
   readonly grants: GrantView;
   readonly hasLease: (id: bigint) => boolean;
-  /** The cluster's time after the entry. */
+  /** The cluster time after the entry. */
   readonly timeMs: number;
 }
 
-/** From the moment that an attempt stands in the log until it is over. */
+/** The lifetime of an acquire attempt, from its commit until its release or loss. */
 export interface GrantLife {
   readonly attempt: string;
   readonly place: number;
@@ -37,9 +37,9 @@ export interface GrantLife {
 export class GrantSpec {
   readonly #model: GrantModel;
   readonly #lives = new Map<number, GrantLife>();
-  /** By name: what it became with each version that changed it. */
+  /** For each name, its state at every version that changed it. */
   readonly #states = new Map<string, ToldQueue[]>();
-  /** By name: the highest token that was ever granted. */
+  /** For each name, the highest token ever granted. */
   readonly #tokens = new Map<string, number>();
   readonly #marks = new Map<string, number>();
   #lastToken = 0;
@@ -57,7 +57,7 @@ export class GrantSpec {
     owned: 0,
   };
 
-  /** `last`: the place and the token that an older cluster had come to. */
+  /** `last` is the last queue position and token that a previous cluster issued. */
   constructor(last = 0) {
     this.#model = new GrantModel(last);
   }
@@ -66,23 +66,23 @@ export class GrantSpec {
     return this.#lives.values();
   }
 
-  /** How many are lost and keep others out. */
+  /** The number of lost grants whose lock-delay still blocks waiters. */
   get bars(): number {
     return this.#model.entries.filter(({ barsUntilMs }) => barsUntilMs > 0).length;
   }
 
-  /** Whether the token is that of a grant of the name now. */
+  /** Returns whether the token belongs to a current grant of the name. */
   isCurrent(name: string, token: number): boolean {
     return this.#model.holder(token)?.wish.names.includes(name) === true;
   }
 
-  /** The name as of a version of all grants. */
+  /** Returns the holders and waiters of the name at version `change`. */
   stateAt(name: string, change: number): ToldQueue {
     const state = this.#states.get(name)?.findLast((one) => one.change <= change);
     return state ?? { name, change: 0, granted: [], waiting: [] };
   }
 
-  /** What is wrong with what the entry did. */
+  /** Applies the next committed entry to the model and returns the violations. */
   take(entry: GrantedEntry): readonly string[] {
     const { command, applied } = entry;
     const complaints: string[] = [];
@@ -94,7 +94,10 @@ export class GrantSpec {
     return complaints;
   }
 
-  /** A transaction that raises a mark: undefined when that is as it should be. */
+  /**
+   * Checks that a transaction was rejected exactly if its token is below the fence `mark`. Returns the violation, if
+   * any.
+   */
   fence(mark: string, token: number, isRefused: boolean): string | undefined {
     const known = this.#marks.get(mark) ?? 0;
     if (isRefused !== known > token)
@@ -103,7 +106,7 @@ export class GrantSpec {
     return undefined;
   }
 
-  /** False: the command is none of grants. */
+  /** Applies the command to the model. Returns false if this kind of command cannot affect grants. */
   #follow({ command, applied, hasLease, timeMs }: GrantedEntry, complaints: string[]): boolean {
     const { outcome } = applied;
     const refused = outcome.ok ? undefined : outcome.code;
@@ -122,7 +125,7 @@ export class GrantSpec {
         const released = this.#model.release(attempt, to);
         if (isWaiting) this.counts.abandoned += 1;
         if (outcome.ok && (outcome.result.kind !== 'grantRelease' || outcome.result.released !== released)) {
-          complaints.push(`the release of ${attempt} was answered by something else than ${released}`);
+          complaints.push(`the release of ${attempt} did not return ${released}`);
         }
         return true;
       }
@@ -142,7 +145,7 @@ export class GrantSpec {
         if (outcome.ok) this.#endLeases([command.id], false);
         return true;
       case 'leaseExpire':
-        // The lease may be there still: too much hangs on it for one entry, or it is another one of that id.
+        // A lease can survive the entry if it has too much attached for one entry, or if its ID was reused.
         const over = command.leases.map(({ id }) => id).filter((id) => outcome.ok && !hasLease(id));
         this.#endLeases(over, true);
         return true;
@@ -165,7 +168,7 @@ export class GrantSpec {
     const is = outcome.ok && outcome.result.kind === 'grantAcquire' ? outcome.result : undefined;
     if (is?.place !== place || is.token !== token || is.slots.join() !== slots.join()) {
       complaints.push(
-        `${wish.attempt} was told place ${is?.place} token ${is?.token} slots [${is?.slots.join()}], and should have been told place ${place} token ${token} slots [${slots.join()}]`,
+        `${wish.attempt} got place ${is?.place} token ${is?.token} slots [${is?.slots.join()}], expected place ${place} token ${token} slots [${slots.join()}]`,
       );
     }
   }
@@ -177,7 +180,9 @@ export class GrantSpec {
     this.#model.endLeases(leases, isLoss);
   }
 
-  /** Those that depend on what there is; clients of a run ask for nothing that is malformed. */
+  /**
+   * Returns the expected error code. Only state-dependent errors occur, because workloads send no malformed requests.
+   */
   #refusalOf(
     { attempt, names, owner, mode, lease, capacity, weight }: GrantAcquireCommand,
     hasLease: (id: bigint) => boolean,
@@ -223,7 +228,7 @@ export class GrantSpec {
     return complaints;
   }
 
-  /** Without the model. */
+  /** Checks the lock invariants directly, without the model. */
   #brokenPromises({ applied, grants, hasLease }: GrantedEntry): readonly string[] {
     const complaints: string[] = [];
     const lastToken = this.#lastToken;
@@ -312,5 +317,5 @@ function textOf(entries: readonly (GrantEntry | ModelEntry)[]): string {
 }
 
 function told(code: string | undefined): string {
-  return code === undefined ? 'taken' : `refused with ${code}`;
+  return code === undefined ? 'accepted' : `refused with ${code}`;
 }

@@ -1,17 +1,17 @@
 /**
- * What is known of a key whatever else happened: from when to when it surely kept a version, where it was surely not
- * there, where it was surely put. With these, most guesses about unknown calls fall before they are tried.
+ * Facts about each key that hold however indeterminate calls ended: when a version was current, when the key was
+ * absent, and when it was put. They rule out most guesses about indeterminate calls before the replay tries them.
  */
 import { firstIndex } from './kv-spec.js';
 import type { KeyValue, Operation } from './operation.js';
 import { type Answered, hasWritten, looksOf, stepsOf } from './operation-facts.js';
 import type { Placed } from './real-time.js';
 
-/** The version written at `from` was the newest one up to and including `to`. */
+/** The version written at revision `from` was still current at revision `to`. */
 export interface Stay {
   readonly from: number;
   readonly to: number;
-  /** Of that version; undefined when nobody saw more than its revision. */
+  /** The version's metadata, or undefined if only its mod revision was observed. */
   readonly counts: Pick<KeyValue, 'createRevision' | 'version'> | undefined;
 }
 
@@ -21,7 +21,7 @@ export interface Change {
   readonly by: number;
 }
 
-/** Revisions in ascending order, each once. */
+/** A sorted set of revisions. */
 export class Revisions {
   #sorted: number[] | undefined;
   readonly #all = new Set<number>();
@@ -40,7 +40,7 @@ export class Revisions {
     return this.#sorted;
   }
 
-  /** The first one from `revision` on, Infinity when there is none. */
+  /** Returns the lowest element that is at least `revision`, or Infinity. */
   firstFrom(revision: number): number {
     return this.sorted[firstIndex(this.sorted.length, (index) => (this.sorted[index] ?? 0) >= revision)] ?? Infinity;
   }
@@ -53,13 +53,13 @@ export class Revisions {
 }
 
 export class KeyFacts {
-  /** It was surely put. */
+  /** The revisions at which the key was definitely put. */
   readonly puts = new Revisions();
-  /** It was surely gone after them. */
+  /** The revisions at which the key was definitely absent. */
   readonly absences = new Revisions();
-  /** Of the absences, those that a known call brought about. */
+  /** The subset of `absences` that a known call caused. */
   readonly deletes = new Revisions();
-  /** A call whose outcome is unknown, but whose revision is known, may have put or deleted it. */
+  /** The revisions at which an indeterminate call with a known revision may have put the key. */
   readonly maybePuts = new Revisions();
   readonly maybeDeletes = new Revisions();
   readonly #stays = new Map<number, Stay>();
@@ -81,31 +81,31 @@ export class KeyFacts {
     this.#changes.set(after, { after, by: Math.min(by, known?.by ?? by) });
   }
 
-  /** To be called when all stays are added. */
+  /** Must be called after the last `addStay`. */
   sort(): void {
     this.#sortedStays = [...this.#stays.values()].sort((a, b) => a.from - b.from);
   }
 
-  /** In ascending order. */
+  /** Sorted by revision. */
   get stays(): readonly Stay[] {
     return this.#sortedStays;
   }
 
-  /** The first one that reaches `revision` or lies after it. */
+  /** Returns the first interval that ends at or after `revision`. */
   stayFrom(revision: number): Stay | undefined {
     const stays = this.#sortedStays;
     return stays[firstIndex(stays.length, (index) => (stays[index]?.to ?? 0) >= revision)];
   }
 
-  /** The revision by which the version written at `after` had been followed by something; Infinity: none is known. */
+  /** Returns the revision by which the version written at `after` had been replaced, or Infinity if that is unknown. */
   changedBy(after: number): number {
     return this.#changes.get(after)?.by ?? Infinity;
   }
 }
 
 /**
- * Of every key that anybody wrote or saw, from all that was answered. `placed`: calls with an unknown outcome that
- * happened at a known revision.
+ * Derives the facts about every key that a successful operation wrote or read. `placed` lists the indeterminate calls
+ * whose revision is known.
  */
 export function keyFactsFrom(answered: readonly Answered[], placed: readonly Placed[]): ReadonlyMap<string, KeyFacts> {
   const facts = new FactsByKey();
@@ -193,7 +193,7 @@ function collectLooks(facts: FactsByKey, operation: Answered): void {
   }
 }
 
-/** A guard that held, or the only one when it did not, tells of the state just before. */
+/** Derives facts about the state before a transaction from its comparisons, if all held or if the only one failed. */
 function collectCompares(facts: FactsByKey, operation: Answered): void {
   const { call, outcome } = operation;
   if (call.kind !== 'txn' || outcome.answer.kind !== 'txn') return;

@@ -1,7 +1,7 @@
 /**
- * What the key-value store is: one request after the other. It keeps every version of every key, so that any revision
- * can still be read, and takes requests back, so that a checker can try what an unknown call may have done. Requests
- * that a store refuses for their form (a key put twice, an empty key) are not its business.
+ * The sequential specification of the key-value store. It keeps every version of every key, so that any revision can be
+ * read. It can also roll back, so that a checker can try out an indeterminate call. It does not validate the form of
+ * requests, such as duplicate or empty keys.
  *
  * revision:  1      2      3        4           5
  * request:   -      a:=x   b:=y     delete a    a:=z
@@ -23,7 +23,7 @@ import type {
 
 export type Refusal = 'COMPACTED' | 'FUTURE_REVISION';
 
-/** `kv` is undefined where the key was deleted. */
+/** One version of a key. `kv` is undefined for a delete. */
 export interface Version {
   readonly revision: number;
   readonly kv: KeyValue | undefined;
@@ -31,21 +31,21 @@ export interface Version {
 
 interface Interval {
   readonly key: string;
-  /** Absent or empty: the one key. `\0`: every key from `key` on. */
+  /** As in etcd: absent or empty selects only `key`, and `\0` selects every key from `key` on. */
   readonly rangeEnd?: string;
 }
 
 export class KvSpec {
   #revision: number;
   #compacted = -1;
-  /** Oldest first. A transaction may write a key twice at one revision. */
+  /** The versions of each key, oldest first. A transaction may write a key twice at one revision. */
   readonly #versions = new Map<string, Version[]>();
   /** Every key that was ever written, sorted. */
   readonly #keys: string[] = [];
-  /** One for each version, in the order of writing. */
+  /** One item per written version, in write order, for rollback. */
   readonly #journal: { readonly revision: number; readonly key: string }[] = [];
 
-  /** `revision` is the one of the empty store. */
+  /** `revision` is the revision of the empty store. */
   constructor(revision = 1) {
     this.#revision = revision;
   }
@@ -54,13 +54,13 @@ export class KvSpec {
     return this.#revision;
   }
 
-  /** The key-value at `revision`, after everything that was done then. */
+  /** Returns the key-value as of `revision`, including the writes of that revision. */
   get(key: string, revision = Infinity): KeyValue | undefined {
     const versions = this.#versions.get(key) ?? [];
     return versions[firstIndex(versions.length, (index) => (versions[index]?.revision ?? 0) > revision) - 1]?.kv;
   }
 
-  /** The versions of a key that were written after `revision`, oldest first. */
+  /** Returns the versions of a key that were written after `revision`, oldest first. */
   versionsAfter(key: string, revision: number): readonly Version[] {
     const versions = this.#versions.get(key) ?? [];
     return versions.slice(firstIndex(versions.length, (index) => (versions[index]?.revision ?? 0) > revision));
@@ -70,7 +70,7 @@ export class KvSpec {
     return this.#refusalOf(query) ?? this.#answer(query);
   }
 
-  /** Takes the next revision if anything is written, else leaves all as it was. */
+  /** Executes a write call. The revision increases only if the call changes something. */
   apply(call: Put | DeleteRange | Txn | LeaseEnd): Answer | Refusal {
     const written = this.#journal.length;
     const answer =
@@ -86,14 +86,14 @@ export class KvSpec {
     return undefined;
   }
 
-  /** The keys that were written at `revision`, in order. */
+  /** Returns the keys that were written at `revision`, in write order. */
   writtenAt(revision: number): readonly string[] {
     const from = firstIndex(this.#journal.length, (index) => (this.#journal[index]?.revision ?? 0) >= revision);
     const to = firstIndex(this.#journal.length, (index) => (this.#journal[index]?.revision ?? 0) > revision);
     return this.#journal.slice(from, to).map(({ key }) => key);
   }
 
-  /** Goes on at `revision`: a later one is taken without a write, with an earlier one all later writes are undone. */
+  /** Sets the current revision. Moving forward writes nothing, and moving back undoes all later writes. */
   moveTo(revision: number, compacted = this.#compacted): void {
     for (let last = this.#journal.at(-1); last !== undefined && last.revision > revision; last = this.#journal.at(-1)) {
       this.#versions.get(last.key)?.pop();
@@ -129,7 +129,7 @@ export class KvSpec {
     );
   }
 
-  /** Every compare looks at the state before; the operations then see each other's writes. */
+  /** Evaluates all comparisons first, then runs the operations, each of which sees the writes of the earlier ones. */
   #txn({ compares, success, failure }: Txn): Answer | Refusal {
     const succeeded = compares.every((compare) => holds(compare, this.get(compare.key)));
     const ops = succeeded ? success : failure;
@@ -159,7 +159,7 @@ export class KvSpec {
     this.#write(key, lease === undefined ? kv : { ...kv, lease });
   }
 
-  /** Which leases are alive is not known here: what hangs on this one goes. */
+  /** Deletes the keys attached to the lease. This model does not track whether the lease exists. */
   #endLease({ lease }: LeaseEnd): Answer {
     const keys = this.#keys.filter((key) => this.get(key)?.lease === lease);
     for (const key of keys) this.#write(key, undefined);
@@ -181,7 +181,7 @@ export class KvSpec {
   }
 }
 
-/** A key that is not there has zeros for numbers, and no value that anything could equal. */
+/** Evaluates a comparison. A missing key has version and revisions 0, and fails every value comparison. */
 export function holds(compare: Compare, kv: KeyValue | undefined): boolean {
   if (compare.target === 'value') return kv !== undefined && kv.value === compare.operand;
   const field = ({ version: 'version', create: 'createRevision', mod: 'modRevision' } as const)[compare.target];
@@ -189,7 +189,7 @@ export function holds(compare: Compare, kv: KeyValue | undefined): boolean {
   return { equal: order === 0, greater: order > 0, less: order < 0 }[compare.is];
 }
 
-/** The first index of which `isBeyond` is true; it stays true from there on. */
+/** Binary search: returns the first index at which the monotonic predicate `isBeyond` is true, or `length`. */
 export function firstIndex(length: number, isBeyond: (index: number) => boolean): number {
   let low = 0;
   let high = length;

@@ -1,23 +1,23 @@
 /**
- * Histories of the store as text, a call in a line, one after the other unless a line gives its times.
+ * A text notation for key-value histories, with one call per line. Calls are sequential unless a line gives times.
  *
  *   put a=x -> 2                           revision 2 in the header
- *   get a -> 2 [a=x@2]                     written at 2, and for the first time
+ *   get a -> 2 [a=x@2]                     created at revision 2
  *   get a -> 9 [a=y@5/2/3]                 mod and create revision, version
  *   get a..d at 5 limit 1 -> 9 [a=x@2] of 2   count is 2, so there are more (`no more` says the contrary)
  *   peek a -> 2 []                         serializable
  *   del a..d -> 4 del 2                    deleted two
  *   txn if mod(a)=2 & value(b)=x then put a=y; get a else - -> 5 yes ok; [a=y@5/2/2]
  *   compact 3 -> 5
- *   put a=x#7 -> 2                         hangs on lease 7; `[a=x@2#7]` shows it
- *   end 7 -> 3 took a b                    the store ends lease 7, and its keys go
- *   put a=x -> ?                           unknown outcome
+ *   put a=x#7 -> 2                         attached to lease 7; `[a=x@2#7]` shows it
+ *   end 7 -> 3 took a b                    the store ends lease 7, and deletes its keys
+ *   put a=x -> ?                           indeterminate outcome
  *   put a=x -> NO_LEADER                   failed
  *   c2 15-40 get a -> 2 [a=x@2]            client 2, from 15 to 40 ms; else client 1, line n from 10n to 10n+5 ms
  *   first 10                               the revision of the empty store, if not 1
  *   final 3 [b=x@3] past [a=w@2]           what a member holds at the end
  *
- * Histories that differ in one fact are written as one: `{2|3|4}` is 2 in the good one, 3 and 4 in the bad ones.
+ * One text describes several variants: `{2|3|4}` is 2 in the valid history, and 3 and 4 in the invalid ones.
  */
 import { describe, expect, test } from 'vitest';
 import type { FinalHistory } from './final-history.js';
@@ -25,10 +25,10 @@ import type { Answer, Compare, KeyValue, OpAnswer, Operation, Outcome, TxnOp } f
 import { checkRevisionOrder, type RevisionOrderContext } from './revision-order.js';
 
 export interface Neighbours {
-  /** Why the good one is good. */
+  /** The test title of the valid history. */
   readonly good: string;
   readonly history: string;
-  /** Why each of the bad ones is bad, and part of a sentence that is said about it. */
+  /** Maps the test title of each invalid variant to a substring of its expected violation message. */
   readonly bad: Readonly<Record<string, string>>;
 }
 
@@ -179,6 +179,6 @@ function hangingOn(lease: string | undefined): { readonly lease?: string } {
 
 function matched(pattern: RegExp, said: string): readonly (string | undefined)[] {
   const found = pattern.exec(said);
-  if (found === null) throw new Error(`not a story: ${said}`);
+  if (found === null) throw new Error(`invalid history notation: ${said}`);
   return found;
 }

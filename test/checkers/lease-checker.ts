@@ -1,21 +1,20 @@
 /**
- * What clients were told of leases, against the leases that the log tells of. Every answer must have been true at some
- * moment between its question and itself; and no lease may run out before the time that was promised:
+ * Checks the responses to lease calls against the lease lifetimes in the committed log. Every response must have been
+ * true at some time during its call, and no lease may expire early:
  *
- *     end >= max(grant, S of every answered renewal) + ttl / rate
+ *     end >= max(grant, S of every acknowledged renewal) + ttl / rate
  *
- * S is when the client sent the question, for it counts from there: what happened to the question and its answer on the
- * way is none of its business. The grant counts from when anybody knows it to be committed. `end` is when anybody knows the
- * end to be committed: nobody acts on it before. All these are true times, and the clients' clocks show them. The time of a
- * lease passes by the clock of the leader that ends it, which runs `rate` times as fast as true time; where leaders before
- * it have noted what was left, part of the time passed by theirs, and the fastest of them all counts. A client whose own
- * clock runs at another rate has to allow for both.
+ * S is when the client sent the renewal, because the client counts the TTL from there regardless of network delays.
+ * `grant` and `end` are when those entries were first known to be committed, since no member acts on them earlier. All
+ * of these are real time, which the clients' clocks show. The TTL elapses on the clock of the leader that expires the
+ * lease, which runs `rate` times as fast as real time. If earlier leaders checkpointed the remaining TTL, the fastest
+ * of all their clocks counts. A client whose own clock drifts has to allow for both drifts.
  *
- * Whatever is left, as a time to live says, is promised as well: from when it was asked for on, or from an election timeout
- * before the answer on, which is as old as an answer may get. So long as a grant or a renewal has no answer it promises
- * nothing.
+ * The remaining TTL in a TimeToLive response is a guarantee too. It counts from the invocation, or from one election
+ * timeout before the response if that is later, because a response cannot be older than that. A grant or renewal
+ * without a response guarantees nothing.
  *
- * Leases that live too long: lease-lateness.ts.
+ * lease-lateness.ts checks for leases that expire too late.
  */
 import type { LeaseLife } from './lease-life.js';
 import { type AnsweredLeaseOperation, describeLeaseOperation, isAnsweredLease } from './lease-operation.js';
@@ -26,19 +25,19 @@ import { putsOf } from './operation-facts.js';
 
 export interface LeaseHistory {
   readonly operations: readonly LeaseOperation[];
-  /** Of those on keys, the ones that name leases count. */
+  /** The key-value operations. Only those that refer to a lease are checked. */
   readonly keyOperations: readonly Operation[];
-  /** In the order of their grants. */
+  /** Sorted by grant time. */
   readonly lives: readonly LeaseLife[];
-  /** When the leases of a member were first these, at this revision; undefined: never. */
+  /** Returns when exactly these leases first existed at this revision, or undefined if they never did. */
   firstListed(revision: number, ids: readonly string[]): number | undefined;
-  /** Of the clock of the leader of a term; undefined: never seen. */
+  /** Returns the clock rate of the term's leader, or undefined if that leader was never observed. */
   rateOf(term: number): number | undefined;
-  /** The longest that an answer may be on its way in the cluster, in true ms. */
+  /** The longest time that a response can spend inside the cluster, in ms of real time. */
   readonly answerAgeMs: number;
 }
 
-/** Clocks count in small steps. */
+/** Tolerance for the resolution of the clocks. */
 const ROUNDING_MS = 0.01;
 
 interface Window {
@@ -51,7 +50,6 @@ export interface LeaseViolation {
   readonly message: string;
 }
 
-/** Nothing when all is well. */
 export function checkLeases(history: LeaseHistory): readonly LeaseViolation[] {
   const lives = new Lives(history.lives);
   const answers = [
@@ -76,13 +74,13 @@ class Lives {
     }
   }
 
-  /** Of the leases of this id those that were there at some moment of the window. */
+  /** Returns the leases with this ID that existed at some time in the window. */
   during(id: string, { startMs, endMs }: Window): readonly LeaseLife[] {
     const all = this.#byId.get(id) ?? [];
     return all.filter(({ granted, ended }) => granted.atMs <= endMs && (ended === undefined || ended.atMs >= startMs));
   }
 
-  /** Whether there was a moment without a lease of this id. */
+  /** Returns whether, at some time in the window, no lease had this ID. */
   mayBeAbsent(id: string, { startMs, endMs }: Window): boolean {
     const all = this.#byId.get(id) ?? [];
     return !all.some(({ granted, ended }) => granted.atMs < startMs && (ended === undefined || ended.atMs > endMs));
@@ -153,7 +151,7 @@ function secondsOf({ ttlMs }: LeaseLife): number {
   return Math.floor(ttlMs / 1000);
 }
 
-/** Whether exactly these keys hung on it at some moment of the window. */
+/** Returns whether exactly these keys were attached to the lease at some time in the window. */
 function hadKeys({ keys }: LeaseLife, shown: readonly string[], { startMs, endMs }: Window): boolean {
   return keys.some((since, place) => {
     const untilMs = keys[place + 1]?.atMs ?? Infinity;
@@ -161,7 +159,7 @@ function hadKeys({ keys }: LeaseLife, shown: readonly string[], { startMs, endMs
   });
 }
 
-/** A put that was refused for its lease: one of those that it names must have been missing. */
+/** Checks that a put failed with LEASE_NOT_FOUND only if one of its leases was missing during the call. */
 function complaintsAboutPut(operation: Operation, lives: Lives): readonly string[] {
   const { call, outcome } = operation;
   if (outcome.kind !== 'failed' || outcome.code !== 'LEASE_NOT_FOUND') return [];
@@ -170,7 +168,7 @@ function complaintsAboutPut(operation: Operation, lives: Lives): readonly string
   return [`${describeOperation(operation)}: its leases were there all the time`];
 }
 
-/** Each answer stands for a grant or an end of its own, and what surely failed, or was never asked, has not happened. */
+/** Checks that each acknowledged grant or revoke has its own log entry, and each entry has a call that did not fail. */
 function miscounts({ operations, lives }: LeaseHistory): readonly string[] {
   const asked = { grant: new Counts(), revoke: new Counts() };
   const done = { grant: new Counts(), revoke: new Counts() };
@@ -198,7 +196,7 @@ function miscounts({ operations, lives }: LeaseHistory): readonly string[] {
       else if (times > calls) complaints.push(`lease ${id} saw a ${kind} ${times} times for ${calls} calls`);
     }
   }
-  // The others were told an id that their members had chosen.
+  // A lease with no matching call must come from an indeterminate grant that let the member choose the ID.
   if (strange > unnamed) complaints.push(`${strange} leases were granted that nobody asked for`);
   return complaints;
 }
@@ -229,7 +227,7 @@ function tooEarly(history: LeaseHistory, lives: Lives): readonly string[] {
   for (const operation of history.operations.filter(isAnsweredLease)) {
     const { call } = operation;
     if (call.kind !== 'keepAlive' && call.kind !== 'timeToLive') continue;
-    // Of two leases that were there meanwhile, the answer may be about either.
+    // If two leases had this ID during the call, the response may refer to either.
     const [life, ...others] = lives.during(call.id, operation);
     if (life === undefined || others.length > 0) continue;
     answers.set(life, [...(answers.get(life) ?? []), operation]);
@@ -260,12 +258,12 @@ function promisedBy(
   const by = describeLeaseOperation(operation);
   if (answer.kind === 'keepAlive' && answer.ttl > 0) return [{ untilMs: startMs + ttlMs / rate, by }];
   if (answer.kind !== 'timeToLive' || answer.ttl <= 0) return [];
-  // The keys are read after the leader has told the time.
+  // With `keys`, the keys are read after the leader reports the TTL, so the TTL may be as old as the call.
   const toldMs = call.kind === 'timeToLive' && call.keys ? startMs : Math.max(startMs, endMs - answerAgeMs);
   return [{ untilMs: toldMs + (answer.ttl * 1000) / rate, by }];
 }
 
-/** Of the clocks by which its time may have passed. Undefined: one of them is not known. */
+/** Returns the fastest rate among the leaders' clocks that counted down this lease, or undefined if one is unknown. */
 function fastestOf({ notes, ended }: LeaseLife, history: LeaseHistory): number | undefined {
   const terms = [...notes.map(({ term }) => term), ...(ended === undefined ? [] : [ended.term])];
   const rates = terms.map((term) => history.rateOf(term));

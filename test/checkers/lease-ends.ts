@@ -1,11 +1,11 @@
-/** The ends of leases as events of a history on keys: nobody asked for them, and they are known from the log. */
+/** Converts lease expiries and revocations from the log into operations of a key-value history. */
 import type { LeaseLife } from './lease-life.js';
 import type { Operation } from './operation.js';
 
-/** The client of what the store does by itself. */
+/** The client ID of operations that the store performs by itself. */
 export const logClient = -2;
 
-/** In the order of the log. An end that took no keys is nothing to a history on keys. */
+/** Returns one operation for each lease end that deleted keys, in log order. */
 export function endsFrom(lives: readonly LeaseLife[]): readonly Operation[] {
   const ends = lives.flatMap(({ id, ended }) =>
     ended === undefined || ended.keys.length === 0 ? [] : [{ id, ended }],
@@ -17,7 +17,7 @@ export function endsFrom(lives: readonly LeaseLife[]): readonly Operation[] {
       member: 'the log',
       call: { kind: 'leaseEnd', lease: id },
       outcome: { kind: 'ok', revision, answer: { kind: 'leaseEnd', keys } },
-      // A moment: nobody can have seen it before, and whoever asks later must.
+      // The operation is instantaneous: no earlier read can see it, and every later read must.
       startMs: atMs,
       endMs: atMs,
     }));

@@ -1,34 +1,35 @@
 /**
- * Leases that live too long. A leader that is cut off ends none, so what counts is quorum time: up to which moment a
- * leader in office got what it proposed through the quorum and applied it. Everything that it proposes goes into one log,
- * so if entries that it proposed later are committed, the end of a lease that was due before them has to be, too:
+ * Checks that leases do not expire too late. A partitioned leader cannot expire leases, so lateness is measured by the
+ * leader's progress: the proposal time of the entries that it has committed and applied. All proposals share one log,
+ * so once later proposals are committed, an expiry that was due before them must be committed too:
  *
  *     due       +slack        +slack
  *      |          i ...........|....... j
  *      |          proposed     |        proposed; when it is committed, the lease is gone
  *                   i applied here at the latest
  *
- * By the time at which i was proposed, the leader has proposed the end of the lease, or waited for the outcome of another
- * end that stands before i: it keeps one in flight. Once i is applied it waits no longer. So there is no guessing about
- * losses, delays and partitions: whether a leader has its quorum is read off the log.
+ * When the leader proposes i, it has either proposed the expiry or is waiting for an expiry entry before i, because it
+ * keeps only one in flight. Once i is applied, that wait is over. The check therefore needs no assumptions about
+ * message loss, delays or partitions: the log shows whether the leader had a quorum.
  *
- * Due, by the clock of the leader, which runs `rate` times as fast as true time:
+ * The leader's clock runs `rate` times as fast as real time. A lease is due at the latest of these times:
  *
- *   - since it came into office, or has applied the grant if that was later: ttl / rate. For a lease of before: what an
- *     earlier leader has noted as left, if anything, instead of ttl. That is how much a change of the leader may give.
- *   - since the last moment at which it can have renewed the lease: ttl / rate. A question to renew it may take effect for
- *     an election timeout after it came to the leader, from wherever, and where it has to undo a note, when that is applied.
- *   - not before it goes on after a pause, or takes proposals again after it wanted to hand over.
+ *   - ttl / rate after the leader took over or applied the grant, whichever is later. For an inherited lease, the last
+ *     checkpointed TTL replaces ttl. This is the extension that a leader change may cause.
+ *   - ttl / rate after the last possible renewal. A keepalive can take effect up to one election timeout after it
+ *     reaches
+ *     the leader or, if it has to reset a checkpoint, when that reset is applied.
+ *   - when the leader resumes after a pause, or accepts proposals again after an attempted leadership transfer.
  *
- * And a long lease whose leader changes again and again lives on only if nobody notes what is left of it: while a leader
- * has its quorum, what is noted is never more than this much beyond the truth (see #complaintAboutNotes).
+ * Without checkpoints, repeated leader changes would keep a long lease alive forever. So while a leader has a quorum,
+ * the checkpointed TTL may exceed the real one only by a bounded amount (see #checkCheckpoints).
  */
 import { firstIndex } from './kv-spec.js';
 import type { LeaseLife } from './lease-life.js';
 
 export interface LatenessOptions {
   readonly electionMs: number;
-  /** How often a leader looks for long leases that nobody renews. */
+  /** The interval at which a leader checkpoints long leases that are not being renewed. */
   readonly checkpointMs: number;
   readonly report: (message: string) => void;
 }
@@ -37,38 +38,42 @@ export interface OfficeBegin {
   readonly term: number;
   readonly member: string;
   readonly rate: number;
-  /** Of the first entry of its own term. */
+  /** The index of the first entry of the leader's own term. */
   readonly firstIndex: number;
-  /** When it has applied that. */
+  /** When the leader applied the first entry of its term. */
   readonly atMs: number;
 }
 
 interface Office extends Omit<OfficeBegin, 'atMs'> {
   sinceMs: number;
   resumedMs: number;
-  /** When it proposed an entry, and up to when everything it proposed was known to be applied a little before that. */
+  /**
+   * By log index: when the entry was proposed, and the proposal time of the last entry applied `SLACK_MS` before that.
+   */
   readonly proposed: Map<number, { readonly atMs: number; readonly provenMs: number }>;
-  /** Ascending: what was applied when, and up to when it was proposed. */
+  /** The applied entries in log order, each with its apply time `atMs` and its proposal time `provenMs`. */
   readonly applied: { readonly index: number; readonly atMs: number; readonly provenMs: number }[];
 }
 
-/** What a committed entry proves of the leader that proposed it. */
+/** The progress that a committed entry proves for the leader that proposed it. */
 export interface OfficeProof extends Pick<Office, 'term' | 'rate' | 'firstIndex' | 'sinceMs' | 'resumedMs'> {
-  /** Everything that it proposed up to then was applied a while before it proposed the entry. */
+  /**
+   * Everything that the leader proposed up to this time was applied at least `SLACK_MS` before it proposed the entry.
+   */
   readonly provenMs: number;
-  /** When it had applied an entry of its own term; undefined: that is not known. */
+  /** Returns when the leader applied an entry of its own term, or undefined if that is unknown. */
   appliedMs(index: number): number | undefined;
 }
 
-/** Long enough for a turn of the leader and a tick of the slowest clock. */
+/** Allows for one event loop iteration of the leader and one tick of the slowest clock. */
 export const SLACK_MS = 1000;
 
 export class LeaseLateness {
   readonly #options: LatenessOptions;
   readonly #offices = new Map<number, Office>();
-  /** By member and lease: until when a question to renew was on its way to its keeper. */
+  /** By member and lease: the last time at which a keepalive was in progress on that member. */
   readonly #asked = new Map<string, number>();
-  /** The same, of questions that are still with the member. */
+  /** By member and lease: the number of keepalives that are still in progress. */
   readonly #open = new Map<string, number>();
   readonly #told = new Set<LeaseLife>();
 
@@ -76,7 +81,7 @@ export class LeaseLateness {
     this.#options = options;
   }
 
-  /** A leader begins to count; told again, it began only now. */
+  /** Records when a leader starts its lease timers. A second call for the same term moves that time. */
   begins({ atMs, ...office }: OfficeBegin): void {
     const known = this.#offices.get(office.term);
     if (known !== undefined) {
@@ -92,7 +97,7 @@ export class LeaseLateness {
     });
   }
 
-  /** Before that it could not propose anything: it stood still, or was handing over. */
+  /** Records that the leader could not propose before `atMs`, because it was paused or transferring leadership. */
   resumed(term: number, atMs: number): void {
     const office = this.#offices.get(term);
     if (office !== undefined) office.resumedMs = Math.max(office.resumedMs, atMs);
@@ -111,7 +116,7 @@ export class LeaseLateness {
     if (provenMs !== undefined) office?.applied.push({ index, atMs, provenMs });
   }
 
-  /** A question to renew a lease has come to a member, who answers it if it leads. */
+  /** Records that a keepalive reached a member, which handles it if it is the leader. */
   asked(member: string, lease: string, atMs: number): void {
     this.#asked.set(`${member} ${lease}`, atMs);
   }
@@ -127,12 +132,12 @@ export class LeaseLateness {
     this.asked(member, lease, atMs);
   }
 
-  /** A new life: what was open in the one before is gone with it. */
+  /** Forgets the keepalives that were in progress on a member, because it has restarted. */
   starts(member: string): void {
     for (const name of this.#open.keys()) if (name.startsWith(`${member} `)) this.#open.delete(name);
   }
 
-  /** Undefined: nothing. */
+  /** Returns the leader's progress that this committed entry proves, or undefined if it proves none. */
   proofOf(term: number, index: number): OfficeProof | undefined {
     const office = this.#offices.get(term);
     const provenMs = office?.proposed.get(index)?.provenMs ?? -Infinity;
@@ -140,7 +145,7 @@ export class LeaseLateness {
     return { ...office, provenMs, appliedMs: (applied) => appliedMs(office, applied) };
   }
 
-  /** The entry is committed; `live` are the leases that are there after it. */
+  /** Reports overdue leases when an entry is committed. `live` lists the leases that exist after the entry. */
   committed(term: number, index: number, live: Iterable<LeaseLife>): void {
     const office = this.#offices.get(term);
     const provenMs = office?.proposed.get(index)?.provenMs ?? -Infinity;
@@ -158,7 +163,9 @@ export class LeaseLateness {
     }
   }
 
-  /** Undefined when its keeper may not have heard of it yet, or may renew it at any time. */
+  /**
+   * Returns when the lease must expire, or undefined if the leader may not know it yet or a keepalive is in progress.
+   */
   #dueMs({ id, ttlMs, granted, notes }: LeaseLife, office: Office): number | undefined {
     const { member, term, rate, sinceMs } = office;
     const name = `${member} ${id}`;
@@ -175,9 +182,9 @@ export class LeaseLateness {
   }
 
   /**
-   * The leader walks over its leases every checkpointMs and notes what is left where that is less by half of it than what
-   * was noted. So between two walks the note may be one and a half of it behind the truth; a walk whose proposal is refused
-   * is made up for by the next one. Nothing more is noted while a note is on its way through the quorum, however slow that is.
+   * Checks that the checkpointed TTL is recent. Every `checkpointMs` the leader checkpoints each lease whose TTL has
+   * fallen by half an interval since its last checkpoint, so a checkpoint can lag by 1.5 intervals. A rejected proposal
+   * adds one more interval. No new checkpoint is proposed while one is being replicated, however long that takes.
    */
   #complaintAboutNotes(
     { ttlMs, notes }: LeaseLife,
@@ -196,7 +203,7 @@ export class LeaseLateness {
   }
 }
 
-/** When the leader had applied the entry; undefined: that is not known. */
+/** Returns when the leader applied the entry, or undefined if that is unknown. */
 function appliedMs({ applied }: Office, index: number): number | undefined {
   return applied[firstIndex(applied.length, (place) => (applied[place]?.index ?? 0) >= index)]?.atMs;
 }

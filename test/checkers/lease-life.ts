@@ -1,28 +1,28 @@
-/** One lease from its grant to its end, as the log tells it. Ids are decimal numbers. */
+/** The lifetime of a lease according to the committed log. Lease IDs are decimal strings. */
 
-/** A place in the log, and the true time at which anybody first knew that it is committed: nobody acts on it before. */
+/** A log position and the real time at which it was first known to be committed. No member acts on it earlier. */
 export interface LogMoment {
   readonly index: number;
   readonly term: number;
   readonly atMs: number;
 }
 
-/** What a leader has noted as left of a lease; 0: the whole time again. */
+/** A checkpoint of a lease's remaining TTL. A `remainingMs` of 0 resets the lease to its full TTL. */
 export interface LeaseNote extends LogMoment {
   readonly remainingMs: number;
 }
 
 export interface LeaseEnding extends LogMoment {
   readonly cause: 'expired' | 'revoked';
-  /** The store revision of the deletion; of the moment, when there was nothing to delete. */
+  /** The revision that deleted the lease's keys, or the current revision if it had none. */
   readonly revision: number;
-  /** In byte order. */
+  /** The deleted keys, in byte order. */
   readonly keys: readonly string[];
 }
 
-/** What hung on it from some place in the log on. */
+/** The keys attached to a lease from this log position on. */
 export interface LeaseKeys extends LogMoment {
-  /** In byte order. */
+  /** Sorted in byte order. */
   readonly keys: readonly string[];
 }
 

@@ -1,17 +1,17 @@
-/** What clients asked about leases and what they were told, as plain data. Ids are decimal numbers, times of leases seconds. */
+/** The history format for leases: calls and their outcomes. Lease IDs are decimal strings, and TTLs are in seconds. */
 
 export interface LeaseOperation {
   readonly client: number;
   readonly member: string;
   readonly call: LeaseCall;
   readonly outcome: LeaseOutcome;
-  /** True time, in milliseconds. */
+  /** The invocation time, in ms of real time. */
   readonly startMs: number;
   readonly endMs: number;
 }
 
 export type LeaseCall =
-  /** `id` '0': the member chooses one. */
+  /** With `id` '0', the member chooses the lease ID. */
   | { readonly kind: 'grant'; readonly id: string; readonly ttl: number }
   | { readonly kind: 'revoke'; readonly id: string }
   | { readonly kind: 'keepAlive'; readonly id: string }
@@ -19,19 +19,21 @@ export type LeaseCall =
   | { readonly kind: 'leases' };
 
 export type LeaseOutcome =
-  /** `revision` is the one in the answer's header. */
+  /** `revision` comes from the response header. */
   | { readonly kind: 'ok'; readonly revision: number; readonly answer: LeaseAnswer }
-  /** It surely did not and never will happen: but a renewal may have. */
+  /**
+   * The call definitely did not and will not take effect, except that a failed keepalive may have renewed the lease.
+   */
   | { readonly kind: 'failed'; readonly code: string }
-  /** It may have happened, or may still happen. */
+  /** Indeterminate: the call may have taken effect, or may still do so. */
   | { readonly kind: 'unknown'; readonly code: string };
 
 export type LeaseAnswer =
   | { readonly kind: 'grant'; readonly id: string; readonly ttl: number }
   | { readonly kind: 'revoke' }
-  /** 0: there is no such lease. */
+  /** A `ttl` of 0 means that the lease does not exist. */
   | { readonly kind: 'keepAlive'; readonly ttl: number }
-  /** `ttl` -1: there is no such lease. */
+  /** A `ttl` of -1 means that the lease does not exist. */
   | {
       readonly kind: 'timeToLive';
       readonly ttl: number;

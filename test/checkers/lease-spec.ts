@@ -1,8 +1,8 @@
 /**
- * What leases are: the committed log, entry by entry. A lease is there from its grant to its end. A key that was put under
- * it hangs on it until it is written or deleted, by whomever. Its end deletes what hangs on it: all of it, in byte order,
- * in one revision. An entry by which a leader ends leases, or notes what is left of them, means something only in that
- * leader's own term, and of leases that were granted by the entries that it names. Nothing here is shared with the state machine whose effects are judged.
+ * A reference model of leases that checks the state machine entry by entry, and shares no code with it. A key put with
+ * a lease stays attached until it is overwritten or deleted. The end of a lease deletes all attached keys, in byte
+ * order, in one revision. An expiry or checkpoint entry is valid only in the term of the leader that proposed it, and
+ * only for the lease created by the grant entry that it names.
  */
 import type {
   Command,
@@ -16,9 +16,9 @@ import type { LeaseEnding, LeaseKeys, LeaseLife, LeaseNote, LogMoment } from './
 
 export interface LoggedEntry extends LogMoment {
   readonly command: Command;
-  /** What the state machine made of it. */
+  /** The state machine's result for the entry. */
   readonly applied: Applied;
-  /** Default: yes. A write of a session that comes again, or out of its turn, does nothing. */
+  /** False for a duplicate or out-of-order session write, which must have no effect. Default: true. */
   readonly takesEffect?: boolean;
 }
 
@@ -31,21 +31,21 @@ interface Life extends LeaseLife {
 }
 
 export class LeaseSpec {
-  /** In the order of their grants. */
+  /** All leases, sorted by grant time. */
   readonly lives: Life[] = [];
   readonly #live = new Map<string, Life>();
-  /** Which lease a key hangs on. */
+  /** Maps each key to the lease that it is attached to. */
   readonly #leaseOf = new Map<string, Life>();
-  /** Which leases there were together, at which revision: since when. */
+  /** Maps each combination of revision and existing leases to the time when it first occurred. */
   readonly #listings = new Map<string, number>();
   #revision: number;
-  /** About the entry that is taken now. */
+  /** The violations of the entry that is being applied. */
   #complaints: string[] = [];
 
-  /** `revision`: of the empty store. */
+  /** `revision` is the revision of the empty store. */
   constructor(revision = 1) {
     this.#revision = revision;
-    // A member that joins answers from an empty store of its own until it has the state of the cluster.
+    // A joining member responds from its own empty store until it has received the cluster's state.
     for (const empty of [1, revision]) this.#listings.set(listing(empty, []), 0);
   }
 
@@ -53,16 +53,16 @@ export class LeaseSpec {
     return this.#live.values();
   }
 
-  /** When exactly these leases were first there at this revision; undefined: never. */
+  /** Returns when exactly these leases first existed at this revision, or undefined if they never did. */
   firstListed(revision: number, ids: readonly string[]): number | undefined {
     return this.#listings.get(listing(revision, ids));
   }
 
-  /** Takes the next entry. Says what is wrong with its effect. */
+  /** Applies the next committed entry to the model and returns the violations. */
   take(entry: LoggedEntry): readonly string[] {
     this.#complaints = [];
     this.#follow(entry);
-    // A write that comes again is told its old one.
+    // A duplicate write reports its original revision, not the current one.
     if (entry.takesEffect !== false) this.#revision = entry.applied.revision;
     const now = listing(this.#revision, this.#live.keys());
     if (!this.#listings.has(now)) this.#listings.set(now, entry.atMs);
@@ -71,7 +71,7 @@ export class LeaseSpec {
     );
   }
 
-  /** What is different in the leases of a state that has applied the same entries. */
+  /** Compares the model with the leases of a state machine that has applied the same entries. */
   differencesFrom(leases: Iterable<LeaseInfo>, keysOf: (id: bigint) => readonly string[]): readonly string[] {
     const others = new Map([...leases].map((lease) => [String(lease.id), lease]));
     const known = [...this.#live.values()].flatMap((life) => differenceOf(life, others.get(life.id), keysOf));
@@ -135,7 +135,7 @@ export class LeaseSpec {
     this.#live.set(id, life);
   }
 
-  /** One after the other, each in a revision of its own unless nothing hangs on it. */
+  /** Ends the leases in order. Each lease with attached keys uses one new revision. */
   #end(entry: LoggedEntry, lives: readonly Life[], cause: LeaseEnding['cause']): void {
     const expected: string[] = [];
     let revision = this.#revision;
@@ -195,7 +195,7 @@ export class LeaseSpec {
     if (events.length > 0) this.#complain(`it did ${events.map(placed).join(', ')}`);
   }
 
-  /** The lease that is meant, not one that came under its id after it. */
+  /** Returns the lease created at `grantedIndex`, and never a later lease that reuses its ID. */
   #find({ id, grantedIndex }: LeaseGranted): Life | undefined {
     const life = this.#live.get(String(id));
     return life?.granted.index === grantedIndex ? life : undefined;
@@ -227,13 +227,13 @@ function putsOf(command: Command, { outcome }: Applied): readonly Put[] {
   return putsOfTxn(command, outcome.result);
 }
 
-/** Those of the branch that was taken, and of the transactions in it. */
+/** Returns the puts of the executed branch, including those of nested transactions. */
 function putsOfTxn({ success, failure }: TxnCommand, { succeeded, results }: TxnResult): readonly Put[] {
   return (succeeded ? success : failure).flatMap((op, place) => {
     if (op.kind === 'put') return [op];
     const result = results[place];
     if (op.kind === 'txn') return result?.kind === 'txn' ? putsOfTxn(op, result) : [];
-    // The mark of a fence is a key as any other.
+    // A fence operation stores its token in an ordinary key.
     return op.kind === 'fence' ? [{ key: op.key, value: String(op.token), lease: 0n }] : [];
   });
 }
@@ -246,7 +246,7 @@ function placed({ type, kv, revision }: Event): string {
   return `${revision.main}.${revision.sub} ${type} ${kv.key}`;
 }
 
-/** Keys are strings of bytes: their order is that of the bytes. */
+/** Sorts keys in byte order. Each character of a key represents one byte. */
 function sorted(keys: Iterable<string>): readonly string[] {
   return [...keys].sort();
 }

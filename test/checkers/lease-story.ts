@@ -1,23 +1,23 @@
 /**
- * Histories of leases as text, for the tests of their checker. The log, each line a lease, and what clients asked:
+ * A text notation for lease histories, for the lease checker's tests. First the log, then the clients' calls:
  *
  *   lease 7 of 5 s: granted 100, note 3000 at 900 in term 1, expired 6000 in term 2
  *   lease 8 of 5 s: granted 100, revoked 900 in term 1
- *   lease 9 of 5 s: granted 100                    lives on
- *   keys 7: a b from 200                           what hangs on it from then on
+ *   lease 9 of 5 s: granted 100                    never ends
+ *   keys 7: a b from 200                           the attached keys from then on
  *   listed 7 8 at revision 3 from 100              a member's leases, from then on
- *   rate 2 is 1.1                                  of the clock of the leader of term 2; else 1
+ *   rate 2 is 1.1                                  clock rate of the leader of term 2 (default 1)
  *
  *   50-110 grant 7 for 5 -> 7 for 5                client 1, from 50 to 110 ms
  *   50-110 revoke 7 -> ok
- *   50-110 renew 7 -> 5                            5 s again; 0: there is none
- *   50-110 left 7 -> 3 of 5                        `none`: there is none
+ *   50-110 renew 7 -> 5                            renewed to 5 s; 0 if the lease does not exist
+ *   50-110 left 7 -> 3 of 5                        time to live; `none` if the lease does not exist
  *   50-110 left 7 with keys -> 3 of 5: a b
  *   50-110 list at revision 3 -> 7 8
- *   50-110 renew 7 -> ?                            unknown outcome; NO_LEADER: failed
- *   50-110 put a under 7 -> LEASE_NOT_FOUND        a call on keys
+ *   50-110 renew 7 -> ?                            indeterminate; an error code such as NO_LEADER means failed
+ *   50-110 put a under 7 -> LEASE_NOT_FOUND        a key-value call
  *
- * Histories that differ in one fact are written as one: `{2|3}` is 2 in the good one and 3 in the bad one.
+ * One text describes several variants: `{2|3}` is 2 in the valid history and 3 in the invalid one.
  */
 import { describe, expect, test } from 'vitest';
 import { checkLeases, type LeaseHistory } from './lease-checker.js';
@@ -26,10 +26,10 @@ import type { LeaseAnswer, LeaseCall, LeaseOperation, LeaseOutcome } from './lea
 import type { Operation } from './operation.js';
 
 export interface LeaseNeighbours {
-  /** Why the good one is good. */
+  /** The test title of the valid history. */
   readonly good: string;
   readonly history: string;
-  /** Why each of the bad ones is bad, and part of a sentence that is said about it. */
+  /** Maps the test title of each invalid variant to a substring of its expected violation message. */
   readonly bad: Readonly<Record<string, string>>;
 }
 
@@ -100,7 +100,7 @@ function lifeFrom(id: string, ttl: number, told: string, keysOf: Map<string, Lea
   return { id, ttlMs: ttl * 1000, granted: moment(granted), notes, keys, ended };
 }
 
-/** The place in the log is of no importance here. */
+/** Builds a log position. The checker ignores the index, so the time is reused for it. */
 function moment(atMs: string | undefined, term = '1'): { index: number; term: number; atMs: number } {
   return { index: Number(atMs), term: Number(term), atMs: Number(atMs) };
 }
@@ -169,6 +169,6 @@ function words(said: string): readonly string[] {
 
 function matched(pattern: RegExp, said: string): readonly (string | undefined)[] {
   const found = pattern.exec(said);
-  if (found === null) throw new Error(`not a story of leases: ${said}`);
+  if (found === null) throw new Error(`invalid lease history notation: ${said}`);
   return found;
 }

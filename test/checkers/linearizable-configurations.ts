@@ -1,12 +1,14 @@
 /**
- * What a search has tried without success: which calls were taken, and the state they led to. What led nowhere leads
- * nowhere with fewer optional calls left, either: so more of them than in an earlier try need not be tried.
+ * Memoizes the failed configurations of the linearizability search: the linearized calls and the resulting state. A
+ * configuration that failed also fails with fewer optional (indeterminate) calls left, so those are pruned too.
  */
 export class Configurations {
-  /** By the answered calls and the state: the optional calls. */
+  /** Maps the completed calls and the state to the sets of optional calls that were tried with them. */
   readonly #tried = new Map<string, Int32Array[]>();
 
-  /** One bit for each call, and in the last word of `answered` the state. False when it need not be tried. */
+  /**
+   * Records a configuration, or returns false if it can be pruned. Both are bitsets; `answered` ends with the state.
+   */
   add(answered: Int32Array, optional: Int32Array): boolean {
     const key = answered.join();
     const tried = this.#tried.get(key);

@@ -1,8 +1,8 @@
-/** Linearizability by its definition: tries every order of the calls, one after the other. For a handful of calls. */
+/** A brute-force reference for the linearizability checker, which tries every order. Only feasible for a few calls. */
 import { KvSpec } from './kv-spec.js';
 import type { Answer, Operation } from './operation.js';
 
-/** Of one key, of puts, deletes, transactions, and linearizable reads; no guard may tell one revision from another. */
+/** Returns whether a single-key history is linearizable. Comparisons must not depend on specific revisions. */
 export function hasOrder(history: readonly Operation[], spec = new KvSpec()): boolean {
   if (!history.some(isAnswered)) return true;
   return history.some((next) => {
@@ -19,7 +19,7 @@ export function hasOrder(history: readonly Operation[], spec = new KvSpec()): bo
   });
 }
 
-/** Calls of one client follow each other even when the clock did not move in between. */
+/** Returns whether `a` must precede `b`. A client's calls are ordered even if their timestamps are equal. */
 function isBefore(a: Operation, b: Operation): boolean {
   if (!isAnswered(a) || a === b) return false;
   return a.endMs < b.startMs || (a.client === b.client && a.endMs === b.startMs && a.startMs < b.startMs);
@@ -35,7 +35,7 @@ function happens({ call, outcome }: Operation, spec: KvSpec): boolean {
   return outcome.kind !== 'ok' || (typeof answer !== 'string' && valuesIn(answer) === valuesIn(outcome.answer));
 }
 
-/** The answer without its revisions. */
+/** Formats a response without its revisions, for comparison. */
 function valuesIn(answer: Answer): string {
   switch (answer.kind) {
     case 'range':

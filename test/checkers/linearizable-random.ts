@@ -1,4 +1,4 @@
-/** Random histories of one register: valid ones of any length, the same with one lie, and small ones of any truth. */
+/** Generates random single-register histories: valid ones, ones with an injected anomaly, and small arbitrary ones. */
 import type { Random } from '../../server/lib/random.js';
 import { seededRandom } from '../../server/lib/random.js';
 import { KvSpec } from './kv-spec.js';
@@ -13,7 +13,7 @@ export interface RandomOptions {
   readonly seed: number;
   readonly operations: number;
   readonly clients: number;
-  /** Percent of calls whose outcome is unknown. */
+  /** The percentage of calls with an indeterminate outcome. */
   readonly unknownPercent: number;
 }
 
@@ -22,11 +22,11 @@ interface Timing {
   readonly startMs: number;
   readonly endMs: number;
   readonly isUnknown: boolean;
-  /** When it happens; a call of unknown outcome may never do so. */
+  /** When the call takes effect. It is Infinity for an indeterminate call that never does. */
   readonly effectMs: number;
 }
 
-/** A register that does one thing at a time, at some moment of each call. */
+/** Generates a linearizable history by applying each call to a model at a random linearization point. */
 export function validHistory({ seed, operations, clients, unknownPercent }: RandomOptions): Operation[] {
   const random = seededRandom(seed);
   const timings = Array.from({ length: clients }, (_, client) => {
@@ -85,7 +85,7 @@ function drawCall(random: Random, written: string[], spec: KvSpec): Put | Delete
   };
 }
 
-/** Makes a valid history one that no order explains, by one call; undefined where there is no occasion. */
+/** Makes a valid history non-linearizable by changing or adding one call. Returns undefined if no position fits. */
 export type Lie = (history: readonly Operation[], random: Random) => readonly Operation[] | undefined;
 
 export const lies: Readonly<Record<string, Lie>> = {
@@ -126,7 +126,7 @@ export const lies: Readonly<Record<string, Lie>> = {
     betweenWriteAndRead(history, random, deletion, { kind: 'deleteRange', deleted: 1 }),
 };
 
-/** A few calls close to each other, with answers that need not be true. */
+/** Generates a few overlapping calls with random responses, so the history may or may not be linearizable. */
 export function smallHistory(seed: number): Operation[] {
   const random = seededRandom(seed);
   const clients = 2 + random.below(3);
@@ -178,7 +178,7 @@ interface Write {
   readonly value: string;
 }
 
-/** Those that surely happened. */
+/** Returns the writes that definitely took effect. */
 function writesIn(history: readonly Operation[]): readonly Write[] {
   return history.flatMap((by): Write[] => {
     if (by.outcome.kind !== 'ok') return [];
@@ -188,7 +188,7 @@ function writesIn(history: readonly Operation[]): readonly Write[] {
   });
 }
 
-/** Values that were overwritten or deleted when all of it was over. */
+/** Returns the writes whose values were definitely overwritten or deleted before `ms`. */
 function goneBefore(history: readonly Operation[], ms: number): readonly Write[] {
   const writes = writesIn(history);
   const changes = [...writes.map(({ by }) => by), ...history.filter(hasDeleted)].filter(({ endMs }) => endMs < ms);
@@ -215,7 +215,7 @@ function betweenWriteAndRead(
   );
 }
 
-/** The first attempt that comes to something, beginning anywhere. */
+/** Returns the first defined result of `attempt`, trying the items cyclically from a random index. */
 function somewhere<Item, Result>(
   random: Random,
   items: readonly Item[],

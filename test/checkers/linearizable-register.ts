@@ -1,44 +1,46 @@
 /**
- * What a history says about one key, told as calls on a register that holds one value or nothing. Revisions count for
- * nothing here, except that they name values: a guard on a revision is one on the value that was shown with it.
+ * Projects a history onto single keys, each modeled as a register that holds one value or is empty. Revisions serve
+ * only to identify values: a comparison on a mod revision becomes a comparison on the value seen at that revision.
  */
 import type { Compare, Operation, OpAnswer, TxnOp } from './operation.js';
 import { type Answered, isAnswered, isFitting, isSerializable, stepsOf } from './operation-facts.js';
 
-/** What the register holds: 0 is nothing, the others stand for values. */
+/** The content of a register: 0 means empty, and any other number identifies a value. */
 export type State = number;
 export const absent: State = 0;
 
-/** Whether something is so in one state, and in all others; undefined where the state alone does not tell. */
+/**
+ * A predicate on the register: its result is `there` in state `of`, and `elsewhere` otherwise. Undefined means unknown.
+ */
 export interface Guard {
   readonly of: State;
   readonly there: boolean | undefined;
   readonly elsewhere: boolean | undefined;
 }
 
-/** One way in which a call may happen. */
+/** One possible execution of a call: its preconditions and its effect on the register. */
 export interface Way {
-  /** None of them is false just before. */
+  /** None of these guards may be false before the call. */
   readonly all: readonly Guard[];
-  /** One of them at least is not true just before; none of them: no matter. */
+  /** At least one of these guards must not be true before the call. An empty list imposes no condition. */
   readonly notAll: readonly Guard[];
-  /** Undefined: it leaves the state as it is. */
+  /** The new state, or undefined if the call does not change the register. */
   readonly sets: State | undefined;
 }
 
-/** An answered call has one way to happen. One whose outcome is unknown has all those that change anything. */
+/** A completed call has one possible execution. An indeterminate call has one for each branch that writes. */
 export interface RegisterCall {
   readonly operation: Operation;
   readonly ways: readonly Way[];
-  /** It may have happened at any time since its start, or never. */
+  /** True for an indeterminate call, which may take effect at any time after its invocation, or never. */
   readonly isOptional: boolean;
 }
 
 export interface Register {
   readonly key: string;
-  /** In the order of their starts. */
+  /** Sorted by invocation time. */
   readonly calls: readonly RegisterCall[];
-  /** By state. */
+  /** The value of each state, indexed by `State`. */
   readonly values: readonly (string | undefined)[];
 }
 
@@ -47,7 +49,7 @@ const impossible: Guard = { of: absent, there: false, elsewhere: false };
 const isAbsent: Guard = { of: absent, there: true, elsewhere: false };
 const isPresent: Guard = { of: absent, there: false, elsewhere: true };
 
-/** All keys that begin with `r` and are named by themselves, not only by a range. */
+/** Returns a register for each key that starts with `r` and that some call names individually. */
 export function registersIn(history: readonly Operation[]): readonly Register[] {
   const tellers = new Map<string, Teller>();
   const happened = history.filter((operation) => operation.outcome.kind !== 'failed');
@@ -66,7 +68,7 @@ export function truth({ of, there, elsewhere }: Guard, state: State): boolean | 
   return state === of ? there : elsewhere;
 }
 
-/** An answer that its call cannot get tells nothing. */
+/** Returns whether the operation has a response of the right shape. Other responses are treated as indeterminate. */
 function isTold(operation: Operation): operation is Answered {
   return isAnswered(operation) && isFitting(operation.call, operation.outcome.answer);
 }
@@ -85,7 +87,7 @@ function namesIn(call: Operation['call']): readonly string[] {
   return intervalsIn(call).flatMap((named) => (named.key.startsWith(prefix) && isOne(named) ? [named.key] : []));
 }
 
-/** Ranges over several keys are no business of a register; deletions of them are. */
+/** Returns the registers that an operation affects. Multi-key reads are ignored, but multi-key deletes count. */
 function touchedBy({ call, outcome }: Operation, registers: ReadonlyMap<string, unknown>): ReadonlySet<string> {
   if (outcome.kind === 'ok' && outcome.answer.kind === 'leaseEnd') return new Set(outcome.answer.keys);
   const touched = new Set(namesIn(call));
@@ -114,7 +116,7 @@ function collectRevisions(tellers: ReadonlyMap<string, Teller>, operation: Opera
   }
 }
 
-/** Which value was written at which revision, as far as all answers agree. */
+/** Maps revisions to the values written at them, where all responses agree. */
 class Revisions {
   readonly #values = new Map<number, Set<string>>();
   readonly #revisions = new Map<string, Set<number>>();
@@ -137,7 +139,7 @@ function addTo<Key, Item>(map: Map<Key, Set<Item>>, key: Key, item: Item): void 
   else items.add(item);
 }
 
-/** Tells one key's story. All that is known of revisions must be there before the first call is added. */
+/** Builds the register history of one key. `revisions` must be complete before the first call is added. */
 class Teller {
   readonly revisions = new Revisions();
   readonly #key: string;
@@ -161,7 +163,7 @@ class Teller {
     if (ways.some(says)) this.#calls.push({ operation, ways, isOptional });
   }
 
-  /** The one that the answer tells. */
+  /** Returns the execution that the operation's response implies. */
   #wayOf(operation: Answered): Way {
     const { call, outcome } = operation;
     const { shows, sets } = this.#effectOf(stepsOf(operation));
@@ -170,7 +172,7 @@ class Teller {
     return { all: [...all, ...shows], notAll, sets };
   }
 
-  /** All that the call allows. */
+  /** Returns every execution that the call allows, regardless of its response. */
   #waysOf(call: Operation['call']): readonly Way[] {
     if (call.kind === 'compact' || call.kind === 'leaseEnd') return [];
     if (call.kind !== 'txn') return [{ all: [], notAll: [], sets: this.#effectOf([[call]]).sets }];
@@ -180,7 +182,9 @@ class Teller {
     });
   }
 
-  /** Whether guards on other keys hold is not known here. */
+  /**
+   * Converts comparisons into guards. Comparisons on other keys are ignored, because their results are unknown here.
+   */
   #condition(compares: readonly Compare[], succeeded: boolean): Pick<Way, 'all' | 'notAll'> {
     const guards = compares.filter(({ key }) => key === this.#key).map((compare) => this.#guard(compare));
     if (succeeded) return { all: guards, notAll: [] };
@@ -192,7 +196,7 @@ class Teller {
     if (target === 'value') return { of: this.#stateOf(operand), there: true, elsewhere: false };
     const written = target === 'mod' && is === 'equal' ? this.revisions.valueAt(operand) : undefined;
     if (written !== undefined) return { of: this.#stateOf(written), there: true, elsewhere: false };
-    // The numbers of a key that is there are at least 1, and without revisions no more is known of them.
+    // The register model knows only that an existing key's version and revisions are at least 1.
     if (is === 'equal') return { of: absent, there: operand === 0, elsewhere: operand < 1 ? false : undefined };
     if (is === 'greater') return { of: absent, there: operand < 0, elsewhere: operand < 1 ? true : undefined };
     return { of: absent, there: operand > 0, elsewhere: operand <= 1 ? false : undefined };
@@ -204,7 +208,7 @@ class Teller {
     for (const [op, answer] of steps) {
       if (!covers(op, this.#key)) continue;
       const seen = answer && this.#seenBy(op, answer);
-      // What the call itself wrote before must be what it sees.
+      // A read that follows a write in the same transaction must see that write.
       if (seen !== undefined && sets === undefined) shows.push(seen);
       else if (seen !== undefined && truth(seen, sets ?? absent) === false) shows.push(impossible);
       if (op.kind === 'put') sets = this.#stateOf(op.value);

@@ -1,17 +1,17 @@
 /**
- * Looks for an order of a register's calls that explains every answer: Wing and Gong's search over the list of starts
- * and ends, with Lowe's memory of what was tried (the calls that were taken, and the state they led to).
+ * Searches for a linearization of a register's calls. This is Wing and Gong's search over the list of invocations and
+ * responses, with Lowe's memoization of configurations (the linearized calls and the resulting state).
  *
  * starts and ends:   a[   b[   a]   c[   b]   c]
- * may come first:    a and b, whose starts stand before the first end; when a is taken, its start and end go, and the
- *                    first end is that of b: now b and c may come next.
+ * may come first:    a and b, which start before the first end. Linearizing a removes its start and end, so the first
+ *                    end is now that of b, and b or c may come next.
  *
- * More rules spare most of the search, none of which loses an order:
- * - A call that changes nothing is taken as soon as it can be: whatever comes after it could come after it anyway.
- * - A state that is still to be seen is not left when no call remains that could bring it back.
- * - An optional call is not taken right before one that overwrites what it did and could do so without it.
- * - Of optional calls that do the same, the first is taken first.
- * - What was tried in vain is not tried with fewer optional calls left.
+ * These rules prune most of the search without losing a linearization ("optional" means indeterminate):
+ * - A read-only call is linearized as early as possible, because that cannot rule out any later call.
+ * - A state that a pending call must observe is not left if no remaining call can restore it.
+ * - An optional call is not placed directly before a call that overwrites it and does not depend on it.
+ * - Equivalent optional calls are linearized in invocation order.
+ * - A failed configuration is not retried with fewer optional calls left.
  */
 import { Configurations } from './linearizable-configurations.js';
 import { absent, type Guard, type RegisterCall, type State, truth, type Way } from './linearizable-register.js';
@@ -23,30 +23,30 @@ const none = -1;
 export class Search {
   readonly #calls: readonly RegisterCall[];
   /**
-   * The list of starts and ends, both ways round: 0 is its head, then come the starts of all calls and then their ends.
-   * Optional calls have no end.
+   * A doubly linked list of events in time order. Entry 0 is the head, followed by the entries for all invocations and
+   * then those for all responses. Optional calls have no response.
    */
   readonly #next: Int32Array;
   readonly #previous: Int32Array;
-  /** The call of the same client that was answered just before: the clock may not tell them apart. */
+  /** For each call, the same client's previous completed call, because timestamps alone may not order the two. */
   readonly #before: Int32Array;
-  /** Of an optional call, the last one before it that could do the same in its stead. */
+  /** For each optional call, the latest earlier optional call with an equivalent effect. */
   readonly #twin: Int32Array;
-  /** One bit for each call that was taken; after the answered ones, the last word is the state. */
+  /** A bitset of the linearized completed calls. Its last word holds the register's state. */
   readonly #answered: Int32Array;
   readonly #optional: Int32Array;
   readonly #tried = new Configurations();
-  /** By state: calls that wait to see it, and calls that could bring it about. */
+  /** For each state, the number of remaining calls that must observe it (`#viewers`) or can produce it (`#makers`). */
   readonly #viewers: Int32Array;
   readonly #makers: Int32Array;
   readonly #order: number[] = [];
-  /** The states in which the calls of the order were taken. */
+  /** The state before each call in `#order`. */
   readonly #states: State[] = [];
   #state: State = absent;
   #answersLeft = 0;
   #stepsLeft: number;
 
-  /** The calls in the order of their starts; `states` is their number. */
+  /** `calls` must be sorted by invocation time. `states` is the number of distinct register states. */
   constructor(calls: readonly RegisterCall[], states: number, stepsMax: number) {
     this.#calls = calls;
     this.#next = new Int32Array(1 + 2 * calls.length);
@@ -67,7 +67,7 @@ export class Search {
     return this.#stepsLeft > 0 ? 'impossible' : 'undecided';
   }
 
-  /** What the register held after the last call that was answered; for `possible` only. */
+  /** The register's state at the end of the linearization. Valid only after `run` has returned `possible`. */
   get state(): State {
     return this.#state;
   }
@@ -100,7 +100,7 @@ export class Search {
     this.#answersLeft = ends.length;
   }
 
-  /** Of one client's calls: of two that started at the same time, nobody knows which was first. */
+  /** Orders two calls of one client. Calls with the same invocation time are treated as concurrent. */
   #isBefore(earlier: number, later: number): boolean {
     return this.#endMs(earlier) <= this.#startMs(later) && this.#startMs(earlier) < this.#startMs(later);
   }
@@ -120,14 +120,14 @@ export class Search {
     this.#answered[this.#answered.length - 1] = this.#state;
     if (this.#stepsLeft > 0 && this.#tried.add(this.#answered, this.#optional)) {
       this.#stepsLeft -= 1;
-      // What needs fewer optional calls comes first: it spares the tries with more.
+      // Try completed calls first: a failure with few optional calls prunes the configurations that use more.
       if (this.#tryChanges(false) || this.#tryChanges(true)) return true;
     }
     while (this.#order.length > taken) this.#giveBack();
     return false;
   }
 
-  /** Whoever comes late in the list does not let anybody before it pass. */
+  /** Linearizes all eligible read-only calls. One pass suffices, because a later call never unblocks an earlier one. */
   #takeViewers(): void {
     for (let entry = this.#at(0); this.#isStart(entry); entry = this.#at(entry)) {
       const call = entry - 1;
@@ -180,13 +180,13 @@ export class Search {
     return last !== undefined && this.#isOptional(last) && isOpen(way, this.#states.at(-1) ?? absent);
   }
 
-  /** Whether somebody still has to see the state that was left for good. */
+  /** Returns whether a remaining call must observe the state `left`, which no remaining call can restore. */
   #isMissed(left: State): boolean {
     return left !== this.#state && (this.#viewers[left] ?? 0) > 0 && this.#makers[left] === 0;
   }
 
   #take(call: number, sets: State): void {
-    // The end first: a walk over the list goes on from the start, which must not lead to an end that is gone.
+    // Unlink the response first: callers continue from the invocation's entry, which must not point to a removed one.
     if (!this.#isOptional(call)) {
       this.#unlink(1 + this.#calls.length + call);
       this.#answersLeft -= 1;
@@ -224,7 +224,7 @@ export class Search {
     this.#previous[next] = previous;
   }
 
-  /** Entries come back in the reverse order of their going: each still knows its neighbours. */
+  /** Restores an entry. Entries return in reverse order of removal, so their own links are still valid. */
   #relink(entry: number): void {
     this.#next[this.#previous[entry] ?? 0] = entry;
     this.#previous[this.#next[entry] ?? 0] = entry;
@@ -238,7 +238,7 @@ export class Search {
   }
 }
 
-/** The one state in which the way is open, if there is only one and that can be told at a glance. */
+/** Returns the only state in which this execution is possible, if a single guard determines it. */
 export function seenBy(way: Way | undefined): State | undefined {
   return way?.all.find(isOnlyThere)?.of;
 }
@@ -258,7 +258,7 @@ function has(taken: Int32Array, call: number): boolean {
   return ((taken[call >>> 5] ?? 0) & (1 << (call & 31))) !== 0;
 }
 
-/** Optional calls do the same if they lead to states that nobody tells apart. */
+/** Computes `Search.#twin`. Optional calls are equivalent if they differ only in written values that no guard tests. */
 function twinsAmong(calls: readonly RegisterCall[]): Int32Array {
   const guards = calls.flatMap(({ ways }) => ways.flatMap(({ all, notAll }) => [...all, ...notAll]));
   const told = new Set(guards.map((guard) => guard.of));

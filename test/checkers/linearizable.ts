@@ -1,20 +1,22 @@
 /**
- * Whether the calls on each register can be put into one order that explains every answer and agrees with the clock. It
- * looks at values alone, never at the order that revisions claim: so a member that lies about revisions does not
- * deceive it. Serializable reads and reads of old revisions are left out.
+ * Checks each register for linearizability. It uses only values and real time, never the order of revisions, so a
+ * member that reports wrong revisions cannot mislead it. Serializable reads and reads at old revisions are ignored.
  */
 import { describeOperation } from './describe.js';
 import { type Register, type RegisterCall, registersIn, type State } from './linearizable-register.js';
 import { Search, seenBy, type Verdict } from './linearizable-search.js';
 import type { Operation } from './operation.js';
 
-/** The number of orders grows fast: a register retires after so many calls. */
+/** Workloads must switch to a new register after this many calls, because the search is exponential. */
 export const REGISTER_OPERATIONS_MAX = 200;
 
-/** Different sets of calls that were tried as the beginning of the order, for one register. */
+/** The maximum number of configurations that the search explores for one register. */
 const stepsMax = 100_000;
 
-/** One sentence for each register that is not linearizable or could not be decided; throws when there are too many calls. */
+/**
+ * Returns one message for each register that is not linearizable or for which the search gave up.
+ * @throws If a register has more than `REGISTER_OPERATIONS_MAX` calls.
+ */
 export function checkLinearizability(history: readonly Operation[]): readonly string[] {
   return registersIn(history).flatMap((register) => {
     const { key, calls, values } = register;
@@ -31,7 +33,7 @@ export function checkLinearizability(history: readonly Operation[]): readonly st
   });
 }
 
-/** Names the first answer that has no place, and what could have been there instead. */
+/** Describes the first response that cannot be linearized, and a state that the register could have had instead. */
 function complaint({ key, calls, values }: Register): string {
   const answered = calls.filter(({ isOptional }) => !isOptional);
   const byEnd = answered.toSorted((a, b) => a.operation.endMs - b.operation.endMs);
@@ -56,7 +58,7 @@ function complaint({ key, calls, values }: Register): string {
   );
 }
 
-/** What was answered later may have happened or not. */
+/** Keeps the responses of the calls in `first`, makes all other writes optional, and drops all other reads. */
 function onlyFirst(first: readonly RegisterCall[], calls: readonly RegisterCall[]): readonly RegisterCall[] {
   const answered = new Set(first);
   return calls.flatMap((call) => {

@@ -1,9 +1,9 @@
 /**
- * Lock-delays in true time, without any model of grants: what was lost with a lock-delay is granted to nobody beside whom its
- * holder could not stand before the delay has passed, by the fastest clock; and no delay lasts for ever. Who waits only behind those that
- * are gone is granted when their leases have ended, which lease-lateness.ts bounds, and their lock-delays, which are bounded here
- * by the same proof: a leader whose later proposals are applied has told the time when it was due. It tells it twice after a
- * loss, so that the delay begins, and again when that is over by its own clock.
+ * Checks lock-delays in real time, without the grant model. Safety: after a grant is lost, no conflicting grant is made
+ * until its lock-delay has passed on the fastest clock. Liveness: every lock-delay ends, by the argument of
+ * lease-lateness.ts: a leader whose later proposals are applied must have proposed the cluster time when it was due.
+ * Two cluster time entries after the loss start the delay, and another ends it once it has elapsed on the leader's
+ * clock. Together with the bound on lease expiry, this bounds the wait behind dead holders.
  */
 import type { GrantEntry } from '../../server/state/model/grant-entry.js';
 import { type OfficeProof, SLACK_MS } from './lease-lateness.js';
@@ -16,21 +16,21 @@ export interface LockDelayComplaint {
 
 interface Loss extends Pick<GrantEntry, 'attempt' | 'names' | 'mode' | 'lockDelayMs'> {
   readonly lost: LogMoment;
-  /** When the cluster's time was told after it. */
+  /** The cluster time entries since the loss. */
   readonly told: LogMoment[];
   isOver: boolean;
 }
 
-/** Of the fastest clock, and what rounded times may be off. */
+/** The rate of the fastest simulated clock, relative to real time. */
 const RATE_MAX = 1.1;
 const ROUNDING_MS = 5;
 
 export class LockDelays {
-  /** By place. */
+  /** Keyed by queue position. */
   readonly #losses = new Map<number, Loss>();
   readonly #tokens = new Map<number, number>();
 
-  /** An entry has left these, each once, in any order. */
+  /** Checks the grants that exist after a log entry. `entries` lists each grant once, in any order. */
   changed({ term, index, atMs }: LogMoment, entries: readonly GrantEntry[]): readonly LockDelayComplaint[] {
     const known = [...this.#losses.values()];
     const complaints = entries.flatMap((entry) => {
@@ -55,14 +55,14 @@ export class LockDelays {
     return complaints;
   }
 
-  /** An entry has told the time. */
+  /** Records a committed cluster time entry. */
   told({ term, index, atMs }: LogMoment): void {
     for (const { told, isOver, lost } of this.#losses.values()) {
       if (!isOver && lost.index < index) told.push({ term, index, atMs });
     }
   }
 
-  /** What a leader has proved by an entry. */
+  /** Returns the lock-delays that are overdue, given the leader's proven progress. */
   proven(proof: OfficeProof): readonly LockDelayComplaint[] {
     const complaints = [...this.#losses.values()].flatMap((loss) =>
       loss.isOver ? [] : (complaintAboutDelay(loss, proof) ?? []),
@@ -73,7 +73,7 @@ export class LockDelays {
 
 function complaintAboutGrant(atMs: number, granted: GrantEntry, loss: Loss): LockDelayComplaint | undefined {
   const isApart = granted.names.every((name) => !loss.names.includes(name));
-  // Those that share it may stand beside who was lost, too.
+  // A shared grant does not conflict with a lost shared grant.
   if (isApart || (granted.mode === 'shared' && loss.mode === 'shared')) return undefined;
   const passedMs = atMs - loss.lost.atMs;
   if (passedMs >= loss.lockDelayMs / RATE_MAX - ROUNDING_MS) return undefined;
@@ -92,7 +92,7 @@ function complaintAboutDelay({ attempt, lockDelayMs, lost, told }: Loss, proof: 
   return `the lock-delay of ${lockDelayMs} ms of ${attempt} ${what} ${Math.round(provenMs - dueMs)} ms ago`;
 }
 
-/** Since when the leader knows of it. */
+/** Returns the time since which the current leader has known of the entry. */
 function knownSinceMs({ term, index }: LogMoment, proof: OfficeProof): number | undefined {
   return term === proof.term && index >= proof.firstIndex ? proof.appliedMs(index) : proof.sinceMs;
 }

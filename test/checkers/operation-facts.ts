@@ -1,7 +1,7 @@
-/** What an answered operation says about itself, and what it was shown. */
+/** Helpers that extract the reads and writes of a completed operation. */
 import type { Answer, Operation, OpAnswer, Put, Range, RangeAnswer, TxnOp } from './operation.js';
 
-/** An operation that was answered. */
+/** An operation with a successful response. */
 export interface Answered extends Operation {
   readonly outcome: Extract<Operation['outcome'], { kind: 'ok' }>;
 }
@@ -10,7 +10,7 @@ export function isAnswered(operation: Operation): operation is Answered {
   return operation.outcome.kind === 'ok';
 }
 
-/** Whether the answer is one that such a call can get at all. */
+/** Returns whether the response has the right shape for the call. */
 export function isFitting(call: Operation['call'], answer: Answer): boolean {
   if (call.kind !== answer.kind) return false;
   if (call.kind !== 'txn' || answer.kind !== 'txn') return true;
@@ -18,10 +18,7 @@ export function isFitting(call: Operation['call'], answer: Answer): boolean {
   return ops.length === answer.results.length && ops.every((op, index) => op.kind === answer.results[index]?.kind);
 }
 
-/**
- * The operations that were carried out, those of a transaction one by one, each with its answer. The end of a lease is a
- * deletion of each of its keys.
- */
+/** Returns the executed single operations of a call, each with its result. A lease end yields one delete per key. */
 export function stepsOf({ call, outcome }: Answered): readonly (readonly [TxnOp, OpAnswer])[] {
   const { answer } = outcome;
   if (answer.kind === 'leaseEnd') return answer.keys.map((key) => [{ kind: 'deleteRange', key }, DELETED]);
@@ -36,7 +33,7 @@ export function stepsOf({ call, outcome }: Answered): readonly (readonly [TxnOp,
 
 const DELETED: OpAnswer = { kind: 'deleteRange', deleted: 1 };
 
-/** Whether it wrote, by its own answer: then its revision is its own. */
+/** Returns whether the response shows a write, in which case the operation created the revision in its header. */
 export function hasWritten(operation: Answered): boolean {
   return stepsOf(operation).some(
     ([, answer]) => answer.kind === 'put' || (answer.kind === 'deleteRange' && answer.deleted > 0),
@@ -44,21 +41,21 @@ export function hasWritten(operation: Answered): boolean {
 }
 
 /**
- * Whether it may show the past: the others must see all that was answered before they began. A transaction without
- * any operation is answered by the member alone.
+ * Returns whether the call may return stale data. That includes a transaction with two empty branches, which the member
+ * evaluates locally.
  */
 export function isSerializable({ call }: Operation): boolean {
   if (call.kind === 'txn') return call.success.length === 0 && call.failure.length === 0;
   return call.kind === 'range' && call.read === 'serializable';
 }
 
-/** A range that was answered. */
+/** A range read and its result. */
 export interface Look {
   readonly query: Range;
   readonly answer: RangeAnswer;
-  /** Whose state it shows. */
+  /** The revision whose state the result shows. */
   readonly revision: number;
-  /** It may also show what its own transaction had written before, one revision later. */
+  /** True if the result may also include earlier writes of the same transaction, which have the next revision. */
   readonly showsOwn: boolean;
 }
 

@@ -1,21 +1,23 @@
 /**
- * What a client asked and what it saw, as plain data (JSON), from the simulator as from real processes. Every checker
- * reads this and nothing else.
+ * The history format for key-value calls: invocations and their outcomes, as JSON data. The simulator and the tests
+ * with real processes both record it.
  */
 
 export interface Operation {
   /** Calls of one client do not overlap. */
   readonly client: number;
-  /** The member that was asked. */
+  /** The member that received the request. */
   readonly member: string;
   readonly call: Call | LeaseEnd;
   readonly outcome: Outcome;
-  /** True time, in milliseconds. A call that happened did so after `startMs`; if answered, before `endMs`. */
+  /**
+   * The invocation time, in ms of real time. A call takes effect after `startMs` and, if it succeeded, before `endMs`.
+   */
   readonly startMs: number;
   readonly endMs: number;
 }
 
-/** Values that are written are unique in a history: no two puts, of whatever call, write the same one. */
+/** A client request. Every written value must be unique within a history. */
 export type Call =
   | Put
   | (Range & { readonly read: 'linearizable' | 'serializable' })
@@ -27,27 +29,27 @@ export interface Put {
   readonly kind: 'put';
   readonly key: string;
   readonly value: string;
-  /** The lease that the key hangs on from now on, by its decimal number; absent: none. */
+  /** The decimal ID of the lease to attach the key to, if any. */
   readonly lease?: string;
 }
 
 /**
- * No call of any client: the store has ended a lease, because it ran out or because somebody revoked it, and with it all
- * keys that hung on it. Only ends that took keys with them stand in a history.
+ * The expiry or revocation of a lease, which deletes its attached keys. It comes from the log, not from a client. A
+ * history contains only lease ends that deleted keys.
  */
 export interface LeaseEnd {
   readonly kind: 'leaseEnd';
   readonly lease: string;
 }
 
-/** Of one key, or of key <= k < rangeEnd. */
+/** Reads one key, or all keys k with key <= k < rangeEnd. */
 export interface Range {
   readonly kind: 'range';
   readonly key: string;
   readonly rangeEnd?: string;
-  /** 0: the current one. */
+  /** The revision to read at, or 0 for the current revision. */
   readonly revision: number;
-  /** 0: no limit. */
+  /** The maximum number of keys, or 0 for no limit. */
   readonly limit: number;
 }
 
@@ -64,7 +66,7 @@ export interface Txn {
   readonly failure: readonly TxnOp[];
 }
 
-/** A key that is not there has version, create and mod revision 0 and fails every comparison of its value. */
+/** A transaction's comparison. A missing key has version and revisions 0, and fails every value comparison. */
 export type Compare =
   | {
       readonly key: string;
@@ -77,11 +79,11 @@ export type Compare =
 export type TxnOp = Put | Range | DeleteRange;
 
 export type Outcome =
-  /** `revision` is the one in the answer's header. */
+  /** `revision` comes from the response header. */
   | { readonly kind: 'ok'; readonly revision: number; readonly answer: Answer }
-  /** It surely did not and never will happen. Of a `compact`, COMPACTED and FUTURE_REVISION are answers of the store. */
+  /** The call definitely did not and will not take effect. The codes COMPACTED and FUTURE_REVISION are checked too. */
   | { readonly kind: 'failed'; readonly code: string }
-  /** It may have happened, or may still happen. */
+  /** Indeterminate: the call may have taken effect, or may still do so. */
   | { readonly kind: 'unknown'; readonly code: string };
 
 export type Answer =
@@ -108,6 +110,6 @@ export interface KeyValue {
   readonly createRevision: number;
   readonly modRevision: number;
   readonly version: number;
-  /** Absent: none. */
+  /** The decimal ID of the key's lease, if it has one. */
   readonly lease?: string;
 }

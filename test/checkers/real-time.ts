@@ -1,6 +1,6 @@
 /**
- * Revisions against the clock. What had been answered before a call began stands before it in the order; calls that
- * touch in time may stand either way. A call with an unknown outcome may take effect at any time after its start.
+ * Checks that revisions respect real-time order: a call that completed before another was invoked is ordered before it.
+ * Overlapping calls may be ordered either way. An indeterminate call may take effect at any time after its invocation.
  */
 import { describeOperation } from './describe.js';
 import { firstIndex } from './kv-spec.js';
@@ -8,8 +8,8 @@ import type { Operation } from './operation.js';
 import { isAnswered, isSerializable } from './operation-facts.js';
 
 /**
- * An operation and its revision: of a write its own, of anything else the one whose state it saw, of one that was
- * refused as compacted the least that it can have seen.
+ * An operation and its position in the revision order: the revision that a write created, the revision that a read saw,
+ * or the lowest store revision that a COMPACTED error implies.
  */
 export interface Placed {
   readonly operation: Operation;
@@ -18,7 +18,7 @@ export interface Placed {
 }
 
 export class Floors {
-  /** By their end, each with the highest revision so far. */
+  /** The completed operations by response time, each with the highest revision returned up to then. */
   readonly #ends: { readonly endMs: number; readonly highest: Placed }[] = [];
 
   constructor(placed: readonly Placed[]) {
@@ -31,13 +31,13 @@ export class Floors {
     }
   }
 
-  /** The answer with the highest revision of all that were there before `ms`. */
+  /** Returns the operation with the highest revision among those that completed before `ms`. */
   before(ms: number): Placed | undefined {
     return this.#ends[firstIndex(this.#ends.length, (index) => (this.#ends[index]?.endMs ?? 0) >= ms) - 1]?.highest;
   }
 }
 
-/** Every write comes after all that was seen before it began; every linearizable read sees at least that. */
+/** Checks that a write exceeds, and a linearizable read reaches, every revision returned before its invocation. */
 export function checkRealTime(placed: readonly Placed[], floors: Floors): readonly string[] {
   return [
     ...placed.flatMap((later) => complaint(floors.before(later.operation.startMs), later)),
@@ -45,7 +45,7 @@ export function checkRealTime(placed: readonly Placed[], floors: Floors): readon
   ];
 }
 
-/** Calls of one client follow each other even when the clock did not move in between. */
+/** Checks process order: a client's calls are ordered even if their timestamps are equal. */
 function ofOneClient(placed: readonly Placed[], floors: Floors): readonly string[] {
   const found: string[] = [];
   const last = new Map<number, { readonly operation: Operation; readonly highest: Placed }>();

@@ -1,18 +1,18 @@
 /**
- * Histories of registers, drawn. One line is one client, one column one millisecond; a call lasts from `[` to `]`, or to
- * `?` when its outcome is unknown and to `X` when it failed.
+ * A timeline notation for register histories. A line is a client and a column is 1 ms. A call lasts from `[` to `]`, or to
+ * `?` if its outcome is indeterminate, or to `X` if it failed.
  *
  *     [put a]  [put b     ]       client 1 writes a, then b
  *                 [get a]         client 2 reads a while b is being written
  *
  *     put a                       writes a to r1, the key unless another is named: `r2 put a`
- *     get a     get -             reads a, reads that nothing is there
- *     peek a    past a            the same, serializable, and of an old revision
- *     del 1     r0..r9 del 3      deletes so many
- *     put a; k1 get -             a transaction without guards
- *     if a put b                  if the value is a: it was
- *     if a put b ! get c          it was not: the other branch read c
- *     if - & k1 @5 put b          if there is nothing, and the mod revision of k1 is 5
+ *     get a     get -             reads a; reads that the key is missing
+ *     peek a    past a            a serializable read; a read at an old revision
+ *     del 1     r0..r9 del 3      a delete and the number of deleted keys
+ *     put a; k1 get -             a transaction without comparisons
+ *     if a put b                  a compare-and-swap that succeeded
+ *     if a put b ! get c          the comparison failed, and the failure branch read c
+ *     if - & k1 @5 put b          if r1 is missing and the mod revision of k1 is 5
  *     if version>0 put b          mod, create, version; =, >, <
  *     put a @7  get a @7          revision 7 in the header of a put, or as the mod revision of what was read; else 1
  */
@@ -25,7 +25,7 @@ const drawnCall = /\[([^\]?X]*)([\]?X])/g;
 export function story(text: string): readonly Operation[] {
   const lines = text.split('\n').filter((line) => line.trim() !== '');
   return lines.flatMap((line, place) => {
-    if (line.replaceAll(drawnCall, '').trim() !== '') throw new Error(`this is no line of a story: ${line}`);
+    if (line.replaceAll(drawnCall, '').trim() !== '') throw new Error(`invalid line in a register history: ${line}`);
     const calls = [...line.matchAll(drawnCall)];
     return calls.map(({ 0: drawn, 1: said = '', 2: end = '', index }): Operation => {
       const { call, answer, revision } = read(said.trim());
@@ -57,7 +57,7 @@ function read(said: string): Told {
   const [, guards, rest = ''] = /^(?:if (.+?) (?=(?:[kr]\d\S* )?(?:put|get|del)\b))?(.*)$/.exec(said) ?? [];
   const [success, failure] = rest.split('!').map(readSteps);
   const [only, ...others] = success ?? [];
-  if (only === undefined) throw new Error(`this is no call of a story: ${said}`);
+  if (only === undefined) throw new Error(`invalid call in a register history: ${said}`);
   if (guards === undefined && others.length === 0) return readOne(only);
   const taken = failure ?? success ?? [];
   const call: Call = {
@@ -102,13 +102,13 @@ function readStep(said: string): Step {
       return { ...told, op, answer: { kind: 'range', kvs, more: false, count: kvs.length } };
     }
     default:
-      throw new Error(`this is no step of a story: ${said}`);
+      throw new Error(`invalid operation in a register history: ${said}`);
   }
 }
 
 function readGuard(said: string): Compare {
   const match = /^(?:([kr]\d+) )?(?:([a-z])|(-)|@(\d+)|(mod|create|version)([=<>])(\d+))$/.exec(said);
-  if (match === null) throw new Error(`this is no guard of a story: ${said}`);
+  if (match === null) throw new Error(`invalid comparison in a register history: ${said}`);
   const [, key = usualKey, value, nothing, at, target, sign, operand] = match;
   if (value !== undefined) return { key, target: 'value', is: 'equal', operand: value };
   if (nothing !== undefined) return { key, target: 'mod', is: 'equal', operand: 0 };

@@ -1,7 +1,7 @@
 /**
- * Replays the claimed order through the specification. Where a revision was made by an unknown call, the calls that may
- * have made it are tried one after the other: a contradiction later on takes the last guess back. Bounded: a history
- * that is not decided within the limit counts as a violation, and says so.
+ * Replays a history in revision order against `KvSpec`. For a revision with no known writer, it guesses an
+ * indeterminate call and backtracks on a later contradiction. The search is bounded, and reports an undecided history
+ * as a violation.
  */
 import { seededRandom } from '../../server/lib/random.js';
 import { describeOperation } from './describe.js';
@@ -13,17 +13,17 @@ import { type Answered, isAnswered } from './operation-facts.js';
 import { isLookBack, type Slot } from './slots.js';
 
 /**
- * A contradiction is fought in rounds. Each gives up twice as many of the last guesses as the one before, considers
- * twice as many calls for each, and has this many slots to replay: most mistakes are recent and lie among the likeliest
- * calls, and searching all others first would cost ages.
+ * The number of revisions that one round of backtracking may replay. Each round discards twice as many recent guesses
+ * as the previous one and considers twice as many candidates per gap. Most wrong guesses are recent and the right call
+ * is among the likeliest, so this is far faster than an exhaustive search.
  */
 const roundSlotsMax = 10_000;
 const roundsMax = 12;
 const givenUpFirst = 4;
 const consideredFirst = 3;
-/** Of all rounds. */
+/** The number of revisions that all rounds together may replay. */
 const replayedSlotsMax = 1_000_000;
-/** How often a later round prefers a less likely call. */
+/** After the first round, the chance in percent that a candidate is moved to the end of the list. */
 const shuffledPercent = 20;
 const violationsMax = 50;
 
@@ -31,11 +31,11 @@ interface Guess {
   readonly index: number;
   readonly compacted: number;
   filler: Filler;
-  /** Not tried yet. */
+  /** The candidates that have not been tried yet. */
   readonly rest: Filler[];
 }
 
-/** How far the best guesses led. */
+/** The furthest contradiction that any guesses reached, and those guesses. */
 interface DeadEnd {
   readonly index: number;
   readonly complaints: readonly string[];
@@ -51,22 +51,22 @@ class Replay {
   readonly #fillers: GapFillers;
   readonly #firstRevision: number;
   readonly #violations: string[] = [];
-  /** Slots that nothing more is said about. */
+  /** The indexes of slots whose violations have already been reported. */
   readonly #told = new Set<number>();
   #spec: KvSpec;
   #used = new Set<Operation>();
-  /** Guesses that are not taken back any more, by index. */
+  /** Guesses that are final, by slot index. */
   #settled: ReadonlyMap<number, Filler> = new Map();
-  /** Oldest first. */
+  /** The guesses that backtracking can still change, oldest first. */
   #guesses: Guess[] = [];
   #deadEnd: DeadEnd | undefined;
-  /** The index that any guesses have led to. */
+  /** The highest slot index that any guesses have reached. */
   #furthest = 0;
-  /** What may still be replayed in this round. */
+  /** The number of slots that this round may still replay. */
   #left = roundSlotsMax;
   #round = 0;
   #replayed = 0;
-  /** Some calls were not considered: that no guess helped proves nothing. */
+  /** True if some candidates were skipped, so that running out of guesses does not prove a violation. */
   #isNarrow = false;
   readonly #random = seededRandom(1);
 
@@ -90,7 +90,7 @@ class Replay {
     return this.#violations;
   }
 
-  /** Whether the round may go on. New ground needs no round. */
+  /** Counts a step and returns whether the round may continue. Reaching a new slot resets the rounds. */
   #count(index: number): boolean {
     if (index > this.#furthest) {
       this.#furthest = index;
@@ -114,7 +114,7 @@ class Replay {
     return this.#takeBack() ?? (this.#isNarrow ? this.#giveUp() : this.#startOver(this.#deadEnd));
   }
 
-  /** The index of the last guess that could be changed. */
+  /** Backtracks to the latest guess with an untried candidate, and returns its slot index. */
   #takeBack(): number | undefined {
     for (let guess = this.#guesses.at(-1); guess !== undefined; guess = this.#guesses.at(-1)) {
       this.#used.delete(guess.filler.operation);
@@ -129,7 +129,7 @@ class Replay {
     return undefined;
   }
 
-  /** Begins the next round. Returns where to go on. */
+  /** Starts the next round and returns the slot index at which to continue. */
   #giveUp(): number {
     this.#round += 1;
     const kept = this.#guesses.length - givenUpFirst * 2 ** this.#round;
@@ -145,7 +145,7 @@ class Replay {
     return index;
   }
 
-  /** No guess helped: the contradiction stands, and the history is read on with the guesses that led to it. */
+  /** Reports a contradiction that no guess resolves, and replays from the start with the guesses that reached it. */
   #startOver({ index, complaints, guesses }: DeadEnd): number {
     this.#tell(index, complaints);
     this.#deadEnd = undefined;
@@ -180,7 +180,7 @@ class Replay {
     return new Map([...this.#settled, ...this.#guesses.map(({ index, filler }) => [index, filler] as const)]);
   }
 
-  /** What contradicts the order at one revision. */
+  /** Replays one revision and returns its violations. */
   #play(index: number): readonly string[] {
     const slot = this.#slots[index];
     if (slot === undefined) return [];

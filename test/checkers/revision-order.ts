@@ -1,8 +1,8 @@
 /**
- * The main judge. Every answer carries a revision, so the server itself claims one order of all writes. The claim is
- * put to the test: the order is replayed through the specification, every answer must be the one that the specification
- * gives at that point, and the order must agree with the clock. Calls with an unknown outcome stand where somebody saw
- * their values; revisions that are still missing must have been made by one of the others.
+ * The main key-value checker. Every response carries a revision, so the server itself claims a total order of writes.
+ * The checker replays that order against `KvSpec`, compares every response with the model's, and checks the order
+ * against real time. An indeterminate call is placed at the revision where a read saw its value. The other
+ * indeterminate calls must explain the remaining revisions.
  */
 import { checkCompaction, revisionsRefusedFrom } from './compaction-claims.js';
 import { describeOperation } from './describe.js';
@@ -18,11 +18,11 @@ import { WrittenValues } from './written-values.js';
 
 export interface RevisionOrderContext {
   readonly finalHistory?: FinalHistory | undefined;
-  /** Of the empty store; 1 when absent. */
+  /** The revision of the empty store. Default: 1. */
   readonly firstRevision?: number | undefined;
 }
 
-/** One sentence for each violation; none when all is well. */
+/** Returns one message for each violation, or an empty array if the history is valid. */
 export function checkRevisionOrder(
   history: readonly Operation[],
   { finalHistory, firstRevision = 1 }: RevisionOrderContext = {},
@@ -51,8 +51,8 @@ export function checkRevisionOrder(
 }
 
 /**
- * The revisions that no call is known to have made. Reads of the whole store at each of them and at the one before,
- * added to the history before it is judged, save the judge from guessing; without them it may find too much to guess.
+ * Returns the revisions with no known writer. A caller can read the whole store at each of them and at the preceding
+ * revision, and add those reads to the history. Without such reads, the checker may have to guess too much and give up.
  */
 export function revisionsInDoubt(history: readonly Operation[], firstRevision = 1): readonly number[] {
   const answered = history.filter(isAnswered).filter((operation) => strangeness(operation, firstRevision).length === 0);
@@ -61,7 +61,6 @@ export function revisionsInDoubt(history: readonly Operation[], firstRevision = 
   return slots.filter(({ isGap }) => isGap).map(({ revision }) => revision);
 }
 
-/** A write of which nobody knows whether it happened. */
 function isLost({ call, outcome }: Operation): boolean {
   return outcome.kind === 'unknown' && isWriteCall(call);
 }

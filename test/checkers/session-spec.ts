@@ -1,8 +1,8 @@
 /**
- * What sessions are: the committed log, entry by entry. A write that carries a session's stamp takes effect in its turn and
- * once: one that comes again is told what it was told, and anything else is refused; neither changes anything. A session
- * ends when the cluster's time says that its client was silent for too long, and never comes back. Every outcome is kept for
- * ever and looked for, so nothing here is shared with the state machine whose effects are judged.
+ * A reference model of sessions that checks the state machine entry by entry, and shares no code with it. A write with
+ * a session stamp takes effect exactly once and in sequence order. A duplicate gets the original reply, any other write
+ * is rejected, and neither has an effect. A session expires for good when its client has been idle too long in cluster
+ * time. The model keeps every outcome for as long as the session exists.
  */
 import type { Command, Stamp } from '../../server/state/model/command.js';
 import type { Applied, Outcome } from '../../server/state/model/result.js';
@@ -13,7 +13,7 @@ export interface StampedEntry {
   readonly atMs: number;
   readonly command: Command;
   readonly stamp: Stamp | undefined;
-  /** What the state machine made of it. */
+  /** The state machine's result for the entry. */
   readonly applied: Applied;
 }
 
@@ -35,36 +35,36 @@ interface Kept {
 interface Session {
   readonly id: number;
   readonly ttlMs: number;
-  /** Of every write that took effect. */
+  /** The outcome of every write that took effect, by sequence number. */
   readonly kept: Map<number, Kept>;
   settled: number;
   contactMs: number;
 }
 
-/** The cluster's time moves on by so much in an entry at most, and a session is given so much more than its ttl. */
+/** The most that one entry advances the cluster time. A session's TTL is extended by the same amount. */
 const PERIOD_MS = 10_000;
-/** Replies of a session that its client has not settled. */
+/** The maximum number of replies per session that the client has not yet acknowledged. */
 const WINDOW = 1024;
-/** Of the fastest clock, and what a rounded time may be off. */
+/** The rate of the fastest simulated clock, relative to real time. */
 const RATE_MAX = 1.1;
 const ROUNDING_MS = 5;
-/** What replies become when they cannot be told again: the write has happened all the same. */
+/** The errors that a duplicate gets if its original reply is unavailable. The write itself did take effect. */
 const LOST_REPLIES: ReadonlySet<string> = new Set(['REPLY_TOO_LARGE', 'REPLY_TOO_OLD']);
 
 export class SessionSpec {
   readonly #sessions = new Map<number, Session>();
   #lastId: number;
   #timeMs = 0;
-  /** The least by which the cluster's time was ever behind the true one. */
+  /** The lowest value so far of cluster time minus the fastest clock's time. */
   #leastAheadMs = 0;
   readonly counts = { opened: 0, expired: 0, writes: 0, again: 0, refused: 0, windowsFilled: 0 };
 
-  /** `lastId`: what an older cluster had come to. */
+  /** `lastId` is the last session ID that a previous cluster issued. */
   constructor(lastId = 0) {
     this.#lastId = lastId;
   }
 
-  /** Whether the entry may change anything, as far as sessions decide that; and what is wrong with what it did. */
+  /** Applies the next committed entry. Returns whether the session rules let it take effect, and the violations. */
   take(entry: StampedEntry): { readonly takesEffect: boolean; readonly complaints: readonly SessionComplaint[] } {
     const { command, stamp } = entry;
     if (stamp !== undefined) return this.#takeStamped(entry, stamp);
@@ -103,7 +103,9 @@ export class SessionSpec {
     ];
   }
 
-  /** What was told before was told later than it was said, and what is told now by a period at most. */
+  /**
+   * Checks that cluster time never gains more than one period on the fastest clock. Commit delays explain that much.
+   */
   #ahead(atMs: number): readonly string[] {
     const aheadMs = this.#timeMs - atMs * RATE_MAX;
     if (aheadMs > this.#leastAheadMs + PERIOD_MS + ROUNDING_MS) {
@@ -180,7 +182,7 @@ function describeTurn(turn: Turn): string {
   }
 }
 
-/** The same text for the same content, whoever made it. */
+/** Serializes a value as JSON with sorted keys, so that equal values give equal strings. */
 function plain(value: unknown): string {
   return JSON.stringify(value, (_, part: unknown) => {
     if (typeof part === 'bigint') return String(part);

@@ -1,4 +1,4 @@
-/** Key-values that were shown to somebody, against those that were written. */
+/** Matches each key-value that a read returned to the call that wrote it, which also resolves indeterminate writes. */
 import { describeKeyValue, describeOperation } from './describe.js';
 import type { KeyValue, Operation } from './operation.js';
 import { type Answered, looksOf } from './operation-facts.js';
@@ -7,10 +7,10 @@ import type { WrittenValues } from './written-values.js';
 
 export class Sightings {
   readonly #values: WrittenValues;
-  /** Where calls with an unknown outcome were seen to stand. */
+  /** The revision at which each indeterminate call was observed. */
   readonly #revisions = new Map<Operation, number>();
   readonly #violations: string[] = [];
-  /** Told about already. */
+  /** The key-values whose violations have already been reported. */
   readonly #told = new Set<string>();
 
   constructor(values: WrittenValues, answered: readonly Answered[]) {

@@ -1,20 +1,20 @@
-/** The order that the server claims, revision by revision. */
+/** Groups the operations of a history by the revisions that the server reported. */
 import { describeOperation } from './describe.js';
 import type { Operation, Range } from './operation.js';
 import { type Answered, isAnswered } from './operation-facts.js';
 import type { Placed } from './real-time.js';
 
-/** All that happened at one revision: the write that made it, what was read then, and what was compacted then. */
+/** The operations at one revision: the write that created it, and the reads and compactions that ran at it. */
 export interface Slot {
   readonly revision: number;
-  /** Nobody knows who made the revision. Nobody made the first one, the empty store. */
+  /** True if the revision's writer is unknown. The first revision, the empty store, has no writer and is not a gap. */
   readonly isGap: boolean;
   readonly write: Operation | undefined;
-  /** Answered from this revision, whichever one they were about. */
+  /** The reads with this revision in their response header, regardless of the revision that they requested. */
   readonly reads: readonly Answered[];
-  /** Ranges about this revision that were answered later: what they show can be judged at once. */
+  /** The later reads that requested this revision. Checking them here exposes a wrong guess early. */
   readonly looks: readonly Answered[];
-  /** In the order in which they can have happened. */
+  /** Sorted by target revision, the only order in which they can all succeed. */
   readonly compacts: readonly Answered[];
 }
 
@@ -25,7 +25,7 @@ interface Contents {
   readonly compacts: Answered[];
 }
 
-/** Every revision from the first one to the last that anybody saw; `unknowns` calls may have made some of them. */
+/** Returns a slot for each revision up to the highest one observed. At most `unknowns` of them may be gaps. */
 export function slotsFrom(
   placed: readonly Placed[],
   firstRevision: number,
@@ -65,7 +65,7 @@ function contentsAt(contents: Map<number, Contents>, revision: number): Contents
   return created;
 }
 
-/** The revisions that no write is known for; of a history with more of them than can be filled, one too many. */
+/** Returns the revisions with no known writer, but at most `unknowns + 1` of them. */
 function gapsIn(contents: ReadonlyMap<number, Contents>, firstRevision: number, unknowns: number): readonly number[] {
   const last = [...contents.keys()].reduce((a, b) => Math.max(a, b));
   const gaps: number[] = [];
@@ -75,7 +75,7 @@ function gapsIn(contents: ReadonlyMap<number, Contents>, firstRevision: number, 
   return gaps;
 }
 
-/** A range about a revision before the one that it was answered from. */
+/** Returns whether a range requests an explicit revision that is not after `answeredFrom`. */
 export function isLookBack({ revision }: Range, answeredFrom: number): boolean {
   return revision > 0 && revision <= answeredFrom;
 }

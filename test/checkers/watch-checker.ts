@@ -1,18 +1,18 @@
 /**
- * Holds what watchers were told against the full history: ordered, unique, reliable, atomic, resumable, bookmarkable,
- * filtered, the key before, the key's creation; and that the answers around the events stand in their places.
+ * Checks what watchers received against the full event history. It covers etcd's watch guarantees (ordered, unique,
+ * reliable, atomic, resumable, bookmarkable), filters, `prevKv`, create revisions, and the order of control responses.
  */
 import type { Event, KeyValue } from '../../server/state/model/result.js';
 import type { WatchSpec } from '../../server/watch/watch-output.js';
 import type { WatchHistory, WatchProperty, WatchRecord, WatchSaid, WatchViolation } from './watch-record.js';
 
-/** Violations of all records; empty when there are none. */
+/** Returns the violations of all records. */
 export function checkWatches(history: WatchHistory, records: readonly WatchRecord[]): readonly WatchViolation[] {
   const index = new HistoryIndex(history);
   return records.flatMap((record) => new RecordCheck(index, record).run());
 }
 
-/** The range of a watch, by its definition. */
+/** Returns whether the key is in the watched range. */
 export function isWatched(spec: Pick<WatchSpec, 'key' | 'rangeEnd'>, key: string): boolean {
   if (spec.rangeEnd === '') return key === spec.key;
   return key >= spec.key && (spec.rangeEnd === '\0' || key < spec.rangeEnd);
@@ -26,7 +26,7 @@ class HistoryIndex {
   readonly events: readonly Event[];
   readonly compactedRevision: number;
   readonly #byPlace = new Map<string, Event>();
-  /** The key as it was before the whole revision, for every event. */
+  /** For each event, the key-value before the event's whole revision. */
   readonly #before = new Map<string, KeyValue | undefined>();
 
   constructor({ events, compactedRevision }: WatchHistory) {
@@ -67,12 +67,12 @@ class RecordCheck {
   readonly #violations: WatchViolation[] = [];
   readonly #expected: readonly Event[];
   readonly #expectedPlaces: ReadonlyMap<string, number>;
-  /** How many of the expected events were told, in order. */
+  /** The number of expected events that the watcher has received or skipped. */
   #told = 0;
   readonly #seen = new Set<string>();
-  /** Everything up to here was promised to have been told. */
+  /** The revision up to which the server has declared all events delivered. */
   #bookmark = 0;
-  /** What was compacted when the reader saw what is looked at. */
+  /** The compacted revision at the time when the client received the current response. */
   #compactedRevision: number;
   #last: Event | undefined;
   #fragment: readonly Event[] = [];
@@ -190,7 +190,7 @@ class RecordCheck {
     }
   }
 
-  /** The next expected event must be of a later revision than the batch that just ended. */
+  /** Checks atomicity: a batch must not end in the middle of a revision. */
   #checkWhole(revision: number): void {
     const next = this.#expected[this.#told];
     if (next !== undefined && next.revision.main === this.#last?.revision.main) {
@@ -216,7 +216,7 @@ class RecordCheck {
   }
 }
 
-/** Where the watcher begins: its start, or after the revision that its creation shows. */
+/** Returns the watch's start revision or, if it has none, the revision after the one in its `created` response. */
 function firstRevision({ spec, said }: WatchRecord): number {
   if (spec.startRevision > 0) return spec.startRevision;
   const created = said.find((one) => one.kind === 'created');

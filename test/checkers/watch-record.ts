@@ -1,9 +1,11 @@
-/** What one watcher asked for and was told, in order: what the watch checker judges. */
+/** The input of the watch checker: each watcher's request and the responses that it received, in order. */
 import type { Event } from '../../server/state/model/result.js';
 import type { WatchSpec } from '../../server/watch/watch-output.js';
 
 export type WatchSaid = Word & {
-  /** The highest revision compacted anywhere when the reader saw it. Default: that of the whole history. */
+  /**
+   * The highest revision compacted on any member when the client received this response. Default: that of the history.
+   */
   readonly compactedRevision?: number;
 };
 
@@ -13,30 +15,30 @@ type Word =
       readonly kind: 'events';
       readonly revision: number;
       readonly events: readonly Event[];
-      /** More of the same batch follows. */
+      /** True if the next response continues the same batch. */
       readonly isFragment?: boolean;
     }
-  /** Of this watcher, or of its whole stream. */
+  /** A progress notification for this watcher or for its whole stream. */
   | { readonly kind: 'progress'; readonly revision: number }
-  /** compactRevision 0: because the reader asked for it. */
+  /** A `compactRevision` of 0 means that the client canceled the watch. */
   | { readonly kind: 'canceled'; readonly compactRevision: number };
 
 export interface WatchRecord {
-  /** For messages. */
+  /** Identifies the watcher in violation messages. */
   readonly name: string;
   readonly spec: WatchSpec;
-  /** In the order in which the reader saw it. */
+  /** The responses in the order in which the client received them. */
   readonly said: readonly WatchSaid[];
-  /** The stream broke after it: whatever was begun may lack its end. */
+  /** True if the stream broke after the last response, so the last batch may be incomplete. */
   readonly isCut?: boolean;
-  /** Everything up to here must have been told by the end; undefined: nothing is demanded. */
+  /** If set, the watcher must have received all events up to this revision by the end. */
   readonly demandedUpTo?: number;
 }
 
 export interface WatchHistory {
-  /** Every event there ever was, by revision, with `prevKv` as its own operation found it. */
+  /** All events in revision order, each with the `prevKv` that its own operation saw. */
   readonly events: readonly Event[];
-  /** The highest revision that was ever compacted; -1: none. */
+  /** The highest revision that was ever compacted, or -1 if none was. */
   readonly compactedRevision: number;
 }
 

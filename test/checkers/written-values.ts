@@ -1,12 +1,12 @@
-/** Who wrote what: a value under its key belongs to one call, so whoever sees it knows that the call happened. */
+/** Maps each written value to its call. Values are unique per key, so reading one proves that its call took effect. */
 import { describeOperation } from './describe.js';
 import type { Operation } from './operation.js';
 import { putsOf } from './operation-facts.js';
 
 export class WrittenValues {
-  /** By value, then by key. */
+  /** Keyed by value, then by key. */
   readonly #writers = new Map<string, Map<string, Operation>>();
-  /** Of a history that no checker can judge. */
+  /** One message for each value that two calls wrote to the same key. Such a history cannot be checked. */
   readonly duplicates: readonly string[];
 
   constructor(history: readonly Operation[]) {
@@ -31,7 +31,7 @@ export class WrittenValues {
     return this.#writers.get(value)?.get(key);
   }
 
-  /** The keys that the value was written under. */
+  /** Returns the keys that the value was written to. */
   keysOf(value: string): readonly string[] {
     return [...(this.#writers.get(value)?.keys() ?? [])];
   }
