@@ -185,7 +185,8 @@ function specFrom(text: string): Omit<CronSpec, 'asked' | 'carried'> {
 
 function secondsOf(rule: string): ReadonlySet<number> {
   const [seconds = '', ...others] = rule.split(' ');
-  if (others.join(' ') !== '* * * * *') throw new Error(`only rules that restrict the seconds field are supported: ${rule}`);
+  if (others.join(' ') !== '* * * * *')
+    throw new Error(`only rules that restrict the seconds field are supported: ${rule}`);
   const all = Array.from({ length: 60 }, (_, second) => second);
   if (seconds === '*') return new Set(all);
   if (!seconds.startsWith('*/')) return new Set(seconds.split(',').map(Number));

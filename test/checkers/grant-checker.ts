@@ -99,7 +99,9 @@ class Told {
     if (call.kind === 'acquire' && code !== 'GRANT_NOT_FOUND') {
       const { attempt } = call.wish;
       const lives = this.#lives.get(attempt) ?? [];
-      return lives.length > 0 && !this.#mayHaveHappened.has(attempt) ? 'the call failed, but the attempt is in the log' : undefined;
+      return lives.length > 0 && !this.#mayHaveHappened.has(attempt)
+        ? 'the call failed, but the attempt is in the log'
+        : undefined;
     }
     if ((call.kind === 'granted' || call.kind === 'acquire') && code === 'GRANT_NOT_FOUND') {
       const { attempt } = call.kind === 'granted' ? call : call.wish;
@@ -149,7 +151,8 @@ class Told {
   #described(queues: readonly ToldQueue[], startMs: number): string | undefined {
     const floor = this.#versions.findLast(({ endMs }) => endMs < startMs)?.change ?? 0;
     for (const queue of queues) {
-      if (queue.change < floor) return `stale version ${queue.change}: version ${floor} was returned before the call began`;
+      if (queue.change < floor)
+        return `stale version ${queue.change}: version ${floor} was returned before the call began`;
       const complaint = this.#stateComplaint(queue);
       if (complaint !== undefined) return complaint;
     }

@@ -15,7 +15,7 @@ export interface Stay {
   readonly counts: Pick<KeyValue, 'createRevision' | 'version'> | undefined;
 }
 
-/** The version written at `after` was no longer the newest one at `by`. */
+/** The version written at `after` had been replaced by revision `by`. */
 export interface Change {
   readonly after: number;
   readonly by: number;

@@ -17,8 +17,7 @@
  *   - ttl / rate after the leader took over or applied the grant, whichever is later. For an inherited lease, the last
  *     checkpointed TTL replaces ttl. This is the extension that a leader change may cause.
  *   - ttl / rate after the last possible renewal. A keepalive can take effect up to one election timeout after it
- *     reaches
- *     the leader or, if it has to reset a checkpoint, when that reset is applied.
+ *     reaches the leader or, if it has to reset a checkpoint, when that reset is applied.
  *   - when the leader resumes after a pause, or accepts proposals again after an attempted leadership transfer.
  *
  * Without checkpoints, repeated leader changes would keep a long lease alive forever. So while a leader has a quorum,

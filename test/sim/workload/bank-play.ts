@@ -1,4 +1,4 @@
-/** Moves money from one account to another, provided that neither has changed since both were read. */
+/** The bank workload's action: transfers money between two accounts, if neither has changed since they were read. */
 import type { Compare, KeyValue, Operation, Put, Txn } from '../../checkers/operation.js';
 import { balanceOf, OPENING_BALANCE } from './bank.js';
 import { between, pickSome } from './draw.js';

@@ -1,4 +1,4 @@
-/** Money moves between the accounts of a bank, and the sum stays what it was: in every answer that shows them all. */
+/** The invariant of the bank workload: every read of all accounts shows the same total balance. */
 import type { Operation, RangeAnswer } from '../../checkers/operation.js';
 import type { Findings } from './findings.js';
 import { saidBy } from './values.js';
@@ -9,7 +9,7 @@ export function balanceOf(value: string): number {
   return Number(saidBy(value));
 }
 
-/** Answers that show a whole bank at once: of ranges over exactly its accounts, without a limit. */
+/** Checks the total if the operation is an unlimited range over exactly the accounts of one bank. */
 export function checkSum({ client, member, call, outcome }: Operation, accounts: number, findings: Findings): void {
   if (call.kind !== 'range' || call.limit > 0 || !/^b\.\d+\.$/.test(call.key)) return;
   if (outcome.kind !== 'ok' || outcome.answer.kind !== 'range') return;

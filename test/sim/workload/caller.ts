@@ -1,6 +1,6 @@
 /**
- * Makes calls on behalf of all clients of a run and records each with its outcome. A call that has no answer when its
- * client's patience ends is of unknown outcome, and the client goes on; what the member says later changes nothing.
+ * Sends the key-value calls of all simulated clients and records them in the history. A call that times out at the
+ * client is recorded as indeterminate, and a later response does not change that record.
  */
 import type { Caller as UserId } from '../../../server/state/model/caller.js';
 import { createDeferred } from '../../../server/lib/deferred.js';
@@ -19,14 +19,14 @@ export interface Asking {
   readonly client: number;
   readonly target: Target;
   readonly call: Call;
-  /** Undefined: somebody who may do everything. */
+  /** The user who makes the call. Undefined means full permissions. */
   readonly user?: UserId | undefined;
   readonly patienceMs: number;
-  /** What the member is told of how long it may take. */
+  /** The timeout that is sent to the member, in ms after the invocation. */
   readonly deadlineMs?: number | undefined;
-  /** When the client takes the call back; 0: it does so before it begins. */
+  /** When the client cancels the call. With 0, it is canceled before it is sent. */
   readonly takenBackAfterMs?: number | undefined;
-  /** Whether a client that gives up says so to the member. */
+  /** Whether the client also cancels the call on the member when it times out. */
   readonly saysWhenGivingUp?: boolean;
   readonly isPhysical?: boolean;
 }
@@ -36,7 +36,7 @@ export interface CallerParts {
   readonly findings: Findings;
   readonly tally: Tally;
   readonly sightings: Sightings;
-  /** Sees each answer that came in time. */
+  /** Called for each successful response that arrives before the timeout. */
   readonly onAnswer: (operation: Operation) => void;
 }
 
@@ -44,17 +44,17 @@ interface Open {
   readonly asking: Asking;
   readonly startMs: number;
   readonly known: Known;
-  /** Changes of users that were committed when the call began. */
+  /** The number of user and role changes that were committed at the invocation. */
   readonly usersKnown: number;
   readonly isTakenBack: () => boolean;
   readonly settle: (outcome: Outcome) => void;
   isSettled: boolean;
-  /** By the member. */
+  /** How often the member has settled the call's promise. More than once is a violation. */
   settlements: number;
 }
 
 export class Caller {
-  /** In the order in which the calls ended. */
+  /** The operations in order of completion. */
   readonly history: Operation[] = [];
   readonly #parts: CallerParts;
   readonly #lives = new MemberLives();
@@ -69,18 +69,18 @@ export class Caller {
     return this.#begun - this.history.length;
   }
 
-  /** Resolves as soon as no call is open. */
+  /** Resolves when no call is pending. */
   async untilIdle(): Promise<void> {
     while (this.openCalls > 0) await this.#idle.promise;
   }
 
-  /** Resolves, at the latest when patience ends, with what was recorded. */
+  /** Sends a call and resolves with the recorded operation, at the latest when the call times out. */
   ask(asking: Asking): Promise<Operation> {
     const { ports, tally } = this.#parts;
     const { client, target, call, patienceMs, takenBackAfterMs, saysWhenGivingUp = false } = asking;
     ports.trace(`c${client} ${describeCall(call)} at m${target.id}`);
     this.#begun += 1;
-    // Most calls are never taken back, and a signal has its price.
+    // An AbortController is expensive, and most calls are never canceled.
     const controller = takenBackAfterMs === undefined && !saysWhenGivingUp ? undefined : new AbortController();
     const done = createDeferred<Operation>();
     const patience = ports.clock.setTimer(() => {
@@ -153,10 +153,7 @@ export class Caller {
       for (const complaint of this.#lives.check(target, open.known, header)) this.#complain(open, complaint);
       return { kind: 'ok', revision: header.revision, answer };
     } catch (error) {
-      this.#complain(
-        open,
-        error instanceof WrongShape ? error.message : `an answer that cannot be read: ${String(error)}`,
-      );
+      this.#complain(open, error instanceof WrongShape ? error.message : `unreadable response: ${String(error)}`);
       return { kind: 'unknown', code: 'WRONG_SHAPE' };
     }
   }
@@ -165,7 +162,7 @@ export class Caller {
     const { outcome, complaint } = rejectionOf(open.asking.call, error, open.asking.user !== undefined);
     if (complaint !== undefined) this.#complain(open, complaint);
     else if (outcome.kind === 'failed' && outcome.code === 'CANCELED' && !open.isTakenBack()) {
-      this.#complain(open, 'canceled, though nobody took it back');
+      this.#complain(open, 'canceled, although the client did not cancel it');
     }
     return outcome;
   }
@@ -194,7 +191,7 @@ export class Caller {
     else if (call.kind === 'compact') tally.add('compactions');
   }
 
-  /** Whether a write took effect that was not allowed is told by the log, entry by entry. */
+  /** Checks successful reads and permission errors. Unauthorized writes are detected by the checks on the log. */
   #checkRights(open: Open, outcome: Outcome): void {
     const { call, user } = open.asking;
     const asked = askedOf(call);
@@ -202,9 +199,9 @@ export class Caller {
     const { allowed, refused } = this.#parts.ports.rights.since(isStale(call) ? 0 : open.usersKnown, user, asked);
     const isRefused = outcome.kind === 'failed' && isRightsRefusal(outcome.code);
     if (outcome.kind === 'ok' && isRead(call) && !allowed)
-      this.#complain(open, 'was answered, and might not read that at any moment');
+      this.#complain(open, 'succeeded, although the user never had read permission');
     else if (isRefused && !refused)
-      this.#complain(open, `was refused (${outcome.code}), and might do that all the time`);
+      this.#complain(open, `was refused (${outcome.code}), although the user had permission throughout`);
   }
 
   #complain({ asking: { client, target, call } }: Open, complaint: string): void {

@@ -1,4 +1,4 @@
-/** One client: plays one play after the other, and thinks in between, until it is told to end. */
+/** A simulated key-value client. It runs random actions, with think time between them, until it is stopped. */
 import type { Random } from '../../../server/lib/random.js';
 import { type Caller as UserId, NOBODY } from '../../../server/state/model/caller.js';
 import type { Call, Operation } from '../../checkers/operation.js';
@@ -22,7 +22,7 @@ export interface ClientParts {
   readonly caller: Caller;
   readonly board: Board;
   readonly random: Random;
-  /** Undefined: it may do everything. */
+  /** The client's user name. Undefined means full permissions. */
   readonly user: string | undefined;
 }
 
@@ -30,11 +30,11 @@ export class Client {
   readonly #parts: ClientParts;
   readonly #turn: Turn;
   readonly #isRoaming: boolean;
-  /** Where one that does not roam asks when it can: drawn as soon as members run. */
+  /** The preferred member of a client that does not roam, chosen at its first call. */
   #home: bigint | undefined;
   #hasEnded = false;
   #known: UserId | undefined;
-  /** The member that refused, or did not answer, last. */
+  /** The member that rejected or did not respond to the last call. */
   #avoided: bigint | undefined;
 
   constructor(parts: ClientParts) {
@@ -50,7 +50,7 @@ export class Client {
     };
   }
 
-  /** Finishes the call that is open, and makes no other. */
+  /** Stops the client once its pending call has completed. */
   end(): void {
     this.#hasEnded = true;
   }
@@ -82,13 +82,13 @@ export class Client {
       user: this.#login(),
       isPhysical,
       patienceMs,
-      // The answer needs time to come back.
+      // The deadline is shorter than the client's timeout, so that the response has time to arrive.
       deadlineMs: chance(random, deadlinePercent) ? random.below(patienceMs) : undefined,
       takenBackAfterMs: chance(random, takenBackPercent) ? random.below(TAKEN_BACK_AFTER_MS) : undefined,
       saysWhenGivingUp: chance(random, 30),
     });
     const { kind } = operation.outcome;
-    // It logs in anew.
+    // After a permission error, the client logs in again.
     if (kind === 'failed' && isRightsRefusal(operation.outcome.code)) this.#known = undefined;
     this.#avoided = kind === 'failed' || (kind === 'unknown' && chance(random, 50)) ? target.id : undefined;
     return operation;
@@ -105,7 +105,7 @@ export class Client {
     }
   }
 
-  /** As of the last time that it was refused. */
+  /** Returns the client's cached identity, which is refreshed only after a permission error. */
   #login(): UserId | undefined {
     const { user, ports } = this.#parts;
     if (user === undefined) return undefined;
@@ -113,7 +113,7 @@ export class Client {
     return this.#known;
   }
 
-  /** At home, unless that member is down or was of no use just now. */
+  /** Picks the preferred member, or a random one if the preferred member is down or failed the last call. */
   #target(): Target | undefined {
     const { ports, random } = this.#parts;
     const targets = ports.targets();

@@ -1,9 +1,9 @@
-/** Compacts, after a look at what would be lost by it and nobody knows yet. */
+/** The compaction action. It first reads the revisions with no known writer, which the compaction would erase. */
 import { between, chance, pick } from './draw.js';
 import { ALL_KEYS } from './keys.js';
 import type { Play, Turn } from './turn.js';
 
-/** More would hold up the client for long; the next one goes on from there. */
+/** The most gaps that one action reads, so that the client is not blocked for long. The next action continues. */
 const GAPS_MAX = 15;
 
 export const compact: Play = async (turn) => {
@@ -13,7 +13,7 @@ export const compact: Play = async (turn) => {
   await turn.ask({ kind: 'compact', revision }, { isPhysical: chance(random, 30) });
 };
 
-/** Near the newest one; or just where a watcher goes on from, which is the worst moment for it. */
+/** Picks a recent revision, or one next to a watcher's resume point, which is the hardest case for the watcher. */
 function drawRevision({ random, sightings, mix, watchPositions }: Turn): number {
   const positions = watchPositions();
   if (positions.length === 0 || chance(random, 50)) {

@@ -1,4 +1,4 @@
-/** A process that runs schedules, and the next one after its end, until it is told to end. */
+/** Runs a sequence of simulated cron processes: when one ends, the next one starts, until the run is over. */
 import type { Logger } from '../../../client/lib/logger.js';
 import type { Random } from '../../../server/lib/random.js';
 import { longTail } from '../plan/draws.js';
@@ -9,9 +9,9 @@ import { CronLife, type CronParts } from './cron-life.js';
 import { chance, pick } from './draw.js';
 
 const PAUSE_MS = 200;
-/** After a slot has come: by then it is claimed, or its lock is taken, or its job has begun. */
+/** Within this time after a slot is due, a process is claiming the slot, taking its lock or starting its job. */
 const SLOT_WORK_MS = 50;
-/** Whoever ran last goes first: without a job to die at it dies all the same. */
+/** A process that is to crash during a job crashes anyway after this long, because another process may get all jobs. */
 const NO_WORK_MS = 30_000;
 const SECOND_MS = 1_000;
 const WRONG_MS = [2_000, 600_000, 86_400_000] as const;
@@ -34,26 +34,26 @@ export class CronClient {
     this.#running = this.#run();
   }
 
-  /** By hand, as an operator does it: whether or not the cluster answers. */
+  /** Triggers a run manually, as an operator would, and ignores any error. */
   ask(schedule: string): void {
     if (this.#life === undefined) return;
     this.#parts.tally.add('cron runs asked for');
     this.#life.client.schedules.trigger(schedule).catch(() => undefined);
   }
 
-  /** Begins no other process. */
+  /** Stops starting new processes. */
   quiet(): void {
     this.#hasEnded = true;
     this.#life?.quiet();
     this.#quieted?.();
   }
 
-  /** All is well now. Half of those that lived through it all go on; the others, and `isFirst`, begin anew. */
+  /** Prepares the fault-free phase. The process is restarted if `isFirst`, and otherwise with a chance of 50%. */
   async renew(isFirst: boolean): Promise<void> {
     await this.#running;
     if (this.#life !== undefined && !isFirst && chance(this.#random, 50)) return;
     if (this.#life !== undefined) await this.#endOf(this.#life);
-    // A clock that is late holds its schedules up, and one of them has to show that they go on.
+    // A clock that is behind delays its schedules, and the liveness check needs one process that is on time.
     this.#life = await this.#begin(isFirst ? Math.abs(this.#drawAheadMs()) : this.#drawAheadMs());
     this.#life.quiet();
     while (isFirst && !this.#life.isKnowing) await this.#pause(PAUSE_MS);
@@ -80,7 +80,7 @@ export class CronClient {
       this.#life = undefined;
       await this.#endOf(life, isDying);
       await Promise.race([quieted, this.#pause(longTail(this.#random, 0, mix.awayMsMax))]);
-      // Exactly at a slot, now and then.
+      // Sometimes the next process starts exactly at a slot.
       if (chance(this.#random, 30)) await this.#untilSlot();
     }
   }
@@ -95,7 +95,7 @@ export class CronClient {
     await this.#pause(longTail(this.#random, 0, SLOT_WORK_MS));
   }
 
-  /** Closed, or without a word. */
+  /** Ends the process, either by closing its client or as a crash. */
   async #endOf(life: CronLife, isDying = chance(this.#random, this.#parts.mix.deathPercent)): Promise<void> {
     const { tally } = this.#parts;
     tally.add(isDying ? 'cron processes died' : 'cron processes closed');

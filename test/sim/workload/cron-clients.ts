@@ -1,4 +1,4 @@
-/** The processes of a run that run schedules together, and the judgement of what they did. */
+/** Runs the cron processes of a simulation and checks their results. */
 import { type Random, seededRandom } from '../../../server/lib/random.js';
 import type { FinalHistory } from '../../checkers/final-history.js';
 import type { Operation } from '../../checkers/operation.js';
@@ -13,14 +13,17 @@ import { chance, pick } from './draw.js';
 import type { Findings } from './findings.js';
 import type { Tally } from './tally.js';
 
-/** Stands for all keys of schedules where histories are judged: their values are not unique. */
+/** One synthetic key that replaces all cron keys in the key-value history, because their values are not unique. */
 const ONE_KEY = '\0cron';
-/** Nobody was told of these writes by themselves. */
+/** The base of the synthetic client IDs for cron writes, which are taken from the log. */
 const FOUND_CLIENT = 4_000_000;
 
-/** Whoever ran last goes first, and the others after less than a second; a dead connection may have to be given up before. */
+/**
+ * The time allowed for claiming a due slot. Processes wait under a second for the last runner to go first, and may have
+ * to time out a dead connection before that.
+ */
 const TAKEN_UP_MS = 5_000;
-/** A watch at a member that is cut off goes on until that one has had no leader for three election timeouts. */
+/** A watch on a partitioned member stays open until the member has had no leader for three election timeouts. */
 const CUT_OFF_ELECTIONS = 5;
 const ASKED_MS_MAX = 10_000;
 
@@ -38,14 +41,14 @@ export class CronClients {
   readonly #calmMs: number;
   readonly #takenUpMs: number;
   readonly #schedules: readonly string[];
-  /** Of its own, too: runs that nobody asks for stay as they were. */
+  /** A separate random stream, so that manual triggers do not change the other draws of a seed. */
   readonly #asking: Random;
   #hasEnded = false;
 
   constructor(parts: CronClientsParts) {
     const { plan, ports, findings, tally } = parts;
     this.#parts = parts;
-    // Of a stream of its own: what the other clients do does not depend on it.
+    // A separate random stream, so that this workload does not change the draws of the other clients.
     const random = streamOf(plan.seed, 'cron workload');
     const mix = drawCronMix(random, plan.faultyMs);
     this.#calmMs = mix.calmMs;
@@ -68,7 +71,7 @@ export class CronClients {
     for (const client of this.#clients) client.quiet();
   }
 
-  /** Now and then, until the end. */
+  /** Triggers manual runs at random intervals until the simulation ends. */
   #askLater(): void {
     this.#parts.ports.clock.setTimer(
       () => {
@@ -80,7 +83,7 @@ export class CronClients {
     );
   }
 
-  /** For a while all is well: what is due must be done. */
+  /** Runs the fault-free phase, in which every due slot must be claimed. */
   async prove(): Promise<void> {
     const [first, ...others] = this.#clients;
     if (first === undefined) return;
@@ -93,7 +96,7 @@ export class CronClients {
     await Promise.all(this.#clients.map((client) => client.end()));
   }
 
-  /** Every write of theirs as one of a key that nobody else knows, up to a revision. */
+  /** Returns the cron writes up to `revision`, each as a put of the synthetic key. */
   writes(revision: number): readonly Operation[] {
     const endMs = this.#parts.ports.clock.now();
     return this.#revisions(revision).map((made) => ({
@@ -101,13 +104,13 @@ export class CronClients {
       member: 'the log',
       call: { kind: 'put', key: ONE_KEY, value: valueAt(made) },
       outcome: { kind: 'ok', revision: made, answer: { kind: 'put' } },
-      // At whatever moment: others may be known to have been written in the same one.
+      // The interval spans the whole run, because other writes may have been committed at the same instant.
       startMs: 0,
       endMs,
     }));
   }
 
-  /** What is there in the end, with that key. */
+  /** Adds the synthetic key to the final store contents. */
   withOneKey(history: FinalHistory): FinalHistory {
     const made = this.#revisions(history.revision);
     const [createRevision] = made;
@@ -117,12 +120,12 @@ export class CronClients {
     return { ...history, current: [one, ...history.current] };
   }
 
-  /** When all have ended, and their leases. */
+  /** Runs the cron checks. All processes and their leases must have ended. */
   judge(): void {
     const { plan, ports, findings, tally } = this.#parts;
     if (plan.cronClients === 0) return;
     const { held, sdk, sessionRecords } = ports;
-    // Whoever else uses them has told them already.
+    // If other SDK workloads are present, they have already added these shared counters.
     const isAlone = plan.sessionClients + plan.sdkGrantClients === 0;
     const counts = isAlone ? { ...sessionRecords.counts, ...sdk.counts, ...held.counts } : {};
     for (const [name, count] of Object.entries(counts)) tally.add(name, count);

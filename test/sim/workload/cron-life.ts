@@ -1,4 +1,4 @@
-/** One process that runs schedules, from its connecting to its end. */
+/** One simulated cron process, from its connection to its end. */
 import type { Client, CronRun, Schedule } from '../../../client/index.js';
 import type { Random } from '../../../server/lib/random.js';
 import { longTail } from '../plan/draws.js';
@@ -10,7 +10,7 @@ import { chance } from './draw.js';
 import type { Findings } from './findings.js';
 import type { Tally } from './tally.js';
 
-/** What the processes of a run share. */
+/** The dependencies that all cron processes of a run share. */
 export interface CronParts {
   readonly ports: WorkloadPorts;
   readonly findings: Findings;
@@ -19,11 +19,11 @@ export interface CronParts {
   readonly mix: CronMix;
 }
 
-/** At which moment of a job the process dies. */
+/** Whether the process crashes at the start or at the end of a job. */
 export type DeathAtWork = 'begins' | 'ends';
 
 const QUIET_JOB_MS = 200;
-/** Before or after what is sent then. */
+/** The crash is delayed by up to this much, so that it can fall before or after the requests sent at that point. */
 const DEATH_MS_MAX = 10;
 
 export class CronLife {
@@ -43,7 +43,7 @@ export class CronLife {
     process.onResumed(() => parts.ports.held.resumed(process.name));
   }
 
-  /** `release`: 0 or 1. */
+  /** Registers all schedules with the settings of the application's first (0) or second (1) release. */
   async open(release: 0 | 1): Promise<void> {
     const { mix, findings, tally } = this.#parts;
     try {
@@ -59,17 +59,17 @@ export class CronLife {
     }
   }
 
-  /** Whether it has been told what its schedules are. */
+  /** True once every schedule has loaded its next run time. */
   get isKnowing(): boolean {
     return this.#schedules.length > 0 && this.#schedules.every(({ next }) => next !== undefined);
   }
 
-  /** Jobs end soon. Whoever stands still hears of it when it goes on. */
+  /** Makes jobs finish early. A paused process sees this when it resumes. */
   quiet(): void {
     this.process.clock.defer(() => this.#quieted.abort());
   }
 
-  /** Resolves when it has died at its work. */
+  /** Arms a crash at the start or end of the next job, and resolves when the crash is due. */
   diesAtWork(at: DeathAtWork): Promise<void> {
     return new Promise((resolve) => {
       this.#death = { at, die: resolve };
@@ -134,7 +134,7 @@ export class CronLife {
     };
   }
 
-  /** By its own clock; never over when the process has ended. */
+  /** Simulates a job of `ms` on the process's clock. It never resolves if the process ends first. */
   #work(ms: number): Promise<void> {
     const { clock } = this.process;
     const { signal } = this.#quieted;
@@ -148,7 +148,7 @@ export class CronLife {
     });
   }
 
-  /** From outside: nothing that is under way in the process comes to an end. */
+  /** Triggers an armed crash on the simulation's clock, so that no pending work in the process completes. */
   #mayDie(at: DeathAtWork): void {
     if (this.#death?.at !== at) return;
     const { die } = this.#death;

@@ -1,37 +1,37 @@
-/** What one run makes of schedules, and of the processes that run them. */
+/** The random parameters of a run's cron schedules and cron processes. */
 import type { CronOptions } from '../../../client/cron/spec.js';
 import type { Random } from '../../../server/lib/random.js';
 import { between, chance, pick } from './draw.js';
 
-/** What one release of the program says a schedule is. */
+/** The settings of a schedule in one release of the simulated application. */
 export interface CronRelease {
   readonly options: CronOptions;
-  /** Most jobs take far less. */
+  /** The longest job duration. Most jobs are much shorter. */
   readonly jobMsMax: number;
   readonly failedPercent: number;
 }
 
 export interface CronSchedule {
   readonly name: string;
-  /** Which of them a process has is decided when it begins. */
+  /** A process uses the release that is deployed when it starts. */
   readonly releases: readonly [CronRelease, CronRelease];
 }
 
 export interface CronMix {
   readonly schedules: readonly CronSchedule[];
-  /** From then on processes begin with the second release; Infinity: nobody ever does. */
+  /** Processes that start after this time use the second release. Infinity means no deployment. */
   readonly deployAtMs: number;
-  /** How long a process lives before it ends in one way or the other, ms; Infinity: to the end. */
+  /** The mean lifetime of a process in ms. With Infinity, it lives until the end of the run. */
   readonly lifeMs: number;
-  /** Ends without a word instead of closing its client. */
+  /** The percentage of processes that crash instead of closing their client. */
   readonly deathPercent: number;
-  /** Of deaths: as a slot comes, or as a job begins or ends. */
+  /** The percentage of crashes that are timed to a slot, or to the start or end of a job. */
   readonly atWorkPercent: number;
-  /** Until the next process takes the place of one that has ended, ms. */
+  /** The longest time until an ended process is replaced, in ms. */
   readonly awayMsMax: number;
-  /** Has a wall clock that is wrong. */
+  /** The percentage of processes with a badly wrong wall clock. */
   readonly wrongClockPercent: number;
-  /** How long all is well in the end, ms. */
+  /** The duration of the final fault-free phase, in ms. */
   readonly calmMs: number;
 }
 
@@ -79,7 +79,7 @@ function drawRelease(random: Random, version: number): CronRelease {
   };
 }
 
-/** Often with another rule alone. */
+/** Draws the second release. Half of the time, only the rule and the version differ from the first. */
 function drawNext(random: Random, first: CronRelease, version: number): CronRelease {
   const next = drawRelease(random, version);
   if (chance(random, 50)) return next;

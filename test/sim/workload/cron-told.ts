@@ -1,4 +1,4 @@
-/** What the instances of the schedules of a run saw, and the judgement of it. */
+/** Records the cron processes and job starts of a run, and passes them to the cron checkers. */
 import { checkCalm } from '../../checkers/cron-calm.js';
 import { checkSchedule, type CronContext } from '../../checkers/cron-checker.js';
 import type { CronCalm, CronInstance, CronStart } from '../../checkers/cron-record.js';
@@ -9,9 +9,9 @@ import type { Plan } from '../plan/plan-types.js';
 import type { CronRecords, HeldRecords, Holding } from '../world/workload-ports.js';
 import type { Findings } from './findings.js';
 
-/** Of two members' clocks, and of a slot that is taken up as it comes. */
+/** How early a slot may be claimed, to allow for the skew between members' clocks. */
 const EARLY_MS = 50;
-/** By how much a clock of the SDK may differ from that of a member at most, and that one from the true time at full strength. */
+/** The maximum relative drift of an SDK clock. `MEMBER_DRIFT` is that of a member's clock at full fault strength. */
 const DRIFT = 0.011;
 const MEMBER_DRIFT = 0.1;
 const EXCLUSIVE = { mode: 'exclusive', weight: 1, capacity: 0 } as const;
@@ -50,7 +50,7 @@ export class CronTold {
     this.#running.delete(running);
   }
 
-  /** When all instances have ended, and their leases. */
+  /** Runs the cron checkers. All processes and their leases must have ended. */
   judge(
     plan: Plan,
     { cron, held }: { readonly cron: CronRecords; readonly held: HeldRecords },
@@ -69,7 +69,7 @@ export class CronTold {
       for (const message of checkCalm(story, starts, instances, this.calm)) findings.add('cron-idle', message);
     }
     const left = leftIn(cron);
-    if (left.length > 0) findings.add('cron-left', `of instances that are gone there is ${left.join()}`);
+    if (left.length > 0) findings.add('cron-left', `keys of ended instances remain: ${left.join()}`);
   }
 }
 
@@ -77,7 +77,7 @@ function contextOf(plan: Plan, instances: readonly CronInstance[], held: HeldRec
   return {
     earlyMs(by, at) {
       if (!areMemberClocksSynchronized(plan)) return undefined;
-      // What a member has said of the time is as old as the process at most, and its clock has gone on from there.
+      // The process's last time sample from a member is at most as old as the process, and has drifted since then.
       const ageMs = at - (instances.find(({ name }) => name === by)?.from ?? WALL_START);
       return EARLY_MS + (DRIFT + MEMBER_DRIFT * (plan.faults.clockRate ?? 0)) * ageMs;
     },
@@ -88,7 +88,7 @@ function contextOf(plan: Plan, instances: readonly CronInstance[], held: HeldRec
   };
 }
 
-/** Keys that say that somebody runs a slot. */
+/** Returns the remaining `live/` keys, each of which marks a slot as running. */
 function leftIn({ writes }: CronRecords): readonly string[] {
   const live = new Set<string>();
   for (const { schedule, key, value } of writes) {

@@ -1,4 +1,4 @@
-/** Calls and outcomes as the readable story of a run shows them. */
+/** Formats calls and outcomes for the trace of a run. */
 import type { Call, Compare, Outcome, RangeAnswer, TxnOp } from '../../checkers/operation.js';
 import { shortOf } from './values.js';
 
@@ -66,7 +66,7 @@ function describeCompare(compare: Compare): string {
   return `${compare.target} ${print(compare.key)} ${SIGNS[compare.is]} ${operand}`;
 }
 
-/** The end of a long one: of a list, its last elements. */
+/** Shortens a long value to its end, which for a list holds the newest elements. */
 function brief(value: string): string {
   const short = shortOf(value);
   return short.length <= VALUE_SHOWN ? print(short) : `…${print(short.slice(-VALUE_SHOWN))}`;

@@ -1,11 +1,11 @@
-/** Decisions drawn from a stream of random numbers. */
+/** Helpers for drawing from a seeded random stream. */
 import type { Random } from '../../../server/lib/random.js';
 
 export function chance(random: Random, percent: number): boolean {
   return random.below(100) < percent;
 }
 
-/** A uniform integer, both ends included. */
+/** Returns a uniform integer from `low` to `high`, inclusive. */
 export function between(random: Random, low: number, high: number): number {
   return low + random.below(high - low + 1);
 }
@@ -16,7 +16,7 @@ export function pick<T>(random: Random, items: readonly T[]): T {
   return item;
 }
 
-/** `count` different items, or all of them when there are fewer, in the order in which they were drawn. */
+/** Returns `count` distinct items in random order, or all items if there are fewer. */
 export function pickSome<T>(random: Random, items: readonly T[], count: number): readonly T[] {
   const left = [...items];
   const picked: T[] = [];

@@ -1,6 +1,6 @@
 /**
- * What one member holds when all is over: everything that is there, and everything that was there at earlier revisions:
- * at some of them, and wherever nobody knows yet what was written.
+ * Reads one member's whole store at the end of a run: at the current revision, at a sample of earlier revisions, and
+ * around every revision with no known writer.
  */
 import type { FinalHistory } from '../../checkers/final-history.js';
 import type { KeyValue } from '../../checkers/operation.js';
@@ -10,16 +10,16 @@ import { persist, type PersistParts } from './persist.js';
 import type { RevisionGaps } from './revision-gaps.js';
 
 const POINTS = 8;
-/** The store may move while it is read: what was sent before the end may come true after it. */
+/** The reads repeat if the revision changes, because a request sent before the end can still commit afterward. */
 const ROUNDS_MAX = 5;
 
 export interface FinalParts extends PersistParts {
   readonly gaps: RevisionGaps;
-  /** Of the empty store. */
+  /** The revision of the empty store. */
   readonly firstRevision: number;
 }
 
-/** Undefined when the member does not answer, or does not come to rest. */
+/** Returns undefined if the member does not respond or its revision keeps changing. */
 export async function readFinalHistory(target: Target, parts: FinalParts): Promise<FinalHistory | undefined> {
   const reader = new FinalReader(target, parts);
   for (let round = 1; round <= ROUNDS_MAX; round += 1) {
@@ -55,7 +55,7 @@ class FinalReader {
     return { revision, current, past: [...this.#past.values()] };
   }
 
-  /** Undefined when it was compacted, or there is no answer. */
+  /** Reads all keys at a revision. Returns undefined if it is compacted or the member does not respond. */
   async at(at: number): Promise<{ revision: number; kvs: readonly KeyValue[] } | undefined> {
     const call = { kind: 'range', ...ALL_KEYS, revision: at, limit: 0, read: 'linearizable' } as const;
     const outcome = (await persist(this.#target, this.#parts, () => call))?.outcome;

@@ -1,7 +1,7 @@
-/** What was noticed against the cluster while it ran, before any checker looks at the whole history. */
+/** Collects the violations that the clients detect during a run, before the history is checked. */
 import type { Finding } from '../world/workload-ports.js';
 
-/** The first ones tell the story; a member gone mad would fill the memory with the rest. */
+/** Only the first violations are kept, because a broken member could otherwise exhaust memory. */
 const FINDINGS_MAX = 100;
 
 export class Findings {

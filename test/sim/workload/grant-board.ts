@@ -1,4 +1,4 @@
-/** What the clients with grants of a run know of each other: what is held, and who waits. May be stale. */
+/** Recent tokens and current waiters, shared among the grant clients to pick arguments for calls. It may be stale. */
 import type { Random } from '../../../server/lib/random.js';
 import { pick } from './draw.js';
 
@@ -17,12 +17,12 @@ export class GrantBoard {
     this.#tokens = [...this.#tokens, { name, token }].slice(-REMEMBERED);
   }
 
-  /** One that is or was held. */
+  /** Returns a random recent grant, which may have ended. */
   any(random: Random): Known | undefined {
     return this.#tokens.length === 0 ? undefined : pick(random, this.#tokens);
   }
 
-  /** An earlier one of the name than `token`, if any is known. */
+  /** Returns a random earlier token of the name, or `token` itself if none is known. */
   older(random: Random, name: string, token: number): number {
     const older = this.#tokens.filter((known) => known.name === name && known.token < token);
     return older.length === 0 ? token : pick(random, older).token;
@@ -37,7 +37,7 @@ export class GrantBoard {
     this.#waiting.get(names.join())?.delete(attempt);
   }
 
-  /** Somebody who waits for the same; '': nobody. */
+  /** Returns a random attempt that waits for the same names, or '' if there is none. */
   next(random: Random, names: readonly string[]): string {
     const waiting = [...(this.#waiting.get(names.join()) ?? [])];
     return waiting.length === 0 ? '' : pick(random, waiting);

@@ -1,4 +1,4 @@
-/** Makes calls about grants and records each with its outcome, as caller.ts does for those on keys. They may overlap. */
+/** Sends grant calls and records them in a history, like caller.ts. Calls of one client may overlap. */
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import type { RequestOptions } from '../../../server/member/member.js';
 import type { PutCommand, TxnCommand } from '../../../server/state/model/command.js';
@@ -31,7 +31,7 @@ export interface GrantCallerParts {
 const NAMES_TOLD = 100;
 
 export class GrantCaller {
-  /** In the order in which the calls ended. */
+  /** The operations in order of completion. */
   readonly history: GrantOperation[] = [];
   readonly #parts: GrantCallerParts;
   readonly #open = new Set<Promise<GrantOperation>>();
@@ -40,12 +40,12 @@ export class GrantCaller {
     this.#parts = parts;
   }
 
-  /** Resolves as soon as no call is open. */
+  /** Resolves when no call is pending. */
   async untilIdle(): Promise<void> {
     while (this.#open.size > 0) await Promise.all(this.#open);
   }
 
-  /** Resolves, at the latest when patience ends, with what was recorded. */
+  /** Sends a call and resolves with the recorded operation, at the latest when the call times out. */
   ask(asking: GrantAsking): Promise<GrantOperation> {
     const asked = this.#ask(asking);
     this.#open.add(asked);

@@ -1,6 +1,6 @@
 /**
- * A client with grants: plays one play after the other on a lease that it looks after besides. Whatever it asks for and is
- * not answered it asks for again, under the same attempt id, wherever; and sometimes it asks twice at once.
+ * A simulated client that calls the members' grant API directly. It runs random actions under a lease that it renews in
+ * the background. It retries with the same attempt ID on any member, and sometimes sends a request twice at once.
  */
 import type { Random } from '../../../server/lib/random.js';
 import type { AcquireRequest } from '../../../server/state/model/grant-entry.js';
@@ -29,7 +29,7 @@ export interface GrantClientParts {
   readonly board: GrantBoard;
   readonly mix: GrantMix;
   readonly values: Values;
-  /** Of this client alone: its leases. */
+  /** The lease client that grants and renews this client's own leases. */
   readonly turn: LeaseTurn;
   readonly leases: HeldLeases;
 }
@@ -58,7 +58,7 @@ export class GrantClient implements GrantTurn {
     return this.#hasEnded;
   }
 
-  /** Finishes the calls that are open, and makes no other. */
+  /** Stops the client once its pending calls have completed. */
   end(): void {
     this.#hasEnded = true;
   }
@@ -71,7 +71,7 @@ export class GrantClient implements GrantTurn {
     }
   }
 
-  /** Follows one name from member to member for as long as the run lasts. */
+  /** Observes one name until the run ends, sending each request to a random member. */
   async observe(name: string): Promise<void> {
     let change = 0;
     while (!this.#hasEnded) {
@@ -91,7 +91,7 @@ export class GrantClient implements GrantTurn {
       ...want,
       attempt: `${client}.${this.#attempts}`,
       owner: chance(random, mix.ownerPercent) ? `o${client}` : '',
-      // Now and then one that is gone, or was never there.
+      // Sometimes the request uses a lease that has ended or never existed.
       lease: BigInt(chance(random, 3) ? leases.any(random) : this.#lease.id),
       priority: pick(random, mix.priorities),
       lockDelayMs: pick(random, mix.lockDelaysMs),
@@ -134,7 +134,7 @@ export class GrantClient implements GrantTurn {
     return this.pause(between(this.random, 0, 2 * this.mix.holdMs));
   }
 
-  /** Any member will do, and mostly it is not the leader. */
+  /** Picks a random member, which is usually not the leader. */
   async #target(): Promise<Target | undefined> {
     if (this.#hasEnded) return undefined;
     const targets = this.#parts.ports.targets();
@@ -144,7 +144,7 @@ export class GrantClient implements GrantTurn {
   }
 }
 
-/** The store has said so: asking again gets the same. */
+/** Errors from the state machine, which a retry would only repeat. */
 const IS_FINAL: ReadonlySet<string> = new Set([
   'LEASE_NOT_FOUND',
   'INVALID_GRANT',

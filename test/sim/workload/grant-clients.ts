@@ -1,4 +1,4 @@
-/** The clients with grants of a run, and the judgement of what they were told. */
+/** Runs the grant clients of a simulation and checks their history. */
 import { seededRandom } from '../../../server/lib/random.js';
 import { checkGrants } from '../../checkers/grant-checker.js';
 import type { GrantOperation } from '../../checkers/grant-operation.js';
@@ -31,7 +31,7 @@ export interface GrantClientsParts {
   readonly tally: Tally;
 }
 
-/** Of writes that the log tells of and nobody was told of. */
+/** The base of the synthetic client IDs for unacknowledged writes that are found in the log. */
 const FOUND_CLIENT = 2_000_000;
 
 export class GrantClients {
@@ -46,7 +46,7 @@ export class GrantClients {
 
   start(): void {
     const { plan, ports, board, caller, leaseCaller, findings } = this.#parts;
-    // Of streams of its own: what the other clients do does not depend on it.
+    // Separate random streams, so that this workload does not change the draws of the other clients.
     const random = streamOf(plan.seed, 'grant workload');
     const mix = drawGrantMix(random);
     const grantBoard = new GrantBoard();
@@ -83,12 +83,12 @@ export class GrantClients {
     }
   }
 
-  /** Resolves as soon as no call about grants is open. */
+  /** Resolves when no grant call is pending. */
   untilIdle(): Promise<void> {
     return this.#caller.untilIdle();
   }
 
-  /** As calls on keys, when no call is open: what has become of those that were not answered is taken from the log. */
+  /** Returns the guarded and fenced writes as key-value operations, resolved from the log. No call may be pending. */
   writes(): readonly Operation[] {
     const { ports } = this.#parts;
     return this.#caller.history.flatMap((operation) => {
@@ -99,7 +99,7 @@ export class GrantClients {
     });
   }
 
-  /** At the end of a run, when no call is open. */
+  /** Runs the grant checker at the end of a run. No call may be pending. */
   judge(): readonly Finding[] {
     const { plan, ports, tally } = this.#parts;
     const { grantRecords } = ports;
@@ -122,7 +122,7 @@ function asWrite(
   const isTold = outcome.kind === 'ok';
   const results = puts.map(() => ({ kind: 'put' }) as const);
   return {
-    // It may have happened after its client had given up, and may overlap with what that one did next.
+    // An unacknowledged write may overlap the client's later calls, so it gets its own client ID.
     client: isTold ? client : FOUND_CLIENT + revision,
     member,
     call: {

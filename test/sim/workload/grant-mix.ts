@@ -1,4 +1,4 @@
-/** What one seed has drawn for its clients with grants: how many names there are, for how long they hold, what they do. */
+/** The random parameters of a run's grant clients: the number of names, hold times and action weights. */
 import type { Random } from '../../../server/lib/random.js';
 import { between, chance, pick, pickSome, type Weighted } from './draw.js';
 
@@ -7,25 +7,25 @@ export const GRANT_PLAY_NAMES = ['lock', 'tryLock', 'share', 'permits', 'several
 export type GrantPlayName = (typeof GRANT_PLAY_NAMES)[number];
 
 export interface GrantMix {
-  /** Only what occurs at all. */
+  /** The actions that are enabled in this run, with their weights. */
   readonly plays: readonly (Weighted & { readonly name: GrantPlayName })[];
-  /** Names of locks. Of read-write locks and semaphores there is one each. */
+  /** The number of mutexes. There is always one read-write lock and one semaphore. */
   readonly locks: number;
   readonly permits: number;
   readonly priorities: readonly number[];
   readonly lockDelaysMs: readonly number[];
-  /** Mean of the pauses between two plays of one client, ms. */
+  /** The mean pause between two actions of a client, in ms. */
   readonly thinkMs: number;
-  /** Mean of the time that something is held, ms. */
+  /** The mean time for which a grant is held, in ms. */
   readonly holdMs: number;
   readonly patienceMs: readonly number[];
-  /** Of those that wait: how many lose interest. */
+  /** The chance in percent that a waiter gives up before each wait call. */
   readonly abandonPercent: number;
-  /** Of those that hold: how many leave it to the lease. */
+  /** The percentage of holders that never release, so that the grant ends with its lease. */
   readonly forgetPercent: number;
-  /** Of requests that are answered when they are granted, or cannot be at once. */
+  /** The percentage of acquire calls that block on the member until they are granted. */
   readonly waitTherePercent: number;
-  /** The same request at two members at a time. */
+  /** The percentage of requests that are sent twice concurrently. */
   readonly twicePercent: number;
   readonly ownerPercent: number;
   readonly observePercent: number;

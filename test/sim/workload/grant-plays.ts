@@ -1,4 +1,4 @@
-/** What a client with grants may do in one turn. */
+/** The actions of a grant client. */
 import { between, chance, pick } from './draw.js';
 import type { GrantPlayName } from './grant-mix.js';
 import type { GrantTurn, Want } from './grant-turn.js';
@@ -7,7 +7,7 @@ type GrantPlay = (turn: GrantTurn) => Promise<unknown>;
 
 const SHARED = 'w';
 const PERMITS = 's';
-/** Before all keys of others, some of whom delete whatever comes after theirs. */
+/** This key prefix sorts before those of the other workloads, some of which delete open-ended ranges. */
 const DATA = 'a';
 const MARK = 'b';
 const USES_MAX = 3;
@@ -65,7 +65,7 @@ export const grantPlays: Readonly<Record<GrantPlayName, GrantPlay>> = {
   describe,
 };
 
-/** From the first request to the end, whatever it is. */
+/** Runs one attempt from acquire to release, including waiting, writes under the token, and giving up. */
 async function take(turn: GrantTurn, want: Want, mayWait: boolean): Promise<void> {
   const { random, mix, board } = turn;
   const wish = await turn.wish(want);
@@ -74,7 +74,7 @@ async function take(turn: GrantTurn, want: Want, mayWait: boolean): Promise<void
   const waitsThere = chance(random, mix.waitTherePercent);
   const acquired = await turn.insist({ kind: 'acquire', wish, mayWait, waitsThere });
   if (acquired?.kind !== 'acquire') {
-    // Whatever has become of it: nothing may be left of it.
+    // The attempt may have been queued despite the failure, so release it.
     await turn.insist({ kind: 'release', attempt, to: '' });
     return;
   }
@@ -87,11 +87,11 @@ async function take(turn: GrantTurn, want: Want, mayWait: boolean): Promise<void
   if (chance(random, mix.forgetPercent)) return;
   const to = chance(random, 25) ? board.next(random, names) : '';
   const released = await turn.insist({ kind: 'release', attempt, to });
-  // Who was to come next may not wait any more.
+  // The chosen successor may no longer be waiting, so retry without a handoff.
   if (released === undefined && to !== '') await turn.insist({ kind: 'release', attempt, to: '' });
 }
 
-/** 0: it has not got it, and asks for it no longer. */
+/** Waits for a queued attempt and returns its token. If it gives up, it releases the attempt and returns 0. */
 async function wait(turn: GrantTurn, attempt: string, names: readonly string[], since: number): Promise<number> {
   const { random, mix, board } = turn;
   const [name = ''] = names;
@@ -111,7 +111,7 @@ async function wait(turn: GrantTurn, attempt: string, names: readonly string[], 
   return token;
 }
 
-/** A write under the token, or under an older one; or a word of the holder. */
+/** Makes a guarded write, a fenced write or a proclaim call, sometimes with a stale token. */
 async function use(turn: GrantTurn, attempt: string, names: readonly string[], token: number): Promise<void> {
   const { random, board, values } = turn;
   const [name = ''] = names;

@@ -1,4 +1,4 @@
-/** What a play of a client with grants may use. */
+/** The context in which the actions of a grant client run. */
 import type { Random } from '../../../server/lib/random.js';
 import type { AcquireRequest } from '../../../server/state/model/grant-entry.js';
 import type { GrantAnswer, GrantCall, GrantOperation } from '../../checkers/grant-operation.js';
@@ -6,7 +6,7 @@ import type { GrantBoard } from './grant-board.js';
 import type { GrantMix } from './grant-mix.js';
 import type { Values } from './values.js';
 
-/** What is to be held: the rest of the wish is drawn. */
+/** The part of an acquire request that an action chooses. The other fields are random. */
 export type Want = Pick<AcquireRequest, 'names' | 'mode' | 'weight' | 'capacity'>;
 
 export interface GrantTurn {
@@ -15,14 +15,14 @@ export interface GrantTurn {
   readonly mix: GrantMix;
   readonly board: GrantBoard;
   readonly values: Values;
-  /** No more calls are made. */
+  /** True once the client must make no new calls. */
   readonly hasEnded: boolean;
-  /** Undefined when there is no lease to be had. */
+  /** Builds a complete acquire request, or returns undefined if no lease could be granted. */
   wish(want: Want): Promise<AcquireRequest | undefined>;
-  /** The answer to one of several tries, or undefined: refused, or nobody knows. */
+  /** Sends a call with retries. Returns the response, or undefined if the call failed or stayed indeterminate. */
   insist(call: GrantCall): Promise<GrantAnswer | undefined>;
-  /** Undefined when the call was not made: no member runs, or the time for new calls is over. */
+  /** Sends a call once. Returns undefined if it was not sent, because no member is up or the client has stopped. */
   ask(call: GrantCall): Promise<GrantOperation | undefined>;
-  /** For about as long as things are held. */
+  /** Pauses for a random hold time. */
   hold(): Promise<void>;
 }

@@ -1,11 +1,11 @@
-/** The leases that the clients of a run hold, all of them together, and the keys that they hung on them. May be stale. */
+/** The leases that a run's clients believe they hold, and the keys that they attached. It may be stale. */
 import type { Random } from '../../../server/lib/random.js';
 import { chance, pick } from './draw.js';
 
 export interface HeldLease {
   readonly id: string;
   readonly ttlMs: number;
-  /** When its time last began anew, as far as its client knows. */
+  /** When the client sent the last successful grant or keepalive. */
   sentMs: number;
 }
 
@@ -37,7 +37,7 @@ export class HeldLeases {
     if (this.#held.delete(id)) this.#lost = [...this.#lost, id].slice(-LOST_REMEMBERED);
   }
 
-  /** Now and then one that is lost, or was never there; '0' is no id of a lease. */
+  /** Returns the ID of a held lease or, sometimes, of one that was lost or never existed. It never returns '0'. */
   any(random: Random): string {
     const ids = chance(random, 15) ? [...this.#lost, '99'] : [...this.#held.keys()];
     return ids.length === 0 ? '99' : pick(random, ids);
@@ -47,7 +47,7 @@ export class HeldLeases {
     this.#keys = [...this.#keys, key].slice(-KEYS_REMEMBERED);
   }
 
-  /** One that hangs on some lease, or did. */
+  /** Returns a random key that is or was attached to a lease. */
   anyKey(random: Random): string | undefined {
     return this.#keys.length === 0 ? undefined : pick(random, this.#keys);
   }

@@ -1,6 +1,6 @@
 /**
- * Runs of a small simulated cluster of which the workload's judgement is told. Doors may be changed on the way, so that
- * members can be made to lie.
+ * Runs a small simulated cluster and returns the workload's violations. A test can wrap the members in faulty
+ * implementations, to prove that the checkers detect the faults.
  */
 import { Tally } from './tally.js';
 import { runPlan } from '../runner/run-seed.js';
@@ -10,24 +10,19 @@ import type { Finding, MakeWorkload, Target } from '../world/workload-ports.js';
 import { lyingWatches, type WatchLie } from './lying-watches.js';
 import { makeWorkload } from './workload.js';
 
-/** What clients talk to instead of a member's own door. */
+/** Wraps a member's key-value API, so that clients call the wrapper instead. */
 export type Door = (kv: Member, id: bigint) => Member;
 
 export interface JudgedRun {
   readonly seed: number;
-  /** Default: none. */
   readonly faults?: Plan['faults'];
-  /** Default: 5 s. */
+  /** The duration of the fault phase. Default: 5 s. */
   readonly faultyMs?: number;
   readonly door?: Door;
   readonly watchLie?: WatchLie;
-  /** Default: none. */
   readonly leaseClients?: number;
-  /** Default: none. */
   readonly sessionClients?: number;
-  /** Default: none. */
   readonly sdkGrantClients?: number;
-  /** Default: none. */
   readonly cronClients?: number;
 }
 
@@ -73,7 +68,7 @@ export async function judgedRun({
   return { findings, counts };
 }
 
-/** What all the seeds counted, together. None of them may find anything. */
+/** Runs seeds 1 to `seeds` and returns their summed counters. Throws on the first violation. */
 export async function cleanRuns(seeds: number, options: Omit<JudgedRun, 'seed'>): Promise<Judgement['counts']> {
   const sum = new Tally();
   for (let seed = 1; seed <= seeds; seed += 1) {
@@ -85,7 +80,7 @@ export async function cleanRuns(seeds: number, options: Omit<JudgedRun, 'seed'>)
   return sum.counts;
 }
 
-/** One door for each life: a client knows a life by it. */
+/** Creates one wrapper per member incarnation, because clients recognize an incarnation by object identity. */
 function doorKeeper(door: Door = (kv) => kv, lie: WatchLie = () => (told) => [told]): (target: Target) => Target {
   const doors = new Map<Member, Target>();
   return (target) => {

@@ -1,7 +1,7 @@
 /**
- * The keys of a run, in families: registers `r` that are only ever named one by one, others `k` that ranges go over,
- * lists `l`, banks `b`, and `s` that are swept together. A key retires after so many calls and its successor takes its place: checkers that try out
- * orders need short stories, and keys that are new are worth meeting, too.
+ * The keys of a run, by prefix: `r` for registers, which are only accessed individually, `k` for keys that ranges
+ * cover, `l` for lists, `b` for bank accounts and `s` for keys that are deleted together. Each key is replaced by a new
+ * one after a number of calls. That keeps the linearizability search small, and exercises key creation.
  */
 import type { Random } from '../../../server/lib/random.js';
 import type { Call } from '../../checkers/operation.js';
@@ -20,7 +20,7 @@ export interface Span {
   readonly rangeEnd: string;
 }
 
-/** Everything except the registers. */
+/** A range that covers the bank, list and `k` keys, but no register. */
 export const MANY_KEYS: Span = { key: 'a', rangeEnd: 'r' };
 export const ALL_KEYS: Span = { key: '\x01', rangeEnd: '\xff' };
 
@@ -55,12 +55,12 @@ export class Keys {
     return this.#use(this.#hot(random, this.#others));
   }
 
-  /** Of a kind that single-key calls work on. */
+  /** Returns a random register or `k` key, for single-key calls. */
   any(client: number, random: Random): string {
     return chance(random, 65) ? this.register(client, random) : this.other(random);
   }
 
-  /** Of neighbours among the others, now and then of none. */
+  /** Returns a random range over the `k` keys, which is sometimes empty. */
   span(random: Random): Span {
     const names = this.#others.map(({ name }) => name).sort();
     const first = names[random.below(names.length)] ?? 'k';
@@ -68,28 +68,28 @@ export class Keys {
     return { key: first, rangeEnd: end > first || chance(random, 10) ? end : 'l' };
   }
 
-  /** Two or three different ones. */
+  /** Returns two or three distinct list keys. */
   lists(random: Random): readonly string[] {
     const count = chance(random, 50) ? 2 : 3;
     return pickSome(random, this.#lists, count).map((slot) => this.#use(slot));
   }
 
-  /** All accounts of the bank that is open now. */
+  /** Returns the accounts of the current bank and the range that covers them. */
   bank(): Span & { readonly accounts: readonly string[] } {
     const key = `${this.#use(this.#bank)}.`;
     const accounts = Array.from({ length: this.#mix.accounts }, (_, place) => `${key}${place}`);
     return { key, rangeEnd: endOfPrefix(key), accounts };
   }
 
-  /** From its key on there is nothing else; its names are in random order. */
+  /** Returns the current `s` keys in random order, and an open-ended range that starts at them. */
   swept(random: Random): Span & { readonly names: readonly string[] } {
     const key = `${this.#use(this.#swept)}.`;
     return { key, rangeEnd: '\0', names: pickSome(random, ['0', '1', '2'], 3).map((name) => key + name) };
   }
 
-  /** Each key that a call names has seen one call more. */
+  /** Counts a call toward the limit of each key that it names. */
   called(call: Call): void {
-    // A key that is put under a lease may see its end as well.
+    // A put with a lease counts twice, because the lease's end is another operation on the key.
     const leased = putsOf(call).flatMap(({ key, lease }) => (lease === undefined ? [] : [key]));
     for (const key of [...namedBy(call), ...leased]) {
       const slot = this.#byName.get(key.slice(0, key.indexOf('.')));
@@ -113,7 +113,7 @@ export class Keys {
   }
 }
 
-/** Bytes that text does not have; each is the name of one slot among the others. */
+/** Key names with non-text bytes, by index among the `k` keys. */
 const ODD_NAMES: readonly (string | undefined)[] = [undefined, '\x00', undefined, '\xff', undefined, '\xc3\xa9'];
 
 function slots(count: number, nameOf: (place: number) => string): readonly Slot[] {

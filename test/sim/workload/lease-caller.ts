@@ -1,7 +1,6 @@
 /**
- * Makes calls about leases and records each with its outcome, as caller.ts does for those on keys: a call that has no
- * answer when its client's patience ends is of unknown outcome. Calls of one client may overlap: a lease is kept alive
- * while its owner does other things.
+ * Sends lease calls and records them in a history, like caller.ts. A call that times out at the client is
+ * indeterminate. Calls of one client may overlap, because keepalives run in the background.
  */
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import type { Header, RequestOptions } from '../../../server/member/member.js';
@@ -24,7 +23,7 @@ export interface LeaseAsking {
   readonly target: Target;
   readonly call: LeaseCall;
   readonly patienceMs: number;
-  /** What the member is told of how long it may take. */
+  /** The timeout that is sent to the member, in ms after the invocation. */
   readonly deadlineMs: number | undefined;
 }
 
@@ -40,7 +39,7 @@ interface Received {
 }
 
 export class LeaseCaller {
-  /** In the order in which the calls ended. */
+  /** The operations in order of completion. */
   readonly history: LeaseOperation[] = [];
   readonly #parts: LeaseCallerParts;
   readonly #lives = new MemberLives();
@@ -50,12 +49,12 @@ export class LeaseCaller {
     this.#parts = parts;
   }
 
-  /** Resolves as soon as no call is open. */
+  /** Resolves when no call is pending. */
   async untilIdle(): Promise<void> {
     while (this.#open.size > 0) await Promise.all(this.#open);
   }
 
-  /** Resolves, at the latest when patience ends, with what was recorded. */
+  /** Sends a call and resolves with the recorded operation, at the latest when the call times out. */
   ask(asking: LeaseAsking): Promise<LeaseOperation> {
     const asked = this.#ask(asking);
     this.#open.add(asked);

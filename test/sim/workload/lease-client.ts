@@ -1,6 +1,6 @@
 /**
- * A client with leases: plays one play after the other, and thinks in between. Each lease that it is granted is looked
- * after besides (lease-upkeep.ts), so calls about leases overlap; those on keys do not.
+ * A simulated lease client that runs random actions with think time between them. It renews its leases in the
+ * background (lease-upkeep.ts), so its lease calls overlap, but its key-value calls do not.
  */
 import type { Random } from '../../../server/lib/random.js';
 import type { LeaseCall, LeaseOperation } from '../../checkers/lease-operation.js';
@@ -23,7 +23,7 @@ export interface LeaseClientParts extends LeaseBoard {
   readonly caller: Caller;
   readonly leaseCaller: LeaseCaller;
   readonly random: Random;
-  /** What goes wrong in a task of its own. */
+  /** Receives the errors of background tasks. */
   readonly broke: (error: unknown) => void;
 }
 
@@ -49,7 +49,7 @@ export class LeaseClient implements LeaseTurn {
     return this.#hasEnded;
   }
 
-  /** Finishes the calls that are open, and makes no other. */
+  /** Stops the client once its pending calls have completed. */
   end(): void {
     this.#hasEnded = true;
   }
@@ -91,7 +91,7 @@ export class LeaseClient implements LeaseTurn {
     return new Promise((resolve) => this.#parts.ports.clock.setTimer(resolve, ms));
   }
 
-  /** Any member will do, and mostly it is not the leader. */
+  /** Picks a random member, which is usually not the leader. */
   async #target(): Promise<Target | undefined> {
     if (this.#hasEnded) return undefined;
     const targets = this.#parts.ports.targets();

@@ -1,4 +1,4 @@
-/** The clients with leases of a run, and the judgement of what they were told. */
+/** Runs the lease clients of a simulation and checks their history. */
 import { seededRandom } from '../../../server/lib/random.js';
 import { checkLeases } from '../../checkers/lease-checker.js';
 import type { Operation } from '../../checkers/operation.js';
@@ -14,9 +14,9 @@ import { drawLeaseMix } from './lease-mix.js';
 import type { Tally } from './tally.js';
 import type { Board } from './turn.js';
 
-/** Of the slowest clock. */
+/** The rate of the slowest simulated clock, relative to real time. */
 const RATE_MIN = 0.9;
-/** Of an answer, from a member to its client. */
+/** The longest latency of a response from a member to its client. */
 const TRAVEL_MS_MAX = 2;
 
 export interface LeaseClientsParts {
@@ -30,7 +30,7 @@ export interface LeaseClientsParts {
 
 export class LeaseClients {
   readonly #parts: LeaseClientsParts;
-  /** Also for others who have leases. */
+  /** Public, because the grant clients record their lease calls in the same history. */
   readonly leaseCaller: LeaseCaller;
   #clients: readonly LeaseClient[] = [];
 
@@ -41,7 +41,7 @@ export class LeaseClients {
 
   start(): void {
     const { plan, ports, board, caller, findings } = this.#parts;
-    // Of streams of its own: what the other clients do does not depend on it.
+    // Separate random streams, so that this workload does not change the draws of the other clients.
     const random = streamOf(plan.seed, 'lease workload');
     const mix = drawLeaseMix(random);
     const leases = new HeldLeases();
@@ -58,12 +58,12 @@ export class LeaseClients {
     for (const client of this.#clients) client.end();
   }
 
-  /** Resolves as soon as no call about leases is open. */
+  /** Resolves when no lease call is pending. */
   untilIdle(): Promise<void> {
     return this.leaseCaller.untilIdle();
   }
 
-  /** At the end of a run, when no call is open. */
+  /** Runs the lease checker at the end of a run. No call may be pending. */
   judge(keyOperations: readonly Operation[]): readonly Finding[] {
     const { plan, ports, tally } = this.#parts;
     const { leaseRecords } = ports;

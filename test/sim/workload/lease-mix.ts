@@ -1,4 +1,4 @@
-/** What one seed has drawn for its clients with leases: for how long they ask, how they keep them, what they do. */
+/** The random parameters of a run's lease clients: TTLs, renewal patterns and action weights. */
 import type { Random } from '../../../server/lib/random.js';
 import { between, chance, pick, pickSome, type Weighted } from './draw.js';
 
@@ -9,28 +9,27 @@ export type LeasePlayName = (typeof LEASE_PLAY_NAMES)[number];
 export const UPKEEPS = ['none', 'steady', 'edge', 'irregular', 'anew'] as const;
 
 /**
- * What becomes of a lease: nobody renews it; it is renewed every third of its time, for a while or to the end; always
- * shortly before its time is over, or shortly after; whenever it happens; or it is revoked when its time is about over, and
- * granted anew under the same id at once.
+ * A renewal pattern. `none`: never renew. `steady`: renew every third of the TTL. `edge`: renew just before or after
+ * expiry. `irregular`: renew at random times. `anew`: revoke around expiry and immediately grant the same ID again.
  */
 export type Upkeep = (typeof UPKEEPS)[number];
 
 export interface LeaseMix {
-  /** Only what occurs at all. */
+  /** The actions that are enabled in this run, with their weights. */
   readonly plays: readonly (Weighted & { readonly name: LeasePlayName })[];
   readonly upkeeps: readonly Upkeep[];
-  /** Seconds; the server raises those below the least it grants. */
+  /** The TTLs to request, in seconds. The server raises those below its minimum. */
   readonly ttls: readonly number[];
-  /** So many leases are held at a time, by all clients together. */
+  /** The maximum number of leases that all clients hold at once. */
   readonly leasesMax: number;
-  /** Ids that clients choose, again and again; the fewer, the more often one is taken. */
+  /** The number of distinct lease IDs that clients choose from. Fewer IDs cause more collisions. */
   readonly chosenIds: number;
   readonly chosenPercent: number;
-  /** Mean of the pauses between two plays of one client, ms. */
+  /** The mean pause between two actions of a client, in ms. */
   readonly thinkMs: number;
   readonly patienceMs: readonly number[];
   readonly deadlinePercent: number;
-  /** Keys that are put at once. */
+  /** The maximum number of keys that one action attaches. */
   readonly keysMax: number;
 }
 
@@ -50,7 +49,7 @@ export function drawLeaseMix(random: Random): LeaseMix {
   };
 }
 
-/** A run without grants would have no leases. */
+/** Draws the enabled actions. `grant` and `attach` are always included, because the others depend on them. */
 function drawPlays(random: Random): LeaseMix['plays'] {
   const drawn = LEASE_PLAY_NAMES.filter((name) => name === 'grant' || name === 'attach' || chance(random, 75));
   return drawn.map((name) => ({ name, weight: WEIGHTS[name] * between(random, 1, 4) }));

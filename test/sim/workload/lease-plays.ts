@@ -1,4 +1,4 @@
-/** What a client with leases may do in one turn. */
+/** The actions of a lease client. */
 import type { Put } from '../../checkers/operation.js';
 import { chance } from './draw.js';
 import { grantLease } from './lease-upkeep.js';
@@ -17,7 +17,7 @@ const grant: LeasePlay = async (turn) => {
 
 const attach: LeasePlay = (turn) => hang(turn, turn.leases.any(turn.random));
 
-/** From one lease to another, or off it, by whatever way. */
+/** Moves a key to another lease, or detaches it with a put or a delete. */
 const move: LeasePlay = async (turn) => {
   const { leases, random } = turn;
   const key = leases.anyKey(random);
@@ -52,7 +52,7 @@ export const leasePlays: Readonly<Record<LeasePlayName, LeasePlay>> = {
   revoke,
 };
 
-/** Some keys on one lease, in one transaction or one by one, or some of them on another. */
+/** Attaches some keys to the lease, in one transaction or in separate puts. A few go to another lease. */
 async function hang(turn: LeaseTurn, id: string): Promise<void> {
   const { leases, mix, random } = turn;
   const keys = new Set<string>();
@@ -67,7 +67,7 @@ async function hang(turn: LeaseTurn, id: string): Promise<void> {
   for (const key of keys) await turn.ask(put(turn, key, leaseOf()));
 }
 
-/** Mostly of those that ranges go over: the others have few clients, and should keep few. */
+/** Picks a key, but rarely a register, because more clients per register slow down the linearizability search. */
 function anyKey({ board, client, random }: LeaseTurn): string {
   return chance(random, 75) ? board.keys.other(random) : board.keys.register(client, random);
 }

@@ -1,4 +1,4 @@
-/** What a play of a client with leases may use, and whoever looks after one of its leases. */
+/** The context in which the actions and renewal tasks of a lease client run. */
 import type { Random } from '../../../server/lib/random.js';
 import type { LeaseCall, LeaseOperation } from '../../checkers/lease-operation.js';
 import type { Call, Operation } from '../../checkers/operation.js';
@@ -6,7 +6,7 @@ import type { HeldLeases } from './held-leases.js';
 import type { LeaseMix } from './lease-mix.js';
 import type { Board } from './turn.js';
 
-/** Shared by all clients with leases of a run. */
+/** The state that all lease clients of a run share. */
 export interface LeaseBoard {
   readonly board: Board;
   readonly leases: HeldLeases;
@@ -16,15 +16,17 @@ export interface LeaseBoard {
 export interface LeaseTurn extends LeaseBoard {
   readonly client: number;
   readonly random: Random;
-  /** No more calls are made. */
+  /** True once the client must make no new calls. */
   readonly hasEnded: boolean;
-  /** True ms. */
+  /** Returns the simulation's real time in ms. */
   now(): number;
-  /** Undefined when the call was not made: no member runs, or the time for new calls is over. */
+  /**
+   * Sends a key-value call. Returns undefined if it was not sent, because no member is up or the client has stopped.
+   */
   ask(call: Call): Promise<Operation | undefined>;
-  /** The same. Calls about leases may overlap. */
+  /** Sends a lease call, or returns undefined if it was not sent. Lease calls may overlap. */
   askLease(call: LeaseCall): Promise<LeaseOperation | undefined>;
-  /** A task that goes on beside the plays. */
+  /** Runs a background task and reports its failure. */
   begin(task: Promise<void>): void;
   pause(ms: number): Promise<void>;
 }

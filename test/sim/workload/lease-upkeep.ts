@@ -1,4 +1,4 @@
-/** How a lease comes to be, and what becomes of it: renewed by its own plan, until it is lost or its client loses interest. */
+/** Grants leases and renews each by a random pattern, until the lease is lost or its client abandons it. */
 import type { LeaseOperation } from '../../checkers/lease-operation.js';
 import { between, chance, pick } from './draw.js';
 import type { HeldLease } from './held-leases.js';
@@ -6,7 +6,7 @@ import type { Upkeep } from './lease-mix.js';
 import type { LeaseTurn } from './lease-turn.js';
 
 const RETRY_PAUSE_MS = 100;
-/** Of its time, in hundredths, from one renewal to the next. */
+/** For each pattern, the range of the renewal interval as a percentage of the TTL. */
 const RHYTHMS: Readonly<Record<Exclude<Upkeep, 'none'>, readonly [number, number]>> = {
   steady: [28, 38],
   edge: [80, 104],
@@ -16,7 +16,7 @@ const RHYTHMS: Readonly<Record<Exclude<Upkeep, 'none'>, readonly [number, number
 const ROUNDS_MAX = 12;
 const FOR_EVER_PERCENT = 30;
 
-/** Undefined unless it was granted. */
+/** Grants a lease and starts its renewal task. Returns undefined if the grant did not succeed. */
 export async function grantLease(turn: LeaseTurn, id: string): Promise<HeldLease | undefined> {
   const { leases, mix, random } = turn;
   const sentMs = turn.now();
@@ -60,7 +60,7 @@ async function renew(turn: LeaseTurn, lease: HeldLease): Promise<void> {
   else lease.sentMs = sentMs;
 }
 
-/** Both are on their way at once, in whatever order they arrive. */
+/** Revokes the lease and grants the same ID again. The two requests usually race. */
 async function grantAnew(turn: LeaseTurn, lease: HeldLease): Promise<void> {
   const { leases, random } = turn;
   leases.lose(lease);
@@ -71,7 +71,7 @@ async function grantAnew(turn: LeaseTurn, lease: HeldLease): Promise<void> {
   await revoked;
 }
 
-/** Undefined: no answer. */
+/** Returns the TTL in a keepalive response, or undefined if the call did not succeed. */
 function ttlOf(renewed: LeaseOperation | undefined): number | undefined {
   return renewed?.outcome.kind === 'ok' && renewed.outcome.answer.kind === 'keepAlive'
     ? renewed.outcome.answer.ttl

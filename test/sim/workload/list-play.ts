@@ -1,6 +1,6 @@
 /**
- * A transaction over two or three lists: reads them all at one revision, then appends to some of them provided that none
- * has changed since. So what it read of the others is part of the transaction as well.
+ * The list-append action: reads two or three lists at one revision, then appends to some of them if none has changed.
+ * The comparisons make all the reads part of the writing transaction.
  */
 import { type AppendOp, decodeList } from '../../checkers/append-op.js';
 import { appendTxn, type SeenList } from '../../checkers/append-txn.js';
@@ -45,7 +45,7 @@ function seenLists(names: readonly string[], read: Operation | undefined): reado
   });
 }
 
-/** Without filler: the lists are long enough. */
+/** Returns a unique element without padding, to keep the lists short. */
 function element({ client, values }: Turn): string {
   return values.token(client);
 }

@@ -1,6 +1,6 @@
 /**
- * A watcher as its client sees it: one story, told on as many streams and by as many members as it takes. Each stretch
- * of it on one stream is recorded by itself, and all of them together as if they had been one.
+ * A watch as its client sees it, resumed across streams and members. The part on each stream (a stretch) is recorded
+ * and checked separately, and so is their concatenation.
  */
 import type { WatchSpec } from '../../../server/member/member.js';
 import type { Event } from '../../../server/state/model/result.js';
@@ -18,18 +18,20 @@ interface Stretch {
 export class LongWatch {
   readonly name: string;
   readonly spec: WatchSpec;
-  /** Goes on after the last event it saw, as etcd's Go client does; else after whatever told how far it has come. */
+  /**
+   * If true, the watch resumes after its last event, like etcd's Go client. Otherwise it uses every reported revision.
+   */
   readonly #isByEvents: boolean;
   readonly #stretches: Stretch[] = [];
   readonly #whole: WatchSaid[] = [];
-  /** Of a batch whose last fragment has not come. */
+  /** The events of a batch whose last fragment has not arrived. */
   #fragments: readonly Event[] = [];
-  /** Where it goes on; 0: it has not begun, and begins with what happens then. */
+  /** The revision to resume from. 0 means that the watch is not yet created and starts at the current revision. */
   #next: number;
   #isAsked = false;
   #isCreated = false;
   #isOver = false;
-  /** Its client has asked for its end. */
+  /** True once the client has sent a cancel request. */
   isCanceling = false;
 
   constructor(name: string, spec: WatchSpec, isByEvents: boolean) {
@@ -39,7 +41,7 @@ export class LongWatch {
     this.#next = spec.startRevision;
   }
 
-  /** The stream that it is on has said that it is there. */
+  /** True once the current stream has confirmed the watch's creation. */
   get isCreated(): boolean {
     return this.#isCreated;
   }
@@ -49,16 +51,16 @@ export class LongWatch {
   get stretches(): number {
     return this.#stretches.length;
   }
-  /** What it asked its stream to begin with. */
+  /** The start revision requested on the current stream. */
   get startsAt(): number {
     return this.#stretches.at(-1)?.spec.startRevision ?? 0;
   }
-  /** What it would go on from. */
+  /** The revision to resume from. */
   get next(): number {
     return this.#next;
   }
 
-  /** What to ask of a stream of `member`. */
+  /** Starts a new stretch on a stream to `member`, and returns the create request for it. */
   begin(member: bigint): WatchSpec {
     const spec = { ...this.spec, startRevision: this.#next };
     const name = `${this.name} on m${member} from ${this.#next}`;
@@ -81,7 +83,7 @@ export class LongWatch {
         this.#takeEvents(told, compactedRevision);
         return;
       case 'progress':
-        // Whoever goes on after events may be told less the next time.
+        // A watch that resumes after its last event may later receive a lower progress revision.
         if (!this.#isByEvents) this.#whole.push(said);
         this.#goOnAfter(told.revision);
         return;
@@ -90,7 +92,7 @@ export class LongWatch {
     }
   }
 
-  /** The stream is gone. */
+  /** Records that the stream broke or was closed. */
   cut(): void {
     const last = this.#stretches.at(-1);
     if (last !== undefined && this.#isAsked) last.isCut = true;
@@ -100,19 +102,19 @@ export class LongWatch {
     if (this.isCanceling) this.#isOver = true;
   }
 
-  /** Nothing more is asked of it. */
+  /** Marks the watch as finished, so that no more events are expected. */
   end(): void {
     this.#isOver = true;
   }
 
-  /** Whether everything up to `revision` that it wants was told. */
+  /** Returns whether the watch has received all matching events up to `revision`. */
   hasAll({ events }: WatchHistory, revision: number): boolean {
     if (!this.#isCreated) return false;
     const last = events.findLast((event) => event.revision.main <= revision && wantsEvent(this.spec, event));
     return last === undefined || last.revision.main < this.#next;
   }
 
-  /** `demandedUpTo`: all that it wants up to there must have been told if it is still there. */
+  /** Returns the records for the watch checker. An active watch must have received all events up to `demandedUpTo`. */
   records(demandedUpTo: number): readonly WatchRecord[] {
     const isDemanded = !this.#isOver && this.#isCreated;
     const demand = isDemanded ? { demandedUpTo } : {};
@@ -138,7 +140,7 @@ export class LongWatch {
   }
 }
 
-/** Events that came over the wire get the places that they have in the history. */
+/** Restores the sub-revisions of events from the history, because the wire format does not carry them. */
 export function withPlaces(record: WatchRecord, places: ReadonlyMap<string, Event>): WatchRecord {
   const placed = (event: Event): Event => {
     if (event.revision.sub !== UNKNOWN_SUB) return event;
@@ -151,7 +153,7 @@ export function withPlaces(record: WatchRecord, places: ReadonlyMap<string, Even
   return { ...record, said };
 }
 
-/** A revision of a run puts a key at most once, and deletes it at most once. */
+/** Identifies an event without its sub-revision. A revision puts a key at most once and deletes it at most once. */
 export function placeName({ type, kv, revision }: Event): string {
   return `${revision.main} ${type} ${kv.key}`;
 }

@@ -1,4 +1,4 @@
-/** Members that break their word now and then, one way each: what a judge must find out. */
+/** Faulty members, each with one kind of bug that the checkers must detect. */
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import type { Member, TxnReply, TxnOpReply } from '../../../server/member/member.js';
 import type { TxnCommand, TxnOp } from '../../../server/state/model/command.js';
@@ -6,7 +6,7 @@ import { get, put } from '../../server/node/requests.js';
 import type { Door } from './judged-run.js';
 import { ALL_KEYS } from './keys.js';
 
-/** An honest door, except for what is changed. */
+/** Returns a member that delegates to `kv`, except for the methods in `changed`. */
 function door(kv: Member, changed: Partial<Member>): Member {
   return {
     put: (command, options) => kv.put(command, options),
@@ -22,7 +22,7 @@ function door(kv: Member, changed: Partial<Member>): Member {
   };
 }
 
-/** True for every `every`th time. */
+/** Returns a function that yields true on every `every`-th call. */
 function nowAndThen(every: number): () => boolean {
   let times = 0;
   return () => {
@@ -42,7 +42,7 @@ export const losesWrites: Door = (kv) => {
   });
 };
 
-/** Answers from what it has told before, however long ago that was. */
+/** Serves linearizable reads at the last revision that this member returned, however old that is. */
 export const readsStale: Door = (kv) => {
   let told = 1;
   const tell = <T extends { readonly header: { readonly revision: number } }>(answer: T): T => {
@@ -110,7 +110,7 @@ export const takesTheWrongBranch: Door = (kv) => {
   });
 };
 
-/** Lets whoever comes last overwrite what others wrote in between. */
+/** Drops the comparisons of transactions, which causes lost updates. */
 export const ignoresGuards: Door = (kv) =>
   door(kv, { txn: (command, options) => kv.txn({ ...command, compares: [] }, options) });
 
@@ -156,7 +156,7 @@ export const changesThePast: Door = (kv) => {
   });
 };
 
-/** In the end, a key that was written is not there. */
+/** Omits one key from the final read of the whole store. */
 export const forgets: Door = (kv) =>
   door(kv, {
     range: async (query, options) => {
@@ -166,7 +166,7 @@ export const forgets: Door = (kv) =>
     },
   });
 
-/** Any value is as good as its neighbour's. */
+/** Sometimes returns a key with the value of the next key. */
 export const mixesValuesUp: Door = (kv) => {
   const lies = nowAndThen(4);
   return door(kv, {

@@ -1,7 +1,7 @@
-/** Watch streams of members that break their word now and then, one way each: what a judge must find out. */
+/** Faulty watch streams, each with one kind of bug that the checkers must detect. */
 import type { WatchTarget, SimWatchResponse } from '../world/watch-ports.js';
 
-/** What reaches the client of each thing that was said. One for each stream. */
+/** Creates, for one stream, a function that maps each real response to the responses that the client receives. */
 export type WatchLie = () => (told: SimWatchResponse) => readonly SimWatchResponse[];
 
 type Batch = Extract<SimWatchResponse, { kind: 'events' }>;
@@ -19,7 +19,7 @@ export function lyingWatches(honest: WatchTarget, lie: WatchLie): WatchTarget {
   };
 }
 
-/** Of batches alone, every third of each stream. */
+/** Builds a fault that applies `change` to every third event batch of a stream. */
 const ofBatches =
   (change: (batch: Batch) => readonly SimWatchResponse[]): WatchLie =>
   () => {

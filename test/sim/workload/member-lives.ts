@@ -1,7 +1,6 @@
 /**
- * What holds for the answers of one life of a member, whoever asks: they name the cluster and the member, and neither
- * its term nor its revision falls. An answer may have been made before another one that came sooner, so each is held
- * against what was known when its question was asked.
+ * Checks the response headers of each member incarnation: the cluster and member IDs are right, and neither term nor
+ * revision decreases. Responses can overtake each other, so each is compared with the values seen before its request.
  */
 import type { Header, Member } from '../../../server/member/member.js';
 import type { Target } from '../world/workload-ports.js';
@@ -21,7 +20,7 @@ export class MemberLives {
     return this.#lives.get(target.kv) ?? NOTHING;
   }
 
-  /** Says what is wrong with `header`, and remembers it. */
+  /** Returns the violations in `header`, and records its term and revision. */
   check({ id, kv }: Target, before: Known, header: Header): readonly string[] {
     const { clusterId, memberId, revision, raftTerm } = header;
     this.#clusterId ??= clusterId;

@@ -1,4 +1,4 @@
-/** What one seed has drawn for its clients: what they do, how fast, on how many keys, and how patient they are. */
+/** The random parameters of a run's key-value clients: action weights, request rate, key counts and timeouts. */
 import type { Random } from '../../../server/lib/random.js';
 import { streamOf } from '../plan/draws.js';
 import type { Plan } from '../plan/plan-types.js';
@@ -25,55 +25,55 @@ export type PlayName = (typeof PLAY_NAMES)[number];
 const DRAWN_PLAYS = PLAY_NAMES.filter((name) => name !== 'sweep');
 
 export interface ValueSizes {
-  /** Bytes of filler, exclusive. */
+  /** The exclusive upper bound of a normal value's padding, in bytes. */
   readonly usualMax: number;
   readonly hugePercent: number;
   readonly hugeMax: number;
 }
 
 export interface Mix {
-  /** Only what occurs at all. */
+  /** The actions that are enabled in this run, with their weights. */
   readonly plays: readonly (Weighted & { readonly name: PlayName })[];
-  /** Mean of the pauses between two plays of one client, ms. */
+  /** The mean pause between two actions of a client, in ms. */
   readonly thinkMs: number;
-  /** How many plays follow the one before at once; the others make up for it. */
+  /** The percentage of actions that follow without think time. The other pauses are longer, to keep the mean. */
   readonly burstPercent: number;
-  /** A call that has no answer after this long is given up; one of these is drawn per call. */
+  /** The client-side timeouts. Each call draws one of them. */
   readonly patienceMs: readonly number[];
-  /** Calls that outwait the member's own request timeout. */
+  /** The percentage of calls that wait longer than the member's own request timeout. */
   readonly endlessPercent: number;
-  /** Calls that tell the member how long their client will wait. */
+  /** The percentage of calls that send a deadline to the member. */
   readonly deadlinePercent: number;
-  /** Calls that their client takes back a moment later. */
+  /** The percentage of calls that the client cancels shortly after sending them. */
   readonly takenBackPercent: number;
-  /** Clients that ask another member for every call; the others have one that they return to. */
+  /** The percentage of clients that pick a random member for each call. The others have a preferred member. */
   readonly roamingPercent: number;
   readonly registers: number;
-  /** Of these, the first ones take most of the load. */
+  /** The percentage of key choices that are restricted to the first quarter of the keys. */
   readonly hotPercent: number;
   readonly others: number;
   readonly lists: number;
   readonly accounts: number;
-  /** Calls that a key sees before another one takes its place. */
+  /** The number of calls after which a key is replaced by a new one. */
   readonly callsPerKey: number;
   readonly sizes: ValueSizes;
-  /** How far back old revisions are read and compacted. */
+  /** How many revisions back historical reads and compactions reach. */
   readonly historyDepth: number;
 }
 
-/** So many clients share a register; more would have too many orders for a checker to try out. */
+/** The maximum number of clients per register. More would make the linearizability search too slow. */
 export const REGISTER_CLIENTS_MAX = 6;
 
-/** Waits longer than any member: the member's own verdict comes first. */
+/** A client timeout longer than any member's, so that the member's own error arrives first. */
 export const ENDLESS_MS = 30_000;
 
 export function drawMix(plan: Plan, random: Random): Mix {
-  // Each client passes over as many as there are clients too many.
+  // Each client skips one register for every client above the limit, and needs at least one left.
   const registersMin = Math.max(1, plan.clients - REGISTER_CLIENTS_MAX + 1);
   const callsPerSecond = pick(random, [4, 8, 15, 30, 90]);
   return {
     plays: [...drawPlays(random), ...drawSweep(plan)],
-    // A play is about one and a half calls.
+    // An action makes about 1.5 calls.
     thinkMs: (1500 * plan.clients) / callsPerSecond,
     burstPercent: pick(random, [0, 50, 80, 95]),
     patienceMs: pickSome(random, [200, 1000, 5000], between(random, 1, 3)),
@@ -96,7 +96,7 @@ export function drawMix(plan: Plan, random: Random): Mix {
   };
 }
 
-/** Each run leaves some of them out, so that the others meet each other more often. */
+/** Draws a random subset of the actions (swarm testing), so that the enabled ones interact more often. */
 function drawPlays(random: Random): Mix['plays'] {
   const drawn = DRAWN_PLAYS.filter((name) => name === 'put' || name === 'get' || chance(random, 70));
   return drawn.map((name) => ({
@@ -105,7 +105,7 @@ function drawPlays(random: Random): Mix['plays'] {
   }));
 }
 
-/** Of a stream of its own: runs without it are as they were before it was thought of. */
+/** Uses a separate random stream, so that the sweep action does not change the other draws of a seed. */
 function drawSweep({ seed }: Plan): Mix['plays'] {
   const random = streamOf(seed, 'sweep');
   return chance(random, 30) ? [{ name: 'sweep', weight: between(random, 4, 24) }] : [];

@@ -1,4 +1,4 @@
-/** What the history of a cluster that was founded anew owes to the older one: it ended with a compaction of all that it had. */
+/** Adapts the history of a cluster that continues the revisions of a previous one: it starts with a full compaction. */
 import type { Answer, Operation } from '../../checkers/operation.js';
 import { logClient } from '../../checkers/lease-ends.js';
 
@@ -15,10 +15,7 @@ export function afterOlderCluster(history: readonly Operation[], firstRevision: 
   return [compaction, ...history.filter((operation) => !isOfNewcomer(operation))];
 }
 
-/**
- * A member that joins answers from an empty store of its own until it has the state of the cluster: what may be old, and transactions that
- * write nothing.
- */
+/** Detects a serializable read or read-only transaction that a joining member served from its still empty store. */
 function isOfNewcomer({ call, outcome }: Operation): boolean {
   if (outcome.kind !== 'ok' || outcome.revision !== 1) return false;
   const { answer } = outcome;

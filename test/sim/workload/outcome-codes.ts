@@ -1,4 +1,4 @@
-/** What each error code says about the call that met it, by the promise of server/lib/quorate-error.ts. */
+/** Classifies error codes as definite failures or indeterminate outcomes, as server/lib/quorate-error.ts specifies. */
 import { type ErrorCode, QuorateError } from '../../../server/lib/quorate-error.js';
 import { putsOf } from '../../checkers/operation-facts.js';
 import type { GrantCall } from '../../checkers/grant-operation.js';
@@ -6,7 +6,7 @@ import type { LeaseCall } from '../../checkers/lease-operation.js';
 import type { Call, Outcome } from '../../checkers/operation.js';
 import { isRightsRefusal } from '../checks/rights.js';
 
-/** The member did not take the request; a client may ask another one. */
+/** Errors that mean the member did not accept a write, so the client may retry it elsewhere. */
 const REFUSED_WRITE: ReadonlySet<ErrorCode> = new Set([
   'NO_LEADER',
   'LEADER_CHANGED',
@@ -27,33 +27,33 @@ const REFUSED_READ: ReadonlySet<ErrorCode> = new Set([
   'TIMEOUT',
 ]);
 
-/** What the store says of the lease that a request names. */
+/** The state machine's error for each kind of lease call. */
 const ABOUT_LEASES = {
   grant: 'LEASE_EXISTS',
   revoke: 'LEASE_NOT_FOUND',
 } as const satisfies Partial<Record<LeaseCall['kind'], ErrorCode>>;
 
-/** What the store says of the revision that a request names. */
+/** The store's errors about a requested revision. */
 const ABOUT_REVISIONS: ReadonlySet<ErrorCode> = new Set(['COMPACTED', 'FUTURE_REVISION']);
 
 export interface Rejection {
   readonly outcome: Outcome;
-  /** Set when no client should ever meet this. */
+  /** The violation message, if a client should never get this error. */
   readonly complaint: string | undefined;
 }
 
-/** Whatever is not expected leaves the outcome open: it is no word to rely on. */
+/** Classifies the error of a key-value call. An unexpected error is a violation and counts as indeterminate. */
 export function rejectionOf(call: Call, error: unknown, isOfUser = false): Rejection {
   if (!(error instanceof QuorateError)) {
     return { outcome: { kind: 'unknown', code: 'NO_QUORATE_ERROR' }, complaint: `rejected with ${String(error)}` };
   }
   const { code } = error;
-  // Where members run two releases, only one of them knows compactions: see ../releases.ts.
+  // In a mixed-version cluster, only one of the two releases supports compaction. See ../releases.ts.
   const isNewer = code === 'UNIMPLEMENTED' && call.kind === 'compact';
   const isRefusal = isNewer || (isRead(call) ? REFUSED_READ.has(code) : REFUSED_WRITE.has(code));
   const isAnswer =
     (ABOUT_REVISIONS.has(code) && namesRevision(call)) || (code === 'LEASE_NOT_FOUND' && namesLease(call));
-  // Nothing else needs space.
+  // Only puts can fail for lack of space.
   const isFull = code === 'NO_SPACE' && putsOf(call).length > 0;
   if (isRefusal || isAnswer || isFull || (isOfUser && isRightsRefusal(code))) {
     return { outcome: { kind: 'failed', code }, complaint: undefined };
@@ -62,13 +62,13 @@ export function rejectionOf(call: Call, error: unknown, isOfUser = false): Rejec
   return { outcome: { kind: 'unknown', code }, complaint: isHonest ? undefined : `rejected with ${error.message}` };
 }
 
-/** Whether the code says of a call about leases that it surely did not happen. */
+/** Returns whether the code means that a lease call definitely failed. */
 export function isLeaseRefusal({ kind }: LeaseCall, code: ErrorCode): boolean {
   if (kind === 'grant' || kind === 'revoke') return REFUSED_WRITE.has(code) || ABOUT_LEASES[kind] === code;
   return REFUSED_READ.has(code);
 }
 
-/** What the store says of a grant, or of the token that a request names. */
+/** The state machine's errors for each kind of grant call. */
 const ABOUT_GRANTS: Readonly<Record<GrantCall['kind'], readonly ErrorCode[]>> = {
   acquire: ['LEASE_NOT_FOUND', 'INVALID_GRANT', 'GRANT_OWNED'],
   granted: ['GRANT_NOT_FOUND'],
@@ -81,19 +81,19 @@ const ABOUT_GRANTS: Readonly<Record<GrantCall['kind'], readonly ErrorCode[]>> = 
   fenced: ['FENCED'],
 };
 
-/** The same of a call about grants. */
+/** Returns whether the code means that a grant call definitely failed. */
 export function isGrantRefusal(call: GrantCall, code: ErrorCode): boolean {
   const { kind } = call;
   if (isGrantDoubt(call, code)) return false;
-  // Who waits is told that it is lost.
+  // A blocking acquire gets this error when its queued attempt is lost.
   if (kind === 'acquire' && call.waitsThere && code === 'GRANT_NOT_FOUND') return true;
-  // Learners serve none of it.
+  // Learners serve no grant calls.
   if (code === 'NOT_ON_LEARNER') return true;
   const isQuestion = kind === 'granted' || kind === 'describe' || kind === 'next';
   return ABOUT_GRANTS[kind].includes(code) || (isQuestion ? REFUSED_READ : REFUSED_WRITE).has(code);
 }
 
-/** Whether the code leaves it open what became of a call about grants: who waits may have a place when it is told that. */
+/** Returns whether the code makes a grant call indeterminate. An interrupted blocking acquire may already be queued. */
 export function isGrantDoubt(call: GrantCall, code: ErrorCode): boolean {
   if (code === 'OUTCOME_UNKNOWN') return true;
   return call.kind === 'acquire' && call.mayWait && call.waitsThere && WAITS_END.has(code);
@@ -101,7 +101,7 @@ export function isGrantDoubt(call: GrantCall, code: ErrorCode): boolean {
 
 const WAITS_END: ReadonlySet<ErrorCode> = new Set(['STOPPED', 'CANCELED', 'DEADLINE_EXCEEDED']);
 
-/** Another member, or the same one later, may take what was refused like this. */
+/** Returns whether the call failed in a way that a retry, possibly on another member, could fix. */
 export function isWorthAnotherTry(outcome: Outcome): boolean {
   if (outcome.kind !== 'failed') return false;
   const { code } = outcome;

@@ -1,4 +1,4 @@
-/** Asks one member again and again until it answers: for after the faults, when every member should. */
+/** Retries a call on one member until it succeeds. Used after the faults have ended, when every member must respond. */
 import type { Call, Operation } from '../../checkers/operation.js';
 import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import type { Caller } from './caller.js';
@@ -10,18 +10,18 @@ export interface PersistParts {
   readonly client: number;
   readonly ports: WorkloadPorts;
   readonly caller: Caller;
-  /** No further try is worth making. */
+  /** Returns true when retrying should stop. */
   readonly isOver: () => boolean;
 }
 
-/** COMPACTED is an answer, too. Undefined when it is over before there is one. */
+/** Retries until the call succeeds or fails with COMPACTED. Returns undefined if `isOver` becomes true first. */
 export async function persist(
   target: Target,
   { client, ports, caller, isOver }: PersistParts,
   make: () => Call,
 ): Promise<Operation | undefined> {
   while (!isOver()) {
-    // A member that ended just before has another life by now.
+    // The member may have restarted, so look up its current incarnation.
     const now = ports.targets().find(({ id }) => id === target.id) ?? target;
     const operation = await caller.ask({ client, target: now, call: make(), patienceMs: PATIENCE_MS });
     const { outcome } = operation;

@@ -1,4 +1,4 @@
-/** What a client may do in one turn. */
+/** The actions of a key-value client. */
 import { transfer } from './bank-play.js';
 import { compact } from './compact-play.js';
 import { append } from './list-play.js';

@@ -1,6 +1,6 @@
 /**
- * Shows that one member of a healed cluster serves: a fresh value goes in through it and is read through every other.
- * What is refused or not answered is tried again for as long as it takes.
+ * The liveness check for one member of a healed cluster: writes a new value through it and reads the key through every
+ * other member. Failed calls are retried until they succeed.
  */
 import type { Call } from '../../checkers/operation.js';
 import type { Target } from '../world/workload-ports.js';

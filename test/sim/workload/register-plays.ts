@@ -1,4 +1,4 @@
-/** Calls on one key, and ranges over its neighbours. */
+/** The actions that read and write single keys and ranges. */
 import type { Call, Compare, Range } from '../../checkers/operation.js';
 import { between, chance, pick } from './draw.js';
 import { MANY_KEYS, type Span } from './keys.js';
@@ -35,11 +35,11 @@ export const swapByRevision: Play = (turn) => swap(turn, (key) => byRevision(tur
 export const swapByValue: Play = (turn) =>
   swap(turn, (key) => {
     const { value, modRevision } = turn.sightings.of(key);
-    // A key that is not there has no value to compare with.
+    // A missing key has no value to compare.
     return modRevision === 0 ? byRevision(turn, key) : { key, target: 'value', is: 'equal', operand: value };
   });
 
-/** A revision that was there a moment ago; now and then one that may not be there yet. */
+/** Picks a recent revision or, sometimes, the next one, which may not exist yet. */
 export function someRevision({ random, sightings, mix }: Turn): number {
   if (chance(random, 6)) return sightings.revision + 1;
   return Math.max(1, sightings.revision - random.below(mix.historyDepth));

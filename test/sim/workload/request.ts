@@ -1,4 +1,4 @@
-/** From a recorded call to what a member takes, and from what it gives to a recorded answer. */
+/** Converts history calls to member requests, and member responses to the history format. */
 import type {
   Header,
   Member,
@@ -28,14 +28,16 @@ export interface Received {
 }
 
 export interface SendOptions extends RequestOptions {
-  /** Of a compaction: it answers when the old revisions are gone from the member's disk. */
+  /** For a compaction: the member responds only after it has removed the old revisions from its disk. */
   readonly isPhysical?: boolean;
 }
 
-/** An answer that does not fit its question. */
+/** Thrown for a response that is malformed or does not match its request. */
 export class WrongShape extends Error {}
 
-/** Calls `done` or `failed` as the member settles; twice, if it does so twice. */
+/**
+ * Sends a call, and invokes `done` or `failed` each time the member settles it, so that settling twice is detectable.
+ */
 export function send(
   kv: Member,
   call: Call,
@@ -67,7 +69,7 @@ export function send(
   }
 }
 
-/** What a call asks for, in the words of its member. Undefined: that is for root alone. */
+/** Returns the member request whose permissions are checked, or undefined for a call that only root may make. */
 export function askedOf(call: Call): CheckedRequest | undefined {
   switch (call.kind) {
     case 'range':
@@ -83,9 +85,9 @@ export function askedOf(call: Call): CheckedRequest | undefined {
   }
 }
 
-/** It may be answered from a state that is old. */
+/** Returns whether the member may serve the call from stale state. */
 export function isStale(call: Call): boolean {
-  // A transaction that reads nothing has nothing to be fresh for.
+  // A transaction with two empty branches is evaluated locally.
   if (call.kind === 'txn') return call.success.length + call.failure.length === 0;
   return call.kind === 'range' && call.read === 'serializable';
 }
@@ -113,12 +115,12 @@ function putOf({ key, value, lease }: Put): commands.PutCommand {
 }
 
 function receivedPut({ header, prevKv }: Awaited<ReturnType<Member['put']>>): Received {
-  expectShape(prevKv === undefined, 'a previous value that nobody asked for');
+  expectShape(prevKv === undefined, 'an unrequested previous value');
   return { header, answer: { kind: 'put' } };
 }
 
 function receivedDelete({ header, deleted, prevKvs }: Awaited<ReturnType<Member['deleteRange']>>): Received {
-  expectShape(prevKvs.length === 0, 'previous values that nobody asked for');
+  expectShape(prevKvs.length === 0, 'unrequested previous values');
   return { header, answer: { kind: 'deleteRange', deleted: count(deleted, 'deleted') } };
 }
 
@@ -135,7 +137,7 @@ function receivedTxn(
   { header, succeeded, results }: Awaited<ReturnType<Member['txn']>>,
 ): Received {
   const ops = (given: boolean): readonly TxnOp[] => (given ? call.success : call.failure);
-  expectShape(typeof succeeded === 'boolean', 'neither succeeded nor not');
+  expectShape(typeof succeeded === 'boolean', 'succeeded is not a boolean');
   const expected = ops(succeeded);
   expectShape(results.length === expected.length, `${results.length} results of ${expected.length} ops`);
   const answers = results.map((result, place) => opAnswerOf(result, expected[place]?.kind, header));
@@ -151,15 +153,15 @@ function opAnswerOf(result: TxnOpReply, expected: TxnOp['kind'] | undefined, hea
 }
 
 function rangeOf({ kvs, more, count: found }: RangeResult): RangeAnswer {
-  expectShape(typeof more === 'boolean', 'neither more nor not');
+  expectShape(typeof more === 'boolean', 'more is not a boolean');
   return { kind: 'range', kvs: kvs.map(keyValueOf), more, count: count(found, 'count') };
 }
 
 function keyValueOf({ key, value, createRevision, modRevision, version, lease }: MemberKeyValue): KeyValue {
-  expectShape(typeof key === 'string' && typeof value === 'string', 'a key-value that is no text');
-  expectShape(count(createRevision, 'createRevision') > 0, 'a key-value of no revision');
-  expectShape(count(modRevision, 'modRevision') >= createRevision, 'changed before it was made');
-  expectShape(count(version, 'version') > 0, 'a version of a key that is not there');
+  expectShape(typeof key === 'string' && typeof value === 'string', 'the key or value is not a string');
+  expectShape(count(createRevision, 'createRevision') > 0, 'createRevision is 0');
+  expectShape(count(modRevision, 'modRevision') >= createRevision, 'modRevision is below createRevision');
+  expectShape(count(version, 'version') > 0, 'version is 0');
   const kv = { key, value, createRevision, modRevision, version };
   return lease === 0n ? kv : { ...kv, lease: String(lease) };
 }

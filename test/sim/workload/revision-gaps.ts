@@ -1,18 +1,20 @@
 /**
- * Revisions that nobody knows the making of: calls of unknown outcome made them, or calls that are still open. What the
- * store held before and after one tells which call it was, as long as it is not compacted.
+ * Tracks gaps: revisions with no known writer, created by indeterminate or pending calls. Reading the store before and
+ * after a gap identifies its writer, but only until the gap is compacted.
  */
 import type { KeyValue, Operation, Outcome } from '../../checkers/operation.js';
 
 export class RevisionGaps {
-  /** Made by a call that was told so, or seen on a key. */
+  /** The revisions of acknowledged writes, and the mod revisions that reads returned. */
   readonly #known = new Set<number>();
   #highest: number;
   readonly #isKnown: (revision: number) => boolean;
-  /** No gap up to here is left to look at. */
+  /** All gaps up to this revision have been handled. */
   #closedTo: number;
 
-  /** `first`: of the empty store. `isKnown`: from elsewhere: the end of a lease is no call of anybody, and puts of sessions are found in the log. */
+  /**
+   * `isKnown` identifies revisions that the log explains, such as lease ends. `first` is the empty store's revision.
+   */
   constructor(isKnown: (revision: number) => boolean = () => false, first = 1) {
     this.#isKnown = isKnown;
     this.#highest = first;
@@ -26,7 +28,7 @@ export class RevisionGaps {
     for (const { modRevision } of shownBy(outcome)) this.#known.add(modRevision);
   }
 
-  /** Where to look to learn of the lowest gap up to `revision`. */
+  /** Returns the lowest open gap up to `revision`, and the revisions to read in order to resolve it. */
   next(revision = this.#highest): { readonly gap: number; readonly looks: readonly number[] } | undefined {
     for (let gap = this.#closedTo + 1; gap <= revision; gap += 1) {
       if (!this.#known.has(gap) && !this.#isKnown(gap)) return { gap, looks: [gap - 1, gap] };
@@ -34,7 +36,7 @@ export class RevisionGaps {
     return undefined;
   }
 
-  /** Everything up to `revision` was looked at, or cannot be any more. */
+  /** Marks all gaps up to `revision` as read or no longer readable. */
   close(revision: number): void {
     this.#closedTo = Math.max(this.#closedTo, revision);
   }

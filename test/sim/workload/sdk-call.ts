@@ -1,4 +1,4 @@
-/** From a recorded call to the SDK, and from what it gives to a recorded answer. Nothing is said in other words on the way. */
+/** Converts history calls to SDK calls, and SDK results to the history format, without interpreting them. */
 import { cmp, del, get, put } from '../../../client/api/txn.js';
 import type { Client } from '../../../client/client.js';
 import type { CallOptions } from '../../../client/calls/caller.js';
@@ -83,12 +83,12 @@ function opOf(op: TxnOp) {
   }
 }
 
-/** A range that holds the key alone, where the call names one. */
+/** Returns the range end of a read. For a single key, the range covers only that key. */
 function endOf({ key, rangeEnd }: Range): string {
   return rangeEnd ?? `${key}\0`;
 }
 
-/** What comes of an operation is typed by its place; here the places are drawn. */
+/** Converts one transaction result. The casts are needed because the SDK types results by position. */
 function opAnswer(op: TxnOp, result: unknown): OpAnswer {
   if (op.kind === 'put') return { kind: 'put' };
   if (op.kind === 'deleteRange') return { kind: 'deleteRange', deleted: (result as DeleteResult).deleted };

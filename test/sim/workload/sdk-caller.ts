@@ -1,6 +1,6 @@
 /**
- * Makes calls through clients of the SDK and records each with its outcome, in the words of every other history. What the
- * SDK says is taken at its word: how the log and the reads of others bear it out is judged at the end.
+ * Sends calls through SDK clients and records them in the common history format. Outcomes are recorded exactly as the
+ * SDK reports them, and are checked against the log and other clients' reads at the end of the run.
  */
 import type { Client } from '../../../client/client.js';
 import { isQuorateError, type QuorateError } from '../../../client/core/quorate-error.js';
@@ -17,16 +17,16 @@ import type { Sightings } from './sightings.js';
 import type { Tally } from './tally.js';
 import { ToldOutcomes } from './told-outcomes.js';
 
-/** One client of the SDK, from its connecting to its end, and what it has seen. */
+/** One SDK client instance, from its connection to its end. */
 export interface SdkLife {
   readonly name: string;
   readonly client: Client;
-  /** The highest revision in any answer. */
+  /** The highest revision in any response to this client. */
   seenRevision: number;
   isOver: boolean;
 }
 
-/** Those that a client of a simulation reads by. */
+/** The consistency levels that simulated clients read with. */
 export type SdkConsistency = Extract<Consistency, string>;
 
 export interface SdkAsking {
@@ -54,7 +54,7 @@ interface Open {
   readonly done: Deferred<Operation>;
 }
 
-/** What a client may be told of a call that made sense. */
+/** The error codes that the SDK may return for a valid call. */
 const HONEST_CODES: ReadonlySet<string> = new Set([
   'DEADLINE_EXCEEDED',
   'CANCELED',
@@ -64,7 +64,7 @@ const HONEST_CODES: ReadonlySet<string> = new Set([
 ]);
 
 export class SdkCaller {
-  /** In the order in which the calls ended. */
+  /** The operations in order of completion. */
   readonly history: Operation[] = [];
   readonly told = new ToldOutcomes();
   readonly #parts: SdkCallerParts;
@@ -103,7 +103,7 @@ export class SdkCaller {
     return open.done.promise;
   }
 
-  /** The process of a client is gone: nobody will ever be told. */
+  /** Records all pending calls of a crashed process as indeterminate. */
   died(life: SdkLife): void {
     for (const open of [...this.#open]) {
       if (open.asking.life !== life) continue;
@@ -169,9 +169,9 @@ export class SdkCaller {
 
 function complaintAbout({ code, outcome, message }: QuorateError, { life, call }: SdkAsking): string | undefined {
   const isFull = code === 'NO_SPACE' && putsOf(call).length > 0;
-  // It was refused for want of space before, and the answer was lost.
+  // An earlier try was rejected for lack of space, and that response was lost.
   const isSettled = code === 'SEQUENCE_SETTLED' && outcome === 'notApplied' && !isRead(call);
   const isHonest = HONEST_CODES.has(code) || isFull || isSettled || (code === 'CLOSED' && life.isOver);
   if (!isHonest) return `rejected with ${message}`;
-  return isRead(call) && outcome !== 'notApplied' ? `a read is told to be ${outcome}` : undefined;
+  return isRead(call) && outcome !== 'notApplied' ? `a read reported the outcome ${outcome}` : undefined;
 }

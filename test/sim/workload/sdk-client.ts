@@ -1,6 +1,6 @@
 /**
- * A client of the SDK: connects, does several things at a time in lanes of their own, and ends: closed, or without a word.
- * Then it begins anew in another process, with another session, until it is told to end.
+ * A simulated SDK user. Its process connects, runs several concurrent workers, and then closes or crashes. A new
+ * process with a new session replaces it, until the run ends.
  */
 import type { Random } from '../../../server/lib/random.js';
 import type { Call, Operation } from '../../checkers/operation.js';
@@ -15,7 +15,7 @@ import { hotKey, sdkPlays, type SdkTurn } from './sdk-plays.js';
 import type { Board } from './turn.js';
 
 const PAUSE_MS = 200;
-/** Beyond what a session keeps replies of. */
+/** The number of puts in a flood, which exceeds a session's reply window. */
 const FLOOD = 1200;
 const CANCELED_AFTER_MS = 300;
 const PROOF_MS = 30_000;
@@ -29,7 +29,7 @@ export interface SdkClientParts {
   readonly mix: SdkMix;
   readonly floods: boolean;
   readonly random: Random;
-  /** Calls of one number do not overlap. */
+  /** Allocates a client ID for the history. Calls with the same ID must not overlap. */
   readonly nextClient: () => number;
 }
 
@@ -38,7 +38,7 @@ export class SdkClient {
   #running: Promise<void> | undefined;
   #hasEnded = false;
   #floods: boolean;
-  /** The client that was there at the end. */
+  /** The client instance that was running when the workload stopped. */
   #last: (SdkLife & { readonly process: SdkProcess }) | undefined;
 
   constructor(parts: SdkClientParts) {
@@ -50,16 +50,19 @@ export class SdkClient {
     this.#running = this.#run();
   }
 
-  /** Finishes what is open, and begins nothing else. */
+  /** Lets pending calls complete and starts no new ones. */
   quiet(): void {
     this.#hasEnded = true;
   }
 
-  /** All is well now, so it must get through, whatever it has been through. Closes it. `addresses`: where somebody serves. */
+  /**
+   * The liveness check: after the faults, a put must succeed. Then closes the client. `addresses` are the serving
+   * members.
+   */
   async prove(addresses: readonly string[]): Promise<void> {
     await this.#running;
     const isLost = this.#last?.process.addresses.some((address) => addresses.includes(address)) === false;
-    // Whoever knows none of the members that are left is told of them, and begins anew.
+    // A client that knows none of the remaining members is restarted with their addresses.
     if (isLost) this.#last?.process.end();
     const life = isLost || this.#last === undefined ? await this.#begin() : this.#last;
     const { board, nextClient } = this.#parts;
@@ -133,7 +136,7 @@ export class SdkClient {
     }
   }
 
-  /** More at once than the session keeps replies of. */
+  /** Sends more concurrent puts than a session's reply window holds. */
   async #pourOut(life: SdkLife): Promise<void> {
     const { board, random, nextClient } = this.#parts;
     if (!this.#floods) return;

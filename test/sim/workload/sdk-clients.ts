@@ -1,4 +1,4 @@
-/** The clients of the SDK of a run, and the judgement of what they were told. */
+/** Runs the SDK key-value clients of a simulation and checks their outcomes. */
 import { seededRandom } from '../../../server/lib/random.js';
 import type { FinalHistory } from '../../checkers/final-history.js';
 import type { Operation } from '../../checkers/operation.js';
@@ -13,7 +13,7 @@ import { hotKey } from './sdk-plays.js';
 import type { Tally } from './tally.js';
 import type { Board } from './turn.js';
 
-/** Above those of all others. */
+/** The base of these clients' IDs, above those of the plan's clients. */
 const FIRST_CLIENT = 10_000;
 const FOUND_CLIENT = 1_000_000;
 
@@ -36,7 +36,7 @@ export class SdkClients {
     const { plan, ports, board, findings } = parts;
     this.#parts = parts;
     this.#caller = new SdkCaller({ ...parts, sightings: board.sightings });
-    // Of a stream of its own: what the other clients do does not depend on it.
+    // A separate random stream, so that this workload does not change the draws of the other clients.
     const random = streamOf(plan.seed, 'sdk workload');
     const mix = drawSdkMix(random, plan.voters);
     this.#hotKeys = Array.from({ length: mix.hotKeys }, (_, place) => hotKey(place));
@@ -50,8 +50,8 @@ export class SdkClients {
   }
 
   /**
-   * When no call is open. What became of puts whose clients were not told is taken from the log: there may be many at a
-   * time, too many for a judge who would have to guess.
+   * Returns the history, with indeterminate puts resolved from the log, because there can be too many for the checker
+   * to guess. No call may be pending.
    */
   history(): readonly Operation[] {
     const { ports } = this.#parts;
@@ -63,7 +63,7 @@ export class SdkClients {
       if (revision === undefined) return { ...operation, outcome: { kind: 'failed', code: outcome.code } };
       client += 1;
       const found = { kind: 'ok', revision, answer: { kind: 'put' } } as const;
-      // It may have happened after its client had gone, and may overlap with what that one did next.
+      // An unacknowledged put may overlap the client's later calls, so it gets its own client ID.
       return { ...operation, client, outcome: found, endMs: ports.clock.now() };
     });
   }
@@ -85,7 +85,7 @@ export class SdkClients {
     return this.#caller.untilIdle();
   }
 
-  /** At the end of a run, when no call is open. */
+  /** Checks the reported outcomes against the log at the end of a run. No call may be pending. */
   judge(finalHistory: FinalHistory | undefined): void {
     const { plan, ports, findings, tally } = this.#parts;
     if (plan.sessionClients === 0) return;

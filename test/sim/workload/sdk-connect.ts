@@ -1,4 +1,4 @@
-/** A process of the SDK that has found the cluster, however long that takes. */
+/** Starts a simulated SDK process and connects it to the cluster. */
 import type { Client } from '../../../client/client.js';
 import { connect, type ConnectOptions } from '../../../client/connect.js';
 import { isQuorateError } from '../../../client/core/quorate-error.js';
@@ -12,11 +12,11 @@ export interface SdkConnectParts {
   readonly ports: WorkloadPorts;
   readonly findings: Findings;
   readonly process: SdkProcessOptions;
-  /** Of a process: what its client is told besides. */
+  /** Returns additional `connect` options for the process with this name. */
   readonly optionsOf?: (name: string) => ConnectOptions;
 }
 
-/** Who finds nobody is begun anew with the members of that moment: those it knows may all be gone for good. */
+/** Retries until connected. Each try is a new process with the current addresses, since old members may be gone. */
 export async function connectSdk({ ports, findings, process: wanted, optionsOf }: SdkConnectParts): Promise<{
   readonly client: Client;
   readonly process: SdkProcess;

@@ -1,6 +1,6 @@
 /**
- * A process that takes grants through the SDK, and the next one after its end, until it is told to end: in each some lanes,
- * candidates and observers at a time.
+ * Runs a sequence of simulated processes that acquire grants through the SDK, until the run ends. Each process runs
+ * workers, election candidates and election observers concurrently.
  */
 import { seededRandom, type Random } from '../../../server/lib/random.js';
 import { connectSdk } from './sdk-connect.js';
@@ -30,18 +30,18 @@ export class SdkGrantClient {
     this.#running = this.#run();
   }
 
-  /** Finishes what is open, and begins nothing else. */
+  /** Lets pending work complete and starts nothing new. */
   quiet(): void {
     this.#hasEnded = true;
     this.#life?.quiet();
     this.#quieted?.();
   }
 
-  /** All is well now, so it must get whatever there is, whatever it has been through. `addresses`: where somebody serves. */
+  /** The liveness check: after the faults, every lock must be acquirable. `addresses` are the serving members. */
   async prove(addresses: readonly string[]): Promise<void> {
     const known = this.#life?.process.addresses;
     const isLost = known !== undefined && !known.some((address) => addresses.includes(address));
-    // It knows none of the members that are left, and would wait for them for ever.
+    // A client that knows none of the remaining members would wait forever.
     if (isLost) await this.#close();
     await this.#running;
     let life = this.#life;
@@ -87,13 +87,13 @@ export class SdkGrantClient {
     }
   }
 
-  /** Closed, or without a word. */
+  /** Ends the process, either by closing its client or as a crash. */
   async #endOf(life: SdkGrantLife): Promise<void> {
     const { mix, tally } = this.#parts;
     if (chance(this.#random, mix.deathPercent)) tally.add('sdk grant processes died');
     else {
       tally.add('sdk grant processes closed');
-      // Whoever stands still closes nothing before it goes on.
+      // A paused process cannot close its client until it resumes.
       await life.pause(0);
       life.isOver = true;
       await life.client.close();

@@ -1,4 +1,4 @@
-/** The processes of a run that take grants through the SDK, and the judgement of what they were told. */
+/** Runs the SDK grant processes of a simulation and checks their results. */
 import { seededRandom } from '../../../server/lib/random.js';
 import type { Operation } from '../../checkers/operation.js';
 import { streamOf } from '../plan/draws.js';
@@ -11,7 +11,7 @@ import { SdkGrantTold } from './sdk-grant-told.js';
 import type { Tally } from './tally.js';
 import type { Board } from './turn.js';
 
-/** Above those of all others. */
+/** The base of these clients' IDs, above those of the plan's clients. */
 const FIRST_CLIENT = 20_000;
 
 export interface SdkGrantClientsParts {
@@ -30,7 +30,7 @@ export class SdkGrantClients {
   constructor(parts: SdkGrantClientsParts) {
     const { plan, ports, board, findings, tally } = parts;
     this.#parts = parts;
-    // Of a stream of its own: what the other clients do does not depend on it.
+    // A separate random stream, so that this workload does not change the draws of the other clients.
     const random = streamOf(plan.seed, 'SDK grant workload');
     const mix = drawSdkGrantMix(random, streamOf(plan.seed, 'kept locks'));
     let next = FIRST_CLIENT;
@@ -56,21 +56,21 @@ export class SdkGrantClients {
     await Promise.all(this.#clients.map((client) => client.prove(addresses)));
   }
 
-  /** When no call is open. */
+  /** Returns the guarded writes as key-value operations. No call may be pending. */
   writes(): readonly Operation[] {
     const { ports } = this.#parts;
     return this.#told.writes(ports.held, ports.clock.now());
   }
 
-  /** At the end of a run, when no call is open. */
+  /** Checks the reported outcomes against the log at the end of a run. No call may be pending. */
   judge(): void {
     const { plan, ports, findings, tally } = this.#parts;
     if (plan.sdkGrantClients === 0) return;
     const { held, sdk, sessionRecords } = ports;
-    // Whoever else uses them has told them already.
+    // If session clients are present, they have already added these shared counters.
     const shared = plan.sessionClients === 0 ? { ...sessionRecords.counts, ...sdk.counts } : {};
     for (const [name, count] of Object.entries({ ...shared, ...held.counts })) tally.add(name, count);
     this.#told.judge(held, findings);
-    if (held.left.length > 0) findings.add('sdk-left', `somebody is still in the queue of ${held.left.join()}`);
+    if (held.left.length > 0) findings.add('sdk-left', `attempts remain in the queue of ${held.left.join()}`);
   }
 }

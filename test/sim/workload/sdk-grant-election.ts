@@ -1,4 +1,4 @@
-/** Candidates of an election, whose terms may not overlap in one object, and observers, who may not be taken back. */
+/** Election candidates and observers. Checks that one candidate's terms never overlap and observers never go back. */
 import type { Election } from '../../../client/recipes/election.js';
 import { chance, pick } from './draw.js';
 import type { SdkGrantLane } from './sdk-grant-lane.js';
@@ -11,7 +11,7 @@ class TermFailed extends Error {
   override readonly name = 'TermFailed';
 }
 
-/** Campaigns for as long as the run lasts, with one object. */
+/** Campaigns repeatedly with one `Election` object until the run ends. */
 export async function campaign(lane: SdkGrantLane): Promise<void> {
   const { life, random, who } = lane;
   const election = life.client.election(ELECTION);
@@ -23,7 +23,7 @@ export async function campaign(lane: SdkGrantLane): Promise<void> {
   life.parts.ports.trace(`${who} campaigns no more`);
 }
 
-/** Until a term holds to its end. */
+/** Makes one `lead` call, which returns when a term completes without losing leadership. */
 async function lead(lane: SdkGrantLane, election: Election, terms: { open: number }): Promise<void> {
   const { life, random, who } = lane;
   const { tally, findings, mix, ports } = life.parts;
@@ -51,7 +51,7 @@ async function lead(lane: SdkGrantLane, election: Election, terms: { open: numbe
         terms.open -= 1;
       }
     }, withoutUndefined(options));
-    if (isFailure) findings.add('sdk-lead', `${who}: the last term failed, and nobody was told`);
+    if (isFailure) findings.add('sdk-lead', `${who}: the last term threw, but lead() resolved`);
     tally.add('sdk terms to the end');
   } catch (error) {
     if (error instanceof TermFailed && isFailure) tally.add('sdk terms failed');
@@ -68,15 +68,15 @@ function judge(
   const code = life.rejected(`${who} lead`, error, 'TERM_OVERRUN', ...(isOverrun ? ['GRANT_OWNED'] : []));
   if (code !== 'TERM_OVERRUN') return;
   life.parts.tally.add('sdk terms overrun');
-  if (open > 1) life.parts.findings.add('sdk-lead', `${who}: told of an overrun of ${open} terms`);
+  if (open > 1) life.parts.findings.add('sdk-lead', `${who}: TERM_OVERRUN reported with ${open} open terms`);
 }
 
-/** Options that are not there are not said to be undefined. */
+/** Removes undefined properties, which the option types do not allow. */
 function withoutUndefined<T extends object>(options: T): { [Key in keyof T]: Exclude<T[Key], undefined> } {
   return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as never;
 }
 
-/** Everything that it is told stands in the log by then, and later than what it was told before. */
+/** Observes the election, and checks that each observed state is in the log and later than the previous one. */
 export async function observe(lane: SdkGrantLane): Promise<void> {
   const { life, who } = lane;
   const { ports, findings, tally } = life.parts;
@@ -88,7 +88,7 @@ export async function observe(lane: SdkGrantLane): Promise<void> {
       ports.trace(`${who} sees ${text}`);
       const found = ports.held.positionOf(NAMES[0], text, place + 1);
       if (found === undefined)
-        findings.add('sdk-observed', `${who}: is told "${text}", which did not come after place ${place}`);
+        findings.add('sdk-observed', `${who}: observed "${text}", which is not in the log after position ${place}`);
       place = found ?? place;
     }
   } catch (error) {

@@ -1,4 +1,4 @@
-/** One thing after the other that a process does with grants: it gets one, works under it, and gives it back. */
+/** A sequential worker in an SDK process. It acquires a grant, works under it, and releases it. */
 import type { Lease } from '../../../client/api/lease.js';
 import { put } from '../../../client/api/txn.js';
 import { isQuorateError } from '../../../client/core/quorate-error.js';
@@ -12,16 +12,16 @@ import { between, chance, pick } from './draw.js';
 import type { GuardedAsk } from './sdk-grant-told.js';
 import type { SdkGrantLife, SdkHolding } from './sdk-grant-life.js';
 
-/** Keys that nobody else has, and nobody deletes. */
+/** The prefix of the guarded writes' keys, which no other workload writes or deletes. */
 const KEY = 'c';
 const ROUNDS_MAX = 3;
 const CALL_MS = [300, 5000] as const;
 const CANCELED_AFTER_MS = 2000;
-/** After its patience is over a call may take as long as the turn of a paused process. */
+/** How long after its timeout a call may return, to allow for scheduling delays. */
 const SLACK_MS = 200;
 const TOLD_PAUSE_MS = 500;
 
-/** What is asked for, and how. */
+/** A grant to acquire, and the SDK call that acquires it. */
 export interface Wanted {
   readonly what: string;
   readonly names: readonly string[];
@@ -34,7 +34,7 @@ export class SdkGrantLane {
   readonly random: Random;
   readonly #who: string;
   readonly #client: number;
-  /** Those that keep their locks are used again. */
+  /** Mutexes with `keepFor`, which must be reused for their lock caching to have an effect. */
   readonly #mutexes = new Map<string, Mutex>();
 
   constructor(life: SdkGrantLife, random: Random) {
@@ -64,7 +64,7 @@ export class SdkGrantLane {
   options(): AcquireOptions {
     const { mix } = this.life.parts;
     const { random } = this;
-    // What is kept can only be had again by who asks for the same.
+    // A cached lock is reused only for a request with the same options.
     const isUsual = mix.keepForMs > 0 && chance(random, 70);
     return {
       ttl: isUsual ? (mix.ttlsMs[0] ?? 1000) : pick(random, mix.ttlsMs),
@@ -75,7 +75,7 @@ export class SdkGrantLane {
     };
   }
 
-  /** Whether it was had, and given back, in time. */
+  /** Acquires, uses and releases a grant. Returns false if it was not acquired within `timeout`. */
   async proves(wanted: Wanted, timeout: number): Promise<boolean> {
     const grant = await this.#asked(wanted, { ttl: 5000, timeout });
     if (grant === undefined) return false;
@@ -87,7 +87,7 @@ export class SdkGrantLane {
     return true;
   }
 
-  /** From the asking to the giving back. */
+  /** Acquires a grant with random options, works under it, and then releases it or revokes its lease. */
   async take(wanted: Wanted): Promise<void> {
     const options = await this.#withLease(this.options());
     const grant = await this.#asked(wanted, options);
@@ -100,7 +100,7 @@ export class SdkGrantLane {
     this.life.parts.ports.held.untrack(holding);
   }
 
-  /** Rounds of what somebody does who holds something, until it is done, or lost and noticed. */
+  /** Simulates a holder's work for a few rounds. It usually stops early when the grant's signal reports a loss. */
   async work(holding: SdkHolding, holder: Grant | Term): Promise<void> {
     const { life, random } = this;
     const { mix } = life.parts;
@@ -115,7 +115,7 @@ export class SdkGrantLane {
     await this.#untilTold(holding);
   }
 
-  /** Whoever had it taken away hears of it, however long that takes. */
+  /** If the grant was force-released, waits until its signal aborts, which must eventually happen. */
   async #untilTold({ grant }: SdkHolding): Promise<void> {
     const { ports } = this.life.parts;
     while (ports.held.endOf(grant.attempt) === 'forced' && !grant.signal.aborted && !this.life.isOver) {
@@ -134,7 +134,7 @@ export class SdkGrantLane {
     const patience = (): void => {
       const lateMs = Math.round(clock.now() - dueMs);
       if (lateMs <= SLACK_MS || life.pauses > pausedBefore) return;
-      findings.add('sdk-patience', `${this.#who} ${what} ${names.join()}: told ${lateMs} ms after its patience`);
+      findings.add('sdk-patience', `${this.#who} ${what} ${names.join()}: returned ${lateMs} ms after its timeout`);
     };
     try {
       const grant = await ask(options);
@@ -142,7 +142,10 @@ export class SdkGrantLane {
       if (grant !== null) return grant;
       tally.add('sdk grants not free');
       if (ports.held.wasTaken(names, room, startMs)) return undefined;
-      findings.add('sdk-not-free', `${this.#who} ${what} ${names.join()}: told not free, which it was all the time`);
+      findings.add(
+        'sdk-not-free',
+        `${this.#who} ${what} ${names.join()}: reported as taken, but it was free throughout`,
+      );
     } catch (error) {
       patience();
       life.rejected(`${this.#who} ${what}`, error);
@@ -161,13 +164,13 @@ export class SdkGrantLane {
       const end = ports.held.endOf(grant.attempt);
       tally.add(wasHeld ? 'sdk grants released' : 'sdk grants found lost at their release');
       ports.trace(`${holding.who} has released token ${grant.token}: ${wasHeld}`);
-      // The client has it still, or has not heard yet that an operator took it away.
+      // The client has cached the lock, and may not know yet that an operator force-released it.
       if (wasHeld && mix.keepForMs > 0 && (end === undefined || end === 'forced')) {
         tally.add('sdk grants kept');
         return;
       }
       if (wasHeld === (end === 'released')) return;
-      // The lease ended here before the cluster's answer came.
+      // The lease expired locally before the cluster's response arrived.
       if (!wasHeld && grant.signal.aborted) return;
       findings.add(
         'sdk-release',
@@ -178,7 +181,7 @@ export class SdkGrantLane {
     }
   }
 
-  /** A transaction that requires it. */
+  /** Commits a put in a transaction that requires the grant. */
   async #write(holding: SdkHolding, holder: Grant | Term): Promise<void> {
     const { life, random } = this;
     const { ports, told, tally, values } = life.parts;
@@ -219,7 +222,7 @@ export class SdkGrantLane {
     }
   }
 
-  /** Now and then a lease of the caller's own. */
+  /** Sometimes adds a lease that the caller manages itself. */
   async #withLease(options: AcquireOptions): Promise<AcquireOptions> {
     const { life, random } = this;
     if (!chance(random, life.parts.mix.ownLeasePercent)) return options;

@@ -1,4 +1,4 @@
-/** One process that takes grants through the SDK, from its connecting to its end, and what all that it does has in common. */
+/** One simulated process that acquires grants through the SDK, and the checks that its workers share. */
 import type { Client } from '../../../client/client.js';
 import { isQuorateError } from '../../../client/core/quorate-error.js';
 import type { HeldGrant, Holding, SdkProcess, WorkloadPorts } from '../world/workload-ports.js';
@@ -8,7 +8,7 @@ import type { SdkGrantTold } from './sdk-grant-told.js';
 import type { Tally } from './tally.js';
 import type { Values } from './values.js';
 
-/** What the processes of a run share. */
+/** The dependencies that all SDK grant processes of a run share. */
 export interface SdkGrantParts {
   readonly ports: WorkloadPorts;
   readonly findings: Findings;
@@ -16,18 +16,18 @@ export interface SdkGrantParts {
   readonly told: SdkGrantTold;
   readonly values: Values;
   readonly mix: SdkGrantMix;
-  /** Calls of one number do not overlap. */
+  /** Allocates a client ID for the history. Calls with the same ID must not overlap. */
   readonly nextClient: () => number;
-  /** What is or was held, for operators: the newest last. */
+  /** Recent grants, newest last, from which the `force` action picks. */
   readonly known: { readonly name: string; readonly token: number }[];
 }
 
 export interface SdkHolding extends Holding {
-  /** By the process's clock: up to when it has said that it may be relied on. */
+  /** The latest time, on the process's clock, until which the grant has claimed to be valid. */
   goodUntilMs: number;
 }
 
-/** What a client may be told of whatever it asks for. */
+/** The error codes that the SDK may return for any grant call. */
 const HONEST_CODES: ReadonlySet<string> = new Set([
   'DEADLINE_EXCEEDED',
   'CANCELED',
@@ -43,12 +43,12 @@ export class SdkGrantLife {
   readonly parts: SdkGrantParts;
   readonly client: Client;
   readonly process: SdkProcess;
-  /** By name: the highest token of those that exclude each other. */
+  /** For each name, the highest exclusive token that this process was granted. */
   readonly #tokens = new Map<string, number>();
   readonly #ended = new AbortController();
-  /** It is being closed, or dead. */
+  /** True once the process is closing or has crashed. */
   isOver = false;
-  /** How often it has stood still. */
+  /** How often the process has been paused. */
   pauses = 0;
 
   constructor(parts: SdkGrantParts, client: Client, process: SdkProcess) {
@@ -61,12 +61,12 @@ export class SdkGrantLife {
     });
   }
 
-  /** Aborted when nothing more is to begin: what only watches ends. */
+  /** Aborted when the workload stops, which also ends the observers. */
   get quieted(): AbortSignal {
     return this.#ended.signal;
   }
 
-  /** Whoever stands still hears of it when it goes on. */
+  /** Stops the workload. A paused process sees this when it resumes. */
   quiet(): void {
     this.process.clock.defer(() => this.#ended.abort());
   }
@@ -77,12 +77,12 @@ export class SdkGrantLife {
     this.process.end();
   }
 
-  /** By its own clock; never over when the process has ended. */
+  /** Sleeps on the process's clock. It never resolves if the process ends first. */
   pause(ms: number): Promise<void> {
     return new Promise((resolve) => this.process.clock.setTimer(resolve, ms));
   }
 
-  /** It has been granted, and its work begins. */
+  /** Records a newly acquired grant and starts checking it. */
   hold(who: string, names: readonly string[], grant: HeldGrant, isExclusive: boolean): SdkHolding {
     const { ports, tally, known } = this.parts;
     const { process } = this;
@@ -107,7 +107,7 @@ export class SdkGrantLife {
     return holding;
   }
 
-  /** Looks at it as its owner may at any moment. */
+  /** Checks the grant's reported state, as its holder may do at any time. */
   see(holding: SdkHolding): void {
     const { ports, tally } = this.parts;
     const { grant } = holding;
@@ -117,7 +117,7 @@ export class SdkGrantLife {
     holding.goodUntilMs = Math.max(holding.goodUntilMs, this.process.clock.now() + grant.remainingMs);
   }
 
-  /** Complains of what no client should be told. `alsoHonest`: what may be told of this call besides. */
+  /** Reports an unexpected error as a violation, and returns its code. `alsoHonest` lists further acceptable codes. */
   rejected(who: string, error: unknown, ...alsoHonest: readonly string[]): string {
     const { findings, tally, ports } = this.parts;
     if (!isQuorateError(error)) {
@@ -141,8 +141,8 @@ export class SdkGrantLife {
   }
 
   /**
-   * A loss is told when the log has ended the grant or its lease, or the time is over that it was said to be good for: a
-   * process that has slept does not know how long that was.
+   * Checks that a loss is reported only after the log has ended the grant or its lease, or after its claimed validity
+   * has run out. A suspended process cannot know how long it slept.
    */
   #listen(holding: SdkHolding): void {
     const { grant, who } = holding;
@@ -156,8 +156,8 @@ export class SdkGrantLife {
       if (this.isOver || end === 'lost' || end === 'forced' || ports.held.isLeaseOver(grant.attempt)) return;
       if (clock.now() >= holding.goodUntilMs - 1) return;
       const left = Math.round(holding.goodUntilMs - clock.now());
-      const so = `${end === undefined ? 'is held' : 'was given back'}, and its lease is good for another ${left} ms`;
-      findings.add('sdk-loss', `${who}: token ${grant.token} is told to be lost; it ${so}`);
+      const so = `${end === undefined ? 'is held' : 'was released'}, and its lease is good for another ${left} ms`;
+      findings.add('sdk-loss', `${who}: token ${grant.token} was reported lost, but it ${so}`);
     });
   }
 }

@@ -1,4 +1,4 @@
-/** What one seed has drawn for its processes that take grants through the SDK. */
+/** The random parameters of a run's SDK grant processes. */
 import type { Random } from '../../../server/lib/random.js';
 import { between, chance, pick, pickSome, type Weighted } from './draw.js';
 
@@ -7,39 +7,39 @@ export const SDK_GRANT_PLAY_NAMES = ['lock', 'tryLock', 'run', 'share', 'permits
 export type SdkGrantPlayName = (typeof SDK_GRANT_PLAY_NAMES)[number];
 
 export interface SdkGrantMix {
-  /** Only what occurs at all. */
+  /** The actions that are enabled in this run, with their weights. */
   readonly plays: readonly (Weighted & { readonly name: SdkGrantPlayName })[];
-  /** Things that a process does at a time, besides its candidates and observers. */
+  /** The number of concurrent workers per process, not counting candidates and observers. */
   readonly lanes: number;
-  /** Of a process, each an object of its own. */
+  /** The number of election candidates per process, each with its own `Election` object. */
   readonly candidates: number;
   readonly observers: number;
   readonly locks: number;
   readonly permits: number;
-  /** Mean of the pauses between two plays of a lane, ms. */
+  /** The mean pause between two actions of a worker, in ms. */
   readonly thinkMs: number;
-  /** Mean of the pauses in the work that a grant is for, ms. */
+  /** The mean pause between two steps of a holder's work, in ms. */
   readonly holdMs: number;
   readonly ttlsMs: readonly number[];
-  /** How long somebody waits for a grant. */
+  /** The acquire timeouts to choose from. */
   readonly timeoutsMs: readonly number[];
-  /** Of those that wait: how many lose interest by their signal. */
+  /** The percentage of acquire calls that are aborted through their signal. */
   readonly canceledPercent: number;
   readonly ownLeasePercent: number;
-  /** Of those whose grant is lost: how many work on for a while. */
+  /** The percentage of holders that keep working after their grant is lost. */
   readonly stubbornPercent: number;
   readonly stopTimeoutsMs: readonly number[];
   readonly priorities: readonly number[];
   readonly lockDelaysMs: readonly number[];
-  /** How long a process lives before it ends in one way or the other, ms; Infinity: to the end. */
+  /** The mean lifetime of a process in ms. With Infinity, it lives until the end of the run. */
   readonly lifeMs: number;
-  /** Ends without a word instead of closing its client. */
+  /** The percentage of processes that crash instead of closing their client. */
   readonly deathPercent: number;
-  /** For how long a mutex keeps its lock between its uses, ms; 0: it does not. */
+  /** The mutexes' `keepFor` option in ms. 0 disables lock caching. */
   readonly keepForMs: number;
 }
 
-/** `keeping` is a stream of its own: it was added when seeds had been recorded. */
+/** `keeping` is a separate random stream, so that lock caching does not change the other draws of a seed. */
 export function drawSdkGrantMix(random: Random, keeping: Random): SdkGrantMix {
   return {
     plays: SDK_GRANT_PLAY_NAMES.filter((name) => name === 'lock' || chance(random, 70)).map((name) => ({

@@ -1,4 +1,4 @@
-/** What a process that takes grants through the SDK may do in one turn. */
+/** The actions of an SDK grant worker. */
 import type { Mutex } from '../../../client/recipes/mutex.js';
 import { between, chance, pick } from './draw.js';
 import type { SdkGrantLane, Wanted } from './sdk-grant-lane.js';
@@ -9,14 +9,14 @@ type SdkGrantPlay = (lane: SdkGrantLane) => Promise<unknown>;
 const ALONE = { mode: 'exclusive', weight: 1, capacity: 0 } as const;
 const TOGETHER = { mode: 'shared', weight: 1, capacity: 0 } as const;
 const FORCE_MS = 3000;
-/** Of what is known: the others are hardly held any more. */
+/** `force` picks among this many of the newest grants, because older ones are rarely still held. */
 const NEWEST = 4;
 
 export const ELECTION = 'e';
 const SHARED = 'w';
 const PERMITS = 's';
 
-/** As the SDK knows them. */
+/** Returns the mutex names as passed to the SDK, without the `mutex/` prefix. */
 export function sdkLockNames(count: number): readonly string[] {
   return Array.from({ length: count }, (_, place) => `m${place}`);
 }
@@ -36,7 +36,7 @@ const tryLock: SdkGrantPlay = (lane) => {
   return lane.take({ what: 'tries to lock', names: [`mutex/${name}`], room: ALONE, ask });
 };
 
-/** What it throws comes out again, unless something else has gone wrong. */
+/** Thrown by the callback of `mutex.run`, which must rethrow it. */
 class WorkFailed extends Error {
   override readonly name = 'WorkFailed';
 }
@@ -76,7 +76,7 @@ const run: SdkGrantPlay = async (lane) => {
   ports.trace(`${who} has run under ${name}`);
 };
 
-/** It would wait for itself. */
+/** Checks that acquiring a mutex inside its own `run` fails instead of deadlocking. */
 async function fromInside({ life, who }: SdkGrantLane, mutex: Mutex): Promise<void> {
   try {
     await mutex.acquire();
@@ -125,7 +125,7 @@ const several: SdkGrantPlay = (lane) => {
   });
 };
 
-/** An operator takes something away, by whatever member. Nobody waits for the answer. */
+/** Force-releases a recent grant through a random member, as an operator would, without waiting for the response. */
 const force: SdkGrantPlay = async ({ life, random }) => {
   const { ports, known } = life.parts;
   const targets = ports.targets();
@@ -148,7 +148,7 @@ export const sdkGrantPlays: Readonly<Record<SdkGrantPlayName, SdkGrantPlay>> = {
   force,
 };
 
-/** All that there is, once each: so nothing of it is stuck. */
+/** Returns an exclusive request for every lock and the semaphore, for the final liveness check. */
 export function everything(lane: SdkGrantLane): readonly Wanted[] {
   const { client, parts } = lane.life;
   const { locks, permits: capacity } = parts.mix;

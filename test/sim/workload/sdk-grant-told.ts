@@ -1,6 +1,6 @@
 /**
- * What clients of the SDK were told of transactions that require a grant, against the log: a success took effect then and
- * once, what was fenced came when the grant was not current, and what was refused here never came at all.
+ * Checks the SDK's outcomes of guarded transactions against the log. A success was applied at the reported revision, a
+ * FENCED transaction is in the log without effect, and a locally rejected one is not in the log.
  */
 import type { QuorateError } from '../../../client/core/quorate-error.js';
 import type { Operation } from '../../checkers/operation.js';
@@ -17,13 +17,13 @@ export interface GuardedAsk {
   readonly process: string;
   readonly value: string;
   readonly startMs: number;
-  /** Undefined: nobody was told. */
+  /** The outcome that the SDK reported, or undefined if it reported none. */
   told: GuardedOutcome | undefined;
 }
 
-/** Of writes that the log tells of and nobody was told of. */
+/** The base of the synthetic client IDs for unacknowledged writes that are found in the log. */
 const FOUND_CLIENT = 3_000_000;
-/** Found out by the client itself: nothing was sent. */
+/** Errors that the client raises locally, without sending the transaction. */
 const HERE: ReadonlySet<string> = new Set(['GRANT_LOST', 'LEASE_AT_RISK']);
 
 export class SdkGrantTold {
@@ -33,7 +33,7 @@ export class SdkGrantTold {
     this.#asks.push(ask);
   }
 
-  /** As calls on keys, when no call is open. */
+  /** Returns the applied transactions as key-value operations. No call may be pending. */
   writes(held: HeldRecords, nowMs: number): readonly Operation[] {
     return this.#asks.flatMap((ask) => {
       const txn = held.guardedTxn(ask.value);
@@ -56,10 +56,10 @@ function complaintAbout(told: GuardedOutcome | undefined, txn: GuardedTxn | unde
   if (told === undefined) return undefined;
   const tookEffect = txn !== undefined && txn.puts.length > 0;
   if (told.kind === 'ok') {
-    return tookEffect && txn.revision === told.revision ? undefined : `was told of revision ${told.revision}`;
+    return tookEffect && txn.revision === told.revision ? undefined : `the SDK reported revision ${told.revision}`;
   }
   const { code, outcome } = told.error;
-  return isHonest(told.error, tookEffect, txn !== undefined) ? undefined : `was told ${code}, ${outcome}`;
+  return isHonest(told.error, tookEffect, txn !== undefined) ? undefined : `the SDK reported ${code}, ${outcome}`;
 }
 
 function isHonest(
@@ -79,7 +79,7 @@ function asWrite(
 ): Operation {
   const isTold = told?.kind === 'ok';
   return {
-    // It may have happened after its client had given up, and may overlap with what that one did next.
+    // An unacknowledged write may overlap the client's later calls, so it gets its own client ID.
     client: isTold ? client : FOUND_CLIENT + revision,
     member: process,
     call: {

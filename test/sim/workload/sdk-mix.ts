@@ -1,4 +1,4 @@
-/** What one seed has drawn for its clients of the SDK: what they do, how many things at a time, and how patient they are. */
+/** The random parameters of a run's SDK key-value clients: action weights, concurrency and timeouts. */
 import type { Random } from '../../../server/lib/random.js';
 import { between, chance, pick, pickSome, type Weighted } from './draw.js';
 
@@ -8,23 +8,23 @@ export type SdkPlayName = (typeof SDK_PLAY_NAMES)[number];
 
 export interface SdkMix {
   readonly plays: readonly (Weighted & { readonly name: SdkPlayName })[];
-  /** Things that a client does at a time. */
+  /** The number of concurrent workers per client. */
   readonly lanes: number;
-  /** Mean of the pauses between two plays of a lane, ms. */
+  /** The mean pause between two actions of a worker, in ms. */
   readonly thinkMs: number;
   readonly timeoutMs: readonly number[];
-  /** Calls that are given up by their signal a moment later. */
+  /** The percentage of calls that are aborted through their signal shortly after they start. */
   readonly canceledPercent: number;
   readonly hotKeys: number;
-  /** How long a client lives before it ends in one way or the other, ms; Infinity: to the end. */
+  /** The mean lifetime of a client in ms. With Infinity, it lives until the end of the run. */
   readonly lifeMs: number;
-  /** Ends without a word instead of being closed. */
+  /** The percentage of clients that crash instead of closing. */
   readonly deathPercent: number;
-  /** Whether one of them issues more puts in one tick than a session keeps replies of. */
+  /** Whether one client sends more puts at once than a session's reply window holds. */
   readonly hasFlood: boolean;
 }
 
-/** A flood through many members takes long. */
+/** Floods are limited to small clusters, because they take long to simulate in large ones. */
 const FLOODED_VOTERS_MAX = 3;
 
 export function drawSdkMix(random: Random, voters: number): SdkMix {

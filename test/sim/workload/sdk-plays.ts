@@ -1,4 +1,4 @@
-/** What a client of the SDK may do in one turn. */
+/** The actions of an SDK key-value client. */
 import type { Call, Operation } from '../../checkers/operation.js';
 import { markedEnd } from '../checks/write-marks.js';
 import { transfer } from './bank-play.js';
@@ -15,12 +15,12 @@ export interface SdkTurn extends Turn {
 
 type SdkPlay = (turn: SdkTurn) => Promise<unknown>;
 
-/** Only ever put: so its version counts how often. */
+/** Returns a key that is never deleted, so that its version counts the puts that took effect. */
 export function hotKey(place: number): string {
   return `h.${place}`;
 }
 
-/** Puts of its own keys, so that there is something to erase. */
+/** Puts a hot key or, sometimes, one of the keys that `erase` deletes. */
 const put: SdkPlay = (turn) => {
   const key = chance(turn.random, 75) ? hotKey(turn.random.below(turn.hotKeys)) : erasedKey(turn);
   return turn.ask({ kind: 'put', key, value: fresh(turn) });

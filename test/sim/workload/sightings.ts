@@ -1,16 +1,16 @@
 /**
- * What the clients of a run have seen of the store, all of them together. It makes their compares hold often enough to
- * be worth making; no check relies on it, and it may well be stale.
+ * The latest state of each key that any client has seen. Clients use it to build comparisons that often succeed. It may
+ * be stale, and no check relies on it.
  */
 import type { Call, KeyValue, Outcome, RangeAnswer, TxnOp } from '../../checkers/operation.js';
 
-/** Of a key as it was after some write; `version` and `createRevision` are not known to who only wrote it. */
+/** A key's state after some write. `version` and `createRevision` are missing if it was only written, not read. */
 export type Sighting = Pick<KeyValue, 'value' | 'modRevision'> & Partial<KeyValue>;
 
 const MISSING: Sighting = { value: '', modRevision: 0, createRevision: 0, version: 0 };
 
 export class Sightings {
-  /** The highest revision in any answer's header. */
+  /** The highest revision in any response header. */
   #revision = 1;
   readonly #keys = new Map<string, Sighting>();
 
@@ -18,7 +18,7 @@ export class Sightings {
     return this.#revision;
   }
 
-  /** A key that nobody has seen counts as missing. */
+  /** Returns the key's last seen state. A key that was never seen counts as missing. */
   of(key: string): Sighting {
     return this.#keys.get(key) ?? MISSING;
   }

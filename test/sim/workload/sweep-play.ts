@@ -1,6 +1,6 @@
 /**
- * A transaction that clears everything from a key on, as etcd allows it beside puts of the same keys: it may write a key
- * twice. What it puts at last is there afterwards, so the revision shows.
+ * The sweep action: a transaction that mixes puts with an open-ended range delete. etcd allows that, so one revision
+ * can write a key twice. The last put survives, which lets reads identify the revision.
  */
 import type { TxnOp } from '../../checkers/operation.js';
 import { chance } from './draw.js';

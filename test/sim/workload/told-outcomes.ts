@@ -1,6 +1,6 @@
 /**
- * What clients of the SDK were told of their writes, against what the log has made of them, call by call: a success took
- * effect once, what did not happen never did, what is in doubt happened once at most.
+ * Checks the outcome that the SDK reported for each write against the log. `applied` must have taken effect exactly
+ * once, `notApplied` never, and `unknown` at most once.
  */
 import type { Outcome as SdkOutcome } from '../../../client/core/outcome.js';
 import type { Call } from '../../checkers/operation.js';
@@ -15,20 +15,20 @@ interface Told {
   readonly call: Call;
   readonly mark: string;
   readonly outcome: SdkOutcome;
-  /** For people. */
+  /** The error code, used only in violation messages. */
   readonly code: string;
 }
 
 export class ToldOutcomes {
   readonly #told: Told[] = [];
 
-  /** A success has outcome `applied` and code `OK`. A write that cannot be told from others is left out. */
+  /** Records a write's outcome: `applied` and `OK` for a success. Writes that the log cannot identify are ignored. */
   add(who: string, call: Call, outcome: SdkOutcome, code: string): void {
     const mark = markOf(call);
     if (mark !== undefined) this.#told.push({ who, call, mark, outcome, code });
   }
 
-  /** When nothing is under way any more. `versions`: of the keys that are only ever put, at the end. */
+  /** Runs the check once no call is pending. `versions` has the final versions of the keys that are never deleted. */
   judge(records: SessionRecords, versions: ReadonlyMap<string, number>, findings: Findings, tally: Tally): void {
     const puts = new Map<string, number>();
     for (const { who, call, mark, outcome, code } of this.#told) {

@@ -1,4 +1,4 @@
-/** What a play may use while it is one client's turn. */
+/** The context in which the actions of a key-value client run. */
 import type { Random } from '../../../server/lib/random.js';
 import type { AppendRecord } from '../../checkers/append-op.js';
 import type { Call, Operation, Outcome } from '../../checkers/operation.js';
@@ -9,7 +9,7 @@ import type { Sightings } from './sightings.js';
 import type { Tally } from './tally.js';
 import type { Values } from './values.js';
 
-/** Shared by all clients of a run. */
+/** The state that all clients of a run share. */
 export interface Board {
   readonly mix: Mix;
   readonly keys: Keys;
@@ -18,16 +18,16 @@ export interface Board {
   readonly gaps: RevisionGaps;
   readonly tally: Tally;
   readonly appends: AppendRecord[];
-  /** Where the run's watchers go on: the next revision that each of them needs. */
+  /** Returns the revision that each of the run's watchers would resume from. */
   readonly watchPositions: () => readonly number[];
 }
 
 export interface Turn extends Board {
   readonly client: number;
   readonly random: Random;
-  /** Undefined when the call was not made: no member runs, or the time for new calls is over. */
+  /** Sends a call once. Returns undefined if it was not sent, because no member is up or the client has stopped. */
   ask(call: Call, options?: { readonly isPhysical?: boolean }): Promise<Operation | undefined>;
-  /** Asks again, with whatever `make` makes anew, as long as it is refused and the client feels like it. */
+  /** Sends a call, and retries definite failures a few times. `make` builds a new call for each try. */
   insist(make: () => Call): Promise<Operation | undefined>;
 }
 
@@ -43,7 +43,7 @@ export function succeeded(operation: Operation | undefined): boolean {
   );
 }
 
-/** The answers of a transaction that was carried out. */
+/** Returns the results of a completed transaction, or an empty array for any other operation. */
 export function txnResults(operation: Operation | undefined): Extract<Okay['answer'], { kind: 'txn' }>['results'] {
   return operation?.outcome.kind === 'ok' && operation.outcome.answer.kind === 'txn'
     ? operation.outcome.answer.results

@@ -1,4 +1,4 @@
-/** Transactions of all shapes: some compares, reads and writes mixed in both branches. */
+/** Actions that send random transactions, with comparisons and with reads and writes in both branches. */
 import type { Compare, Txn, TxnOp } from '../../checkers/operation.js';
 import { between, chance, pick } from './draw.js';
 import { someRevision } from './register-plays.js';
@@ -18,7 +18,7 @@ function drawTxn(turn: Turn, ops: (turn: Turn, count: number) => readonly TxnOp[
   };
 }
 
-/** Mostly of what was last seen, so that it holds, and now and then beside it. */
+/** Draws a comparison that usually holds for the key's last seen state. */
 function drawCompare(turn: Turn): Compare {
   const { random, keys, client, sightings } = turn;
   const key = keys.any(client, random);
@@ -35,7 +35,7 @@ function drawReads(turn: Turn, count: number): readonly TxnOp[] {
   return Array.from({ length: count }, () => drawRead(turn));
 }
 
-/** No key is written twice: that would be refused. */
+/** Draws the operations of a branch. It avoids writing a key twice, which the server would reject. */
 function drawOps(turn: Turn, count: number): readonly TxnOp[] {
   const { random, keys, client } = turn;
   const ops: TxnOp[] = [];

@@ -1,5 +1,5 @@
 /**
- * Values that no other put of a run writes: a token of who wrote it and a number, what it says, and filler to its size.
+ * Generates values that are unique within a run: a token (client ID and counter), an optional payload, and padding.
  *
  *     3.17            3.17:100            3.17:100!xxxxxxxx
  */
@@ -7,7 +7,7 @@ import type { Random } from '../../../server/lib/random.js';
 import { chance, pick } from './draw.js';
 import type { ValueSizes } from './mix.js';
 
-/** Ends of the byte range among them: what takes bytes for text shows. */
+/** Padding bytes. They include 0x00 and 0xff, to expose code that treats bytes as text. */
 const FILLERS = ['x', '\x00', '\xff', '\xe9', '\n'];
 
 export class Values {
@@ -34,7 +34,7 @@ export class Values {
   }
 }
 
-/** Without its filler: short, and still unique. */
+/** Returns a value without its padding, which is short and still unique. */
 export function shortOf(value: string): string {
   const end = value.indexOf('!');
   return end === -1 ? value : value.slice(0, end);

@@ -1,6 +1,6 @@
 /**
- * One client that watches: it has one stream at a time, at any member, with some watchers on it. It asks, reads as fast
- * as it likes, leaves and comes back, and goes on elsewhere where it was when a stream breaks.
+ * A simulated watch client with one stream at a time, to a random member, that carries several watchers. It creates and
+ * cancels watchers, stalls, switches members, and resumes its watchers when a stream breaks.
  */
 import type { Random } from '../../../server/lib/random.js';
 import type { WatchRefusal, WatchSpec } from '../../../server/member/member.js';
@@ -15,11 +15,11 @@ import type { Act, WatchMix } from './watch-mix.js';
 import { WatchReading } from './watch-reading.js';
 import { drawSpec } from './watch-specs.js';
 
-/** Ids that clients choose: few, so that they meet again. */
+/** The number of client-chosen watch IDs. It is small, so that IDs are reused. */
 const CHOSEN_IDS = 3;
 const NOBODY_THERE_PAUSE_MS = 200;
 const RECONNECT_PAUSE_MS = 300;
-/** After the faults: how often a client looks after itself. */
+/** How often a client checks its stream after the faults have ended. */
 const QUIET_PAUSE_MS = 100;
 
 export interface WatchClientParts {
@@ -36,17 +36,17 @@ export interface WatchClientParts {
 }
 
 export class WatchClient {
-  /** All that it ever had. */
+  /** All watches that the client ever created. */
   readonly watches: LongWatch[] = [];
   readonly #parts: WatchClientParts;
   #reading: WatchReading | undefined;
   #isQuiet = false;
   #isOver = false;
-  /** After the faults: the members that answer. */
+  /** The members that are up after the faults have ended. */
   #targets: readonly Target[] | undefined;
-  /** The member whose stream broke, or that had nothing to say. */
+  /** The member that the client last left, which it avoids when it reconnects. */
   #avoided: bigint | undefined;
-  /** Numbers the times it stops reading: only the last one's end counts. */
+  /** Numbers the stalls, so that only the timer of the latest stall resumes reading. */
   #stalls = 0;
 
   constructor(parts: WatchClientParts) {
@@ -67,19 +67,19 @@ export class WatchClient {
     }
   }
 
-  /** From now on it only reads, and goes on elsewhere where it has to. */
+  /** Stops the random actions. From now on the client only reads, and reconnects if necessary. */
   quiet(): void {
     this.#isQuiet = true;
     this.#goOnReading();
   }
 
-  /** Only `targets` from now on. */
+  /** Restricts the client to `targets`, and leaves its stream if that goes to another member. */
   settle(targets: readonly Target[]): void {
     this.#targets = targets;
     if (!targets.some(({ id }) => id === this.#reading?.member)) this.#leave();
   }
 
-  /** What it waits for although nothing stands in its way; undefined when it has all there is up to `revision`. */
+  /** Describes what the client is still waiting for, or returns undefined if it has caught up to `revision`. */
   lacks(revision: number): string | undefined {
     const { name, ports } = this.#parts;
     const history = ports.history();
@@ -87,16 +87,17 @@ export class WatchClient {
     const reading = this.#reading;
     if (reading === undefined) return open.length === 0 ? undefined : `${name} has no stream`;
     const { member } = reading;
-    if (!reading.isAnswered) return `${name} has no answer of m${member} to what it asked for`;
+    if (!reading.isAnswered) return `${name} has unanswered create requests on m${member}`;
     const ending = open.find(({ isCanceling }) => isCanceling);
     if (ending !== undefined) return `${ending.name} is not canceled on m${member}`;
     const late = open.find((watch) => !watch.hasAll(history, revision));
-    if (late !== undefined) return `${late.name} on m${member} needs ${late.next}, and does not come to ${revision}`;
-    // Nobody is told of the progress of a watcher that has not begun.
+    if (late !== undefined)
+      return `${late.name} on m${member} needs ${late.next}, and has not caught up to ${revision}`;
+    // A member sends no progress response while a watcher's start revision is in the future.
     if (open.length === 0 || open.some((watch) => watch.startsAt > revision)) return undefined;
     if (reading.toldUpTo >= revision) return undefined;
     reading.askProgress();
-    return `${name} is not told by m${member} that it has all up to ${revision}`;
+    return `${name} has no progress response from m${member} for revision ${revision}`;
   }
 
   close(): void {
@@ -104,7 +105,7 @@ export class WatchClient {
     this.#leave();
   }
 
-  // What it does
+  // Actions
 
   #act(act: Act): void {
     const reading = this.#reading;
@@ -185,7 +186,7 @@ export class WatchClient {
     return this.watches.filter(({ isOver }) => !isOver);
   }
 
-  // Its stream
+  // Stream management
 
   #lookAfterStream(): void {
     if (this.#reading === undefined) {
@@ -202,7 +203,9 @@ export class WatchClient {
     return isReading && ports.clock.now() - lastHeardMs >= mix.patienceMs;
   }
 
-  /** When all is well, silence is no reason to leave: only that the other end is gone, and nobody said so. */
+  /**
+   * Returns whether the stream's member incarnation is still up. After the faults, silence alone is no reason to leave.
+   */
   #isThere({ door }: WatchReading): boolean {
     return (this.#targets ?? this.#parts.ports.targets()).some(({ watches }) => watches === door);
   }
@@ -260,7 +263,7 @@ export class WatchClient {
     }, random.below(RECONNECT_PAUSE_MS));
   }
 
-  /** As clients do: it begins anew with the oldest that is left. */
+  /** Replaces a compacted watch with one that starts at the oldest remaining revision, as real clients do. */
   #compacted(reading: WatchReading, { name, spec }: LongWatch, compactRevision: number): void {
     const { tally, random, mix } = this.#parts;
     tally.add('watches compacted');

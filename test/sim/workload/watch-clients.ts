@@ -1,4 +1,4 @@
-/** All clients of a run that watch, and the judgement of what they were told. */
+/** Runs the watch clients of a simulation and checks what they received. */
 import { seededRandom } from '../../../server/lib/random.js';
 import type { Event } from '../../../server/state/model/result.js';
 import { checkWatches } from '../../checkers/watch-checker.js';
@@ -11,9 +11,9 @@ import type { Board } from './turn.js';
 import { WatchClient } from './watch-client.js';
 import { drawWatchMix } from './watch-mix.js';
 
-/** When all is well some watcher comes further within this, until every one has everything. */
+/** After the faults, some watcher must make progress within this time, until all have caught up. */
 const PROGRESS_MS_MAX = 15_000;
-/** And nothing of a stream that is over is left on its member within this: of clients that have died it must find out by itself. */
+/** A member must drop the watchers of a closed stream within this time, including the time to detect a dead client. */
 const CLOSE_MS_MAX = 21_000;
 const LOOK_EVERY_MS = 20;
 
@@ -33,7 +33,7 @@ export class WatchClients {
   constructor({ plan, ports, findings, board }: WatchClientsParts) {
     this.#ports = ports;
     this.#findings = findings;
-    // A stream of its own: what the other clients do does not depend on it.
+    // A separate random stream, so that this workload does not change the draws of the other clients.
     const random = streamOf(plan.seed, 'watch workload');
     const mix = drawWatchMix(random);
     const { clients, watchClients } = plan;
@@ -46,7 +46,7 @@ export class WatchClients {
     });
   }
 
-  /** Of watchers that have begun, the next revision that each of them needs. */
+  /** The revision that each started watcher would resume from. */
   get positions(): readonly number[] {
     return this.#clients.flatMap((client) => client.positions);
   }
@@ -66,7 +66,7 @@ export class WatchClients {
     for (const client of this.#clients) client.settle(targets);
   }
 
-  /** When nothing is written any more: waits until everybody has everything, and looks at all that was told. */
+  /** Waits until all watchers have caught up, and then runs the watch checker. All writes must have stopped. */
   async judge(): Promise<void> {
     await this.#catchUp();
     const lacks = this.#lacks;
@@ -85,7 +85,7 @@ export class WatchClients {
     await this.#close();
   }
 
-  /** However long it takes: where limits are small, a long history is told in many small steps. */
+  /** Waits for as long as the watchers make progress, because small flow-control limits make catching up slow. */
   async #catchUp(): Promise<void> {
     const told = (): number => this.positions.reduce((sum, next) => sum + next, 0);
     for (let before = -1; this.#lacks !== undefined && told() > before; ) {
@@ -100,7 +100,10 @@ export class WatchClients {
     await this.#until(() => left() === undefined, CLOSE_MS_MAX);
     const target = left();
     if (target === undefined) return;
-    this.#findings.add('watch-left', `m${target.id} still has ${target.watches.watchers} watchers, and all are gone`);
+    this.#findings.add(
+      'watch-left',
+      `m${target.id} still has ${target.watches.watchers} watchers after all clients closed`,
+    );
   }
 
   get #lacks(): string | undefined {

@@ -1,23 +1,23 @@
-/** What one seed has drawn for its clients that watch: what they ask for, how they read, and what they do besides. */
+/** The random parameters of a run's watch clients: watch options, reading speed and action weights. */
 import type { Random } from '../../../server/lib/random.js';
 import type { SimWatchOptions } from '../world/watch-ports.js';
 import { between, chance, pick, type Weighted } from './draw.js';
 
-/** Where a watcher begins. */
+/** The kinds of start revision. */
 const STARTS = ['present', 'past', 'future', 'beginning', 'compacted'] as const;
-/** Which keys it wants. */
+/** The kinds of watched key range. */
 const SPANS = ['key', 'someKeys', 'keysBetween', 'prefix', 'fromKeyOn', 'everything'] as const;
 const ACTS = [
   'create',
   'cancel',
-  /** And creates another one under its id before the answer can be there. */
+  /** Cancels a watcher and reuses its ID before the response can arrive. */
   'replace',
   'askProgress',
-  /** Reads nothing for a while. */
+  /** Stops reading from the stream for a while. */
   'stall',
-  /** Goes on at another member. */
+  /** Reconnects to another member. */
   'move',
-  /** Asks for what is refused, or for nothing that is there. */
+  /** Sends an invalid create request, or cancels a watcher that does not exist. */
   'askWrongly',
 ] as const;
 
@@ -30,19 +30,19 @@ export interface WatchMix {
   readonly acts: Choice<Act>;
   readonly starts: Choice<Start>;
   readonly spans: Choice<SpanName>;
-  /** Mean of the pauses between two acts of one client, ms. */
+  /** The mean pause between two actions of a client, in ms. */
   readonly thinkMs: number;
-  /** Watchers that one client has at a time. */
+  /** The maximum number of concurrent watchers per client. */
   readonly watchersMax: number;
-  /** How long at most a client stops reading. */
+  /** The longest time for which a client stops reading. */
   readonly stallMs: number;
-  /** How long a client takes for each message, ms. */
+  /** The time that a client takes to process each message, in ms. */
   readonly readMs: number;
-  /** A stream that says nothing for so long is given up. */
+  /** A client abandons a stream that has been silent for this long. */
   readonly patienceMs: number;
-  /** Streams through the gRPC door; the others come straight from the member. */
+  /** The percentage of streams that go through the gRPC service. The others call the member directly. */
   readonly wirePercent: number;
-  /** Watchers that go on after the last event they saw; the others after the last mark, whatever told it. */
+  /** The percentage of watchers that resume after their last event, rather than after the last reported revision. */
   readonly byEventsPercent: number;
   readonly filteredPercent: number;
   readonly prevKvPercent: number;
@@ -76,7 +76,7 @@ export function drawWatchMix(random: Random): WatchMix {
   };
 }
 
-/** Each run leaves some of them out, so that the others meet each other more often. */
+/** Draws a random subset of the names (swarm testing), so that the enabled ones interact more often. */
 function drawChoice<Name>(random: Random, names: readonly Name[], always: readonly Name[]): Choice<Name> {
   const drawn = names.filter((name) => always.includes(name) || chance(random, 70));
   return drawn.map((name) => ({ name, weight: between(random, 4, 24) }));

@@ -1,6 +1,6 @@
 /**
- * One stream as its client reads it: what was asked on it and is not answered, which watchers are there, and whether all
- * that is told fits. Answers come in the order of what was asked.
+ * The client side of one watch stream. It tracks pending requests and active watchers, and checks that every response
+ * is consistent with them. Create responses must arrive in request order.
  */
 import type { WatchRefusal } from '../../../server/member/member.js';
 import type { WatchConnection, WatchTarget, SimWatchResponse, SimWatchOptions } from '../world/watch-ports.js';
@@ -12,24 +12,24 @@ import type { Tally } from './tally.js';
 const ALL_WATCHERS = -1n;
 
 export interface WatchReadingParts {
-  /** Of the client. */
+  /** The client's name. */
   readonly name: string;
   readonly ports: WorkloadPorts;
   readonly tally: Tally;
   readonly findings: Findings;
   readonly heard: () => void;
-  /** The watcher is over: a compaction has taken what it needed next. */
+  /** Called when a watcher is canceled because its next revision was compacted. */
   readonly compacted: (watch: LongWatch, compactRevision: number) => void;
-  /** Nothing more comes. */
+  /** Called when the stream breaks. */
   readonly broken: (why: string) => void;
 }
 
-/** A creation that was asked for and not answered. */
+/** A create request that has no response yet. */
 interface Creation {
-  /** 0n: the member chooses. */
+  /** The requested watch ID. With 0n, the member chooses one. */
   readonly id: bigint;
   readonly watch: LongWatch;
-  /** The only answer; or one that it may have. */
+  /** The reason for which the request must be rejected. `mayBeRefused` is a reason for which it may be. */
   readonly mustBeRefused?: WatchRefusal | undefined;
   readonly mayBeRefused?: WatchRefusal | undefined;
 }
@@ -38,15 +38,17 @@ export class WatchReading {
   readonly member: bigint;
   readonly door: WatchTarget;
   lastHeardMs: number;
-  /** Everything up to here was told to all. */
+  /** The revision of the last progress response for the whole stream. */
   toldUpTo = 0;
   readonly #parts: WatchReadingParts;
   readonly #connection: WatchConnection;
   readonly #creations: Creation[] = [];
   readonly #watches = new Map<bigint, LongWatch>();
-  /** Ids to be canceled, and not heard of: a watcher that ended by itself leaves the wish to the next one of its id. */
+  /**
+   * IDs with an unconfirmed cancel request. If a watcher ends by itself first, the request may hit the ID's next user.
+   */
   readonly #cancels = new Set<bigint>();
-  /** Asked for and not answered, if it ever will be. */
+  /** The number of progress requests without a response. Some never get one. */
   #progressAsks = 0;
 
   constructor({ id, watches }: Target, wish: SimWatchOptions, parts: WatchReadingParts) {
@@ -71,20 +73,22 @@ export class WatchReading {
   get isAnswered(): boolean {
     return this.#creations.length === 0;
   }
-  /** Of the watchers that are there. */
+  /** The IDs of the active watchers. */
   get ids(): readonly bigint[] {
     return [...this.#watches.keys()];
   }
-  /** Those that may be canceled. An id that was asked for once more may be another one's when the member hears of it. */
+  /**
+   * The watchers that can safely be canceled. An ID with a pending create request may soon belong to another watcher.
+   */
   get cancelable(): readonly (readonly [id: bigint, watch: LongWatch])[] {
     const isAskedFor = (id: bigint): boolean => this.#creations.some((creation) => creation.id === id);
     return [...this.#watches].filter(([id, watch]) => !watch.isCanceling && !isAskedFor(id));
   }
 
-  // What is asked
+  // Requests
 
   create(watch: LongWatch, id: bigint): void {
-    // The member may have chosen it for one whose creation is not answered yet.
+    // The member may have assigned this ID to a watcher whose create response is still pending.
     const mayBeTaken = this.#watches.has(id) || this.#creations.some((creation) => [0n, id].includes(creation.id));
     this.#create({ id, watch, mayBeRefused: mayBeTaken && id !== 0n ? 'duplicateId' : undefined });
   }
@@ -99,7 +103,7 @@ export class WatchReading {
     this.#connection.request({ kind: 'cancel', id });
   }
 
-  /** No answer comes to that. */
+  /** Cancels a watch ID that does not exist. The member sends no response. */
   cancelNobody(): void {
     this.#connection.request({ kind: 'cancel', id: 1_000n });
   }
@@ -109,7 +113,7 @@ export class WatchReading {
     this.#connection.request({ kind: 'progress' });
   }
 
-  /** All that was on it goes on elsewhere, if at all. */
+  /** Closes the stream. Its watches can be resumed on another stream. */
   close(): void {
     this.#connection.close();
     for (const { watch, mustBeRefused, mayBeRefused } of this.#creations) {
@@ -125,7 +129,7 @@ export class WatchReading {
     this.#connection.request({ kind: 'create', spec: watch.begin(this.member), id });
   }
 
-  // What is told
+  // Responses
 
   #told(told: SimWatchResponse): void {
     const { ports, tally, heard } = this.#parts;
@@ -140,7 +144,7 @@ export class WatchReading {
   #answered(told: Extract<SimWatchResponse, { kind: 'created' | 'refused' }>): void {
     const creation = this.#creations.shift();
     if (creation === undefined) {
-      this.#complain(`${told.kind}, and nothing was asked for`);
+      this.#complain(`${told.kind}, without a create request`);
       return;
     }
     const { watch, id, mustBeRefused, mayBeRefused } = creation;
@@ -160,8 +164,8 @@ export class WatchReading {
 
   #toldAll(told: Extract<SimWatchResponse, { kind: 'progress' }>): void {
     this.#progressAsks -= 1;
-    if (this.#progressAsks < 0) this.#complain('told of its progress, and nobody asked');
-    if (this.#watches.size === 0) this.#complain('told of the progress of nobody');
+    if (this.#progressAsks < 0) this.#complain('unrequested progress response');
+    if (this.#watches.size === 0) this.#complain('progress response on a stream without watchers');
     this.toldUpTo = told.revision;
     this.#parts.tally.add('watch progress answers');
     for (const watch of this.#watches.values()) watch.take(told, this.#compactedRevision);
@@ -171,13 +175,13 @@ export class WatchReading {
     const { tally } = this.#parts;
     const watch = this.#watches.get(told.watchId);
     if (watch === undefined) {
-      this.#complain(`told ${told.kind} of ${told.watchId}, which is nobody`);
+      this.#complain(`${told.kind} for the unknown watch ID ${told.watchId}`);
       return;
     }
     watch.take(told, this.#compactedRevision);
     if (told.kind === 'progress') {
       tally.add('watch progress notifications');
-      if (!watch.spec.progressNotify) this.#complain(`${watch.name} is told of progress it did not ask for`);
+      if (!watch.spec.progressNotify) this.#complain(`${watch.name} got an unrequested progress notification`);
     }
     if (told.kind === 'events' && told.isFragment) tally.add('watch fragments');
     if (told.kind === 'canceled') this.#canceled(watch, told);
@@ -188,7 +192,7 @@ export class WatchReading {
     this.#watches.delete(watchId);
     if (compactRevision > 0) compacted(watch, compactRevision);
     else if (this.#cancels.delete(watchId)) tally.add('watches canceled');
-    else this.#complain(`${watch.name} is canceled, and nobody asked`);
+    else this.#complain(`${watch.name} was canceled without a cancel request`);
   }
 
   get #compactedRevision(): number {

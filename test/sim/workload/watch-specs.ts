@@ -1,4 +1,4 @@
-/** What one watcher asks for, drawn from what the run's clients know. */
+/** Draws random watch requests, based on the keys and revisions that the clients have seen. */
 import type { Random } from '../../../server/lib/random.js';
 import type { WatchSpec } from '../../../server/member/member.js';
 import { between, chance, pickWeighted } from './draw.js';
@@ -13,7 +13,7 @@ export interface SpecParts {
   readonly historyDepth: number;
   readonly keys: Keys;
   readonly sightings: Sightings;
-  /** The highest one. */
+  /** The highest compacted revision. */
   readonly compactedRevision: number;
 }
 
@@ -25,7 +25,7 @@ export function drawSpec(parts: SpecParts): WatchSpec {
     ...drawSpan(parts),
     startRevision: drawStart(parts),
     noPut,
-    // Now and then both: a watcher that is never told anything but progress.
+    // Sometimes both filters are set, so that the watcher receives only progress notifications.
     noDelete: isFiltered && (!noPut || chance(random, 10)),
     prevKv: chance(random, mix.prevKvPercent),
     progressNotify: chance(random, mix.progressNotifyPercent),
@@ -33,7 +33,7 @@ export function drawSpec(parts: SpecParts): WatchSpec {
   };
 }
 
-/** 0: whatever happens from now on. */
+/** Draws a start revision. 0 means the current revision. */
 function drawStart({ random, mix, sightings, historyDepth, compactedRevision }: SpecParts): number {
   switch (pickWeighted(random, mix.starts).name) {
     case 'present':
@@ -65,7 +65,7 @@ function drawSpan(parts: SpecParts): Span {
     }
     case 'prefix': {
       const key = drawKey(parts);
-      // What ends in the highest byte has no end of that length.
+      // Trailing 0xff bytes are removed, because they cannot be incremented to form the range end.
       const prefix = key.slice(0, between(random, 1, key.length)).replace(/\xff+$/, '');
       return { key: prefix, rangeEnd: endOfPrefix(prefix) };
     }

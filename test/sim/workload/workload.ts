@@ -1,6 +1,6 @@
 /**
- * The load on a simulated cluster, and the judgement of what it was answered: clients drawn from the seed call members
- * while the world does its worst, everything is recorded, and at the end the checkers look at all of it.
+ * The workload of a simulated cluster. Clients generated from the seed call the members while faults are injected. All
+ * calls are recorded, and the checkers verify the histories at the end of the run.
  */
 import { seededRandom } from '../../../server/lib/random.js';
 import { checkHistory } from '../../checkers/check-history.js';
@@ -33,10 +33,10 @@ import type { Board } from './turn.js';
 import { Values } from './values.js';
 import { WatchClients } from './watch-clients.js';
 
-/** True ms that the last reads of all may take. */
+/** The time limit of the final reads, in ms of simulated real time. */
 const FINAL_READS_MS = 60_000;
 
-/** Every other client is one. */
+/** Returns the user that a client logs in as. Only odd-numbered clients have one. */
 function userOf({ users }: Plan, client: number): string | undefined {
   return users === 0 || client % 2 === 0 ? undefined : userName((client >> 1) % users);
 }
@@ -57,7 +57,7 @@ class ClusterWorkload implements Workload {
   readonly #cronClients: CronClients;
   #clients: readonly Client[] = [];
   readonly #watchClients: WatchClients;
-  /** Calls of one client do not overlap: whoever calls beside the clients of the plan has a number of its own. */
+  /** The next unused client ID. Each additional caller needs its own, because calls of one client must not overlap. */
   #nextClient: number;
   #isProving = true;
 
@@ -134,7 +134,7 @@ class ClusterWorkload implements Workload {
     this.#clients = Array.from(
       { length: this.#plan.clients },
       (_, client) =>
-        // A stream for each: what happens to one does not change what the others draw.
+        // Each client has its own random stream, so that one client's events do not change the draws of the others.
         new Client({
           client,
           ports: this.#ports,
@@ -172,7 +172,7 @@ class ClusterWorkload implements Workload {
       const isOver = (): boolean => !this.#isProving;
       return proveMember(target, others, { ...this.#parts(isOver), values: this.#board.values });
     });
-    // Learners refuse sessions: who knows no other member knows none.
+    // Learners reject sessions, so they are of no use to SDK clients.
     const serving = targets.filter(({ kv }) => !kv.isLearner);
     const ofSdk = [this.#sdkClients.prove(serving), this.#sdkGrantClients.prove(serving), this.#cronClients.prove()];
     await Promise.all([...proofs, ...ofSdk]);
@@ -204,7 +204,7 @@ class ClusterWorkload implements Workload {
     this.#tally.add('operations', history.length);
     for (const [name, count] of Object.entries(this.#ports.rights.counts)) this.#tally.add(name, count);
     const { appends } = this.#board;
-    // A lease may run out while all is looked at for the last time, or after that.
+    // Ignore leases that expired after the final reads, and those with cron keys.
     const lives = (leaseRecords?.lives ?? []).filter(
       ({ ended }) =>
         ended === undefined ||
@@ -226,7 +226,8 @@ class ClusterWorkload implements Workload {
       gaps: this.#board.gaps,
       firstRevision: drawFirstNumber(this.#plan.seed),
     });
-    if (finalHistory === undefined) this.#findings.add('client', `member ${target.id} does not tell how all ended`);
+    if (finalHistory === undefined)
+      this.#findings.add('client', `member ${target.id} did not complete the final reads`);
     return finalHistory;
   }
 
