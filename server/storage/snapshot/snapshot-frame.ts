@@ -17,7 +17,8 @@ const MAGIC = 0x51_52_53_31;
 const CRC_OFFSET = 13;
 const FRAME_BYTES = 17;
 const RECORD_HEAD_BYTES = 6;
-const SUBKEY_BYTES_MAX = 64;
+/** The most that the length field can hold. The subkey of a user or role contains its name. */
+const SUBKEY_BYTES_MAX = 0xff_ff;
 
 /** Larger chunks are rejected without being parsed. The peer transport must allow messages of this size. */
 export const CHUNK_BYTES_MAX: number =
@@ -89,7 +90,7 @@ export function openRecords(payload: Buffer): readonly SnapshotRecord[] {
     const recordBytes = payload.readUInt32BE(offset + 2);
     const start = offset + RECORD_HEAD_BYTES;
     const left = payload.length - start;
-    if (subkeyBytes > SUBKEY_BYTES_MAX || recordBytes > RECORD_BYTES_MAX || subkeyBytes + recordBytes > left) {
+    if (recordBytes > RECORD_BYTES_MAX || subkeyBytes + recordBytes > left) {
       const text = `a record declares ${subkeyBytes} key and ${recordBytes} value bytes, and ${left} bytes remain`;
       throw new SnapshotError('SIZE_MISMATCH', text);
     }

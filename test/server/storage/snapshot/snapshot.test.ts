@@ -1,6 +1,8 @@
 /** Tests that a snapshot is transferred intact or rejected, and that it is installed atomically. */
+import { inspect } from 'node:util';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
+import { NAME_LENGTH_MAX } from '../../../../server/state/auth/auth-limits.js';
 import { MemoryIdentityFile } from '../../../../server/storage/data-dir/identity.js';
 import { stateRange } from '../../../../server/storage/codec/keys.js';
 import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.js';
@@ -82,6 +84,16 @@ async function recordsByGeneration(): Promise<readonly number[]> {
 }
 
 describe('from one member to another', () => {
+  test('a role with the longest allowed name is transferred', async () => {
+    const write = { kind: 'putRole', role: { name: '€'.repeat(NAME_LENGTH_MAX), permissions: [] } } as const;
+    await sender.store.save({ entries: entries(41, 41, 3), state: { ...stateUpTo(40, 41, 3), writes: [write] } }, SYNC);
+    await receive(await allChunks(sender.store));
+    await receiver.store.installSnapshot(meta(41, 3), hard(3, 41));
+    const state = await dumpState(await receiver.store.openState());
+    expect(state).toEqual(await dumpState(await sender.store.openState()));
+    expect(inspect(state, { depth: null })).toContain(write.role.name);
+  });
+
   test("the receiver ends with the sender's state, an empty log after it, and the given hard state", async () => {
     const writer = await receiver.store.receiveSnapshot();
     for (const chunk of await allChunks(sender.store)) await writer.writeChunk(chunk);
