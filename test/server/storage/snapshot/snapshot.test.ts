@@ -86,7 +86,8 @@ async function recordsByGeneration(): Promise<readonly number[]> {
 describe('from one member to another', () => {
   test('a role with the longest allowed name is transferred', async () => {
     const write = { kind: 'putRole', role: { name: '€'.repeat(NAME_LENGTH_MAX), permissions: [] } } as const;
-    await sender.store.save({ entries: entries(41, 41, 3), state: { ...stateUpTo(40, 41, 3), writes: [write] } }, SYNC);
+    const next = stateUpTo(40, 41, 3);
+    await sender.store.save({ entries: entries(41, 41, 3), state: { ...next, writes: [...next.writes, write] } }, SYNC);
     await receive(await allChunks(sender.store));
     await receiver.store.installSnapshot(meta(41, 3), hard(3, 41));
     const state = await dumpState(await receiver.store.openState());
