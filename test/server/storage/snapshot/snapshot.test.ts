@@ -1,5 +1,4 @@
 /** Tests that a snapshot is transferred intact or rejected, and that it is installed atomically. */
-import { inspect } from 'node:util';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { NAME_LENGTH_MAX } from '../../../../server/state/auth/auth-limits.js';
@@ -90,9 +89,10 @@ describe('from one member to another', () => {
     await sender.store.save({ entries: entries(41, 41, 3), state: { ...next, writes: [...next.writes, write] } }, SYNC);
     await receive(await allChunks(sender.store));
     await receiver.store.installSnapshot(meta(41, 3), hard(3, 41));
-    const state = await dumpState(await receiver.store.openState());
-    expect(state).toEqual(await dumpState(await sender.store.openState()));
-    expect(inspect(state, { depth: null })).toContain(write.role.name);
+    const iterator = receiver.engine.iterate(stateRange(2));
+    const records = await iterator.next(1000);
+    await iterator.close();
+    expect(records.filter(([key]) => key.includes(write.role.name))).toHaveLength(1);
   });
 
   test("the receiver ends with the sender's state, an empty log after it, and the given hard state", async () => {
