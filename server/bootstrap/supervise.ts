@@ -72,8 +72,8 @@ export function supervise(
     peerUrls,
     metricsUrls: probes.urls,
     sessions: clients.sessions,
-    inProcess: clients.door,
-    door: clients.door,
+    inProcess: clients.inProcess,
+    door: clients.inProcess,
     done: done.promise,
     async stop() {
       stopping ??= leave();

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import type { InProcessTransport } from '../rpc/call/in-process.js';
 
 export interface Caller {
-  readonly door: InProcessTransport;
+  readonly inProcess: InProcessTransport;
   readonly metadata: Readonly<Record<string, string>>;
   readonly from: Socket;
 }
@@ -12,7 +12,7 @@ export interface Caller {
 /** As in etcd's gateway, an HTTP header with this prefix carries gRPC metadata. */
 const METADATA = 'grpc-metadata-';
 
-export function callerOf({ headers, socket }: IncomingMessage, door: Caller['door']): Caller {
+export function callerOf({ headers, socket }: IncomingMessage, inProcess: Caller['inProcess']): Caller {
   const metadata: Record<string, string> = {};
   for (const name of ['authorization', 'traceparent']) {
     const value = headers[name];
@@ -22,5 +22,5 @@ export function callerOf({ headers, socket }: IncomingMessage, door: Caller['doo
     const value = headers[METADATA + name];
     if (typeof value === 'string') metadata[name] = value;
   }
-  return { door, metadata, from: socket };
+  return { inProcess, metadata, from: socket };
 }

@@ -12,22 +12,22 @@ import type { Logger } from '../lib/logger.js';
 import { LogThrottle } from '../lib/log-throttle.js';
 import { CloseLog } from '../rpc/listener/close-log.js';
 import type { Caller } from './caller.js';
-import type { ForeignPages } from './origin-check.js';
+import type { OriginCheck } from './origin-check.js';
 import type { Gateway } from './gateway/gateway.js';
 import { logLimitCloses } from './limit-closes.js';
 import { overview } from './overview.js';
 import type { OwnLeases } from './rest/locks.js';
-import { PlainApi } from './rest/rest-api.js';
-import { type Exchange, exchangeOf, reply, replyAndHangUp } from './reply.js';
+import { RestApi } from './rest/rest-api.js';
+import { type Exchange, exchangeOf, reply, replyAndDiscardRequest } from './reply.js';
 import { type Answer, Routes, text } from './routes.js';
-import { Turns } from './pipelining.js';
-import { asksForWebSocket, exchangeOn, putBack } from './upgrades.js';
+import { Pipeline } from './pipelining.js';
+import { isWebSocketUpgrade, exchangeOn, putBack } from './upgrades.js';
 
 export interface ClientHttpParts {
   /** The probe and metrics routes, which every HTTP port serves. */
   readonly routes: Routes;
-  readonly pages: ForeignPages;
-  readonly door: Caller['door'];
+  readonly originCheck: OriginCheck;
+  readonly inProcess: Caller['inProcess'];
   readonly leases: OwnLeases;
   /** The maximum size of an encoded request, the same as for gRPC clients. */
   readonly messageBytesMax: number;
@@ -56,12 +56,12 @@ export class ClientHttp {
   readonly #streams = createHttp2Server();
   /** Loaded on first use, because most members never receive a gateway request. */
   #gateway: Promise<Gateway> | undefined;
-  readonly #plainApi: PlainApi;
+  readonly #restApi: RestApi;
   #isDraining = false;
 
   constructor(parts: ClientHttpParts) {
     this.#parts = parts;
-    this.#plainApi = new PlainApi(parts);
+    this.#restApi = new RestApi(parts);
     this.#ownRoutes.add('/', () => text(200, overview(parts.routes.paths)));
     this.#log = new LogThrottle(parts.clock, LOG_INTERVAL_MS);
     this.#closeLog = new CloseLog(parts.clock, parts.logger);
@@ -71,11 +71,11 @@ export class ClientHttp {
       requestTimeout: 0,
       connectionsCheckingInterval: CHECK_MS,
     });
-    const turns = new Turns(
+    const pipeline = new Pipeline(
       (exchange) => this.#take(exchange),
       (exchange, refusal) => this.#refuse(exchange, refusal),
     );
-    this.#server.on('request', (request, response) => turns.take(exchangeOf(request, response)));
+    this.#server.on('request', (request, response) => pipeline.take(exchangeOf(request, response)));
     this.#server.on('upgrade', (request, socket: Socket, head) => this.#upgrade(request, socket, head));
     // This server never listens, but Node.js starts enforcing connection timeouts only after this event.
     this.#server.emit('listening');
@@ -113,14 +113,14 @@ export class ClientHttp {
       return;
     }
     const { headers, method } = request;
-    for (const [name, value] of Object.entries(this.#parts.pages.sharing(headers)))
+    for (const [name, value] of Object.entries(this.#parts.originCheck.corsHeaders(headers)))
       if (value !== undefined) response.setHeader(name, value);
     if (method === 'OPTIONS') reply(exchange, text(200, ''));
-    else void this.#answer(exchange).catch((error: unknown) => this.#failed(exchange, error));
+    else void this.#route(exchange).catch((error: unknown) => this.#failed(exchange, error));
   }
 
   #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
-    if (!asksForWebSocket(request)) {
+    if (!isWebSocketUpgrade(request)) {
       putBack(request, socket, head);
       this.#server.emit('connection', socket);
       return;
@@ -142,30 +142,30 @@ export class ClientHttp {
   }
 
   #refusalOf({ headers, socket, url = '' }: IncomingMessage): Answer | undefined {
-    const { pages, routes } = this.#parts;
-    const refusal = pages.refusalOfOrigin(headers);
+    const { originCheck, routes } = this.#parts;
+    const refusal = originCheck.checkOrigin(headers);
     // With TLS, the client has verified the host name, so DNS rebinding is impossible.
     if (refusal !== undefined || routes.has(url) || socket instanceof TLSSocket) return refusal;
-    return pages.refusalOfHost(headers);
+    return originCheck.checkHost(headers);
   }
 
-  async #answer(exchange: Exchange): Promise<void> {
+  async #route(exchange: Exchange): Promise<void> {
     const { method = '', url = '' } = exchange.request;
     if (/^\/v3(alpha|beta)?\//.test(url)) {
       await (await this.#loadGateway()).answer(exchange);
       return;
     }
-    const plain = this.#plainApi.answer(exchange);
+    const plain = this.#restApi.answer(exchange);
     if (plain !== undefined) return plain;
-    const question = { method, target: url };
-    const answer = this.#parts.routes.answerTo(question) ?? this.#ownRoutes.answerTo(question);
+    const routeRequest = { method, target: url };
+    const answer = this.#parts.routes.respondTo(routeRequest) ?? this.#ownRoutes.respondTo(routeRequest);
     reply(exchange, (await answer) ?? text(404, 'not found: GET / lists the available paths\n'));
   }
 
   #loadGateway(): Promise<Gateway> {
-    const { door, clock, messageBytesMax } = this.#parts;
+    const { inProcess, clock, messageBytesMax } = this.#parts;
     this.#gateway ??= import('./gateway/gateway.js').then(
-      (loaded) => new loaded.Gateway({ door, clock, messageBytesMax, closeLog: this.#closeLog }),
+      (loaded) => new loaded.Gateway({ inProcess, clock, messageBytesMax, closeLog: this.#closeLog }),
     );
     return this.#gateway;
   }
@@ -181,6 +181,6 @@ export class ClientHttp {
     const { remoteAddress: address = '' } = exchange.request.socket;
     const reason = refusal.body.trim();
     if (this.#log.isDue(`${address} ${reason}`)) this.#parts.logger.warn('caller refused', { caller: address, reason });
-    replyAndHangUp(exchange, refusal);
+    replyAndDiscardRequest(exchange, refusal);
   }
 }

@@ -7,7 +7,7 @@ import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
 import { type Answer, text } from './routes.js';
 
-export interface ForeignPagesOptions {
+export interface OriginCheckOptions {
   /** The origins whose pages may use this port, such as `https://example.com`. `*` allows every origin. */
   readonly origins: readonly string[];
   /** The host names that clients may use for this member, in addition to IP addresses. `*` allows every name. */
@@ -15,7 +15,7 @@ export interface ForeignPagesOptions {
 }
 
 /** The CORS response headers for an allowed origin. */
-const SHARED: OutgoingHttpHeaders = {
+const CORS_HEADERS: OutgoingHttpHeaders = {
   'access-control-allow-methods': 'POST, GET, OPTIONS, PUT, DELETE',
   'access-control-allow-headers': 'accept, content-type, authorization, if-match, if-none-match, last-event-id',
   'access-control-expose-headers': 'etag, quorate-revision',
@@ -23,26 +23,26 @@ const SHARED: OutgoingHttpHeaders = {
 /** Single-label names and reserved suffixes. Public DNS cannot resolve them, so DNS rebinding cannot use them. */
 const PRIVATE_NAME = /^[^.]+$|\.(localhost|local|internal|svc)$/;
 
-export class ForeignPages {
+export class OriginCheck {
   readonly #origins: ReadonlySet<string>;
   readonly #hosts: ReadonlySet<string>;
 
-  constructor({ origins, hosts }: ForeignPagesOptions) {
+  constructor({ origins, hosts }: OriginCheckOptions) {
     this.#origins = new Set(origins);
     this.#hosts = new Set(hosts.map((host) => host.toLowerCase()));
   }
 
   /** Returns a 403 response if the request comes from a page of a disallowed origin, or else undefined. */
-  refusalOfOrigin(headers: IncomingHttpHeaders): Answer | undefined {
+  checkOrigin(headers: IncomingHttpHeaders): Answer | undefined {
     const { origin } = headers;
-    if (origin === undefined || this.#isShared(origin) || isOwn(origin, hostOf(headers))) return undefined;
+    if (origin === undefined || this.#isAllowed(origin) || isSameOrigin(origin, hostOf(headers))) return undefined;
     return text(403, `pages of other sites may not use this member${advice('cors', origin)}\n`);
   }
 
   /**
    * Returns a 421 response if the Host header is not a known name, or else undefined. TLS requests need no such check.
    */
-  refusalOfHost(headers: IncomingHttpHeaders): Answer | undefined {
+  checkHost(headers: IncomingHttpHeaders): Answer | undefined {
     const host = hostOf(headers);
     const name = nameIn(host);
     if (name === '' || isIP(name) !== 0 || PRIVATE_NAME.test(name)) return undefined;
@@ -51,13 +51,13 @@ export class ForeignPages {
   }
 
   /** Returns the CORS headers for a response. They are empty unless the request's origin is allowed. */
-  sharing({ origin }: IncomingHttpHeaders): OutgoingHttpHeaders {
-    if (this.#origins.has('*')) return { ...SHARED, 'access-control-allow-origin': '*' };
-    if (origin === undefined || !this.#isShared(origin)) return {};
-    return { ...SHARED, 'access-control-allow-origin': origin, vary: 'origin' };
+  corsHeaders({ origin }: IncomingHttpHeaders): OutgoingHttpHeaders {
+    if (this.#origins.has('*')) return { ...CORS_HEADERS, 'access-control-allow-origin': '*' };
+    if (origin === undefined || !this.#isAllowed(origin)) return {};
+    return { ...CORS_HEADERS, 'access-control-allow-origin': origin, vary: 'origin' };
   }
 
-  #isShared(origin: string): boolean {
+  #isAllowed(origin: string): boolean {
     return this.#origins.has('*') || this.#origins.has(origin.toLowerCase());
   }
 }
@@ -85,6 +85,6 @@ function nameIn(host: string): string {
 }
 
 /** Returns true for a same-origin request. The scheme is ignored because a proxy may terminate TLS. */
-function isOwn(origin: string, host: string): boolean {
+function isSameOrigin(origin: string, host: string): boolean {
   return /^https?:\/\/(.+)$/.exec(origin)?.[1]?.toLowerCase() === host.toLowerCase();
 }

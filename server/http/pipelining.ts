@@ -11,7 +11,7 @@ import { type Answer, text } from './routes.js';
  */
 const WAITING_MAX = 1_024;
 
-export class Turns {
+export class Pipeline {
   readonly #serve: (exchange: Exchange) => void;
   readonly #refuse: (exchange: Exchange, refusal: Answer) => void;
   /** The queued requests of each connection that has a request in progress. */
@@ -38,11 +38,11 @@ export class Turns {
 
   #start(exchange: Exchange): void {
     const { socket } = exchange.request;
-    void exchange.over.then(() => this.#goOn(socket));
+    void exchange.over.then(() => this.#startNext(socket));
     this.#serve(exchange);
   }
 
-  #goOn(socket: Socket): void {
+  #startNext(socket: Socket): void {
     const next = this.#waiting.get(socket)?.shift();
     // Drop the queued requests if their responses can no longer be sent.
     if (next === undefined || !socket.writable) this.#waiting.delete(socket);

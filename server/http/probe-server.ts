@@ -16,7 +16,6 @@ import { logLimitCloses } from './limit-closes.js';
 import { addProbes } from './probes.js';
 import { reply } from './reply.js';
 import { Routes, text } from './routes.js';
-import { addVersion } from './version.js';
 
 /** Maximum connections per address. Further connections are closed at once. */
 const CONNECTIONS_MAX = 1_024;
@@ -44,7 +43,6 @@ export class HttpDoor {
     this.#closeLog = closeLog;
     this.#certificates = certificates;
     addProbes(this.routes, { health: () => this.#health, diskCallMs });
-    addVersion(this.routes);
   }
 
   /** The URLs being served, with port 0 replaced by the port that was bound. */
@@ -113,7 +111,7 @@ export class HttpDoor {
     const refusal = socket instanceof TLSSocket ? this.#certificates?.refusalOf(socket) : undefined;
     const answer =
       refusal === undefined
-        ? ((await this.routes.answerTo({ method, target: url })) ??
+        ? ((await this.routes.respondTo({ method, target: url })) ??
           text(404, `not found: the available paths are ${this.routes.paths.join(', ')}\n`))
         : text(403, `${refusal}\n`);
     reply({ response }, answer, { connection: 'close' });

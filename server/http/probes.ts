@@ -1,4 +1,5 @@
-/** The HTTP health probes: `/livez` and `/readyz` as in Kubernetes, and `/health` as in etcd. */
+/** The HTTP health probes: `/livez` and `/readyz` as in Kubernetes, and `/health` and `/version` as in etcd. */
+import { etcdApiVersion } from '../member/etcd-version.js';
 import type { Check, Health } from '../member/health.js';
 import { type Answer, JSON_TYPE, type Routes, text } from './routes.js';
 
@@ -31,6 +32,9 @@ export function addProbes(routes: Routes, { health, diskCallMs }: Probed): void 
     const body = JSON.stringify({ health: String(reason === undefined), reason: reason ?? '' });
     return { status: reason === undefined ? 200 : 503, type: JSON_TYPE, body };
   });
+  // The etcd version that this member is compatible with. Some clients require two full x.y.z versions.
+  const versions = JSON.stringify({ etcdserver: etcdApiVersion, etcdcluster: etcdApiVersion.replace(/\d+$/, '0') });
+  routes.add('/version', () => ({ status: 200, type: JSON_TYPE, body: versions }));
 }
 
 function stuck(ms: number): string {
@@ -39,9 +43,9 @@ function stuck(ms: number): string {
 
 /** Formats check results in the style of the Kubernetes API server. */
 function report(name: string, checks: readonly Check[]): Answer {
-  const isWell = checks.every(({ problem }) => problem === undefined);
+  const isHealthy = checks.every(({ problem }) => problem === undefined);
   const lines = checks.map((check) =>
     check.problem === undefined ? `[+]${check.name} ok` : `[-]${check.name} failed: ${check.problem}`,
   );
-  return text(isWell ? 200 : 503, `${lines.join('\n')}\n${name} check ${isWell ? 'passed' : 'failed'}\n`);
+  return text(isHealthy ? 200 : 503, `${lines.join('\n')}\n${name} check ${isHealthy ? 'passed' : 'failed'}\n`);
 }

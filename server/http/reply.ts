@@ -36,17 +36,17 @@ export function reply(
 const REST_MS = 5_000;
 
 /** Sends a response to a rejected request and discards the rest of that request. */
-export function replyAndHangUp(exchange: Exchange, answer: Answer, headers: OutgoingHttpHeaders = {}): void {
+export function replyAndDiscardRequest(exchange: Exchange, answer: Answer, headers: OutgoingHttpHeaders = {}): void {
   const { request, response } = exchange;
   if (request.httpVersionMajor === 1) {
-    if (sendsOn(request)) readRest(request);
+    if (isStillSending(request)) readRest(request);
     else response.setHeader('connection', 'close');
   }
   reply(exchange, answer, headers);
   if (request.httpVersionMajor > 1) (request as unknown as Http2ServerRequest).stream.close();
 }
 
-function sendsOn({ complete, headers }: IncomingMessage): boolean {
+function isStillSending({ complete, headers }: IncomingMessage): boolean {
   return !complete && (headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0);
 }
 

@@ -3,7 +3,7 @@
  * metrics) and never expose stored data.
  */
 
-export interface Question {
+export interface RouteRequest {
   readonly method: string;
   /** The request target: a path with an optional query string. */
   readonly target: string;
@@ -40,7 +40,7 @@ export class Routes {
   }
 
   /** Returns the route's response, or undefined if the path has no route. */
-  answerTo({ method, target }: Question): Answer | Promise<Answer> | undefined {
+  respondTo({ method, target }: RouteRequest): Answer | Promise<Answer> | undefined {
     const respond = this.#responds.get(pathOf(target));
     if (respond === undefined) return undefined;
     if (method !== 'GET' && method !== 'HEAD') return text(405, 'only GET and HEAD are allowed\n');

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import { type Exchange, exchangeOf } from './reply.js';
 
 /** Returns true for a WebSocket upgrade, which is the only upgrade that the member supports. */
-export function asksForWebSocket({ headers }: IncomingMessage): boolean {
+export function isWebSocketUpgrade({ headers }: IncomingMessage): boolean {
   return headers.upgrade?.toLowerCase() === 'websocket';
 }
 

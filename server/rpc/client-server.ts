@@ -21,7 +21,7 @@ import { createGrpcServer, type GrpcServerKind } from './grpc/connections.js';
 import { Health } from './admin/health-service.js';
 import { Listeners } from './listener/listeners.js';
 import { type InProcessTransport, LocalDoor } from './call/in-process.js';
-import { Pace } from './call/read-throttle.js';
+import { ReadThrottle } from './call/read-throttle.js';
 import type { SessionSource } from './session/session-port.js';
 import { MethodRegistry } from './call/registry.js';
 
@@ -54,7 +54,7 @@ export interface ClientServer {
   /** Opens session exchanges directly, without gRPC. */
   readonly sessions: SessionSource;
   /** Calls the services from within this process. */
-  readonly door: InProcessTransport;
+  readonly inProcess: InProcessTransport;
   /** The URLs of `listen`, in order, with port 0 replaced by the port that was bound. */
   readonly addresses: readonly EndpointUrl[];
   /** Fails new requests with STOPPED, waits up to `graceMs` for those in flight, then closes everything. Idempotent. */
@@ -86,10 +86,10 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
     clock,
     logger,
     receiveBytesMax: options.maxRequestBytes + receiveOverheadBytes,
-    room: gate,
+    budget: gate,
     windowBytes: WINDOW_BYTES,
     // The throttle waits for real I/O, so it uses the system clock even if a test has frozen the member's clock.
-    pace: new Pace(systemClock, options.backlog ?? (() => 0)),
+    throttle: new ReadThrottle(systemClock, options.backlog ?? (() => 0)),
     onHttpRequest: plainHttp?.takeStream,
     addServices: (library) => reflection?.serveReflection(library, [...names, HealthDefinition.fullName]),
   });
@@ -101,7 +101,12 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
   try {
     const addresses = await listeners.listen(options.listen);
     let stopped: Promise<void> | undefined;
-    return { addresses, sessions: services.sessions, door: inProcess, stop: (graceMs) => (stopped ??= stop(graceMs)) };
+    return {
+      addresses,
+      sessions: services.sessions,
+      inProcess: inProcess,
+      stop: (graceMs) => (stopped ??= stop(graceMs)),
+    };
   } catch (error) {
     plainHttp?.drain();
     server.close();
@@ -115,9 +120,9 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
     plainHttp?.drain();
     const idle = services.stop();
     server.drain();
-    await before(graceMs, idle);
+    await waitAtMost(graceMs, idle);
     // Give clients a moment to disconnect before their sockets are destroyed.
-    await before(lingerMs, listeners.allClosed());
+    await waitAtMost(lingerMs, listeners.allClosed());
     listeners.destroyConnections();
     inProcess.close();
     server.close();
@@ -125,7 +130,7 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
 }
 
 /** Waits for `event`, for at most `ms`. Uses the system clock, because a test may have frozen the member's clock. */
-function before(ms: number, event: Promise<void>): Promise<void> {
+function waitAtMost(ms: number, event: Promise<void>): Promise<void> {
   return new Promise((resolve) => {
     const timer = systemClock.setTimer(resolve, ms);
     void event.then(() => {

@@ -18,7 +18,7 @@ import type { PortCertificates } from './certificates.js';
 import { type ClientServer, startClientServer } from '../rpc/client-server.js';
 import { nodeSecrets } from '../secrets/node-secrets.js';
 
-export interface ClientDoorParts extends Pick<NodeParts, 'clock' | 'random' | 'logger'>, Pick<MetricsPage, 'heap'> {
+export interface ClientPortParts extends Pick<NodeParts, 'clock' | 'random' | 'logger'>, Pick<MetricsPage, 'heap'> {
   readonly node: RaftNode;
   readonly clusterId: bigint;
   readonly member: KvMember;
@@ -29,7 +29,7 @@ export interface ClientDoorParts extends Pick<NodeParts, 'clock' | 'random' | 'l
   readonly probes: HttpDoor;
 }
 
-export function openClientDoor(parts: ClientDoorParts, config: ServerConfig): Promise<ClientServer> {
+export function openClientDoor(parts: ClientPortParts, config: ServerConfig): Promise<ClientServer> {
   const { node, clusterId, member, measures, clock, random, logger, heap } = parts;
   const { electionTimeoutMs: electionMs } = config;
   // Lease IDs use a secure generator. The one for timeouts has 32 bits, so members would draw equal IDs too often.
@@ -49,7 +49,7 @@ export function openClientDoor(parts: ClientDoorParts, config: ServerConfig): Pr
     listen: config.listenClientUrls,
     grpcServer: config.grpcServer,
     certificates: parts.certificates.client,
-    plainHttp: (door) => plainHttpOf(config, { routes: parts.probes.routes, door, leases, clock, logger }),
+    plainHttp: (inProcess) => plainHttpOf(config, { routes: parts.probes.routes, inProcess, leases, clock, logger }),
     maxRequestBytes: config.maxRequestBytes,
     maxTxnOps: config.maxTxnOps,
     enableReflection: config.enableReflection,

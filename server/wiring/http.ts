@@ -2,7 +2,7 @@
 import { hostname } from 'node:os';
 import type { ServerConfig } from '../config/config.js';
 import { ClientHttp, type ClientHttpParts } from '../http/client-http.js';
-import { ForeignPages } from '../http/origin-check.js';
+import { OriginCheck } from '../http/origin-check.js';
 import type { PlainHttp } from '../rpc/client-server.js';
 import { receiveOverheadBytes } from '../rpc/client-services.js';
 
@@ -13,9 +13,9 @@ type Configured = Pick<
 
 export function plainHttpOf(
   { advertiseClientUrls, corsOrigins, hostWhitelist, listenClientUrls, maxRequestBytes }: Configured,
-  parts: Omit<ClientHttpParts, 'pages' | 'messageBytesMax'>,
+  parts: Omit<ClientHttpParts, 'originCheck' | 'messageBytesMax'>,
 ): PlainHttp {
   const named = [...listenClientUrls, ...advertiseClientUrls].map(({ host }) => host);
-  const pages = new ForeignPages({ origins: corsOrigins, hosts: [...hostWhitelist, ...named, hostname()] });
-  return new ClientHttp({ ...parts, pages, messageBytesMax: maxRequestBytes + receiveOverheadBytes });
+  const originCheck = new OriginCheck({ origins: corsOrigins, hosts: [...hostWhitelist, ...named, hostname()] });
+  return new ClientHttp({ ...parts, originCheck, messageBytesMax: maxRequestBytes + receiveOverheadBytes });
 }

@@ -18,7 +18,7 @@ async function listen(methods: MethodRegistry, port: number): Promise<void> {
     methods,
     clock: systemClock,
     receiveBytesMax: 4_096,
-    room: UNLIMITED,
+    budget: UNLIMITED,
     streamsMax: 8,
   });
   const listener = createServer((socket) => server.accept(socket));

@@ -2,9 +2,9 @@
 import { type OutgoingHttpHeaders, STATUS_CODES } from 'node:http';
 import type { LocalStatus } from '../../rpc/call/in-process.js';
 import { BadBody } from '../body.js';
-import { type Exchange, reply, replyAndHangUp } from '../reply.js';
+import { type Exchange, reply, replyAndDiscardRequest } from '../reply.js';
 import { JSON_TYPE } from '../routes.js';
-import { numbers } from '../statuses.js';
+import { statusCodes } from '../statuses.js';
 import { BadJson } from './json-request.js';
 
 export type Failure = Pick<LocalStatus, 'name' | 'text' | 'quorateCode' | 'quorateDetail'>;
@@ -18,12 +18,12 @@ export function failureOf(error: unknown): Failure {
 }
 
 export function fail(exchange: Exchange, failure: Failure): void {
-  const { code, http } = numbers[failure.name];
+  const { code, http } = statusCodes[failure.name];
   const body = JSON.stringify({ error: failure.text, message: failure.text, code });
   const answer = { status: http, type: JSON_TYPE, body };
   // If the request is incomplete, stop reading it: the rest is of no use.
   if (exchange.request.complete) reply(exchange, answer, trailers(failure));
-  else replyAndHangUp(exchange, answer, trailers(failure));
+  else replyAndDiscardRequest(exchange, answer, trailers(failure));
 }
 
 /** Ends a streaming response with an error object, whether or not messages have already been sent. */
@@ -31,11 +31,11 @@ export function failStream(exchange: Exchange, failure: Failure): void {
   const { response } = exchange;
   const body = `${streamFailure(failure)}\n`;
   if (response.headersSent) response.end(body);
-  else reply(exchange, { status: numbers[failure.name].http, type: JSON_TYPE, body }, trailers(failure));
+  else reply(exchange, { status: statusCodes[failure.name].http, type: JSON_TYPE, body }, trailers(failure));
 }
 
 export function streamFailure({ name, text: message }: Failure): string {
-  const { code, http } = numbers[name];
+  const { code, http } = statusCodes[name];
   const error = { grpc_code: code, code, http_code: http, http_status: STATUS_CODES[http] ?? '', message };
   return JSON.stringify({ error });
 }

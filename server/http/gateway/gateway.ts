@@ -22,7 +22,7 @@ import { type GatewayMethod, gatewayMethods } from './methods.js';
 import { WebSockets } from './web-sockets.js';
 
 export interface GatewayParts {
-  readonly door: Caller['door'];
+  readonly inProcess: Caller['inProcess'];
   readonly clock: Clock;
   readonly closeLog: CloseLog;
   /** The maximum size of a request after conversion to protobuf, the same as for gRPC clients. */
@@ -32,7 +32,7 @@ export interface GatewayParts {
 /** How much larger than its protobuf form a JSON request may be. Base64 adds a third, and field names add more. */
 const JSON_GROWTH = 2;
 
-const ANSWERED: OutgoingHttpHeaders = {
+const OK_HEADERS: OutgoingHttpHeaders = {
   'content-type': JSON_TYPE,
   'cache-control': 'no-store',
   'grpc-metadata-content-type': 'application/grpc',
@@ -59,8 +59,8 @@ export class Gateway {
       return reply(exchange, text(405, 'Method Not Allowed\n'), { allow: 'POST' });
     }
     try {
-      if (method.kind === 'bidi_streaming') this.#converse(exchange, method);
-      else await this.#ask(exchange, method);
+      if (method.kind === 'bidi_streaming') this.#serveBidirectional(exchange, method);
+      else await this.#serveSingleRequest(exchange, method);
     } catch (error) {
       fail(exchange, failureOf(error));
     }
@@ -73,7 +73,7 @@ export class Gateway {
   upgrade(request: IncomingMessage, socket: Socket, head: Buffer): boolean {
     const method = this.#methodOf(request);
     if (method === undefined || method.kind === 'unary') return false;
-    this.#webSockets.take(request, socket, head, method, callerOf(request, this.#parts.door));
+    this.#webSockets.take(request, socket, head, method, callerOf(request, this.#parts.inProcess));
     return true;
   }
 
@@ -82,8 +82,8 @@ export class Gateway {
   }
 
   /** Serves a unary or server-streaming method, whose HTTP body is a single request. */
-  async #ask(exchange: Exchange, method: GatewayMethod): Promise<void> {
-    const { door, clock, messageBytesMax } = this.#parts;
+  async #serveSingleRequest(exchange: Exchange, method: GatewayMethod): Promise<void> {
+    const { inProcess, clock, messageBytesMax } = this.#parts;
     const { request } = exchange;
     const json = (await bodyOf(request, this.#jsonBytesMax, clock)).toString();
     if (method.kind === 'server_streaming') {
@@ -91,26 +91,26 @@ export class Gateway {
       stream.send(json);
       return;
     }
-    const { metadata, from } = callerOf(request, door);
+    const { metadata, from } = callerOf(request, inProcess);
     const message = messageFromJson(method.request, json);
     if (message.length > messageBytesMax) throw new BadBody(413, tooLargeText(message.length, messageBytesMax));
     const timeoutMs = timeoutIn(request);
-    const over = door.unary(method.path, message, { metadata, from, timeoutMs }, (status, answer) => {
+    const over = inProcess.unary(method.path, message, { metadata, from, timeoutMs }, (status, answer) => {
       if (answer === undefined) fail(exchange, status);
-      else void this.#tell(exchange, new JsonText(method.response, answer));
+      else void this.#sendJson(exchange, new JsonText(method.response, answer));
     });
     void exchange.over.then(over);
   }
 
-  async #tell({ response }: Exchange, json: JsonText): Promise<void> {
+  async #sendJson({ response }: Exchange, json: JsonText): Promise<void> {
     const first = json.next(PIECE) ?? '';
     let next = json.next(PIECE);
     if (next === undefined) {
-      response.writeHead(200, { ...ANSWERED, 'content-length': Buffer.byteLength(first) });
+      response.writeHead(200, { ...OK_HEADERS, 'content-length': Buffer.byteLength(first) });
       response.end(first);
       return;
     }
-    response.writeHead(200, ANSWERED);
+    response.writeHead(200, OK_HEADERS);
     response.write(first);
     for (; next !== undefined && !response.destroyed; next = json.next(PIECE)) {
       if (!response.write(next)) await drained(response);
@@ -120,7 +120,7 @@ export class Gateway {
   }
 
   /** Serves a bidirectional method: both bodies are sequences of JSON objects. Responses may outlast the requests. */
-  #converse(exchange: Exchange, method: GatewayMethod): void {
+  #serveBidirectional(exchange: Exchange, method: GatewayMethod): void {
     const { request } = exchange;
     const splitter = new JsonSplitter(this.#jsonBytesMax);
     const stream = this.#open(exchange, method);
@@ -157,9 +157,9 @@ export class Gateway {
 
   #open(exchange: Exchange, method: GatewayMethod): JsonStream {
     const { request, response } = exchange;
-    const stream = new JsonStream(method, callerOf(request, this.#parts.door), {
-      tell(json) {
-        if (!response.headersSent) response.writeHead(200, ANSWERED);
+    const stream = new JsonStream(method, callerOf(request, this.#parts.inProcess), {
+      write(json) {
+        if (!response.headersSent) response.writeHead(200, OK_HEADERS);
         // Write each message as one chunk, because gateway clients parse each chunk as one message.
         return response.write(`${json}\n`);
       },
@@ -196,6 +196,6 @@ function endStream(exchange: Exchange, status: LocalStatus): void {
   const { response } = exchange;
   if (response.writableEnded) return;
   if (status.name !== 'OK') return failStream(exchange, status);
-  if (!response.headersSent) response.writeHead(200, ANSWERED);
+  if (!response.headersSent) response.writeHead(200, OK_HEADERS);
   response.end();
 }

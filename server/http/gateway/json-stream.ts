@@ -8,7 +8,7 @@ import type { GatewayMethod } from './methods.js';
 /** Receives the responses of a JsonStream. */
 export interface StreamListener {
   /** Receives one response. Returning false pauses the responses until `JsonStream.resume`. */
-  tell(json: string): boolean;
+  write(json: string): boolean;
   /** Called once, after the last response. */
   end(status: LocalStatus): void;
 }
@@ -17,14 +17,14 @@ export class JsonStream {
   readonly #method: GatewayMethod;
   readonly #stream: LocalStream;
 
-  constructor(method: GatewayMethod, { door, metadata, from }: Caller, listener: StreamListener) {
+  constructor(method: GatewayMethod, { inProcess, metadata, from }: Caller, listener: StreamListener) {
     this.#method = method;
-    this.#stream = door.stream(
+    this.#stream = inProcess.stream(
       method.path,
       metadata,
       {
         onMessage: (bytes) => {
-          if (!listener.tell(`{"result":${jsonOf(method.response, bytes)}}`)) this.#stream.pause();
+          if (!listener.write(`{"result":${jsonOf(method.response, bytes)}}`)) this.#stream.pause();
         },
         onEnd: (status) => listener.end(status),
       },

@@ -15,7 +15,7 @@ import type { GatewayMethod } from './methods.js';
 const UNSENT_BYTES_MAX = 256 * 1024;
 const BEARER = 'Bearer';
 /** The WebSocket close codes (RFC 6455, section 7.4.1). */
-const ends = { done: 1_000, badMessage: 1_007, failed: 1_011 } as const;
+const closeCodes = { done: 1_000, badMessage: 1_007, failed: 1_011 } as const;
 
 export class WebSockets {
   readonly #server: WebSocketServer;
@@ -42,7 +42,7 @@ export class WebSockets {
           this.#closeLog.warn(socket, code, `a WebSocket message exceeds ${this.#bytesMax} bytes`);
         } else if (code.startsWith('WS_ERR_')) this.#closeLog.warn(socket, code, message);
       });
-      converse(opened, method, { ...caller, metadata: { ...caller.metadata, ...tokenIn(request) } });
+      bridge(opened, method, { ...caller, metadata: { ...caller.metadata, ...tokenIn(request) } });
     });
   }
 }
@@ -52,10 +52,10 @@ function tokenIn({ headers }: IncomingMessage): Readonly<Record<string, string>>
   return word === BEARER && token !== undefined ? { token } : {};
 }
 
-function converse(socket: WebSocket, method: GatewayMethod, caller: Caller): void {
+function bridge(socket: WebSocket, method: GatewayMethod, caller: Caller): void {
   let isFull = false;
   const stream = new JsonStream(method, caller, {
-    tell(json) {
+    write(json) {
       socket.send(json, () => {
         if (!isFull || socket.bufferedAmount >= UNSENT_BYTES_MAX) return;
         isFull = false;
@@ -66,7 +66,7 @@ function converse(socket: WebSocket, method: GatewayMethod, caller: Caller): voi
     },
     end(status) {
       if (status.name !== 'OK') socket.send(streamFailure(status));
-      socket.close(status.name === 'OK' ? ends.done : ends.failed);
+      socket.close(status.name === 'OK' ? closeCodes.done : closeCodes.failed);
     },
   });
   socket.on('message', (data: Buffer) => {
@@ -75,7 +75,7 @@ function converse(socket: WebSocket, method: GatewayMethod, caller: Caller): voi
       stream.send(data.toString(), () => socket.resume());
     } catch (error) {
       socket.send(streamFailure(failureOf(error)));
-      socket.close(ends.badMessage);
+      socket.close(closeCodes.badMessage);
       stream.cancel();
       socket.resume();
     }

@@ -30,48 +30,48 @@ interface Method<Request, Response> {
 
 export class Calls {
   readonly #caller: Caller;
-  readonly #overs = new Set<() => void>();
+  readonly #cancels = new Set<() => void>();
   #isOver = false;
 
-  constructor({ request, over: isOver }: Exchange, door: Caller['door']) {
-    this.#caller = callerOf(request, door);
+  constructor({ request, over: isOver }: Exchange, inProcess: Caller['inProcess']) {
+    this.#caller = callerOf(request, inProcess);
     void isOver.then(() => {
       this.#isOver = true;
-      for (const over of this.#overs) over();
+      for (const over of this.#cancels) over();
     });
   }
 
   /** Makes a unary call. Rejects with CallFailed. It also works after the HTTP request has ended, for cleanup. */
-  ask<Request, Response>(
+  unary<Request, Response>(
     service: Service,
     method: Method<Request, Response>,
     request: Request,
     timeoutMs?: number,
   ): Promise<Response> {
-    const { door, metadata, from } = this.#caller;
+    const { inProcess, metadata, from } = this.#caller;
     const bytes = method.requestType.encode(request).finish();
     return new Promise((resolve, reject) => {
-      const over = door.unary(pathOf(service, method), bytes, { metadata, from, timeoutMs }, (status, answer) => {
+      const over = inProcess.unary(pathOf(service, method), bytes, { metadata, from, timeoutMs }, (status, answer) => {
         if (this.#isOver) over();
         if (answer === undefined) reject(new CallFailed(status));
         else resolve(method.responseType.decode(answer));
       });
-      if (!this.#isOver) this.#overs.add(over);
+      if (!this.#isOver) this.#cancels.add(over);
     });
   }
 
   /** Opens a stream that is canceled when the HTTP request ends. */
   stream(service: Service, method: { readonly name: string }, handler: LocalStreamHandler): LocalStream {
-    const { door, metadata, from } = this.#caller;
+    const { inProcess, metadata, from } = this.#caller;
     const over = (): void => stream.cancel();
     const onEnd = (status: LocalStatus): void => {
-      this.#overs.delete(over);
+      this.#cancels.delete(over);
       handler.onEnd(status);
     };
     const onMessage = (bytes: Uint8Array): void => handler.onMessage(bytes);
-    const stream = door.stream(pathOf(service, method), metadata, { onMessage, onEnd }, from);
+    const stream = inProcess.stream(pathOf(service, method), metadata, { onMessage, onEnd }, from);
     if (this.#isOver) over();
-    else this.#overs.add(over);
+    else this.#cancels.add(over);
     return stream;
   }
 }

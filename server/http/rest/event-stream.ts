@@ -8,7 +8,7 @@ export class EventStream {
     this.#exchange = exchange;
   }
 
-  get hasBegun(): boolean {
+  get hasStarted(): boolean {
     return this.#exchange.response.headersSent;
   }
 
@@ -18,7 +18,7 @@ export class EventStream {
   }
 
   /** Sends an event. Returns false on backpressure. `id` is the revision after which a reconnecting client resumes. */
-  tell(event: string, data: object, id?: bigint): boolean {
+  send(event: string, data: object, id?: bigint): boolean {
     return this.#write([`event: ${event}`, ...idLine(id), `data: ${JSON.stringify(data)}`]);
   }
 
@@ -28,7 +28,7 @@ export class EventStream {
   }
 
   /** Sends an SSE comment as a heartbeat. Clients ignore it, but it keeps the connection active. */
-  beat(): boolean {
+  heartbeat(): boolean {
     return this.#write([':']);
   }
 

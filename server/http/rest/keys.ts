@@ -23,10 +23,10 @@ export const TTL_S_MAX = 9_000_000_000;
 const SAFE = Number.MAX_SAFE_INTEGER;
 
 export async function readKey(exchange: Exchange, target: Target, calls: Calls): Promise<void> {
-  target.takesOnly('rev');
+  target.allowOnly('rev');
   const { headers } = exchange.request;
   const revision = BigInt(target.integer('rev', 1, SAFE) ?? 0);
-  const { header, kvs } = await calls.ask(KVDefinition, range, RangeRequest.create({ key: keyOf(target), revision }));
+  const { header, kvs } = await calls.unary(KVDefinition, range, RangeRequest.create({ key: keyOf(target), revision }));
   const [kv] = kvs;
   const seen = { 'quorate-revision': String(header?.revision) };
   if (kv === undefined) return reply(exchange, text(404, 'there is no such key\n'), seen);
@@ -43,7 +43,7 @@ export async function readKey(exchange: Exchange, target: Target, calls: Calls):
 }
 
 export async function writeKey(exchange: Exchange, target: Target, calls: Calls, value: Buffer): Promise<void> {
-  target.takesOnly('lease', 'ttl');
+  target.allowOnly('lease', 'ttl');
   if (exchange.request.headers['content-range'] !== undefined)
     throw new BadRequest('Content-Range: a value is written as a whole, not in parts');
   const key = keyOf(target);
@@ -70,7 +70,7 @@ export async function writeKey(exchange: Exchange, target: Target, calls: Calls,
 /** Puts the key and sends the response. Returns false if a condition failed. */
 async function write(exchange: Exchange, calls: Calls, request: PutRequest, compare: Compare[]): Promise<boolean> {
   if (compare.length === 0) {
-    const { header } = await calls.ask(KVDefinition, put, request);
+    const { header } = await calls.unary(KVDefinition, put, request);
     changed(exchange, header?.revision ?? 0n);
     return true;
   }
@@ -81,12 +81,12 @@ async function write(exchange: Exchange, calls: Calls, request: PutRequest, comp
 }
 
 export async function deleteKey(exchange: Exchange, target: Target, calls: Calls): Promise<void> {
-  target.takesOnly();
+  target.allowOnly();
   const key = keyOf(target);
   const compare = conditionsOf(key, exchange.request.headers);
   const request = DeleteRangeRequest.create({ key });
   if (compare.length === 0) {
-    const { header, deleted } = await calls.ask(KVDefinition, deleteRange, request);
+    const { header, deleted } = await calls.unary(KVDefinition, deleteRange, request);
     removed(exchange, header?.revision ?? 0n, deleted);
     return;
   }
@@ -103,13 +103,13 @@ function keyOf({ name }: Target): Buffer {
 
 async function newLease(calls: Calls, ttl: number): Promise<bigint> {
   const request = LeaseGrantRequest.create({ TTL: BigInt(ttl) });
-  return (await calls.ask(LeaseDefinition, LeaseDefinition.methods.leaseGrant, request)).ID;
+  return (await calls.unary(LeaseDefinition, LeaseDefinition.methods.leaseGrant, request)).ID;
 }
 
 /** Revokes a lease and ignores errors, since the lease expires by itself. */
 async function revoke(calls: Calls, ID: bigint): Promise<void> {
   const request = LeaseRevokeRequest.create({ ID });
-  await calls.ask(LeaseDefinition, LeaseDefinition.methods.leaseRevoke, request).catch(() => undefined);
+  await calls.unary(LeaseDefinition, LeaseDefinition.methods.leaseRevoke, request).catch(() => undefined);
 }
 
 interface Done {
@@ -124,9 +124,11 @@ async function changeIf(
   { key, compare }: { readonly key: Buffer; readonly compare: Compare[] },
   change: RequestOp,
 ): Promise<Done | undefined> {
-  const look: RequestOp = { request: { $case: 'requestRange', value: RangeRequest.create({ key, keysOnly: true }) } };
-  const request = TxnRequest.create({ compare, success: [change], failure: [look] });
-  const { header, succeeded, responses } = await calls.ask(KVDefinition, txn, request);
+  const readCurrent: RequestOp = {
+    request: { $case: 'requestRange', value: RangeRequest.create({ key, keysOnly: true }) },
+  };
+  const request = TxnRequest.create({ compare, success: [change], failure: [readCurrent] });
+  const { header, succeeded, responses } = await calls.unary(KVDefinition, txn, request);
   const [result] = responses;
   const revision = header?.revision ?? 0n;
   if (succeeded) return { revision, result };

@@ -18,7 +18,7 @@ const PAGE = 1_000;
 const BYTES_MAX = 4 * 1024 * 1024;
 
 export async function listKeys(exchange: Exchange, target: Target, calls: Calls): Promise<void> {
-  target.takesOnly('list', 'limit', 'after', 'keys', 'delimiter', 'rev');
+  target.allowOnly('list', 'limit', 'after', 'keys', 'delimiter', 'rev');
   const listing = new Listing(target, calls);
   await listing.read();
   const { revision, entries, last } = listing;
@@ -109,7 +109,7 @@ class Listing {
     // After the first read, this member is known to have the revision, so later reads can be serializable.
     const at = { revision: BigInt(this.revision), serializable: this.#isBegun };
     const request = RangeRequest.create({ ...wanted, ...at, key });
-    const answer = await this.#calls.ask(KVDefinition, KVDefinition.methods.range, request);
+    const answer = await this.#calls.unary(KVDefinition, KVDefinition.methods.range, request);
     if (this.revision === 0) this.revision = Number(answer.header?.revision ?? 0n);
     this.#isBegun = true;
     return answer;

@@ -57,36 +57,36 @@ export interface LockPorts {
 
 /** Acquires a lock. Responds when the client holds it, or with 409 if it is not available within `wait` seconds. */
 export async function takeLock(exchange: Exchange, target: Target, { calls, clock, leases }: LockPorts): Promise<void> {
-  target.takesOnly('ttl', 'wait');
+  target.allowOnly('ttl', 'wait');
   if (hasForm(exchange.request)) throw new BadRequest('pass parameters in the URL, not in the body: ?ttl=60&wait=30');
   const ttl = target.integer('ttl', 1, TTL_S_MAX) ?? TTL_S;
   const wait = target.integer('wait', 0, WAIT_S_MAX) ?? 0;
   const names = namesOf(target);
-  const { ID: lease } = await calls.ask(LeaseDefinition, leaseGrant, LeaseGrantRequest.create({ TTL: BigInt(ttl) }));
+  const { ID: lease } = await calls.unary(LeaseDefinition, leaseGrant, LeaseGrantRequest.create({ TTL: BigInt(ttl) }));
   const { request, response } = exchange;
   let isHeld = false;
   // Revoke the lease unless the client received the lock, because it cannot release a lock that it does not know of.
   void exchange.over.then(() => {
-    if (!isHeld || !response.writableFinished) void giveBack(leases, clock, lease);
+    if (!isHeld || !response.writableFinished) void revokeWithRetry(leases, clock, lease);
   });
-  const renewing = new Renewing(leases, clock, lease, (ttl * 1_000) / RENEWALS);
+  const renewing = new LeaseRenewer(leases, clock, lease, (ttl * 1_000) / RENEWALS);
   try {
     const agent = request.headers['user-agent']?.slice(0, AGENT_LENGTH_MAX) ?? 'HTTP';
     const metadata = Buffer.from(`${agent} at ${request.socket.remoteAddress}`);
-    const wish = { attempt: randomUUID(), lease, noWait: wait === 0, metadata };
+    const acquireFields = { attempt: randomUUID(), lease, noWait: wait === 0, metadata };
     const timeoutMs = wait === 0 ? undefined : wait * 1_000;
     const take = (wanted: readonly Buffer[]): Promise<GrantAcquireResponse> => {
-      const request = GrantAcquireRequest.create({ ...wish, names: [...wanted] });
-      return calls.ask(CoordinationDefinition, acquire, request, timeoutMs);
+      const request = GrantAcquireRequest.create({ ...acquireFields, names: [...wanted] });
+      return calls.unary(CoordinationDefinition, acquire, request, timeoutMs);
     };
-    const { token } = await take([names.own, names.former]).catch((error: unknown) => {
+    const { token } = await take([names.own, names.legacy]).catch((error: unknown) => {
       if (isForbidden(error)) return take([names.own]);
       throw error;
     });
     if (token > 0n) {
-      const { ttl: left } = await leases.keepAlive(lease, AS_MEMBER).catch(asOfCall);
+      const { ttl: left } = await leases.keepAlive(lease, AS_MEMBER).catch(rethrowAsCallFailure);
       isHeld = true;
-      tellLock(exchange, { name: names.former, token, lease, ttl: left });
+      respondWithLock(exchange, { name: names.legacy, token, lease, ttl: left });
       return;
     }
   } catch (error) {
@@ -97,14 +97,14 @@ export async function takeLock(exchange: Exchange, target: Target, { calls, cloc
   reply(exchange, text(409, 'another client holds the lock\n'));
 }
 
-function asOfCall(error: unknown): never {
+function rethrowAsCallFailure(error: unknown): never {
   if (!(error instanceof QuorateError)) throw error;
-  const said = 'the lock was released because its lease could not be renewed';
-  throw new CallFailed({ name: 'UNAVAILABLE', text: said, wasSent: true, quorateCode: error.code });
+  const message = 'the lock was released because its lease could not be renewed';
+  throw new CallFailed({ name: 'UNAVAILABLE', text: message, wasSent: true, quorateCode: error.code });
 }
 
 /** Revokes a lease and retries until that succeeds. A new leader would restart the TTL and keep the lock held. */
-async function giveBack(leases: OwnLeases, clock: Clock, id: bigint): Promise<void> {
+async function revokeWithRetry(leases: OwnLeases, clock: Clock, id: bigint): Promise<void> {
   const isOver = await leases.revoke(id, AS_MEMBER).then(
     () => true,
     (error: unknown) => {
@@ -112,7 +112,7 @@ async function giveBack(leases: OwnLeases, clock: Clock, id: bigint): Promise<vo
       return error.code === 'LEASE_NOT_FOUND' || error.code === 'STOPPED';
     },
   );
-  if (!isOver) clock.setTimer(() => void giveBack(leases, clock, id), RETRY_MS);
+  if (!isOver) clock.setTimer(() => void revokeWithRetry(leases, clock, id), RETRY_MS);
 }
 
 export async function renewLock(exchange: Exchange, target: Target, calls: Calls): Promise<void> {
@@ -120,7 +120,7 @@ export async function renewLock(exchange: Exchange, target: Target, calls: Calls
   const ttl = await renewed(calls, lease);
   const entry = ttl === 0n ? undefined : await holding(calls, names, lease);
   if (entry === undefined) notHeld(exchange);
-  else tellLock(exchange, { name: names.former, token: entry.token, lease, ttl });
+  else respondWithLock(exchange, { name: names.legacy, token: entry.token, lease, ttl });
 }
 
 export async function releaseLock(exchange: Exchange, target: Target, calls: Calls): Promise<void> {
@@ -129,13 +129,13 @@ export async function releaseLock(exchange: Exchange, target: Target, calls: Cal
     notHeld(exchange);
     return;
   }
-  await calls.ask(LeaseDefinition, leaseRevoke, LeaseRevokeRequest.create({ ID: lease }));
+  await calls.unary(LeaseDefinition, leaseRevoke, LeaseRevokeRequest.create({ ID: lease }));
   exchange.response.writeHead(204).end();
 }
 
 /** Responds with the holders of a lock and the number of waiters. */
 export async function showLock(exchange: Exchange, target: Target, calls: Calls): Promise<void> {
-  target.takesOnly();
+  target.allowOnly();
   const queues = await queuesOf(calls, namesOf(target));
   const granted = new Map(queues.flatMap((queue) => queue.granted.map((entry) => [entry.attempt, entry] as const)));
   const holders = Array.from(granted.values(), ({ token, lease, metadata, ageMs }) => ({
@@ -157,12 +157,12 @@ interface Names {
   /** The grant name that `client.mutex(NAME)` uses. */
   readonly own: Buffer;
   /** The unprefixed name that earlier releases used. It is acquired too, for mutual exclusion with their holders. */
-  readonly former: Buffer;
+  readonly legacy: Buffer;
 }
 
 function namesOf({ name }: Target): Names {
   if (name.length === 0) throw new BadRequest('name a lock: /locks/NAME');
-  return { own: Buffer.concat([MUTEX, name]), former: name };
+  return { own: Buffer.concat([MUTEX, name]), legacy: name };
 }
 
 /**
@@ -173,7 +173,7 @@ function isForbidden(error: unknown): boolean {
 }
 
 function heldBy(target: Target): { readonly names: Names; readonly lease: bigint } {
-  target.takesOnly('lease');
+  target.allowOnly('lease');
   const lease = target.lease();
   if (lease === undefined) throw new BadRequest('lease: required; pass the lease ID that was returned with the lock');
   return { names: namesOf(target), lease };
@@ -190,19 +190,19 @@ interface Lock {
   readonly ttl: bigint;
 }
 
-function tellLock(exchange: Exchange, { name, token, lease, ttl }: Lock): void {
-  const said = { name: name.toString(), token: Number(token), lease: leaseText(lease), ttl: Number(ttl) };
-  reply(exchange, { status: 200, type: JSON_TYPE, body: `${JSON.stringify(said)}\n` });
+function respondWithLock(exchange: Exchange, { name, token, lease, ttl }: Lock): void {
+  const fields = { name: name.toString(), token: Number(token), lease: leaseText(lease), ttl: Number(ttl) };
+  reply(exchange, { status: 200, type: JSON_TYPE, body: `${JSON.stringify(fields)}\n` });
 }
 
-async function queuesOf(calls: Calls, { own, former }: Names): Promise<readonly GrantQueue[]> {
-  const ask = async (name: Buffer): Promise<readonly GrantQueue[]> =>
-    (await calls.ask(CoordinationDefinition, describe, GrantDescribeRequest.create({ name }))).queues;
-  const others = ask(former).catch((error: unknown) => {
+async function queuesOf(calls: Calls, { own, legacy }: Names): Promise<readonly GrantQueue[]> {
+  const unary = async (name: Buffer): Promise<readonly GrantQueue[]> =>
+    (await calls.unary(CoordinationDefinition, describe, GrantDescribeRequest.create({ name }))).queues;
+  const others = unary(legacy).catch((error: unknown) => {
     if (isForbidden(error)) return [];
     throw error;
   });
-  return (await Promise.all([ask(own), others])).flat();
+  return (await Promise.all([unary(own), others])).flat();
 }
 
 async function holding(calls: Calls, names: Names, lease: bigint): Promise<GrantEntry | undefined> {
@@ -228,7 +228,7 @@ function renewed(calls: Calls, ID: bigint): Promise<bigint> {
 /**
  * Renews a lease while its client waits for the lock. It continues after errors, since a leader may be missing briefly.
  */
-class Renewing {
+class LeaseRenewer {
   #timer: Timer | undefined;
   #isOver = false;
 

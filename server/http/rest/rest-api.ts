@@ -3,9 +3,9 @@ import type { Clock } from '../../lib/clock.js';
 import type { LocalStatus } from '../../rpc/call/in-process.js';
 import { BadBody, bodyOf } from '../body.js';
 import type { Caller } from '../caller.js';
-import { type Exchange, reply, replyAndHangUp } from '../reply.js';
+import { type Exchange, reply, replyAndDiscardRequest } from '../reply.js';
 import { text } from '../routes.js';
-import { numbers } from '../statuses.js';
+import { statusCodes } from '../statuses.js';
 import { CallFailed, Calls } from './calls.js';
 import { deleteKey, readKey, writeKey } from './keys.js';
 import { listKeys } from './list.js';
@@ -13,8 +13,8 @@ import { type OwnLeases, releaseLock, renewLock, showLock, takeLock } from './lo
 import { BadRequest, Target } from './target.js';
 import { watchKeys } from './watch.js';
 
-export interface PlainApiParts {
-  readonly door: Caller['door'];
+export interface RestApiParts {
+  readonly inProcess: Caller['inProcess'];
   readonly leases: OwnLeases;
   readonly clock: Clock;
   readonly messageBytesMax: number;
@@ -24,12 +24,12 @@ type Serve = (exchange: Exchange, target: Target, calls: Calls) => void | Promis
 
 const RENEW = /\/renew$/;
 
-export class PlainApi {
-  readonly #parts: PlainApiParts;
+export class RestApi {
+  readonly #parts: RestApiParts;
   /** The handlers, by first path segment and HTTP method. */
-  readonly #serves: Readonly<Record<string, Readonly<Record<string, Serve>>>>;
+  readonly #handlers: Readonly<Record<string, Readonly<Record<string, Serve>>>>;
 
-  constructor(parts: PlainApiParts) {
+  constructor(parts: RestApiParts) {
     this.#parts = parts;
     const { clock, leases, messageBytesMax } = parts;
     const read: Serve = (exchange, target, calls) =>
@@ -41,7 +41,7 @@ export class PlainApi {
         await bodyOf(exchange.request, messageBytesMax, clock);
         await serve(exchange, target, calls);
       };
-    this.#serves = {
+    this.#handlers = {
       kv: {
         GET: read,
         HEAD: read,
@@ -69,7 +69,7 @@ export class PlainApi {
   answer(exchange: Exchange): Promise<void> | undefined {
     const { method = '', url = '' } = exchange.request;
     const [, area = '', rest = '', query = ''] = /^\/([a-z]+)\/([^?]*)\??(.*)$/s.exec(url) ?? [];
-    const serves = Object.hasOwn(this.#serves, area) ? this.#serves[area] : undefined;
+    const serves = Object.hasOwn(this.#handlers, area) ? this.#handlers[area] : undefined;
     if (serves === undefined) return undefined;
     // PUT on a lock is valid only for /locks/NAME/renew.
     const methods = Object.keys(serves).filter((each) => area !== 'locks' || each !== 'PUT' || RENEW.test(rest));
@@ -87,11 +87,11 @@ export class PlainApi {
 
   async #serve(exchange: Exchange, targetOf: () => Target, serve: Serve): Promise<void> {
     try {
-      await serve(exchange, targetOf(), new Calls(exchange, this.#parts.door));
+      await serve(exchange, targetOf(), new Calls(exchange, this.#parts.inProcess));
     } catch (error) {
       if (error instanceof CallFailed) refuse(exchange, error.status);
       else if (error instanceof BadRequest) reply(exchange, text(400, `${error.message}\n`));
-      else if (error instanceof BadBody) replyAndHangUp(exchange, text(error.status, `${error.message}\n`));
+      else if (error instanceof BadBody) replyAndDiscardRequest(exchange, text(error.status, `${error.message}\n`));
       else throw error;
     }
   }
@@ -106,13 +106,13 @@ function refuse(
   exchange: Exchange,
   status: Pick<LocalStatus, 'name' | 'text' | 'quorateCode' | 'quorateDetail'>,
 ): void {
-  const { name, text: said, quorateCode: code = '', quorateDetail: detail = '' } = status;
+  const { name, text: message, quorateCode: code = '', quorateDetail: detail = '' } = status;
   const more = hints[code] ?? (detail === '' ? '' : `: ${detail}`);
-  reply(exchange, text(numberOf(name, code), `${said}${more}\n`), code === '' ? {} : { 'quorate-code': code });
+  reply(exchange, text(httpStatusOf(name, code), `${message}${more}\n`), code === '' ? {} : { 'quorate-code': code });
 }
 
-function numberOf(name: LocalStatus['name'], code: string): number {
+function httpStatusOf(name: LocalStatus['name'], code: string): number {
   if (code === 'USER_EMPTY') return 401;
   // The write may have been applied. A 503 would imply that it was not, and proxies would retry it.
-  return code === 'OUTCOME_UNKNOWN' ? 504 : numbers[name].http;
+  return code === 'OUTCOME_UNKNOWN' ? 504 : statusCodes[name].http;
 }

@@ -25,7 +25,7 @@ export class Target {
   }
 
   /** Throws BadRequest for any query parameter that is not in `names`, so that a typo is not silently ignored. */
-  takesOnly(...names: readonly string[]): void {
+  allowOnly(...names: readonly string[]): void {
     const unknown = [...this.#query.keys()].find((name) => !names.includes(name));
     if (unknown === undefined) return;
     const known =

@@ -6,14 +6,14 @@ import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { type Event, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
 import { WatchDefinition, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
 import type { Clock, Timer } from '../../lib/clock.js';
-import { type LocalStatus, type LocalStream, statusInWords } from '../../rpc/call/in-process.js';
+import { type LocalStatus, type LocalStream, statusFromCancelReason } from '../../rpc/call/in-process.js';
 import type { Exchange } from '../reply.js';
 import type { Calls } from './calls.js';
 import { EventStream } from './event-stream.js';
 import { endOfPrefix, keyJson } from './key-json.js';
 import { BadRequest, type Target } from './target.js';
 
-const BEAT_MS = 15_000;
+const HEARTBEAT_MS = 15_000;
 
 type Ending = Pick<LocalStatus, 'name' | 'text' | 'quorateCode'>;
 
@@ -35,7 +35,7 @@ interface Start {
 
 /** Starts a watch. Rejects with BadRequest or CallFailed. */
 export async function watchKeys(exchange: Exchange, target: Target, ports: WatchPorts): Promise<void> {
-  target.takesOnly('prefix', 'rev', 'future');
+  target.allowOnly('prefix', 'rev', 'future');
   const isPrefix = target.has('prefix');
   if (target.name.length === 0 && !isPrefix) throw new BadRequest('name a key: /watch/KEY, or /watch/?prefix for all');
   const last = exchange.request.headers['last-event-id']?.toString();
@@ -56,7 +56,7 @@ export async function watchKeys(exchange: Exchange, target: Target, ports: Watch
 async function startOf(calls: Calls, key: Buffer, from: bigint): Promise<Start> {
   const nextRevision = async (serializable: boolean): Promise<bigint> => {
     const request = RangeRequest.create({ key, countOnly: true, serializable });
-    const { header } = await calls.ask(KVDefinition, KVDefinition.methods.range, request);
+    const { header } = await calls.unary(KVDefinition, KVDefinition.methods.range, request);
     return (header?.revision ?? 0n) + 1n;
   };
   // The local read needs no leader. The linearizable read rules out that this member only lags behind.
@@ -78,7 +78,7 @@ class KeyWatch {
     this.#ports = ports;
     this.#range = range;
     this.#stream = ports.calls.stream(WatchDefinition, WatchDefinition.methods.watch, {
-      onMessage: (bytes) => this.#hear(WatchResponse.decode(bytes), start),
+      onMessage: (bytes) => this.#onResponse(WatchResponse.decode(bytes), start),
       onEnd: (status) => this.#end(status),
     });
     response.on('drain', () => this.#stream.resume());
@@ -87,72 +87,72 @@ class KeyWatch {
   }
 
   #watch(startRevision: bigint): void {
-    this.#ask({ $case: 'createRequest', value: { ...WATCH, ...this.#range, startRevision } });
+    this.#request({ $case: 'createRequest', value: { ...WATCH, ...this.#range, startRevision } });
   }
 
-  #ask(requestUnion: WatchRequest['requestUnion']): void {
+  #request(requestUnion: WatchRequest['requestUnion']): void {
     this.#stream.send(WatchRequest.encode({ requestUnion }).finish());
   }
 
-  #hear({ header, created, canceled, compactRevision, cancelReason, events }: WatchResponse, start: Start): void {
+  #onResponse({ header, created, canceled, compactRevision, cancelReason, events }: WatchResponse, start: Start): void {
     const { from, needsResync } = start;
     const revision = header?.revision ?? 0n;
-    let goesOn = true;
+    let hasRoom = true;
     if (canceled && compactRevision > 0n) {
       // The client missed compacted events and must read the keys again. The watch continues at the compact revision.
       this.#begin();
-      goesOn = this.#sendCompacted(compactRevision);
+      hasRoom = this.#sendCompacted(compactRevision);
       this.#watch(compactRevision);
-    } else if (canceled) this.#end(statusInWords(cancelReason));
+    } else if (canceled) this.#end(statusFromCancelReason(cancelReason));
     else if (created) {
-      if (this.#events.hasBegun) return;
+      if (this.#events.hasStarted) return;
       this.#begin();
-      goesOn = needsResync ? this.#sendCompacted(from) : this.#events.mark(from === 0n ? revision : from - 1n);
-    } else if (events.length === 0) goesOn = this.#events.mark(revision);
-    else goesOn = this.#tell(events);
-    if (!goesOn) this.#stream.pause();
+      hasRoom = needsResync ? this.#sendCompacted(from) : this.#events.mark(from === 0n ? revision : from - 1n);
+    } else if (events.length === 0) hasRoom = this.#events.mark(revision);
+    else hasRoom = this.#sendEvents(events);
+    if (!hasRoom) this.#stream.pause();
   }
 
   #sendCompacted(firstRevision: bigint): boolean {
-    return this.#events.tell('compacted', { compact_revision: Number(firstRevision) }, firstRevision - 1n);
+    return this.#events.send('compacted', { compact_revision: Number(firstRevision) }, firstRevision - 1n);
   }
 
-  #tell(events: readonly Event[]): boolean {
-    let goesOn = true;
+  #sendEvents(events: readonly Event[]): boolean {
+    let hasRoom = true;
     for (const [at, { type, kv }] of events.entries()) {
       if (kv === undefined) continue;
       // Only a revision's last event has an ID, so a client that disconnects mid-transaction receives all of it again.
       const isLast = events[at + 1]?.kv?.modRevision !== kv.modRevision;
       const id = isLast ? kv.modRevision : undefined;
-      goesOn =
+      hasRoom =
         type === Event_EventType.PUT
-          ? this.#events.tell('put', keyJson(kv), id)
-          : this.#events.tell('delete', deletionJson(kv), id);
+          ? this.#events.send('put', keyJson(kv), id)
+          : this.#events.send('delete', deletionJson(kv), id);
     }
-    return goesOn;
+    return hasRoom;
   }
 
   #begin(): void {
-    if (this.#events.hasBegun) return;
+    if (this.#events.hasStarted) return;
     this.#events.begin();
-    this.#beatLater();
+    this.#scheduleHeartbeat();
   }
 
-  #beatLater(): void {
+  #scheduleHeartbeat(): void {
     this.#timer = this.#ports.clock.setTimer(() => {
-      this.#events.beat();
+      this.#events.heartbeat();
       // Progress advances an idle client's event ID, so that it can resume even after a compaction.
-      this.#ask({ $case: 'progressRequest', value: {} });
-      this.#beatLater();
-    }, BEAT_MS);
+      this.#request({ $case: 'progressRequest', value: {} });
+      this.#scheduleHeartbeat();
+    }, HEARTBEAT_MS);
   }
 
   #end(status: Ending): void {
     this.#timer?.cancel();
     this.#stream.cancel();
-    if (!this.#events.hasBegun) this.#ports.refuse(status);
+    if (!this.#events.hasStarted) this.#ports.refuse(status);
     else {
-      if (status.name !== 'OK' && status.name !== 'CANCELLED') this.#events.tell('failed', { message: status.text });
+      if (status.name !== 'OK' && status.name !== 'CANCELLED') this.#events.send('failed', { message: status.text });
       this.#events.end();
     }
   }
@@ -161,6 +161,6 @@ class KeyWatch {
 const WATCH = { progressNotify: false, filters: [], prevKv: false, watchId: 0n, fragment: false };
 
 function deletionJson(kv: NonNullable<Event['kv']>): object {
-  const { create_revision: _, version: __, ...said } = keyJson(kv, false) as Record<string, unknown>;
-  return said;
+  const { create_revision: _, version: __, ...fields } = keyJson(kv, false) as Record<string, unknown>;
+  return fields;
 }

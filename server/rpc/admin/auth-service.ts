@@ -28,9 +28,9 @@ export function serveAuth(calls: UnaryCalls, auth: AuthMember): void {
     const { header, isEnabled, revision } = await auth.status(options);
     return { header: headerToWire(header), enabled: isEnabled, authRevision: BigInt(revision) };
   });
-  calls.serve(AuthDefinition, authEnable, async (_, { options }) => headed(await auth.enable(options)));
+  calls.serve(AuthDefinition, authEnable, async (_, { options }) => headerOnly(await auth.enable(options)));
   calls.serve(AuthDefinition, authDisable, async (_, { options }) =>
-    headed(await auth.change({ kind: 'disable' }, options)),
+    headerOnly(await auth.change({ kind: 'disable' }, options)),
   );
   serveUsers(calls, auth);
   serveRoles(calls, auth);
@@ -39,19 +39,19 @@ export function serveAuth(calls: UnaryCalls, auth: AuthMember): void {
 function serveUsers(calls: UnaryCalls, auth: AuthMember): void {
   const { userAdd, userGet, userList, userDelete, userChangePassword, userGrantRole, userRevokeRole } =
     AuthDefinition.methods;
-  const change = async (of: AuthChange, options: RequestOptions) => headed(await auth.change(of, options));
+  const change = async (of: AuthChange, options: RequestOptions) => headerOnly(await auth.change(of, options));
 
   const addUser = async (request: AuthUserAddRequest, { options }: Context) => {
     const { name } = request;
     // Reject an empty name before spending CPU time on hashing the password.
     if (name === '') throw new QuorateError('USER_EMPTY');
     const password = request.options?.noPassword === true ? undefined : (passwordFrom(request) ?? '');
-    return headed(await auth.changePassword({ kind: 'addUser', name, password }, options));
+    return headerOnly(await auth.changePassword({ kind: 'addUser', name, password }, options));
   };
   calls.serve(AuthDefinition, userAdd, addUser, { shape: { 3: FLAT } });
   calls.serve(AuthDefinition, userChangePassword, async (request, { options }) => {
     const password = passwordFrom(request) ?? NO_PASSWORD_MATCHES;
-    return headed(await auth.changePassword({ kind: 'setPassword', name: request.name, password }, options));
+    return headerOnly(await auth.changePassword({ kind: 'setPassword', name: request.name, password }, options));
   });
   calls.serve(AuthDefinition, userDelete, ({ name }, { options }) => change({ kind: 'deleteUser', name }, options));
   calls.serve(AuthDefinition, userGrantRole, ({ user, role }, { options }) =>
@@ -93,7 +93,7 @@ interface Context {
 
 function serveRoles(calls: UnaryCalls, auth: AuthMember): void {
   const { roleAdd, roleGet, roleList, roleDelete, roleGrantPermission, roleRevokePermission } = AuthDefinition.methods;
-  const change = async (of: AuthChange, options: RequestOptions) => headed(await auth.change(of, options));
+  const change = async (of: AuthChange, options: RequestOptions) => headerOnly(await auth.change(of, options));
 
   calls.serve(AuthDefinition, roleAdd, ({ name }, { options }) => change({ kind: 'addRole', name }, options));
   calls.serve(AuthDefinition, roleDelete, ({ role }, { options }) =>
@@ -119,7 +119,7 @@ function serveRoles(calls: UnaryCalls, auth: AuthMember): void {
   });
 }
 
-function headed({ header }: { readonly header: Header }) {
+function headerOnly({ header }: { readonly header: Header }) {
   return { header: headerToWire(header) };
 }
 

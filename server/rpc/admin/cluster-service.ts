@@ -10,33 +10,33 @@ import type { UnaryCalls } from '../call/unary-calls.js';
 
 export function serveCluster(calls: UnaryCalls, member: Admin): void {
   const { memberList, memberAdd, memberRemove, memberUpdate, memberPromote } = ClusterDefinition.methods;
-  const answer = async (members: readonly ListedMember[]) => {
+  const toResponse = async (members: readonly ListedMember[]) => {
     const { header } = await member.status();
     // Membership responses carry revision 0, because membership is not part of the key-value history.
     return { header: headerToWire({ ...header, revision: 0 }), members: listed(members) };
   };
 
   calls.serve(ClusterDefinition, memberList, async ({ linearizable }, { options }) =>
-    answer(await member.members(linearizable, options)),
+    toResponse(await member.members(linearizable, options)),
   );
 
   calls.serve(ClusterDefinition, memberAdd, async ({ peerURLs, isLearner }, { options }) => {
     const id = newMemberId();
     const change: MemberChange = { change: isLearner ? 'addLearner' : 'add', id, peerUrls: checkedUrls(peerURLs) };
-    const answered = await answer(await member.changeMember(change, options));
-    return { ...answered, member: answered.members.find(({ ID }) => ID === id) };
+    const response = await toResponse(await member.changeMember(change, options));
+    return { ...response, member: response.members.find(({ ID }) => ID === id) };
   });
 
   calls.serve(ClusterDefinition, memberRemove, async ({ ID: id }, { options }) =>
-    answer(await member.changeMember({ change: 'remove', id, peerUrls: [] }, options)),
+    toResponse(await member.changeMember({ change: 'remove', id, peerUrls: [] }, options)),
   );
 
   calls.serve(ClusterDefinition, memberUpdate, async ({ ID: id, peerURLs }, { options }) =>
-    answer(await member.changeMember({ change: 'update', id, peerUrls: checkedUrls(peerURLs) }, options)),
+    toResponse(await member.changeMember({ change: 'update', id, peerUrls: checkedUrls(peerURLs) }, options)),
   );
 
   calls.serve(ClusterDefinition, memberPromote, async ({ ID: id }, { options }) =>
-    answer(await member.changeMember({ change: 'promote', id, peerUrls: [] }, options)),
+    toResponse(await member.changeMember({ change: 'promote', id, peerUrls: [] }, options)),
   );
 }
 

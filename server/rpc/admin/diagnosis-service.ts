@@ -38,13 +38,13 @@ export function serveDiagnosis(calls: UnaryCalls, diagnosis: Diagnosis): void {
     DiagnosisDefinition,
     events,
     async ({ after, limit }, { options }) => {
-      const told = diagnosis.events(clampedInteger(after), limit === 0 ? EVENTS_MAX : limit, options.caller ?? NOBODY);
+      const items = diagnosis.events(clampedInteger(after), limit === 0 ? EVENTS_MAX : limit, options.caller ?? NOBODY);
       return {
         header: headerToWire(diagnosis.header()),
-        events: told.map(({ number, wallTimeMs, ...event }) => ({
+        events: items.map(({ number, wallTimeMs, ...event }) => ({
           ...event,
           number: BigInt(number),
-          wallTimeMs: whole(wallTimeMs),
+          wallTimeMs: wholeMs(wallTimeMs),
         })),
       };
     },
@@ -55,11 +55,11 @@ export function serveDiagnosis(calls: UnaryCalls, diagnosis: Diagnosis): void {
     DiagnosisDefinition,
     renewals,
     async ({ leases }) => {
-      const { isLeader, renewals: told } = diagnosis.renewals(leases);
+      const { isLeader, renewals: items } = diagnosis.renewals(leases);
       return {
         header: headerToWire(diagnosis.header()),
         isLeader,
-        renewals: told.map(({ ageMs, ...renewal }) => ({ ...renewal, ageMs: whole(ageMs) })),
+        renewals: items.map(({ ageMs, ...renewal }) => ({ ...renewal, ageMs: wholeMs(ageMs) })),
       };
     },
     FOR_LEARNERS,
@@ -81,12 +81,12 @@ function lookToWire({ disk, header, usedBytes, warnings, ...look }: MemberReport
     version: look.version,
     runtime: look.runtime,
     engine: look.engine,
-    upMs: whole(look.upMs),
-    wallTimeMs: whole(look.wallTimeMs),
+    upMs: wholeMs(look.upMs),
+    wallTimeMs: wholeMs(look.wallTimeMs),
     role: ROLES[look.role],
     leader: look.leader,
     vote: look.vote,
-    leaderSilenceMs: whole(look.leaderSilenceMs),
+    leaderSilenceMs: wholeMs(look.leaderSilenceMs),
     lastIndex: BigInt(look.lastIndex),
     lastTerm: BigInt(look.lastTerm),
     commitIndex: BigInt(look.commitIndex),
@@ -100,7 +100,7 @@ function lookToWire({ disk, header, usedBytes, warnings, ...look }: MemberReport
     diskBytes: BigInt(disk?.size ?? 0),
     quotaBytes: BigInt(look.quotaBytes),
     quotaUsedBytes: BigInt(usedBytes),
-    certificateEndsMs: whole(look.certificateEndsMs),
+    certificateEndsMs: wholeMs(look.certificateEndsMs),
     sessions: look.sessions,
     watchersBehind: look.watchersBehind,
     warnings: [...warnings],
@@ -113,14 +113,14 @@ function lookToWire({ disk, header, usedBytes, warnings, ...look }: MemberReport
 function peerToWire({ matchIndex, silenceMs, roundTrips, ...peer }: PeerView): WirePeerView {
   return {
     ...peer,
-    silenceMs: whole(silenceMs),
+    silenceMs: wholeMs(silenceMs),
     roundTrips: timingsToWire(roundTrips),
     matchIndex: BigInt(matchIndex),
   };
 }
 
 function slowToWire({ wallTimeMs, ...request }: SlowRequest): WireSlowRequest {
-  return { ...request, wallTimeMs: whole(wallTimeMs) };
+  return { ...request, wallTimeMs: wholeMs(wallTimeMs) };
 }
 
 function totalsToWire({ ended, failed, timed, ...totals }: CallTotals): RequestTotals {
@@ -135,6 +135,6 @@ function timingsToWire({ count, ...times }: LastMinute): Timings {
   return { count: BigInt(count), ...times };
 }
 
-function whole(ms: number): bigint {
+function wholeMs(ms: number): bigint {
   return BigInt(Math.floor(ms));
 }

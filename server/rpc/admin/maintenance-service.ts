@@ -43,7 +43,7 @@ export function serveMaintenance(
 
   calls.serve(MaintenanceDefinition, alarm, async (request, { options }) => {
     await auth.allow({ kind: request.action === AlarmAction.GET ? 'anyUser' : 'administer' }, options);
-    const { header, alarms } = await answerAlarm(member, request, options);
+    const { header, alarms } = await applyAlarmRequest(member, request, options);
     return { header: headerToWire(header), alarms: alarms.map(alarmToWire) };
   });
 
@@ -69,19 +69,19 @@ export function serveMaintenance(
   });
 
   calls.serve(MaintenanceDefinition, hash, async (_, context) => {
-    const answer = await member.hash(context.abortable());
-    return { header: headerToWire(answer.header), hash: answer.hash };
+    const result = await member.hash(context.abortable());
+    return { header: headerToWire(result.header), hash: result.hash };
   });
 
   calls.serve(MaintenanceDefinition, hashKV, async (request, context) => {
     const revision = clampedInteger(request.revision);
     if (revision < 0) throw new QuorateError('INVALID_REVISION', `${request.revision} is below 0`);
-    const answer = await member.hashKv(revision, context.abortable());
+    const result = await member.hashKv(revision, context.abortable());
     return {
-      header: headerToWire(answer.header),
-      hash: answer.hash,
-      compactRevision: BigInt(answer.compactRevision),
-      hashRevision: BigInt(answer.hashRevision),
+      header: headerToWire(result.header),
+      hash: result.hash,
+      compactRevision: BigInt(result.compactRevision),
+      hashRevision: BigInt(result.hashRevision),
     };
   });
 }
@@ -92,7 +92,7 @@ function alarmToWire({ member, type }: Alarm): { memberID: bigint; alarm: AlarmT
   return { memberID: member, alarm: alarmTypes[type] };
 }
 
-async function answerAlarm(
+async function applyAlarmRequest(
   member: Admin,
   { action, memberID, alarm }: AlarmRequest,
   options: RequestOptions,

@@ -151,7 +151,7 @@ export function isErrorCode(text: string): text is ErrorCode {
 }
 
 /** Wraps an error so that it is sent with its usual message but with the gRPC status UNKNOWN. */
-export class UntypedRefusal extends Error {
+export class UnknownStatusError extends Error {
   override readonly name = 'UntypedRefusal';
 
   constructor(readonly refusal: QuorateError) {
@@ -165,11 +165,11 @@ export class UntypedRefusal extends Error {
  */
 export function wireStatusOf(error: unknown): WireStatus {
   if (error instanceof QuorateError) return knownStatus(error);
-  if (error instanceof UntypedRefusal) return { ...knownStatus(error.refusal), code: status.UNKNOWN };
+  if (error instanceof UnknownStatusError) return { ...knownStatus(error.refusal), code: status.UNKNOWN };
   if (error instanceof InvariantError) throw error;
   const isMalformed = error instanceof MalformedMessage;
   const details = isMalformed ? error.message : 'quorate: internal error';
-  return { code: status.INTERNAL, details, isUnforeseen: !isMalformed };
+  return { code: status.INTERNAL, details, isUnexpected: !isMalformed };
 }
 
 /** The status that a failed call ends with, on any transport. */
@@ -191,11 +191,11 @@ export function errorTrailers({ quorateCode, quorateDetail }: GrpcStatus): Reado
 }
 
 export interface WireStatus extends GrpcStatus {
-  readonly isUnforeseen: boolean;
+  readonly isUnexpected: boolean;
 }
 
 /** The error codes whose detail names a lease ID. Other details are not rewritten because they may quote user input. */
-const NAMES_LEASE: ReadonlySet<ErrorCode> = new Set([
+const CODES_WITH_LEASE_ID: ReadonlySet<ErrorCode> = new Set([
   'LEASE_NOT_FOUND',
   'LEASE_EXISTS',
   'LEASE_TOO_LARGE',
@@ -207,27 +207,27 @@ const NAMES_LEASE: ReadonlySet<ErrorCode> = new Set([
  * Returns an error's detail for display, with the lease ID in hexadecimal as etcdctl prints it. The state machine must
  * keep writing decimal IDs: sessions store its error texts, and those must be identical on members of all releases.
  */
-export function toldDetail({ code, detail }: QuorateError): string {
-  if (!NAMES_LEASE.has(code)) return detail;
+export function displayDetail({ code, detail }: QuorateError): string {
+  if (!CODES_WITH_LEASE_ID.has(code)) return detail;
   return detail.replace(/(?<=\blease )-?\d+/, (id) => BigInt.asUintN(64, BigInt(id)).toString(16).padStart(16, '0'));
 }
 
 function knownStatus(error: QuorateError): WireStatus {
   const { code } = error;
   const { status, text } = wireErrors[code];
-  const detail = briefly(toldDetail(error));
+  const detail = truncated(displayDetail(error));
   const isOurs = text.startsWith('quorate: ');
   return {
     code: status,
     details: isOurs && detail !== '' ? `${text}: ${detail}` : text,
     quorateCode: code,
     ...(detail !== '' && { quorateDetail: detail }),
-    isUnforeseen: false,
+    isUnexpected: false,
   };
 }
 
 /** Truncates an error detail. It may quote client input, and an oversized trailer would break the whole connection. */
-function briefly(detail: string): string {
+function truncated(detail: string): string {
   if (detail.length <= DETAIL_LENGTH_MAX) return detail;
   // Drop a trailing half of a surrogate pair, which cannot be percent-encoded.
   return `${detail.slice(0, DETAIL_LENGTH_MAX).replace(/[\ud800-\udbff]$/, '')} ...`;

@@ -313,7 +313,7 @@ export function localStatus({ code, details, quorateCode, quorateDetail }: GrpcS
 }
 
 /** Recovers the status from a watch's `cancel_reason`, which is only text, sometimes in Go's `rpc error:` format. */
-export function statusInWords(reason: string): Pick<LocalStatus, 'name' | 'text' | 'quorateCode'> {
+export function statusFromCancelReason(reason: string): Pick<LocalStatus, 'name' | 'text' | 'quorateCode'> {
   const text = reason.replace(/^rpc error: code = \w+ desc = /, '');
   const [quorateCode, error] = Object.entries(wireErrors).find(([, known]) => known.text === text) ?? [];
   return { name: status[error?.status ?? status.UNKNOWN] as LocalStatus['name'], text, quorateCode };

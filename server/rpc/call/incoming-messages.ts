@@ -8,8 +8,8 @@ const ignore = (): void => undefined;
 export class IncomingMessages implements StreamReader, AsyncIterable<Buffer> {
   readonly #stream: Pick<MessageStream, 'pause' | 'resume'>;
   readonly #waiting: Buffer[] = [];
-  #isWhole = false;
-  #isBroken = false;
+  #isHalfClosed = false;
+  #isClosed = false;
   /** Wakes the iterator while it waits for the next event. */
   #wake = ignore;
 
@@ -24,7 +24,7 @@ export class IncomingMessages implements StreamReader, AsyncIterable<Buffer> {
   }
 
   halfClosed(): void {
-    this.#isWhole = true;
+    this.#isHalfClosed = true;
     this.#wake();
   }
 
@@ -33,7 +33,7 @@ export class IncomingMessages implements StreamReader, AsyncIterable<Buffer> {
   }
 
   closed(): void {
-    this.#isBroken = true;
+    this.#isClosed = true;
     this.#wake();
   }
 
@@ -44,10 +44,10 @@ export class IncomingMessages implements StreamReader, AsyncIterable<Buffer> {
       if (next !== undefined) {
         if (this.#waiting.length === 0) this.#stream.resume();
         yield next;
-      } else if (this.#isBroken) {
+      } else if (this.#isClosed) {
         // Checked before the half-close because a Node.js client sends END_STREAM just before it resets a stream.
         throw new Error('the sender disconnected');
-      } else if (this.#isWhole) return undefined;
+      } else if (this.#isHalfClosed) return undefined;
       else {
         await new Promise<void>((resolve) => {
           this.#wake = resolve;

@@ -9,7 +9,7 @@ import type { Member } from '../../member/member.js';
 /** The number of election timeouts without a leader after which streams are ended, as in etcd. */
 const ELECTIONS = 3;
 
-const nothing = (): void => undefined;
+const noop = (): void => undefined;
 
 export class LeaderLoss {
   readonly #member: Pick<Member, 'isReady'>;
@@ -21,7 +21,8 @@ export class LeaderLoss {
     this.#member = member;
     member.onReadyChange((isReady) => {
       this.#timer?.cancel();
-      this.#timer = isReady || this.#isStopped ? undefined : clock.setTimer(() => this.#tell(), ELECTIONS * electionMs);
+      this.#timer =
+        isReady || this.#isStopped ? undefined : clock.setTimer(() => this.#notify(), ELECTIONS * electionMs);
     });
   }
 
@@ -29,15 +30,15 @@ export class LeaderLoss {
    * Calls `lost` at most once when the leader is lost, or synchronously if there is no leader now. Does nothing unless
    * `requiresLeader` is true. Returns a function that unsubscribes.
    */
-  attend(requiresLeader: boolean, lost: (error: QuorateError) => void): () => void {
-    if (!requiresLeader) return nothing;
-    const tell = (): void => lost(new QuorateError('NO_LEADER'));
+  subscribe(requiresLeader: boolean, lost: (error: QuorateError) => void): () => void {
+    if (!requiresLeader) return noop;
+    const notify = (): void => lost(new QuorateError('NO_LEADER'));
     if (!this.#member.isReady) {
-      tell();
-      return nothing;
+      notify();
+      return noop;
     }
-    this.#listeners.add(tell);
-    return () => void this.#listeners.delete(tell);
+    this.#listeners.add(notify);
+    return () => void this.#listeners.delete(notify);
   }
 
   /** Cancels the timer at shutdown. */
@@ -46,7 +47,7 @@ export class LeaderLoss {
     this.#timer?.cancel();
   }
 
-  #tell(): void {
+  #notify(): void {
     const listeners = [...this.#listeners];
     this.#listeners.clear();
     for (const listener of listeners) listener();

@@ -4,17 +4,17 @@
  */
 import { QuorateError } from '../../lib/quorate-error.js';
 
-const nothing = (): void => undefined;
+const noop = (): void => undefined;
 
 export class LongCalls {
   readonly #ends = new Set<(error: QuorateError) => void>();
   #isStopped = false;
 
   /** Calls `end` with STOPPED at shutdown, or at once if shutdown has begun. Returns a function that unsubscribes. */
-  attend(end: (error: QuorateError) => void): () => void {
+  subscribe(end: (error: QuorateError) => void): () => void {
     if (this.#isStopped) {
       end(new QuorateError('STOPPED'));
-      return nothing;
+      return noop;
     }
     this.#ends.add(end);
     return () => void this.#ends.delete(end);

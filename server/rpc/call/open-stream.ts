@@ -61,7 +61,7 @@ export class ResponseWriter implements Pick<StreamReader, 'drained' | 'closed'> 
 
 /**
  * Runs `work` for a client's stream, and ends the stream with OK or with the error that `work` rejects with. The signal
- * is aborted when the client cancels or StreamEnds ends the stream. `method` names the call in the error log.
+ * is aborted when the client cancels or StreamGuard ends the stream. `method` names the call in the error log.
  */
 export function openStream(
   stream: MessageStream,
@@ -70,13 +70,13 @@ export function openStream(
   work: (writer: ResponseWriter, options: StreamOptions) => Promise<void>,
 ): ResponseWriter {
   const writer = new ResponseWriter(stream);
-  const unsubscribe = ends.attend(stream, (error) => writer.abort(error));
+  const unsubscribe = ends.subscribe(stream, (error) => writer.abort(error));
   work(writer, { signal: writer.signal, caller: ends.callerOf(stream) })
     .then(
       () => stream.end(),
       (error: unknown) => {
         const status = wireStatusOf(error);
-        if (status.isUnforeseen) logger.error('request failed with an unexpected error', { method, error });
+        if (status.isUnexpected) logger.error('request failed with an unexpected error', { method, error });
         stream.end(status);
       },
     )

@@ -4,7 +4,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import type { Clock } from '../../lib/clock.js';
-import { nextTurn } from './time-slices.js';
+import { nextSlice } from './time-slices.js';
 
 /**
  * A connection with more pending calls than this is throttled. Each further call lengthens the event loop iterations.
@@ -16,10 +16,10 @@ const OPEN_MAX = 64;
  */
 const IDLE_MS = 10;
 /** Reading resumes after this long in any case, even if the member is never idle. */
-const PATIENCE_MS = 250;
-const LOOK_MS = 1;
+const WAIT_MS_MAX = 250;
+const POLL_MS = 1;
 
-export class Pace {
+export class ReadThrottle {
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
   readonly #backlog: () => number;
   readonly #idleMs: () => number;
@@ -40,11 +40,11 @@ export class Pace {
    * Yields to other work, and resolves once the connection has caught up, the member is idle, or the wait times out.
    */
   async caughtUp(open: () => number): Promise<void> {
-    const until = this.#clock.now() + PATIENCE_MS;
+    const until = this.#clock.now() + WAIT_MS_MAX;
     const idleUntil = this.#idleMs() + IDLE_MS;
-    await nextTurn();
+    await nextSlice();
     while (this.isBehind(open()) && this.#idleMs() < idleUntil && this.#clock.now() < until) {
-      await new Promise<void>((resolve) => this.#clock.setTimer(resolve, LOOK_MS));
+      await new Promise<void>((resolve) => this.#clock.setTimer(resolve, POLL_MS));
     }
   }
 }

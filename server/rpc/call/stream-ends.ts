@@ -12,7 +12,7 @@ import type { CallInfo } from './unary-call.js';
 
 type StreamAuth = Pick<AuthMember, 'callerOf' | 'allow' | 'onCallerRevoked'>;
 
-export interface StreamEndsParts {
+export interface StreamGuardParts {
   readonly member: Pick<Member, 'isLearner'>;
   readonly longCalls: LongCalls;
   readonly leaderLoss: LeaderLoss;
@@ -25,7 +25,7 @@ export class StreamEnds {
   readonly #leaderLoss: LeaderLoss;
   readonly #auth: StreamAuth;
 
-  constructor({ member, longCalls, leaderLoss, auth }: StreamEndsParts) {
+  constructor({ member, longCalls, leaderLoss, auth }: StreamGuardParts) {
     this.#member = member;
     this.#longCalls = longCalls;
     this.#leaderLoss = leaderLoss;
@@ -45,26 +45,26 @@ export class StreamEnds {
   /**
    * Calls `end` at most once, possibly synchronously, when the stream must end. Returns a function that unsubscribes.
    */
-  attend(call: CallInfo, end: (error: QuorateError) => void): () => void {
-    const forgets: (() => void)[] = [];
+  subscribe(call: CallInfo, end: (error: QuorateError) => void): () => void {
+    const subscriptions: (() => void)[] = [];
     let isOver = false;
-    const over = (): void => {
+    const unsubscribeAll = (): void => {
       isOver = true;
-      for (const forget of forgets) forget();
+      for (const unsubscribe of subscriptions) unsubscribe();
     };
     const endOnce = (error: QuorateError): void => {
       if (isOver) return;
-      over();
+      unsubscribeAll();
       end(error);
     };
     if (this.#member.isLearner) endOnce(new QuorateError('NOT_ON_LEARNER'));
-    if (!isOver) forgets.push(this.#longCalls.attend(endOnce));
-    if (!isOver) forgets.push(this.#leaderLoss.attend(call.requiresLeader, endOnce));
-    if (!isOver) forgets.push(this.#attendUser(call, endOnce));
-    return over;
+    if (!isOver) subscriptions.push(this.#longCalls.subscribe(endOnce));
+    if (!isOver) subscriptions.push(this.#leaderLoss.subscribe(call.requiresLeader, endOnce));
+    if (!isOver) subscriptions.push(this.#subscribeToUser(call, endOnce));
+    return unsubscribeAll;
   }
 
-  #attendUser(call: CallInfo, end: (error: QuorateError) => void): () => void {
+  #subscribeToUser(call: CallInfo, end: (error: QuorateError) => void): () => void {
     try {
       const caller = this.#auth.callerOf(call.credentials);
       // Reject a client that is not a valid user. This is asynchronous because the local auth state may be stale.

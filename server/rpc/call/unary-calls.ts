@@ -75,14 +75,14 @@ export interface MethodTraits<Request> {
 }
 
 const never = (): boolean => false;
-const unread = (): undefined => undefined;
+const noFastPath = (): undefined => undefined;
 
 interface ServedMethod<Request, Response> extends Required<MethodTraits<Request>> {
   readonly path: string;
   readonly rule: AccessRule;
   readonly method: UnaryMethod<Request, Response>;
   readonly handler: UnaryHandler<Request, Response>;
-  readonly measure: MethodStats;
+  readonly methodStats: MethodStats;
 }
 
 export interface CallsPorts {
@@ -109,12 +109,12 @@ export class UnaryCalls {
     service: { readonly fullName: string },
     method: UnaryMethod<Request, Response>,
     handler: UnaryHandler<Request, Response>,
-    { shape = FLAT, read = unread, isForLearners = never }: MethodTraits<Request> = {},
+    { shape = FLAT, read = noFastPath, isForLearners = never }: MethodTraits<Request> = {},
   ): void {
     const { methods, ruleOf, measures } = this.#ports;
     const path = methodPath(service, method);
-    const measure = measures.method(path, 'unary');
-    const served = { path, rule: ruleOf(path), method, handler, shape, read, isForLearners, measure };
+    const methodStats = measures.method(path, 'unary');
+    const served = { path, rule: ruleOf(path), method, handler, shape, read, isForLearners, methodStats };
     methods.unary.set(path, (call) => void this.#serve(call, served));
   }
 
@@ -122,24 +122,24 @@ export class UnaryCalls {
   async #serve<Request, Response>(call: UnaryCall, served: ServedMethod<Request, Response>): Promise<void> {
     const bytes = call.request.length;
     const { gate, member, clock, auth, logger } = this.#ports;
-    const { method, handler, shape, measure, path } = served;
-    const begunAt = clock.now();
-    measure.started += 1;
+    const { method, handler, shape, methodStats, path } = served;
+    const startedAt = clock.now();
+    methodStats.started += 1;
     let context: Context | undefined;
-    const refuse = (status: WireStatus): void => {
+    const fail = (status: WireStatus): void => {
       this.#ports.measures.refused(status.quorateCode ?? '');
-      const isPatient = context?.hasWaited === true;
+      const hasWaited = context?.hasWaited === true;
       // A deadline that expires while waiting for a lock counts as a cancellation, so that it does not trigger alerts.
-      const code = isPatient && status.code === codes.DEADLINE_EXCEEDED ? codes.CANCELLED : status.code;
-      measure.end(code, clock.now() - begunAt, isPatient, 0, call.credentials);
+      const code = hasWaited && status.code === codes.DEADLINE_EXCEEDED ? codes.CANCELLED : status.code;
+      methodStats.end(code, clock.now() - startedAt, hasWaited, 0, call.credentials);
       call.fail(status);
     };
     try {
       gate.enter(bytes);
     } catch (error) {
-      return refuse(wireStatusOf(error));
+      return fail(wireStatusOf(error));
     }
-    let answer: Buffer;
+    let encoded: Buffer;
     let caller = NOBODY;
     let user = '';
     try {
@@ -147,30 +147,30 @@ export class UnaryCalls {
         caller = auth.callerOf(call.credentials);
         // Look up the name first, because the call may invalidate its own user's token.
         if (served.rule === 'change') user = auth.nameOf(caller);
-        await this.#admit(caller, served.rule);
+        await this.#authorize(caller, served.rule);
       }
       const request = served.read(call.request) ?? decodeMessage(method.requestType, call.request, shape);
       if (member.isLearner && !served.isForLearners(request)) throw new QuorateError('NOT_ON_LEARNER');
       if (call.requiresLeader && !member.isReady) throw new QuorateError('NO_LEADER');
       context = new Context(call, caller, this.#ports);
       const response = await handler(request, context);
-      answer = Buffer.isBuffer(response) ? response : encodeMessage(method.responseType, response);
+      encoded = Buffer.isBuffer(response) ? response : encodeMessage(method.responseType, response);
       if (served.rule === 'change') audit(logger, { path, user, credentials: call.credentials }, 'done');
     } catch (error) {
       gate.leave(bytes + (context?.reserved ?? 0));
       const status = this.#statusOf(error, method.name, call.credentials);
       if (served.rule === 'change') audit(logger, { path, user, credentials: call.credentials }, status.details);
-      return refuse(status);
+      return fail(status);
     }
     const held = bytes + context.reserved;
-    if (answer.length < countedBytesMin || call.isClosed) gate.leave(held);
-    else leaveOnceSent(gate, call, held, context.reserved === 0 ? answer.length : 0);
-    measure.end(0, clock.now() - begunAt, context.hasWaited, answer.length, call.credentials);
-    call.respond(answer);
+    if (encoded.length < countedBytesMin || call.isClosed) gate.leave(held);
+    else leaveOnceSent(gate, call, held, context.reserved === 0 ? encoded.length : 0);
+    methodStats.end(0, clock.now() - startedAt, context.hasWaited, encoded.length, call.credentials);
+    call.respond(encoded);
   }
 
   /** Rejects unless the caller has the permission that the method's access rule requires. */
-  async #admit(caller: Caller, rule: AccessRule): Promise<void> {
+  async #authorize(caller: Caller, rule: AccessRule): Promise<void> {
     const { auth } = this.#ports;
     const action = ACTIONS[rule];
     if (rule === 'userHere' || rule === 'rootHere') await auth.allowLocally(ACTIONS[rule], { caller });
@@ -179,7 +179,7 @@ export class UnaryCalls {
 
   #statusOf(error: unknown, method: string, { traceparent }: Credentials) {
     const status = wireStatusOf(error);
-    if (status.isUnforeseen) {
+    if (status.isUnexpected) {
       const trace = traceFields(traceparent?.());
       this.#ports.logger.error('request failed with an unexpected error', { method, error, ...trace });
     }
@@ -234,12 +234,12 @@ class Context implements CallContext {
   async waiting<T>(work: (options: RequestOptions) => Promise<T>): Promise<T> {
     this.hasWaited = true;
     const aborter = this.#aborter();
-    const forget = this.#ports.longCalls.attend((error) => aborter.abort(error));
+    const unsubscribe = this.#ports.longCalls.subscribe((error) => aborter.abort(error));
     try {
       const { caller = NOBODY } = this.options;
       return await work({ caller, signal: aborter.signal });
     } finally {
-      forget();
+      unsubscribe();
     }
   }
 
@@ -253,8 +253,8 @@ class Context implements CallContext {
       abort(new QuorateError('CANCELED'));
       return aborter;
     }
-    const late = (): void => abort(new QuorateError('DEADLINE_EXCEEDED'));
-    const timer = deadline === undefined ? undefined : clock.setTimer(late, deadline - clock.now());
+    const expire = (): void => abort(new QuorateError('DEADLINE_EXCEEDED'));
+    const timer = deadline === undefined ? undefined : clock.setTimer(expire, deadline - clock.now());
     this.#call.onClosed(() => {
       timer?.cancel();
       abort(new QuorateError('CANCELED'));
@@ -267,10 +267,10 @@ class Context implements CallContext {
  * Keeps a call with a large response in flight until the response is sent, so that shutdown waits for it. `held` is the
  * request size plus the reservation; `responseBytes` is the size of a response that had no reservation.
  */
-function leaveOnceSent(gate: RequestGate, call: UnaryCall, held: number, answerBytes: number): void {
-  gate.hold(answerBytes);
+function leaveOnceSent(gate: RequestGate, call: UnaryCall, held: number, responseBytes: number): void {
+  gate.hold(responseBytes);
   call.onClosed(() => {
-    gate.release(answerBytes);
+    gate.release(responseBytes);
     gate.leave(held);
   });
 }

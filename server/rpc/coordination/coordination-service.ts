@@ -40,17 +40,17 @@ export function serveCoordination(calls: UnaryCalls, ports: CoordinationPorts, l
   calls.serve(CoordinationDefinition, acquire, async (request, context) => {
     assertFits(context, limits);
     const command = acquireFrom(request);
-    const answer = await grants.acquire(command, context.options);
-    if (answer.place === 0 || answer.token > 0) return acquireToWire(answer);
+    const result = await grants.acquire(command, context.options);
+    if (result.place === 0 || result.token > 0) return acquireToWire(result);
     const [name = ''] = command.names;
-    const place = { attempt: command.attempt, name, change: answer.change, until: 'granted' } as const;
+    const place = { attempt: command.attempt, name, change: result.change, until: 'granted' } as const;
     const granted = await context.waiting(async (options) => {
       for (;;) {
         const now = await grants.granted(place, options);
         if (now.token > 0) return now;
       }
     });
-    return acquireToWire({ ...granted, place: answer.place });
+    return acquireToWire({ ...granted, place: result.place });
   });
 
   calls.serve(CoordinationDefinition, release, async (request, { options }) => {
@@ -92,8 +92,8 @@ export function serveCoordination(calls: UnaryCalls, ports: CoordinationPorts, l
     const consistency = request.serializable ? SERIALIZABLE : LINEARIZABLE;
     if (order === undefined) return describeToWire(await grants.describe(range, limit, options, consistency));
     const ranking = { order, range: range ?? EVERY_NAME, after: pageFrom(request.after) };
-    const answer = await grants.ranked(ranking, limit, options, consistency);
-    return { ...describeToWire(answer), next: pageToWire(answer.last) };
+    const result = await grants.ranked(ranking, limit, options, consistency);
+    return { ...describeToWire(result), next: pageToWire(result.last) };
   });
 
   serveObserve(ports);
@@ -138,7 +138,7 @@ async function observe(
   for (;;) {
     const queue = await grants.next(name, last, options);
     last = queue.change;
-    const answer = { header: headerToWire(grants.header()), queue: queueToWire(queue, grants.timeMs) };
-    await writer.send(encodeMessage(GrantObserveResponse, answer));
+    const result = { header: headerToWire(grants.header()), queue: queueToWire(queue, grants.timeMs) };
+    await writer.send(encodeMessage(GrantObserveResponse, result));
   }
 }

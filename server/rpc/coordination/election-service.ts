@@ -35,12 +35,12 @@ export function serveElections(calls: UnaryCalls, ports: ElectionPorts, limits: 
     untyped(async (request, context) => {
       assertFits({ requestBytes: enqueueBytes(request.name.length, request.value.length) }, limits);
       const [name, value] = [byteStringFrom(request.name), byteStringFrom(request.value)];
-      const turn = await context.waiting((options) =>
+      const won = await context.waiting((options) =>
         withLease(ports.leases, request.lease, options, (id) => election.campaign(name, id, value, options)),
       );
-      const { key, createRevision, lease, header } = turn;
-      const proof = { name: request.name, key: bytesFrom(key), rev: BigInt(createRevision), lease };
-      return { header: headerToWire(header), leader: proof };
+      const { key, createRevision, lease, header } = won;
+      const leaderKey = { name: request.name, key: bytesFrom(key), rev: BigInt(createRevision), lease };
+      return { header: headerToWire(header), leader: leaderKey };
     }),
   );
 
@@ -81,10 +81,10 @@ export function serveElections(calls: UnaryCalls, ports: ElectionPorts, limits: 
   serveObserve(election, ports);
 }
 
-function leadershipFrom(proof: LeaderKey | undefined): Leadership {
-  if (proof === undefined) throw new QuorateError('NO_LEADER_KEY');
-  if (proof.key.length === 0) throw new QuorateError('EMPTY_KEY');
-  return { key: byteStringFrom(proof.key), createRevision: clampedInteger(proof.rev), lease: proof.lease };
+function leadershipFrom(leaderKey: LeaderKey | undefined): Leadership {
+  if (leaderKey === undefined) throw new QuorateError('NO_LEADER_KEY');
+  if (leaderKey.key.length === 0) throw new QuorateError('EMPTY_KEY');
+  return { key: byteStringFrom(leaderKey.key), createRevision: clampedInteger(leaderKey.rev), lease: leaderKey.lease };
 }
 
 /** Streams the leader of an election until the call is aborted. Sends nothing further while the client does not read. */

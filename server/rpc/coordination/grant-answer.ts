@@ -14,12 +14,12 @@ import type { RankedName } from '../../member/grant-ranking.js';
 import type { GrantEntry } from '../../state/model/grant-entry.js';
 import { headerToWire } from '../kv/kv-answer.js';
 
-export function acquireToWire({ place, ...answer }: AcquireReply): GrantAcquireResponse {
-  return { ...grantToWire(answer), place: BigInt(place) };
+export function acquireToWire({ place, ...result }: AcquireReply): GrantAcquireResponse {
+  return { ...grantToWire(result), place: BigInt(place) };
 }
 
-export function awaitToWire({ isWanted, ...answer }: AwaitReply): GrantAwaitResponse {
-  return { ...grantToWire(answer), wanted: isWanted };
+export function awaitToWire({ isWanted, ...result }: AwaitReply): GrantAwaitResponse {
+  return { ...grantToWire(result), wanted: isWanted };
 }
 
 function grantToWire({ header, token, slots, change, holder = '' }: GrantReply) {

@@ -4,7 +4,7 @@
  */
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { UnaryHandler } from '../call/unary-calls.js';
-import { UntypedRefusal } from '../call/errors.js';
+import { UnknownStatusError } from '../call/errors.js';
 
 const untypedCodes: ReadonlySet<string> = new Set([
   'EMPTY_KEY',
@@ -21,7 +21,7 @@ export function untyped<Request, Response>(handler: UnaryHandler<Request, Respon
     try {
       return await handler(request, context);
     } catch (error) {
-      throw error instanceof QuorateError && untypedCodes.has(error.code) ? new UntypedRefusal(error) : error;
+      throw error instanceof QuorateError && untypedCodes.has(error.code) ? new UnknownStatusError(error) : error;
     }
   };
 }

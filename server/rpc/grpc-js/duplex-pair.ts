@@ -15,12 +15,12 @@ class End extends Duplex {
   }
 
   override _write(bytes: Buffer, _encoding: string, written: () => void): void {
-    this.#tell(bytes);
+    this.#deliver(bytes);
     written();
   }
 
   override _final(ended: () => void): void {
-    this.#tell(null);
+    this.#deliver(null);
     ended();
   }
 
@@ -29,14 +29,14 @@ class End extends Duplex {
     destroyed(error);
   }
 
-  #tell(bytes: Buffer | null): void {
+  #deliver(bytes: Buffer | null): void {
     setImmediate(() => {
       if (this.other?.destroyed === false) this.other.push(bytes);
     });
   }
 }
 
-export function joinedEnds(): readonly [Duplex, Duplex] {
+export function duplexPair(): readonly [Duplex, Duplex] {
   const near = new End();
   const far = new End();
   near.other = far;

@@ -13,7 +13,7 @@ import type { Duplex } from 'node:stream';
 import type { Timer } from '../../lib/clock.js';
 import { encodeHeaders } from '../http2/hpack-encoder.js';
 import type { RequestHeaders } from '../http2/hpack-decoder.js';
-import { joinedEnds } from './duplex-pair.js';
+import { duplexPair } from './duplex-pair.js';
 import type { RoundTrips } from '../http2/round-trips.js';
 import type { DataReader, Http2Stream } from '../http2/stream.js';
 import { hasGrpcContentType } from '../framing/headers.js';
@@ -52,7 +52,7 @@ export class Relay {
   #session(): InnerSession {
     if (this.#current?.hasCapacity === true) return this.#current;
     this.#current?.retire();
-    const [near, far] = joinedEnds();
+    const [near, far] = duplexPair();
     this.#serve(far);
     const session = new InnerSession(near, () => this.#sessions.delete(session));
     this.#sessions.add(session);

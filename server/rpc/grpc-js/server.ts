@@ -9,7 +9,7 @@ import { type ConnectionInjector, Server, ServerCredentials } from '@grpc/grpc-j
 import { assert } from '../../lib/assert.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
-import type { RequestRoom } from '../call/partial-message.js';
+import type { MemoryBudget } from '../call/partial-message.js';
 import type { MethodRegistry } from '../call/registry.js';
 import { CloseLog } from '../listener/close-log.js';
 import { registerMethods } from './calls.js';
@@ -20,7 +20,7 @@ export interface GrpcJsServerOptions {
   readonly clock: Clock;
   readonly logger?: Logger;
   readonly receiveBytesMax: number;
-  readonly room: RequestRoom;
+  readonly budget: MemoryBudget;
   /** Maximum concurrent streams on one connection. */
   readonly streamsMax: number;
   /** Serves HTTP/2 requests that are not gRPC. Default: grpc-js rejects them with status 415. */
@@ -63,7 +63,7 @@ export class GrpcJsServer {
     this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
     this.#http2 = http2ServerOf(this.#server);
     if (limits !== undefined) this.#http2.updateSettings({ initialWindowSize: limits.windowBytes });
-    interceptStreams(this.#http2, options.room, options.onHttpRequest);
+    interceptStreams(this.#http2, options.budget, options.onHttpRequest);
   }
 
   accept(socket: Socket): void {

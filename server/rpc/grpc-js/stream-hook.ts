@@ -2,7 +2,7 @@
 import { constants, type Http2Server, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import { assert } from '../../lib/assert.js';
 import { QuorateError } from '../../lib/quorate-error.js';
-import { ArrivingBytes, type RequestRoom } from '../call/partial-message.js';
+import { PartialMessage, type MemoryBudget } from '../call/partial-message.js';
 import { hasGrpcContentType } from '../framing/headers.js';
 import { FRAME_HEADER_BYTES } from '../framing/message-frame.js';
 import { timeoutMsFrom } from '../framing/timeout-header.js';
@@ -12,7 +12,7 @@ export type StreamListener = (stream: ServerHttp2Stream, headers: IncomingHttpHe
 const LIBRARY_TIMEOUT_MS_MAX = 2 ** 31 - 1;
 
 /** Wraps the 'stream' listener of grpc-js. Requests that are not gRPC go to `onHttpRequest`, if it is given. */
-export function interceptStreams(server: Http2Server, room: RequestRoom, onHttpRequest?: StreamListener): void {
+export function interceptStreams(server: Http2Server, budget: MemoryBudget, onHttpRequest?: StreamListener): void {
   const [library, ...others] = server.listeners('stream') as StreamListener[];
   assert(library !== undefined && others.length === 0, 'grpc-js does not have exactly one stream listener');
   server.removeAllListeners('stream');
@@ -37,7 +37,7 @@ export function interceptStreams(server: Http2Server, room: RequestRoom, onHttpR
     if ((timeoutMsFrom(headers['grpc-timeout']) ?? 0) > LIBRARY_TIMEOUT_MS_MAX) delete headers['grpc-timeout'];
     library.call(server, stream, headers, ...rest);
     // Without a listener, grpc-js has rejected the call and buffers nothing.
-    if (stream.listenerCount('data') > 0) limitPartialMessages(stream, room);
+    if (stream.listenerCount('data') > 0) limitPartialMessages(stream, budget);
   });
 }
 
@@ -45,8 +45,8 @@ export function interceptStreams(server: Http2Server, room: RequestRoom, onHttpR
  * Counts the incomplete message that grpc-js buffers against the memory limit. Over the limit, the stream is reset with
  * ENHANCE_YOUR_CALM, which gRPC clients report as RESOURCE_EXHAUSTED.
  */
-function limitPartialMessages(stream: ServerHttp2Stream, room: RequestRoom): void {
-  const partial = new ArrivingBytes(room);
+function limitPartialMessages(stream: ServerHttp2Stream, budget: MemoryBudget): void {
+  const partial = new PartialMessage(budget);
   /** The bytes of the current message that have arrived, including its prefix. */
   let received = 0;
   let length = 0;
@@ -60,7 +60,7 @@ function limitPartialMessages(stream: ServerHttp2Stream, room: RequestRoom): voi
       if (received === FRAME_HEADER_BYTES + length) [received, length] = [0, 0];
     }
     try {
-      partial.are(received);
+      partial.update(received);
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
@@ -68,6 +68,6 @@ function limitPartialMessages(stream: ServerHttp2Stream, room: RequestRoom): voi
   };
   stream.on('data', count).once('close', () => {
     stream.off('data', count);
-    partial.over();
+    partial.release();
   });
 }

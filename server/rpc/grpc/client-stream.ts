@@ -32,7 +32,7 @@ export interface DialHandler {
   /** The stream accepts writes again after `write` returned false. */
   drained(): void;
   /** Reports a ping's round-trip time. On a connection with little traffic, it is not affected by queues or disks. */
-  answered?(roundTripMs: number): void;
+  roundTrip?(roundTripMs: number): void;
   /**
    * Called once when the stream ends, but not after `close`. `isRefusal` is true for a TLS or authentication failure,
    * which retries cannot fix until the configuration changes.
@@ -40,18 +40,18 @@ export interface DialHandler {
   ended(reason: string, isRefusal: boolean): void;
 }
 
-export class DialledStream implements ResponseReader {
+export class OutgoingStream implements ResponseReader {
   readonly #socket: Socket;
   readonly #connection: ClientConnection;
   readonly #splitter: MessageSplitter;
   readonly #options: DialOptions;
   readonly #handler: DialHandler;
-  #refusal: string | undefined;
-  #isTurnedAway = false;
+  #statusMessage: string | undefined;
+  #isUnauthenticated = false;
   #keepalive: Timer;
-  #isOver = false;
+  #isClosed = false;
   /** When the outstanding ping was sent, or undefined if there is none. */
-  #askedAt: number | undefined;
+  #pingSentAt: number | undefined;
 
   constructor(options: DialOptions, handler: DialHandler) {
     this.#options = options;
@@ -63,7 +63,7 @@ export class DialledStream implements ResponseReader {
     this.#socket.setNoDelay();
     this.#socket.on('data', (chunk: Buffer) => this.#read(chunk));
     // A drained socket also proves that the peer is alive. On a slow link, the ping may be queued behind data.
-    this.#socket.on('drain', () => this.#heard());
+    this.#socket.on('drain', () => this.#noteActivity());
     this.#socket.on('error', (error: Error) => this.#fail(error));
     this.#socket.on('close', () => this.closed());
     this.#socket.once(isSecure(endpoint) ? 'secureConnect' : 'connect', () => {
@@ -76,12 +76,12 @@ export class DialledStream implements ResponseReader {
         te: 'trailers',
       });
     });
-    this.#keepalive = this.#lookLater();
+    this.#keepalive = this.#schedulePing();
   }
 
   /** Sends the pieces as one message. Returns false if the caller should wait for `drained`. */
   write(...message: readonly Buffer[]): boolean {
-    if (this.#isOver) return true;
+    if (this.#isClosed) return true;
     const length = bytesOf(message);
     const frame = this.#connection.frameFor(FRAME_HEADER_BYTES + length);
     if (frame === undefined) return writeFramed(this.#connection.stream, ...message);
@@ -92,7 +92,7 @@ export class DialledStream implements ResponseReader {
 
   /** Closes the connection without calling the handler. Idempotent. */
   close(): void {
-    this.#isOver = true;
+    this.#isClosed = true;
     this.#keepalive.cancel();
     this.#socket.destroy();
     // Discard any unread or unsent data.
@@ -101,14 +101,14 @@ export class DialledStream implements ResponseReader {
 
   // ResponseReader: called by the HTTP/2 connection
 
-  headers(said: RequestHeaders): void {
-    const { 'grpc-message': message, 'grpc-status': code } = said;
-    this.#refusal ??= message === undefined ? undefined : textFrom(message);
-    this.#isTurnedAway ||= code === String(status.UNAUTHENTICATED);
+  headers(headers: RequestHeaders): void {
+    const { 'grpc-message': message, 'grpc-status': code } = headers;
+    this.#statusMessage ??= message === undefined ? undefined : textFrom(message);
+    this.#isUnauthenticated ||= code === String(status.UNAUTHENTICATED);
   }
 
   data(bytes: Buffer): void {
-    for (const message of this.#splitter.add(bytes)) if (!this.#isOver) this.#handler.message(message);
+    for (const message of this.#splitter.add(bytes)) if (!this.#isClosed) this.#handler.message(message);
   }
 
   drained(): void {
@@ -116,12 +116,12 @@ export class DialledStream implements ResponseReader {
   }
 
   pong(): void {
-    if (this.#askedAt !== undefined) this.#handler.answered?.(this.#options.clock.now() - this.#askedAt);
-    this.#heard();
+    if (this.#pingSentAt !== undefined) this.#handler.roundTrip?.(this.#options.clock.now() - this.#pingSentAt);
+    this.#noteActivity();
   }
 
   ended(): void {
-    this.#end(this.#refusal ?? 'closed by the peer', this.#isTurnedAway);
+    this.#end(this.#statusMessage ?? 'closed by the peer', this.#isUnauthenticated);
   }
 
   closed(): void {
@@ -129,7 +129,7 @@ export class DialledStream implements ResponseReader {
   }
 
   #read(chunk: Buffer): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     try {
       this.#connection.read(chunk);
     } catch (error) {
@@ -143,36 +143,36 @@ export class DialledStream implements ResponseReader {
   }
 
   #end(reason: string, isRefusal = false): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     this.close();
     this.#handler.ended(reason, isRefusal);
   }
 
-  #lookLater(): Timer {
+  #schedulePing(): Timer {
     const { clock, keepaliveMs } = this.#options;
     return clock.setTimer(() => {
       // No pings while connecting: the owner of this stream enforces the connect timeout.
       if (!this.#connection.hasBegun) {
-        this.#keepalive = this.#lookLater();
+        this.#keepalive = this.#schedulePing();
         return;
       }
-      const askedAt = clock.now();
-      this.#askedAt = askedAt;
+      const sentAt = clock.now();
+      this.#pingSentAt = sentAt;
       this.#connection.ping();
       this.#keepalive = clock.setTimer(() => {
         // Let pending I/O run first. If this process was paused, the acknowledgment may already be in the socket.
         clock.defer(() => {
-          if (this.#askedAt === askedAt) this.#end('keepalive timed out');
+          if (this.#pingSentAt === sentAt) this.#end('keepalive timed out');
         });
       }, keepaliveMs);
     }, keepaliveMs);
   }
 
-  #heard(): void {
-    if (this.#isOver || this.#askedAt === undefined) return;
-    this.#askedAt = undefined;
+  #noteActivity(): void {
+    if (this.#isClosed || this.#pingSentAt === undefined) return;
+    this.#pingSentAt = undefined;
     this.#keepalive.cancel();
-    this.#keepalive = this.#lookLater();
+    this.#keepalive = this.#schedulePing();
   }
 }
 

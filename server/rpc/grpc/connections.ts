@@ -8,8 +8,8 @@ import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import type { Credentials } from '../../member/auth/auth-member.js';
 import { addressOn, credentialsIn, requiresLeader } from '../call/credentials.js';
-import type { RequestRoom } from '../call/partial-message.js';
-import type { Pace } from '../call/read-throttle.js';
+import type { MemoryBudget } from '../call/partial-message.js';
+import type { ReadThrottle } from '../call/read-throttle.js';
 import type { MethodRegistry } from '../call/registry.js';
 import { isUncompressedGrpc } from '../framing/headers.js';
 import { timeoutMsFrom } from '../framing/timeout-header.js';
@@ -43,11 +43,11 @@ export interface GrpcServerOptions extends Pick<GrpcJsServerOptions, 'onHttpRequ
   /** The maximum size of a request message. A larger message fails with RESOURCE_EXHAUSTED. */
   readonly receiveBytesMax: number;
   /** The memory budget that partly received messages count against. */
-  readonly room: RequestRoom;
+  readonly budget: MemoryBudget;
   /** The HTTP/2 flow-control window for receiving, per stream and per connection. */
   readonly windowBytes: number;
   /** Slows down reading from a client that floods the member. Only the built-in server uses it. Default: no throttle. */
-  readonly pace?: Pace | undefined;
+  readonly throttle?: ReadThrottle | undefined;
 }
 
 /** Maximum concurrent streams on one connection. It is generous because some clients open a stream for each watch. */
@@ -58,7 +58,7 @@ export const streamsPerConnectionMax = 16_384;
  */
 export const unusedMs = 300_000;
 /** Grace period after the GOAWAY on an unused connection, for a first call that is already in transit. */
-export const noticeMs = 5_000;
+export const unusedGraceMs = 5_000;
 /** A silent client is pinged after `interval`, and its connection is closed if it stays silent for `timeout`. */
 const KEEPALIVE_MS = { interval: 30_000, timeout: 20_000 } as const;
 
@@ -93,16 +93,16 @@ export class GrpcConnections {
   }
 
   accept(socket: Socket): void {
-    const { clock, windowBytes, pace } = this.#options;
+    const { clock, windowBytes, throttle } = this.#options;
     const address = addressOn(socket);
     const relayed = new Relay((connection) => this.#relay(connection, socket));
     const connection: Http2Connection = new Http2Connection(socket, {
       clock,
       streamsMax: streamsPerConnectionMax,
       windowBytes,
-      pace,
+      throttle,
       keepaliveMs: KEEPALIVE_MS,
-      unusedMs: { timeout: unusedMs, grace: noticeMs },
+      unusedMs: { timeout: unusedMs, grace: unusedGraceMs },
       accept: (stream, headers) =>
         this.#serve(stream, headers, credentialsIn(headers, socket, address)) ??
         relayed.take(stream, headers, connection.roundTrips),
@@ -126,18 +126,18 @@ export class GrpcConnections {
   #serve(stream: Http2Stream, headers: RequestHeaders, credentials: Credentials): DataReader | undefined {
     const timeoutMs = timeoutMsFrom(headers['grpc-timeout']);
     if (!isUncompressedGrpc(headers) || timeoutMs === undefined) return undefined;
-    const { methods, clock, receiveBytesMax, room } = this.#options;
+    const { methods, clock, receiveBytesMax, budget } = this.#options;
     const path = headers[':path'] ?? '';
     const needsLeader = requiresLeader(headers);
     const unary = methods.unary.get(path);
     if (unary !== undefined) {
       const deadline = timeoutMs === Infinity ? undefined : clock.now() + timeoutMs;
-      const options = { credentials, requiresLeader: needsLeader, deadline, receiveBytesMax, room, serve: unary };
+      const options = { credentials, requiresLeader: needsLeader, deadline, receiveBytesMax, budget, serve: unary };
       return new UnaryStream(stream, options);
     }
     const serve = methods.streams.get(path);
     if (serve === undefined) return undefined;
-    const options = { credentials, requiresLeader: needsLeader, timeoutMs, receiveBytesMax, room, clock, serve };
+    const options = { credentials, requiresLeader: needsLeader, timeoutMs, receiveBytesMax, budget, clock, serve };
     return new Http2MessageStream(stream, options);
   }
 }

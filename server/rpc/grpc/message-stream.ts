@@ -5,7 +5,7 @@ import { QuorateError } from '../../lib/quorate-error.js';
 import type { Credentials } from '../../member/auth/auth-member.js';
 import { type GrpcStatus, wireStatusOf } from '../call/errors.js';
 import type { MessageStream, ServeStream, StreamReader } from '../call/message-stream.js';
-import { ArrivingBytes, type RequestRoom } from '../call/partial-message.js';
+import { PartialMessage, type MemoryBudget } from '../call/partial-message.js';
 import type { CallInfo } from '../call/unary-call.js';
 import { MessageBundle } from '../framing/message-bundle.js';
 import { writeFramed } from '../framing/message-frame.js';
@@ -17,7 +17,7 @@ export interface MessageStreamOptions extends CallInfo {
   /** The client's `grpc-timeout`, or Infinity if it sent none. */
   readonly timeoutMs: number;
   readonly receiveBytesMax: number;
-  readonly room: RequestRoom;
+  readonly budget: MemoryBudget;
   readonly clock: Clock;
   readonly serve: ServeStream;
 }
@@ -27,7 +27,7 @@ export class Http2MessageStream implements MessageStream, DataReader {
   readonly requiresLeader: boolean;
   readonly #stream: Http2Stream;
   readonly #splitter: MessageSplitter;
-  readonly #partial: ArrivingBytes;
+  readonly #partial: PartialMessage;
   readonly #deadline: Timer | undefined;
   /** Messages from the current DATA frame that the service has not received yet because it paused the stream. */
   readonly #pending: Buffer[] = [];
@@ -44,7 +44,7 @@ export class Http2MessageStream implements MessageStream, DataReader {
     this.credentials = options.credentials;
     this.requiresLeader = options.requiresLeader;
     this.#splitter = new MessageSplitter(options.receiveBytesMax);
-    this.#partial = new ArrivingBytes(options.room);
+    this.#partial = new PartialMessage(options.budget);
     this.#deadline = timeoutMs === Infinity ? undefined : clock.setTimer(() => this.#expire(), timeoutMs);
     stream.respond(responseHeaders);
     this.#reader = options.serve(this);
@@ -86,7 +86,7 @@ export class Http2MessageStream implements MessageStream, DataReader {
     if (this.#isEnded) return;
     try {
       for (const message of this.#splitter.add(bytes)) this.#pending.push(message);
-      this.#partial.are(this.#splitter.bytes);
+      this.#partial.update(this.#splitter.bytes);
     } catch (error) {
       this.#reject(error);
     }
@@ -110,7 +110,7 @@ export class Http2MessageStream implements MessageStream, DataReader {
 
   closed(): void {
     this.#isEnded = true;
-    this.#partial.over();
+    this.#partial.release();
     this.#deadline?.cancel();
     this.#closeReader();
   }

@@ -2,7 +2,7 @@
 import { status } from '@grpc/grpc-js';
 import type { Credentials } from '../../member/auth/auth-member.js';
 import type { Http2Stream, DataReader } from '../http2/stream.js';
-import { ArrivingBytes, type RequestRoom } from '../call/partial-message.js';
+import { PartialMessage, type MemoryBudget } from '../call/partial-message.js';
 import { type GrpcStatus, wireStatusOf } from '../call/errors.js';
 import { writeFramed } from '../framing/message-frame.js';
 import { tooLargeText } from '../framing/message-size.js';
@@ -16,7 +16,7 @@ export interface UnaryStreamOptions {
   readonly deadline: number | undefined;
   readonly requiresLeader: boolean;
   readonly receiveBytesMax: number;
-  readonly room: RequestRoom;
+  readonly budget: MemoryBudget;
   /** Called when the client has ended the request, if the request is exactly one message. */
   readonly serve: ServeUnary;
 }
@@ -25,17 +25,17 @@ const NOT_ONE_MESSAGE: GrpcStatus = {
   code: status.INTERNAL,
   details: 'a unary request must be exactly one uncompressed message',
 };
-const NOTHING = Buffer.alloc(0);
+const EMPTY = Buffer.alloc(0);
 
 export class UnaryStream implements UnaryCall, DataReader {
   readonly credentials: Credentials;
   readonly deadline: number | undefined;
   readonly requiresLeader: boolean;
-  request: Buffer = NOTHING;
+  request: Buffer = EMPTY;
   readonly #stream: Http2Stream;
   readonly #options: UnaryStreamOptions;
   readonly #received: OneMessage;
-  #arriving: ArrivingBytes | undefined;
+  #partial: PartialMessage | undefined;
   #onClosed: (() => void)[] | undefined;
 
   constructor(stream: Http2Stream, options: UnaryStreamOptions) {
@@ -50,7 +50,7 @@ export class UnaryStream implements UnaryCall, DataReader {
   // DataReader: called by the HTTP/2 stream
 
   data(bytes: Buffer): void {
-    const { receiveBytesMax, room } = this.#options;
+    const { receiveBytesMax, budget } = this.#options;
     this.#received.add(bytes);
     const { tooLarge } = this.#received;
     if (tooLarge !== undefined) {
@@ -59,9 +59,9 @@ export class UnaryStream implements UnaryCall, DataReader {
       return;
     }
     if (this.#received.bytes < countedBytesMin) return;
-    this.#arriving ??= new ArrivingBytes(room);
+    this.#partial ??= new PartialMessage(budget);
     try {
-      this.#arriving.are(this.#received.bytes);
+      this.#partial.update(this.#received.bytes);
     } catch (error) {
       this.fail(wireStatusOf(error));
     }
@@ -69,7 +69,7 @@ export class UnaryStream implements UnaryCall, DataReader {
 
   ended(): void {
     const message = this.#received.whole();
-    this.#arriving?.over();
+    this.#partial?.release();
     if (message === undefined) {
       this.fail(NOT_ONE_MESSAGE);
       return;
@@ -83,7 +83,7 @@ export class UnaryStream implements UnaryCall, DataReader {
   }
 
   closed(): void {
-    this.#arriving?.over();
+    this.#partial?.release();
     for (const listener of this.#onClosed ?? []) listener();
   }
 

@@ -5,8 +5,8 @@
 import { constants } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { Clock, Timer } from '../../lib/clock.js';
-import type { Pace } from '../call/read-throttle.js';
-import { isTurnOver } from '../call/time-slices.js';
+import type { ReadThrottle } from '../call/read-throttle.js';
+import { isSliceUsedUp } from '../call/time-slices.js';
 import { ConnectionError, frameSizeError, protocolError, windowOverflowError } from './connection-error.js';
 import {
   checkDependency,
@@ -36,7 +36,7 @@ export interface ConnectionOptions {
   /** The flow-control receive window, of each stream and of the connection. */
   readonly windowBytes: number;
   /** Throttles reading from a client that floods the member. Undefined disables throttling for this connection. */
-  readonly pace?: Pace | undefined;
+  readonly throttle?: ReadThrottle | undefined;
   /** When to ping a silent client, and how long it has to respond. */
   readonly keepaliveMs: KeepaliveMs;
   /** For a connection that sends no request: the time until GOAWAY, then the grace period for a request in flight. */
@@ -116,9 +116,9 @@ export class Http2Connection implements StreamTransport {
     socket.on('error', () => undefined);
     socket.on('close', () => this.#close());
     socket.on('data', (chunk: Buffer) => {
-      const pace = chunk.length < THROTTLED_READ_BYTES_MIN ? undefined : options.pace;
-      this.#read(chunk, pace);
-      if (pace !== undefined) this.#resumeReading(pace);
+      const throttle = chunk.length < THROTTLED_READ_BYTES_MIN ? undefined : options.throttle;
+      this.#read(chunk, throttle);
+      if (throttle !== undefined) this.#resumeReading(throttle);
     });
   }
 
@@ -182,12 +182,12 @@ export class Http2Connection implements StreamTransport {
   // Incoming frames.
 
   /** Processes a chunk. With `pace`, it stops after one time slice and keeps the remaining frames for later. */
-  #read(chunk: Buffer, pace?: Pace): void {
+  #read(chunk: Buffer, throttle?: ReadThrottle): void {
     if (this.#isClosed) return;
     this.#keepalive.noteActivity();
     try {
       const frames = this.#preface === undefined ? chunk : this.#afterPreface(chunk);
-      this.#splitter.add(frames, pace === undefined ? this.#take : this.#takeInSlices());
+      this.#splitter.add(frames, throttle === undefined ? this.#take : this.#takeInSlices());
     } catch (error) {
       if (!(error instanceof ConnectionError)) throw error;
       this.#fail(error);
@@ -195,20 +195,20 @@ export class Http2Connection implements StreamTransport {
   }
 
   /** Resumes reading, after yielding if the time slice is used up or the cluster lags behind this client's requests. */
-  #resumeReading(pace: Pace): void {
-    const isBehind = pace.isBehind(this.#unanswered.size);
-    if (!isBehind && !isTurnOver()) {
+  #resumeReading(throttle: ReadThrottle): void {
+    const isBehind = throttle.isBehind(this.#unanswered.size);
+    if (!isBehind && !isSliceUsedUp()) {
       this.#socket.resume();
       return;
     }
     this.#socket.pause();
     const open = (): number => this.#unanswered.size;
-    void pace.caughtUp(open).then(() => {
+    void throttle.caughtUp(open).then(() => {
       // Requests that are still open, such as lock calls, may stay open for long. They must not throttle the client
       // twice.
       if (isBehind) this.#unanswered.clear();
-      this.#read(NOTHING, pace);
-      this.#resumeReading(pace);
+      this.#read(NOTHING, throttle);
+      this.#resumeReading(throttle);
     });
   }
 
@@ -227,11 +227,11 @@ export class Http2Connection implements StreamTransport {
 
   #takeInSlices(): (frame: Frame) => boolean {
     // The first call starts the time slice.
-    isTurnOver();
+    isSliceUsedUp();
     let count = 0;
     return (frame) => {
       count += 1;
-      return this.#take(frame) && (count % FRAMES_AT_ONCE !== 0 || !isTurnOver());
+      return this.#take(frame) && (count % FRAMES_AT_ONCE !== 0 || !isSliceUsedUp());
     };
   }
 

@@ -37,11 +37,11 @@ export function serveKv(calls: UnaryCalls, member: Member, limits: KvLimits): vo
   const { range, put, deleteRange, txn, compact } = KVDefinition.methods;
 
   const serveRange: UnaryHandler<RangeRequest, RangeResponse> = async (request, context) => {
-    const answer = await member.range(rangeFrom(request), context.options);
-    const bytes = bytesOf(answer.kvs);
-    if (!needsSlices(bytes)) return rangeToWire(answer);
+    const result = await member.range(rangeFrom(request), context.options);
+    const bytes = bytesOf(result.kvs);
+    if (!needsSlices(bytes)) return rangeToWire(result);
     context.reserve(bytes);
-    return encodeLargeRange(answer, context);
+    return encodeLargeRange(result, context);
   };
   calls.serve(KVDefinition, range, serveRange, { isForLearners: ({ serializable }) => serializable });
 
@@ -55,21 +55,21 @@ export function serveKv(calls: UnaryCalls, member: Member, limits: KvLimits): vo
   calls.serve(KVDefinition, deleteRange, async (request, context) => {
     const command = deleteRangeFrom(request);
     assertFits(context, limits);
-    const answer = await member.deleteRange(command, context.options);
-    const isLarge = needsSlicesOfWrite(bytesOf(answer.prevKvs));
-    return isLarge ? encodeLargeDeleteRange(answer, context) : deleteRangeToWire(answer);
+    const result = await member.deleteRange(command, context.options);
+    const isLarge = needsSlicesOfWrite(bytesOf(result.prevKvs));
+    return isLarge ? encodeLargeDeleteRange(result, context) : deleteRangeToWire(result);
   });
 
   const serveTxn: UnaryHandler<TxnRequest, TxnResponse> = async (request, context) => {
     const command = txnFrom(request, limits.maxTxnOps);
     const isRead = isReadOnlyTxn(command);
     if (!isRead) assertFits(context, limits);
-    const answer = await member.txn(command, context.options);
-    const bytes = bytesOfOps(answer.results);
-    if (!(isRead ? needsSlices(bytes) : needsSlicesOfWrite(bytes))) return txnToWire(answer);
+    const result = await member.txn(command, context.options);
+    const bytes = bytesOfOps(result.results);
+    if (!(isRead ? needsSlices(bytes) : needsSlicesOfWrite(bytes))) return txnToWire(result);
     // Reserve only for reads. A write has already been applied, so it must not fail with TOO_MANY_REQUESTS now.
     if (isRead) context.reserve(bytes);
-    return encodeLargeTxn(answer, context);
+    return encodeLargeTxn(result, context);
   };
   calls.serve(KVDefinition, txn, serveTxn, { shape: txnRequestShape });
 

@@ -9,7 +9,7 @@ import type { DeleteRangeReply, RangeReply, TxnReply, TxnOpReply } from '../../m
 import type { KeyValue } from '../../state/model/result.js';
 import { encodeMessage, encodeWith } from '../framing/codec.js';
 import { answerBytesMax } from '../call/request-limiter.js';
-import { nextTurn } from '../call/time-slices.js';
+import { nextSlice } from '../call/time-slices.js';
 import { deleteRangeToWire, headerToWire, keyValueToWire, opHeader, opToWire, rangeToWire } from './kv-answer.js';
 
 /** The bytes encoded in one slice, which takes about half a millisecond. */
@@ -35,17 +35,17 @@ export interface Reader {
 }
 
 /** Encodes a range response in slices. Like the other encoders here, it rejects with CANCELED if the client leaves. */
-export async function encodeLargeRange(answer: RangeReply, reader: Reader): Promise<Buffer> {
+export async function encodeLargeRange(result: RangeReply, reader: Reader): Promise<Buffer> {
   const pieces = new Pieces(reader);
-  pieces.add(encodeMessage(RangeResponse, rangeToWire({ ...answer, kvs: [] })));
-  await addKeyValues(pieces, tags.rangeKvs, answer.kvs);
+  pieces.add(encodeMessage(RangeResponse, rangeToWire({ ...result, kvs: [] })));
+  await addKeyValues(pieces, tags.rangeKvs, result.kvs);
   return pieces.joined();
 }
 
-export async function encodeLargeDeleteRange(answer: DeleteRangeReply, reader: Reader): Promise<Buffer> {
+export async function encodeLargeDeleteRange(result: DeleteRangeReply, reader: Reader): Promise<Buffer> {
   const pieces = new Pieces(reader);
-  pieces.add(encodeMessage(DeleteRangeResponse, deleteRangeToWire({ ...answer, prevKvs: [] })));
-  await addKeyValues(pieces, tags.deletedKvs, answer.prevKvs);
+  pieces.add(encodeMessage(DeleteRangeResponse, deleteRangeToWire({ ...result, prevKvs: [] })));
+  await addKeyValues(pieces, tags.deletedKvs, result.prevKvs);
   return pieces.joined();
 }
 
@@ -94,7 +94,7 @@ async function addKeyValues(pieces: Pieces, tag: number, kvs: readonly KeyValue[
       }
     });
     pieces.add(slice);
-    await pieces.nextTurn();
+    await pieces.nextSlice();
   }
 }
 
@@ -147,8 +147,8 @@ class Pieces {
   }
 
   /** Yields to the event loop. Throws CANCELED if the client has left. */
-  async nextTurn(): Promise<void> {
-    await nextTurn();
+  async nextSlice(): Promise<void> {
+    await nextSlice();
     if (this.#reader.isGone) throw new QuorateError('CANCELED');
   }
 
@@ -167,12 +167,12 @@ class Pieces {
   async joined(): Promise<Buffer> {
     const joined = Buffer.allocUnsafe(this.#length);
     let at = 0;
-    let turnAt = 0;
+    let yieldedAt = 0;
     for (const buffer of this.#buffers) {
       at += buffer.copy(joined, at);
-      if (at - turnAt < copiedBytes) continue;
-      turnAt = at;
-      await this.nextTurn();
+      if (at - yieldedAt < copiedBytes) continue;
+      yieldedAt = at;
+      await this.nextSlice();
     }
     return joined;
   }

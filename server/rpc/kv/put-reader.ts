@@ -13,7 +13,7 @@ export const putTag = {
   ignoreValue: 0x28,
   ignoreLease: 0x30,
 } as const;
-const NOTHING = Buffer.alloc(0);
+const EMPTY = Buffer.alloc(0);
 
 /**
  * Decodes a put; key and value are views of `bytes`. Returns undefined if fields are reordered, repeated or unknown.
@@ -21,8 +21,8 @@ const NOTHING = Buffer.alloc(0);
 export function readPut(bytes: Buffer): PutRequest | undefined {
   const reader = new WireReader(bytes);
   const request = {
-    key: reader.has(putTag.key) ? reader.bytes() : NOTHING,
-    value: reader.has(putTag.value) ? reader.bytes() : NOTHING,
+    key: reader.has(putTag.key) ? reader.bytes() : EMPTY,
+    value: reader.has(putTag.value) ? reader.bytes() : EMPTY,
     lease: reader.has(putTag.lease) ? reader.varint64() : 0n,
     prevKv: reader.has(putTag.prevKv) && reader.varint() !== 0,
     ignoreValue: reader.has(putTag.ignoreValue) && reader.varint() !== 0,

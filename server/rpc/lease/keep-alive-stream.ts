@@ -9,14 +9,14 @@ import type { Caller } from '../../state/model/caller.js';
 import { wireStatusOf, type WireStatus } from '../call/errors.js';
 import type { MessageStream, StreamReader } from '../call/message-stream.js';
 import { MessageBundle } from '../framing/message-bundle.js';
-import { decodeRenewal, RenewalAnswers } from './renewal-codec.js';
+import { decodeRenewal, RenewalEncoder } from './renewal-codec.js';
 import type { RequestGate } from '../call/request-limiter.js';
 
 export const renewalsPerStreamMax = 1_024;
 
 interface Renewal {
   readonly bytes: number;
-  answer: LeaseKeepAliveReply | undefined;
+  result: LeaseKeepAliveReply | undefined;
   /** Set instead of the result if the renewal failed. */
   error: unknown;
 }
@@ -32,7 +32,7 @@ export interface KeepAliveParts {
 export class KeepAliveStream implements StreamReader {
   readonly #stream: MessageStream;
   readonly #parts: KeepAliveParts;
-  readonly #answers = new RenewalAnswers();
+  readonly #encoder = new RenewalEncoder();
   /** Renewals whose response has not been written, in request order. */
   readonly #waiting: Renewal[] = [];
   #isFlushing = false;
@@ -56,14 +56,14 @@ export class KeepAliveStream implements StreamReader {
   }
 
   closed(): void {
-    this.#over(undefined);
+    this.#finish(undefined);
   }
 
   /** Ends the stream with an error and drops the pending renewals. */
   refuse(error: unknown): void {
     if (this.#isOver) return;
     const status = wireStatusOf(error);
-    this.#over(status);
+    this.#finish(status);
     this.#stream.end(status);
   }
 
@@ -77,7 +77,7 @@ export class KeepAliveStream implements StreamReader {
       this.refuse(error);
       return;
     }
-    const renewal: Renewal = { bytes: bytes.length, answer: undefined, error: undefined };
+    const renewal: Renewal = { bytes: bytes.length, result: undefined, error: undefined };
     this.#waiting.push(renewal);
     if (this.#waiting.length >= renewalsPerStreamMax) this.#stream.pause();
     const failed = (error: unknown): void => {
@@ -85,8 +85,8 @@ export class KeepAliveStream implements StreamReader {
       this.#flushSoon();
     };
     try {
-      leases.keepAlive(decodeRenewal(bytes), { caller, address }).then((answer) => {
-        renewal.answer = answer;
+      leases.keepAlive(decodeRenewal(bytes), { caller, address }).then((result) => {
+        renewal.result = result;
         this.#flushSoon();
       }, failed);
     } catch (error) {
@@ -109,25 +109,25 @@ export class KeepAliveStream implements StreamReader {
     const bundle = new MessageBundle();
     let decided = 0;
     let failure: unknown;
-    for (const { bytes, answer, error } of this.#waiting) {
-      if (answer === undefined) {
+    for (const { bytes, result, error } of this.#waiting) {
+      if (result === undefined) {
         failure = error;
         break;
       }
       this.#parts.gate.leave(bytes);
-      bundle.add(this.#answers.encode(answer));
+      bundle.add(this.#encoder.encode(result));
       decided += 1;
     }
     this.#waiting.splice(0, decided);
     if (decided > 0) this.#isBlocked = !this.#stream.write(bundle);
     if (failure !== undefined) this.refuse(failure);
     else if (this.#isHalfClosed && this.#waiting.length === 0) {
-      this.#over(undefined);
+      this.#finish(undefined);
       this.#stream.end();
     } else if (!this.#isBlocked && this.#waiting.length < renewalsPerStreamMax / 2) this.#stream.resume();
   }
 
-  #over(status: WireStatus | undefined): void {
+  #finish(status: WireStatus | undefined): void {
     if (this.#isOver) return;
     this.#isOver = true;
     for (const { bytes } of this.#waiting.splice(0)) this.#parts.gate.leave(bytes);

@@ -51,11 +51,11 @@ function serveKeepAlive(leases: LeaseMember, { streams, gate, ends, logger }: Le
       gate,
       ended: (status) => {
         unsubscribe();
-        if (status?.isUnforeseen === true)
+        if (status?.isUnexpected === true)
           logger.error('request failed with an unexpected error', { method: leaseKeepAlive.name });
       },
     });
-    unsubscribe = ends.attend(stream, (error) => keepAlive.refuse(error));
+    unsubscribe = ends.subscribe(stream, (error) => keepAlive.refuse(error));
     return keepAlive;
   });
 }

@@ -30,7 +30,7 @@ export function decodeRenewal(bytes: Buffer): bigint {
 }
 
 /** Encodes keepalive responses. The header rarely changes, so it is encoded once and shared between responses. */
-export class RenewalAnswers {
+export class RenewalEncoder {
   readonly #writer = new WireWriter();
   #header: Header | undefined;
   #headerField: Buffer = Buffer.alloc(0);

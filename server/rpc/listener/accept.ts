@@ -11,12 +11,12 @@ import { LogThrottle } from '../../lib/log-throttle.js';
 import type { Certificates } from '../../tls/certificates.js';
 import { handshakeProblem } from '../../tls/handshake-problems.js';
 import { useCertificates } from '../../tls/secure-server.js';
-import { turnAway } from './reject.js';
+import { rejectConnection } from './reject.js';
 
 /** The time allowed from accepting a connection to its first HTTP bytes, including the TLS handshake. */
 export const arrivalMs = 10_000;
 /** Maximum connections that have not sent HTTP bytes yet: about as many handshakes as a member completes in 10 s. */
-const ARRIVING_MAX = 4_096;
+const PENDING_MAX = 4_096;
 /** Minimum time between two warnings about the same host and reason. */
 const LOG_INTERVAL_MS = 60_000;
 /** The first byte of a TLS handshake record. Neither HTTP/1.1 nor HTTP/2 starts with it. */
@@ -24,14 +24,15 @@ const HANDSHAKE_RECORD = 22;
 /** The start of the HTTP/2 connection preface. No HTTP/1.1 request starts with it. */
 const HTTP2_BEGIN = Buffer.from('PRI ');
 /** The TCP keepalive delay for HTTP/1.1 connections, which have no pings to detect a dead client. */
-const SILENCE_MS = 30_000;
+const TCP_KEEPALIVE_MS = 30_000;
 /**
  * Logged when a client leaves mid-handshake. Node.js clients do so, without a TLS alert, if they reject our
  * certificate.
  */
-const HUNG_UP = 'the client disconnected before its first request: it may not accept the certificate of this member';
+const DISCONNECTED =
+  'the client disconnected before its first request: it may not accept the certificate of this member';
 
-export interface ReceptionParts {
+export interface AcceptorParts {
   readonly clock: Clock;
   readonly logger: Logger;
   /** The TLS certificates, or undefined if no address uses TLS. */
@@ -42,76 +43,82 @@ export interface ReceptionParts {
   readonly onHttp1?: ((socket: Socket) => void) | undefined;
 }
 
-interface Arrival {
+interface PendingConnection {
   readonly socket: Socket;
   /** The client's `host:port`. */
   readonly caller: string;
-  hasSpoken: boolean;
+  hasSentData: boolean;
   /** The reason for rejecting the connection, once one is known. */
   refusal: string | undefined;
   /** Cancels the timeout and stops tracking the connection, whether it was accepted or not. */
-  over(): void;
+  untrack(): void;
 }
 
-export class Reception {
-  readonly #parts: ReceptionParts;
+export class Acceptor {
+  readonly #parts: AcceptorParts;
   readonly #log: LogThrottle;
   readonly #tls: TlsServer | undefined;
   /** Pending connections, oldest first. Keyed by `keyOf` because a TLS socket does not expose its TCP socket. */
-  readonly #arriving = new Map<string, Arrival>();
+  readonly #pending = new Map<string, PendingConnection>();
 
-  constructor(parts: ReceptionParts) {
+  constructor(parts: AcceptorParts) {
     this.#parts = parts;
     this.#log = new LogThrottle(parts.clock, LOG_INTERVAL_MS);
     this.#tls = parts.certificates === undefined ? undefined : this.#createTls(parts.certificates);
   }
 
   receive(socket: Socket, isSecure: boolean): void {
-    if (this.#arriving.size >= ARRIVING_MAX && !this.#makeRoom()) {
-      this.#say(callerOf(socket), `${ARRIVING_MAX} other connections are still in their handshake`);
+    if (this.#pending.size >= PENDING_MAX && !this.#evictOldestSilent()) {
+      this.#logRejection(callerOf(socket), `${PENDING_MAX} other connections are still in their handshake`);
       socket.destroy();
       return;
     }
-    const arrival = this.#expect(socket);
+    const pending = this.#track(socket);
     onFirstBytes(socket, (bytes) => {
-      arrival.hasSpoken = true;
-      const speaksTls = bytes[0] === HANDSHAKE_RECORD;
-      if (isSecure && speaksTls) this.#tls?.emit('connection', socket);
-      else if (isSecure) this.#refuse(arrival, socket, bytes, 'this port requires TLS: use https://');
-      else if (speaksTls) this.#refuse(arrival, socket, bytes, 'this port does not use TLS: use http://');
-      else this.#ready(arrival, socket, bytes);
+      pending.hasSentData = true;
+      const isTls = bytes[0] === HANDSHAKE_RECORD;
+      if (isSecure && isTls) this.#tls?.emit('connection', socket);
+      else if (isSecure) this.#refuse(pending, socket, bytes, 'this port requires TLS: use https://');
+      else if (isTls) this.#refuse(pending, socket, bytes, 'this port does not use TLS: use http://');
+      else this.#ready(pending, socket, bytes);
     });
   }
 
-  #expect(socket: Socket): Arrival {
+  #track(socket: Socket): PendingConnection {
     const key = keyOf(socket);
-    const isArriving = (): boolean => this.#arriving.get(key) === arrival;
+    const isPending = (): boolean => this.#pending.get(key) === pending;
     const timer = this.#parts.clock.setTimer(() => {
-      arrival.refusal ??= `no handshake within ${arrivalMs} ms`;
+      pending.refusal ??= `no handshake within ${arrivalMs} ms`;
       socket.destroy();
     }, arrivalMs);
-    const over = (): void => {
+    const untrack = (): void => {
       timer.cancel();
-      if (isArriving()) this.#arriving.delete(key);
+      if (isPending()) this.#pending.delete(key);
     };
-    const arrival: Arrival = { socket, caller: callerOf(socket), hasSpoken: false, refusal: undefined, over };
-    this.#arriving.set(key, arrival);
+    const pending: PendingConnection = {
+      socket,
+      caller: callerOf(socket),
+      hasSentData: false,
+      refusal: undefined,
+      untrack,
+    };
+    this.#pending.set(key, pending);
     socket.once('close', () => {
       // A client that disconnects without sending anything is a TCP probe, and is not logged.
-      const reason = arrival.refusal ?? (arrival.hasSpoken ? HUNG_UP : undefined);
-      if (isArriving() && reason !== undefined) this.#say(arrival.caller, reason);
-      over();
+      const reason = pending.refusal ?? (pending.hasSentData ? DISCONNECTED : undefined);
+      if (isPending() && reason !== undefined) this.#logRejection(pending.caller, reason);
+      untrack();
     });
-    return arrival;
+    return pending;
   }
 
   /** Closes the oldest pending connection that has sent nothing. Returns false if there is none. */
-  #makeRoom(): boolean {
-    for (const arrival of this.#arriving.values()) {
-      if (arrival.hasSpoken) continue;
-      this.#say(arrival.caller, `the oldest of ${ARRIVING_MAX} connections that have not sent a request yet`);
-      arrival.over();
-      arrival.socket.destroy();
+  #evictOldestSilent(): boolean {
+    for (const pending of this.#pending.values()) {
+      if (pending.hasSentData) continue;
+      this.#logRejection(pending.caller, `the oldest of ${PENDING_MAX} connections that have not sent a request yet`);
+      pending.untrack();
+      pending.socket.destroy();
       return true;
     }
     return false;
@@ -127,30 +134,30 @@ export class Reception {
     });
     useCertificates(tls, certificates);
     tls.on('tlsClientError', (error, socket) => {
-      const arrival = this.#arriving.get(keyOf(socket));
-      if (arrival !== undefined) arrival.refusal ??= handshakeProblem(error);
+      const pending = this.#pending.get(keyOf(socket));
+      if (pending !== undefined) pending.refusal ??= handshakeProblem(error);
       socket.destroy();
     });
-    tls.on('secureConnection', (socket) => this.#shaken(socket, certificates));
+    tls.on('secureConnection', (socket) => this.#onSecureConnection(socket, certificates));
     return tls;
   }
 
-  #shaken(socket: TLSSocket, certificates: Certificates): void {
-    const arrival = this.#arriving.get(keyOf(socket));
-    if (arrival === undefined) {
+  #onSecureConnection(socket: TLSSocket, certificates: Certificates): void {
+    const pending = this.#pending.get(keyOf(socket));
+    if (pending === undefined) {
       socket.destroy();
       return;
     }
     socket.on('error', () => undefined);
-    arrival.refusal = certificates.refusalOf(socket);
+    pending.refusal = certificates.refusalOf(socket);
     onFirstBytes(socket, (bytes) => {
-      if (arrival.refusal === undefined) this.#ready(arrival, socket, bytes);
-      else this.#refuse(arrival, socket, bytes, arrival.refusal);
+      if (pending.refusal === undefined) this.#ready(pending, socket, bytes);
+      else this.#refuse(pending, socket, bytes, pending.refusal);
     });
   }
 
-  #ready(arrival: Arrival, socket: Socket, firstBytes: Buffer): void {
-    arrival.over();
+  #ready(pending: PendingConnection, socket: Socket, firstBytes: Buffer): void {
+    pending.untrack();
     const { onReady, onHttp1 } = this.#parts;
     const negotiatedHttp2 = socket instanceof TLSSocket && socket.alpnProtocol === 'h2';
     if (onHttp1 === undefined || negotiatedHttp2 || firstBytes.subarray(0, HTTP2_BEGIN.length).equals(HTTP2_BEGIN)) {
@@ -159,17 +166,17 @@ export class Reception {
       onReady(socket);
       return;
     }
-    arrival.socket.setKeepAlive(true, SILENCE_MS);
+    pending.socket.setKeepAlive(true, TCP_KEEPALIVE_MS);
     onHttp1(socket);
   }
 
-  #refuse(arrival: Arrival, socket: Socket, firstBytes: Buffer, reason: string): void {
-    arrival.over();
-    this.#say(arrival.caller, reason);
-    turnAway(socket, firstBytes, reason, this.#parts.clock);
+  #refuse(pending: PendingConnection, socket: Socket, firstBytes: Buffer, reason: string): void {
+    pending.untrack();
+    this.#logRejection(pending.caller, reason);
+    rejectConnection(socket, firstBytes, reason, this.#parts.clock);
   }
 
-  #say(caller: string, reason: string): void {
+  #logRejection(caller: string, reason: string): void {
     const host = caller.slice(0, caller.lastIndexOf(':'));
     if (this.#log.isDue(`${host} ${reason}`)) this.#parts.logger.warn('caller refused', { caller, reason });
   }
@@ -187,18 +194,18 @@ function callerOf({ remoteAddress = '', remotePort = 0 }: Socket): string {
 /** Peeks at enough bytes to identify the protocol. The bytes stay in the socket for the next reader. */
 function onFirstBytes(socket: Socket, use: (bytes: Buffer) => void): void {
   const pieces: Buffer[] = [];
-  const look = (): void => {
+  const peek = (): void => {
     const piece = socket.read() as Buffer | null;
     // The client closed its side of the connection.
     if (piece === null) return;
     pieces.push(piece);
     const bytes = Buffer.concat(pieces);
     if (bytes.length < HTTP2_BEGIN.length && HTTP2_BEGIN.subarray(0, bytes.length).equals(bytes)) {
-      socket.once('readable', look);
+      socket.once('readable', peek);
       return;
     }
     socket.unshift(bytes);
     use(bytes);
   };
-  socket.once('readable', look);
+  socket.once('readable', peek);
 }

@@ -2,7 +2,7 @@
 
 export const connectionsOfOneMax = 15_360;
 
-export class CallerCounts {
+export class ConnectionCounts {
   readonly #counts = new Map<string, number>();
 
   /** Counts a new connection. Returns false, without counting it, if the address has reached its limit. */

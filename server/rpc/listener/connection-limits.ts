@@ -19,7 +19,7 @@ export function connectionsMaxOf(limits: string): number {
 }
 
 /** Returns the connection limit of a peer listen address. These connections use the reserved descriptors. */
-export function innerConnectionsMaxOf(limits: string): number {
+export function peerConnectionsMaxOf(limits: string): number {
   return Math.min(INNER, Math.floor(descriptorsOf(limits) * INNER_SHARE));
 }
 
@@ -27,8 +27,8 @@ export function connectionsMax(): number {
   return connectionsMaxOf(ownLimits());
 }
 
-export function innerConnectionsMax(): number {
-  return innerConnectionsMaxOf(ownLimits());
+export function peerConnectionsMax(): number {
+  return peerConnectionsMaxOf(ownLimits());
 }
 
 function descriptorsOf(limits: string): number {

@@ -10,9 +10,9 @@ import { type EndpointUrl, endpointUrl, isSecure, schemeOf } from '../../lib/end
 import type { Logger } from '../../lib/logger.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
 import type { Certificates } from '../../tls/certificates.js';
-import { CallerCounts, connectionsOfOneMax } from './connection-counts.js';
+import { ConnectionCounts, connectionsOfOneMax } from './connection-counts.js';
 import { connectionsMax } from './connection-limits.js';
-import { Reception } from './accept.js';
+import { Acceptor } from './accept.js';
 
 /** A listen address could not be bound. `cause` is the system error. */
 export class ListenError extends Error {
@@ -40,17 +40,17 @@ export interface ListenersPorts {
 
 export class Listeners {
   readonly #ports: ListenersPorts;
-  readonly #reception: Reception;
+  readonly #acceptor: Acceptor;
   readonly #drops: LogThrottle;
   readonly #servers: Server[] = [];
   readonly #sockets = new Set<Socket>();
-  readonly #counts = new CallerCounts();
+  readonly #counts = new ConnectionCounts();
   #allClosed = createDeferred<void>();
 
   constructor(ports: ListenersPorts) {
     const { clock, logger, certificates, onConnection, onHttp1 } = ports;
     this.#ports = ports;
-    this.#reception = new Reception({ clock, logger, certificates, onReady: onConnection, onHttp1 });
+    this.#acceptor = new Acceptor({ clock, logger, certificates, onReady: onConnection, onHttp1 });
     this.#drops = new LogThrottle(clock, dropLogIntervalMs);
   }
 
@@ -105,8 +105,8 @@ export class Listeners {
   }
 
   /** Binds one IP address and resolves with the bound port. */
-  async #bind(host: string, port: number, speaksTls: boolean): Promise<number> {
-    const server = createServer((socket) => this.#accept(socket, speaksTls));
+  async #bind(host: string, port: number, isTls: boolean): Promise<number> {
+    const server = createServer((socket) => this.#accept(socket, isTls));
     const { connectionsMax: most = connectionsMax() } = this.#ports;
     // Node.js closes connections over this limit at once.
     server.maxConnections = most;
@@ -123,7 +123,7 @@ export class Listeners {
     return typeof bound === 'object' && bound !== null ? bound.port : port;
   }
 
-  #accept(socket: Socket, speaksTls: boolean): void {
+  #accept(socket: Socket, isTls: boolean): void {
     // An unhandled 'error' event, such as a connection reset, would end the process.
     socket.on('error', () => undefined);
     // Disable Nagle's algorithm, which would delay a small response by the 40 ms of the client's delayed ACK.
@@ -140,15 +140,15 @@ export class Listeners {
       this.#counts.remove(caller);
       this.#settleIfEmpty();
     });
-    this.#reception.receive(socket, speaksTls);
+    this.#acceptor.receive(socket, isTls);
   }
 
   #settleIfEmpty(): void {
     if (this.#servers.length === 0 && this.#sockets.size === 0) this.#allClosed.resolve();
   }
 
-  #logDrop(facts: Readonly<Record<string, string | number>>): void {
-    if (this.#drops.isDue(String(facts['host'] ?? facts['caller'])))
-      this.#ports.logger.warn('too many connections: refusing more', facts);
+  #logDrop(fields: Readonly<Record<string, string | number>>): void {
+    if (this.#drops.isDue(String(fields['host'] ?? fields['caller'])))
+      this.#ports.logger.warn('too many connections: refusing more', fields);
   }
 }

@@ -8,12 +8,12 @@ import type { Clock } from '../../lib/clock.js';
 import { hasGrpcContentType } from '../framing/headers.js';
 
 /** A rejected connection is closed after this long. The client must send a request by then to receive the reason. */
-const HANG_UP_MS = 2_000;
+const CLOSE_AFTER_MS = 2_000;
 const PREFACE = 'PRI * HTTP/2';
 
 /** Responds to every request with `reason`. `firstBytes` are the peeked bytes, still unread in the socket. */
-export function turnAway(socket: Socket, firstBytes: Buffer, reason: string, clock: Clock): void {
-  const timer = clock.setTimer(() => socket.destroy(), HANG_UP_MS);
+export function rejectConnection(socket: Socket, firstBytes: Buffer, reason: string, clock: Clock): void {
+  const timer = clock.setTimer(() => socket.destroy(), CLOSE_AFTER_MS);
   socket.once('close', () => timer.cancel());
   if (!firstBytes.toString('latin1').startsWith(PREFACE)) {
     socket.end(`HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\n${reason}\n`);

@@ -8,7 +8,7 @@ import { UNLIMITED } from '../call/partial-message.js';
 import { MethodRegistry, methodPath } from '../call/registry.js';
 import { decodeMessage, encodeMessage, passBytes } from '../framing/codec.js';
 import { GrpcJsServer } from '../grpc-js/server.js';
-import { innerConnectionsMax } from '../listener/connection-limits.js';
+import { peerConnectionsMax } from '../listener/connection-limits.js';
 import { Listeners, type ListenersPorts } from '../listener/listeners.js';
 import { DESCRIBE_PATH, EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX, peerClient } from './peer-client.js';
 import { decodeFrame } from './peer-frames.js';
@@ -17,7 +17,7 @@ const ADMIT_PATH = methodPath(PeerDefinition, PeerDefinition.methods.admit);
 const TIMEOUT_MS = 2_000;
 /** Longer than TIMEOUT_MS because a membership change has to be committed to the log. */
 const ADMIT_TIMEOUT_MS = 10_000;
-const NOTHING = Buffer.alloc(0);
+const EMPTY = Buffer.alloc(0);
 
 /** Registers the Describe RPC. `describe` returns an encoded DescribeReply. */
 export function serveDescription(methods: MethodRegistry, describe: () => Buffer): void {
@@ -34,22 +34,27 @@ export function serveAdmission(methods: MethodRegistry, admit: (request: AdmitRe
 }
 
 /** A member's peer URL, and the certificates for connecting to it. */
-export interface Asked {
+export interface PeerTarget {
   readonly url: string;
   readonly certificates: Certificates | undefined;
 }
 
 /** Fetches a member's encoded DescribeReply. Rejects if the member does not respond. */
-export function askDescription(asked: Asked): Promise<Buffer> {
-  return ask(asked, DESCRIBE_PATH, NOTHING, TIMEOUT_MS);
+export function askDescription(target: PeerTarget): Promise<Buffer> {
+  return callPeer(target, DESCRIBE_PATH, EMPTY, TIMEOUT_MS);
 }
 
 /** Requests that a member add this process to its cluster. Rejects with the member's reason if it refuses. */
-export async function askAdmission(asked: Asked, request: AdmitRequest): Promise<void> {
-  await ask(asked, ADMIT_PATH, encodeMessage(AdmitRequest, request), ADMIT_TIMEOUT_MS);
+export async function askAdmission(target: PeerTarget, request: AdmitRequest): Promise<void> {
+  await callPeer(target, ADMIT_PATH, encodeMessage(AdmitRequest, request), ADMIT_TIMEOUT_MS);
 }
 
-async function ask({ url, certificates }: Asked, path: string, request: Buffer, timeoutMs: number): Promise<Buffer> {
+async function callPeer(
+  { url, certificates }: PeerTarget,
+  path: string,
+  request: Buffer,
+  timeoutMs: number,
+): Promise<Buffer> {
   const client = peerClient(url, certificates);
   try {
     return await new Promise((resolve, reject) => {
@@ -90,12 +95,12 @@ export class DescriptionDoor {
         stream.end(NO_MEMBER_YET);
       },
     }));
-    const limits = { receiveBytesMax: PEER_MESSAGE_BYTES_MAX, room: UNLIMITED, streamsMax: 1_000 };
+    const limits = { receiveBytesMax: PEER_MESSAGE_BYTES_MAX, budget: UNLIMITED, streamsMax: 1_000 };
     this.#server = new GrpcJsServer({ methods, clock: parts.clock, ...limits });
     this.#listeners = new Listeners({
       ...parts,
       onConnection: (socket) => this.#server.accept(socket),
-      connectionsMax: innerConnectionsMax(),
+      connectionsMax: peerConnectionsMax(),
     });
   }
 

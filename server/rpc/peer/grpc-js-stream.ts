@@ -39,7 +39,7 @@ export class GrpcJsPeerStream {
     });
     // Only the control channel is probed. A probe on the bulk channel would wait behind log entries, so that channel
     // relies on the longer keepalive timeout of grpc-js.
-    if (handler.answered === undefined) return;
+    if (handler.roundTrip === undefined) return;
     const actions = { ping: () => this.#probe(clock), expire: () => this.#end('keepalive timed out', false) };
     this.#keepalive = new Keepalive(clock, { interval: keepaliveMs, timeout: keepaliveMs }, actions);
   }
@@ -71,7 +71,7 @@ export class GrpcJsPeerStream {
     this.#client.makeUnaryRequest(DESCRIBE_PATH, passBytes, passBytes, Buffer.alloc(0), (error) => {
       if (this.#isClosed || (error !== null && error.code !== status.UNIMPLEMENTED)) return;
       this.#keepalive?.noteActivity();
-      this.#handler.answered?.(clock.now() - sentAt);
+      this.#handler.roundTrip?.(clock.now() - sentAt);
     });
   }
 

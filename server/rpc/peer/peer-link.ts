@@ -12,7 +12,7 @@ import { soon } from '../../lib/soon.js';
 import type { PeerStats } from '../../stats/peer-stats.js';
 import type { PeerMessage } from '../../node/ports.js';
 import type { Certificates } from '../../tls/certificates.js';
-import { type DialHandler, DialledStream } from '../grpc/client-stream.js';
+import { type DialHandler, OutgoingStream } from '../grpc/client-stream.js';
 import type { GrpcServerKind } from '../grpc/connections.js';
 import { GrpcJsPeerStream } from './grpc-js-stream.js';
 import { EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX } from './peer-client.js';
@@ -42,10 +42,10 @@ export interface PeerLinkParts {
   readonly logger: Logger;
   /** Called when recently sent messages are probably lost. `reason` is the peer's error text, if it sent one. */
   readonly broken: (reason: string) => void;
-  readonly measure: PeerStats;
+  readonly peerStats: PeerStats;
 }
 
-type OutgoingStream = Pick<DialledStream, 'write' | 'close'>;
+type LinkStream = Pick<OutgoingStream, 'write' | 'close'>;
 
 interface QueuedMessage {
   readonly message: PeerMessage;
@@ -54,7 +54,7 @@ interface QueuedMessage {
 
 export class PeerLink {
   readonly #parts: PeerLinkParts;
-  #stream: OutgoingStream | undefined;
+  #stream: LinkStream | undefined;
   /** True once the peer's hello has confirmed the expected cluster ID and member ID. */
   #isOpen = false;
   #problem: string | undefined;
@@ -95,7 +95,7 @@ export class PeerLink {
   }
 
   /** Reconnects without waiting for the retry timer. Called when the peer has connected to us, and so is running. */
-  peerCalled(): void {
+  peerConnected(): void {
     if (this.#stream !== undefined || this.#isStopped) return;
     this.#retry?.cancel();
     this.#connect();
@@ -140,7 +140,7 @@ export class PeerLink {
       const messages = this.#queue.splice(0, count).map(({ message }) => message);
       this.#queueBytes -= bytes;
       for (const frame of encodeFrames(messages)) {
-        for (const { length } of frame) this.#parts.measure.sentBytes += length;
+        for (const { length } of frame) this.#parts.peerStats.sentBytes += length;
         this.#isBlocked = !stream.write(...frame) || this.#isBlocked;
       }
     }
@@ -152,40 +152,40 @@ export class PeerLink {
   }
 
   #connect(): void {
-    const { identity, peer, lane, clock, measure } = this.#parts;
+    const { identity, peer, lane, clock, peerStats } = this.#parts;
     const urls = this.#parts.urls();
     const url = urls[this.#attempt % urls.length];
     // The peer was known only from its hello, and its latest hello lists no URL.
     if (url === undefined) return this.#reconnect();
     this.#url = url;
-    const stream: OutgoingStream = this.#dial(url, {
-      message: (bytes) => this.#answered(decodeFrame(bytes)),
+    const stream: LinkStream = this.#dial(url, {
+      message: (bytes) => this.#receiveHello(decodeFrame(bytes)),
       drained: () => {
         this.#isBlocked = false;
         this.#flush();
       },
       // Measure round trips only on the control channel. On the bulk channel, pings wait behind entries.
-      ...(lane === 'control' && { answered: (ms: number) => measure.roundTrips.add(ms) }),
-      ended: (reason, isRefusal) => this.#broke(stream, reason, isRefusal),
+      ...(lane === 'control' && { roundTrip: (ms: number) => peerStats.roundTrips.add(ms) }),
+      ended: (reason, isRefusal) => this.#onBroken(stream, reason, isRefusal),
     });
     this.#stream = stream;
-    this.#handshake = clock.setTimer(() => this.#broke(stream, 'handshake timed out'), LINK_LIMITS.handshakeMs);
+    this.#handshake = clock.setTimer(() => this.#onBroken(stream, 'handshake timed out'), LINK_LIMITS.handshakeMs);
     stream.write(helloFrame(identity, peer, lane));
   }
 
-  #dial(url: string, handler: DialHandler): OutgoingStream {
+  #dial(url: string, handler: DialHandler): LinkStream {
     const { certificates, clock, grpcServer } = this.#parts;
     const options = { url, clock, keepaliveMs: LINK_LIMITS.keepaliveMs };
     if (grpcServer === 'grpc-js') return new GrpcJsPeerStream({ ...options, certificates }, handler);
     const tls = certificates?.dialOptions;
-    return new DialledStream(
+    return new OutgoingStream(
       { ...options, tls, path: EXCHANGE_PATH, receiveBytesMax: PEER_MESSAGE_BYTES_MAX },
       handler,
     );
   }
 
   /** Handles the peer's hello, which is the only frame that the peer sends on this stream. */
-  #answered(frame: PeerFrame): void {
+  #receiveHello(frame: PeerFrame): void {
     const { identity, peer, logger, lane } = this.#parts;
     this.#handshake?.cancel();
     const hello = frame.frame?.$case === 'hello' ? frame.frame.value : undefined;
@@ -196,7 +196,7 @@ export class PeerLink {
         clusterId: hello?.clusterId,
         memberId: hello?.from,
       });
-      if (this.#stream !== undefined) this.#broke(this.#stream, 'wrong identity');
+      if (this.#stream !== undefined) this.#onBroken(this.#stream, 'wrong identity');
       return;
     }
     this.#isOpen = true;
@@ -204,18 +204,18 @@ export class PeerLink {
     if (lane === 'control') logger.info('peer connected', { peer, featureLevel: hello.level });
   }
 
-  #broke(stream: OutgoingStream, reason: string, isRefusal = false): void {
+  #onBroken(stream: LinkStream, reason: string, isRefusal = false): void {
     if (this.#stream !== stream) return;
     const wasOpen = this.#isOpen;
     this.#close();
     if (this.#isStopped) return;
     this.#problem = reason;
     const { peer, lane, logger, broken } = this.#parts;
-    const facts = { peer, lane, url: this.url, reason };
-    if (wasOpen && lane === 'control') this.#parts.measure.disconnects += 1;
-    if (wasOpen) logger.warn('peer stream broke', facts);
-    else if (isRefusal && lane === 'control' && this.#refusals.isDue(reason)) logger.warn('peer not reached', facts);
-    else logger.debug('peer not reached', facts);
+    const fields = { peer, lane, url: this.url, reason };
+    if (wasOpen && lane === 'control') this.#parts.peerStats.disconnects += 1;
+    if (wasOpen) logger.warn('peer stream broke', fields);
+    else if (isRefusal && lane === 'control' && this.#refusals.isDue(reason)) logger.warn('peer not reached', fields);
+    else logger.debug('peer not reached', fields);
     broken(reason);
     this.#reconnect();
   }

@@ -17,7 +17,7 @@ import { createGrpcServer, type GrpcServer, type GrpcServerKind } from '../grpc/
 import { UNLIMITED } from '../call/partial-message.js';
 import { MethodRegistry, methodPath } from '../call/registry.js';
 import { decodeMessage, encodeMessage, passBytes } from '../framing/codec.js';
-import { innerConnectionsMax } from '../listener/connection-limits.js';
+import { peerConnectionsMax } from '../listener/connection-limits.js';
 import { IncomingMessages } from '../call/incoming-messages.js';
 import type { MessageStream, StreamReader } from '../call/message-stream.js';
 import {
@@ -39,7 +39,7 @@ import { PeerLink } from './peer-link.js';
 import { serveState, type StateSource } from './state-fetch.js';
 
 const SNAPSHOT_PATH = methodPath(PeerDefinition, PeerDefinition.methods.installSnapshot);
-const LANES: readonly PeerLane[] = ['control', 'bulk'];
+const CHANNELS: readonly PeerLane[] = ['control', 'bulk'];
 /** The HTTP/2 receive window: enough for 1.6 Gbit/s at a round trip of 40 ms. */
 const WINDOW_BYTES = 8 * 1024 * 1024;
 /** A snapshot transfer is canceled if it makes no progress for this long. */
@@ -76,9 +76,9 @@ export class GrpcPeerTransport implements PeerTransport {
   readonly #server: GrpcServer;
   readonly #links = new Map<bigint, Readonly<Record<PeerLane, PeerLink>>>();
   /** The URLs that each peer advertised in its hello. */
-  readonly #told = new Map<bigint, readonly string[]>();
+  readonly #advertisedUrls = new Map<bigint, readonly string[]>();
   /** The sender's member ID for each incoming stream that has passed the hello. */
-  readonly #heard = new Map<MessageStream, bigint>();
+  readonly #senders = new Map<MessageStream, bigint>();
   readonly #measures: PeerStatsTable;
   #peers: PeerUrls;
   #removed: ReadonlySet<bigint> = new Set();
@@ -98,7 +98,7 @@ export class GrpcPeerTransport implements PeerTransport {
     if (admit !== undefined) serveAdmission(methods, admit);
     if (openState !== undefined) serveState(methods, { openState, refusalOf: (sent) => this.#refusalOf(sent), clock });
     // No read throttle: a leader's messages to this follower must not wait behind this member's clients.
-    const limits = { receiveBytesMax: PEER_MESSAGE_BYTES_MAX, room: UNLIMITED, windowBytes: WINDOW_BYTES };
+    const limits = { receiveBytesMax: PEER_MESSAGE_BYTES_MAX, budget: UNLIMITED, windowBytes: WINDOW_BYTES };
     this.#server = createGrpcServer(parts.grpcServer, { methods, clock, logger, ...limits });
   }
 
@@ -110,7 +110,7 @@ export class GrpcPeerTransport implements PeerTransport {
   /** Binds the peer URLs. Call it before `start`. Rejects with ListenError if an address cannot be bound. */
   async listen(): Promise<void> {
     const onConnection = (socket: Socket): void => this.#server.accept(socket);
-    this.#listeners = new Listeners({ ...this.#parts, onConnection, connectionsMax: innerConnectionsMax() });
+    this.#listeners = new Listeners({ ...this.#parts, onConnection, connectionsMax: peerConnectionsMax() });
     this.#listening = await this.#listeners.listen(this.#parts.listen);
   }
 
@@ -125,35 +125,35 @@ export class GrpcPeerTransport implements PeerTransport {
     this.#removed = removed;
     for (const peer of removed) this.#unlink(peer);
     for (const peer of peers.keys()) this.#link(peer);
-    for (const [stream, from] of this.#heard) if (removed.has(from)) this.#refuse(stream, removalOf(from));
+    for (const [stream, from] of this.#senders) if (removed.has(from)) this.#refuse(stream, removalOf(from));
   }
 
   #link(peer: bigint): void {
     const receiver = this.#receiver;
     const urls = (): readonly string[] => [
-      ...new Set([...(this.#peers.get(peer) ?? []), ...(this.#told.get(peer) ?? [])]),
+      ...new Set([...(this.#peers.get(peer) ?? []), ...(this.#advertisedUrls.get(peer) ?? [])]),
     ];
     if (receiver === undefined || this.#links.has(peer) || urls().length === 0) return;
     const { identity, certificates, grpcServer, clock, logger, onRemoved } = this.#parts;
-    const measure = this.#measures.of(peer);
+    const peerStats = this.#measures.of(peer);
     const broken = (reason: string): void => {
-      measure.sendFailures += 1;
+      peerStats.sendFailures += 1;
       receiver.unreachable(peer);
       if (reason.includes(REMOVED)) onRemoved?.();
     };
-    const parts = { identity, peer, urls, certificates, grpcServer, clock, logger, broken, measure };
+    const parts = { identity, peer, urls, certificates, grpcServer, clock, logger, broken, peerStats };
     const link = (lane: PeerLane): PeerLink => new PeerLink({ ...parts, lane });
     const links = { control: link('control'), bulk: link('bulk') };
     this.#links.set(peer, links);
-    for (const lane of LANES) links[lane].start();
+    for (const lane of CHANNELS) links[lane].start();
   }
 
   #unlink(peer: bigint): void {
     const links = this.#links.get(peer);
     this.#links.delete(peer);
-    this.#told.delete(peer);
+    this.#advertisedUrls.delete(peer);
     this.#measures.forget(peer);
-    for (const lane of LANES) links?.[lane].stop();
+    for (const lane of CHANNELS) links?.[lane].stop();
   }
 
   send(to: bigint, message: PeerMessage): void {
@@ -239,9 +239,9 @@ export class GrpcPeerTransport implements PeerTransport {
     return {
       message: (bytes) => {
         try {
-          if (from === undefined) from = this.#greet(stream, decodeFrame(bytes).frame);
+          if (from === undefined) from = this.#acceptHello(stream, decodeFrame(bytes).frame);
           else {
-            this.#heardFrom(from, bytes.length);
+            this.#countReceived(from, bytes.length);
             this.#deliver(from, messagesFrom(bytes));
           }
         } catch (error) {
@@ -252,20 +252,20 @@ export class GrpcPeerTransport implements PeerTransport {
       halfClosed: () => stream.end(),
       // The hello is the only message that this side writes, so there is no backpressure to handle.
       drained: () => undefined,
-      closed: () => this.#left(stream),
+      closed: () => this.#onStreamClosed(stream),
     };
   }
 
   /** Forgets a sender that is not in the membership when its last stream closes. Any client can claim any member ID. */
-  #left(stream: MessageStream): void {
-    const from = this.#heard.get(stream);
-    this.#heard.delete(stream);
-    if (from === undefined || this.#peers.has(from) || [...this.#heard.values()].includes(from)) return;
+  #onStreamClosed(stream: MessageStream): void {
+    const from = this.#senders.get(stream);
+    this.#senders.delete(stream);
+    if (from === undefined || this.#peers.has(from) || [...this.#senders.values()].includes(from)) return;
     this.#unlink(from);
   }
 
   /** Validates the hello and replies to it. Returns the sender's member ID, or undefined if the sender is rejected. */
-  #greet(stream: MessageStream, frame: ReturnType<typeof decodeFrame>['frame']): bigint | undefined {
+  #acceptHello(stream: MessageStream, frame: ReturnType<typeof decodeFrame>['frame']): bigint | undefined {
     const { identity } = this.#parts;
     const greeting = frame?.$case === 'hello' ? frame.value : undefined;
     const refusal = helloRefusal(greeting, identity, (id) => this.#removed.has(id));
@@ -274,20 +274,20 @@ export class GrpcPeerTransport implements PeerTransport {
       return undefined;
     }
     stream.write(helloFrame(identity, greeting.from, greeting.lane));
-    this.#heard.set(stream, greeting.from);
+    this.#senders.set(stream, greeting.from);
     // Use the advertised URLs too, so that replies reach a peer that joined or moved since our last membership change.
-    this.#told.set(greeting.from, greeting.peerUrls.flatMap(canonical));
+    this.#advertisedUrls.set(greeting.from, greeting.peerUrls.flatMap(canonical));
     this.#link(greeting.from);
     const links = this.#links.get(greeting.from);
-    for (const lane of LANES) links?.[lane].peerCalled();
+    for (const lane of CHANNELS) links?.[lane].peerConnected();
     return greeting.from;
   }
 
-  #heardFrom(from: bigint, bytes: number): void {
+  #countReceived(from: bigint, bytes: number): void {
     if (!this.#links.has(from)) return;
-    const measure = this.#measures.of(from);
-    measure.heardAt = this.#parts.clock.now();
-    measure.receivedBytes += bytes;
+    const peerStats = this.#measures.of(from);
+    peerStats.heardAt = this.#parts.clock.now();
+    peerStats.receivedBytes += bytes;
   }
 
   #deliver(from: bigint, messages: readonly PeerMessage[]): void {

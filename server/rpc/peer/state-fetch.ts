@@ -6,7 +6,7 @@ import { decodeMessage, encodeMessage, passBytes } from '../framing/codec.js';
 import { withRequest } from '../call/message-stream.js';
 import { ResponseWriter } from '../call/open-stream.js';
 import { type MethodRegistry, methodPath } from '../call/registry.js';
-import type { Asked } from './describe.js';
+import type { PeerTarget } from './describe.js';
 import { peerClient } from './peer-client.js';
 
 const FETCH_PATH = methodPath(PeerDefinition, PeerDefinition.methods.fetchState);
@@ -57,7 +57,7 @@ async function sendState(writer: ResponseWriter, request: Buffer, ports: FetchPo
 
 /** Downloads a member's state and passes each chunk to `take`. Rejects if the member refuses or `take` rejects. */
 export async function fetchState(
-  { url, certificates }: Asked,
+  { url, certificates }: PeerTarget,
   hello: Hello,
   take: (chunk: Buffer) => Promise<void>,
   clock: Clock,

@@ -7,7 +7,7 @@ import { bytesFieldSize, varintFieldSize, varintSize, type WireWriter } from '..
 import type { Header, RangeReply } from '../../member/member.js';
 import type { KeyValue } from '../../state/model/result.js';
 
-export type PlainAnswer =
+export type PlainResponse =
   | { readonly kind: 'put'; readonly header: Header }
   /** A range result in which no key has a lease. */
   | { readonly kind: 'range'; readonly answer: RangeReply };
@@ -15,7 +15,7 @@ export type PlainAnswer =
 const tag = { number: 0x08, range: 0x1a, put: 0x22 } as const;
 const headerTag = { revision: 0x18, raftTerm: 0x20 } as const;
 /** The field tags of PutResponse and RangeResponse. */
-const answerTag = { header: 0x0a, kv: 0x12, more: 0x18, count: 0x20 } as const;
+const responseTag = { header: 0x0a, kv: 0x12, more: 0x18, count: 0x20 } as const;
 const kvTag = { key: 0x0a, createRevision: 0x10, modRevision: 0x18, version: 0x20, value: 0x2a } as const;
 const FLAG_FIELD_BYTES = 2;
 
@@ -27,13 +27,13 @@ export function isPlainRange({ kvs }: RangeReply): boolean {
 }
 
 /** Returns the number of bytes that `writePlainReply` writes. */
-export function plainReplySize(number: number, plain: PlainAnswer): number {
+export function plainReplySize(number: number, plain: PlainResponse): number {
   const size = plain.kind === 'put' ? putSize(plain.header) : rangeSize(plain.answer);
   return varintFieldSize(number) + 1 + varintSize(size) + size;
 }
 
 /** Writes the fields of a Reply message, without an enclosing tag or length. */
-export function writePlainReply(writer: WireWriter, number: number, plain: PlainAnswer): void {
+export function writePlainReply(writer: WireWriter, number: number, plain: PlainResponse): void {
   if (number > 0) writer.varintField(tag.number, number);
   if (plain.kind === 'put') {
     writer.varintField(tag.put, putSize(plain.header));
@@ -61,15 +61,15 @@ function rangeSize({ header, kvs, more, count }: RangeReply): number {
 function writeRange(writer: WireWriter, { header, kvs, more, count }: RangeReply): void {
   writeHeader(writer, header);
   for (const kv of kvs) {
-    writer.varintField(answerTag.kv, kvSize(kv));
+    writer.varintField(responseTag.kv, kvSize(kv));
     if (kv.key !== '') writer.byteStringField(kvTag.key, kv.key);
     if (kv.createRevision > 0) writer.varintField(kvTag.createRevision, kv.createRevision);
     if (kv.modRevision > 0) writer.varintField(kvTag.modRevision, kv.modRevision);
     if (kv.version > 0) writer.varintField(kvTag.version, kv.version);
     if (kv.value !== '') writer.byteStringField(kvTag.value, kv.value);
   }
-  if (more) writer.varintField(answerTag.more, 1);
-  if (count > 0) writer.varintField(answerTag.count, count);
+  if (more) writer.varintField(responseTag.more, 1);
+  if (count > 0) writer.varintField(responseTag.count, count);
 }
 
 function kvSize({ key, createRevision, modRevision, version, value }: KeyValue): number {
@@ -82,7 +82,7 @@ function headerSize(header: Header): number {
 }
 
 function writeHeader(writer: WireWriter, header: Header): void {
-  writer.varintField(answerTag.header, headerSize(header));
+  writer.varintField(responseTag.header, headerSize(header));
   writer.raw(idsOf(header));
   if (header.revision > 0) writer.varintField(headerTag.revision, header.revision);
   if (header.raftTerm > 0) writer.varintField(headerTag.raftTerm, header.raftTerm);

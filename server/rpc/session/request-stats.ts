@@ -24,7 +24,7 @@ const KINDS: Readonly<Record<Exclude<RequestCase, 'cancel'>, string>> = {
   grantAwait: 'grant_await',
 };
 
-export class RequestMeasures {
+export class SessionRequestStats {
   readonly #measures: CallStats;
   readonly #byCase: Readonly<Record<string, MethodStats>>;
   readonly #unknown: MethodStats;
@@ -45,8 +45,8 @@ export class RequestMeasures {
   /**
    * Returns true for `grant_await`, which waits for another client by design and is left out of the latency metrics.
    */
-  isPatient(measure: MethodStats): boolean {
-    return measure === this.#waits;
+  waitsByDesign(methodStats: MethodStats): boolean {
+    return methodStats === this.#waits;
   }
 
   refused(code: string): void {

@@ -16,13 +16,13 @@ import {
   needsSlices,
   type Reader,
 } from '../kv/large-answer.js';
-import { isPlainRange, type PlainAnswer } from './plain-answer.js';
-import { answerField } from './session-frames.js';
+import { isPlainRange, type PlainResponse } from './plain-answer.js';
+import { responseField } from './session-frames.js';
 
 /** The payload of one reply. `bytes` is its estimated encoded size. */
 export type Content =
   | { readonly kind: 'small'; readonly reply: NonNullable<Reply['reply']>; readonly bytes: number }
-  | { readonly kind: 'plain'; readonly plain: PlainAnswer; readonly bytes: number }
+  | { readonly kind: 'plain'; readonly plain: PlainResponse; readonly bytes: number }
   | {
       readonly kind: 'large';
       readonly field: number;
@@ -43,13 +43,13 @@ export function rangeContent(answer: RangeReply): Content {
     if (isPlainRange(answer)) return { kind: 'plain', plain: { kind: 'range', answer }, bytes };
     return small({ $case: 'range', value: rangeToWire(answer) }, bytes);
   }
-  return { kind: 'large', field: answerField.range, bytes, encode: (reader) => encodeLargeRange(answer, reader) };
+  return { kind: 'large', field: responseField.range, bytes, encode: (reader) => encodeLargeRange(answer, reader) };
 }
 
 export function txnContent(answer: TxnReply): Content {
   const bytes = PLAIN_BYTES + bytesOfOps(answer.results);
   if (!needsSlices(bytes)) return small({ $case: 'txn', value: txnToWire(answer) }, bytes);
-  return { kind: 'large', field: answerField.txn, bytes, encode: (reader) => encodeLargeTxn(answer, reader) };
+  return { kind: 'large', field: responseField.txn, bytes, encode: (reader) => encodeLargeTxn(answer, reader) };
 }
 
 function deleteRangeContent(answer: DeleteRangeReply): Content {
@@ -57,7 +57,7 @@ function deleteRangeContent(answer: DeleteRangeReply): Content {
   if (!needsSlices(bytes)) return small({ $case: 'deleteRange', value: deleteRangeToWire(answer) }, bytes);
   return {
     kind: 'large',
-    field: answerField.deleteRange,
+    field: responseField.deleteRange,
     bytes,
     encode: (reader) => encodeLargeDeleteRange(answer, reader),
   };

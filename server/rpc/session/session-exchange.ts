@@ -26,11 +26,10 @@ import { MalformedMessage } from '../framing/codec.js';
 import { wireErrors } from '../call/errors.js';
 import type { LongCalls } from '../call/long-calls.js';
 import type { RequestGate } from '../call/request-limiter.js';
-import type { RequestMeasures } from './request-stats.js';
+import type { SessionRequestStats } from './request-stats.js';
 import type { Content } from './session-answers.js';
 import { failureOf } from './session-failure.js';
 import { goodbyeFrame, leadershipFrame, readClientFrame, type SizedRequest, welcomeFrame } from './session-frames.js';
-import { leadershipToWire } from './session-leadership.js';
 import type { SessionExchange, SessionSink } from './session-port.js';
 import { failureContent, SessionReplies } from './session-replies.js';
 import type { SessionRequests } from './session-requests.js';
@@ -47,13 +46,13 @@ export interface ExchangeParts {
   readonly longCalls: LongCalls;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly measures: RequestMeasures;
+  readonly measures: SessionRequestStats;
 }
 
 /** The requests that arrived in one frame. */
 interface Frame {
   /** Requests not started yet, in reverse order. A started request is dropped from here because it may be large. */
-  readonly untaken: SizedRequest[];
+  readonly unstarted: SizedRequest[];
   readonly settled: number;
   /** Set if the request limiter rejected the frame. All its requests then fail with this error. */
   readonly refusal: QuorateError | undefined;
@@ -69,14 +68,14 @@ interface InFlight {
   readonly isWrite: boolean;
   /** The request's W3C trace context, or '' if the client sent none. */
   readonly traceparent: string;
-  readonly measure: MethodStats;
-  readonly begunAt: number;
+  readonly methodStats: MethodStats;
+  readonly startedAt: number;
   abandon: () => void;
   /** True once the reply is queued for writing. */
   isAnswered: boolean;
 }
 
-const nothing = (): void => undefined;
+const noop = (): void => undefined;
 /** The errors that mean that the client is not authenticated, or that its token is no longer valid. */
 const LOGIN_CODES: ReadonlySet<string> = new Set(['USER_EMPTY', 'INVALID_AUTH_TOKEN']);
 
@@ -98,8 +97,8 @@ export class Exchange implements SessionExchange {
   #isHalfClosed = false;
   #goodbye: QuorateError | undefined;
   #lastLeadership = '';
-  #stopListening = nothing;
-  #forget = nothing;
+  #stopListening = noop;
+  #unsubscribe = noop;
 
   constructor(sink: SessionSink, parts: ExchangeParts, caller: Caller, origin: Origin) {
     const { gate, clock, longCalls } = parts;
@@ -113,17 +112,17 @@ export class Exchange implements SessionExchange {
       gate,
       clock,
       idle: () => this.#maybeEnd(),
-      failed: (error) => this.#bug(error),
+      failed: (error) => this.#onUnexpectedError(error),
     });
-    this.#forget = longCalls.attend((error) => this.#leave(error));
+    this.#unsubscribe = longCalls.subscribe((error) => this.#leave(error));
   }
 
   receive(bytes: Buffer): void {
     if (this.#stage === 'leaving' || this.#stage === 'over') return;
     try {
-      const says = readClientFrame(bytes);
-      if (says.kind === 'open') this.#open(says.open);
-      else if (says.kind === 'requests') this.#take(says.requests, Number(says.settled), bytes.length);
+      const frame = readClientFrame(bytes);
+      if (frame.kind === 'open') this.#open(frame.open);
+      else if (frame.kind === 'requests') this.#take(frame.requests, Number(frame.settled), bytes.length);
       else this.#end(new QuorateError('UNIMPLEMENTED', 'this member does not support this kind of frame'));
     } catch (error) {
       if (!(error instanceof MalformedMessage)) throw error;
@@ -144,7 +143,7 @@ export class Exchange implements SessionExchange {
     if (this.#stage === 'over') return;
     this.#stage = 'over';
     this.#stopListening();
-    this.#forget();
+    this.#unsubscribe();
     this.#replies.close();
     for (const { abandon } of this.#inFlight.values()) abandon();
     const open = [...this.#inFlight.values()].map(({ frame }) => frame);
@@ -188,8 +187,8 @@ export class Exchange implements SessionExchange {
     const isNamed = clientName !== '' && session.clientName !== '';
     const isSame = session.clientName === clientName;
     // A session from before authentication was enabled has no user. Resuming it requires its hard-to-guess client name.
-    const isOfNobody = this.#caller !== NOBODY && session.user === 0;
-    return (isOfNobody ? isNamed && isSame : !isNamed || isSame) ? session : undefined;
+    const predatesAuth = this.#caller !== NOBODY && session.user === 0;
+    return (predatesAuth ? isNamed && isSame : !isNamed || isSame) ? session : undefined;
   }
 
   #checkOpen(version: number): QuorateError | undefined {
@@ -221,16 +220,16 @@ export class Exchange implements SessionExchange {
       requestBytesMax: this.#parts.requests.bytesMax,
     });
     this.#replies.begin(frame);
-    this.#stopListening = sessions.onLeadershipChange((changed) => this.#tellLeadership(changed));
+    this.#stopListening = sessions.onLeadershipChange((changed) => this.#notifyLeadership(changed));
     this.#proceed();
   }
 
-  #tellLeadership(changed: Leadership): void {
+  #notifyLeadership(changed: Leadership): void {
     const leadership = leadershipToWire(changed);
     const text = textOf(leadership);
     if (text === this.#lastLeadership) return;
     this.#lastLeadership = text;
-    this.#replies.say(leadershipFrame(leadership));
+    this.#replies.notify(leadershipFrame(leadership));
   }
 
   // Requests
@@ -246,8 +245,8 @@ export class Exchange implements SessionExchange {
     }
     const refusal = this.#enterGate(bytes);
     const counted = refusal === undefined ? bytes : 0;
-    const untaken = [...requests].reverse();
-    this.#unread.push({ untaken, settled, refusal, bytes: counted, unanswered: requests.length + 1 });
+    const unstarted = [...requests].reverse();
+    this.#unread.push({ unstarted, settled, refusal, bytes: counted, unanswered: requests.length + 1 });
     this.#proceed();
   }
 
@@ -266,11 +265,11 @@ export class Exchange implements SessionExchange {
     for (let frame = this.#unread[0]; frame !== undefined; frame = this.#unread[0]) {
       this.#settled = Math.max(this.#settled, frame.settled);
       while (this.#stage === 'open' && this.#hasRoom) {
-        const request = frame.untaken.pop();
+        const request = frame.unstarted.pop();
         if (request === undefined) break;
         this.#start(request, frame);
       }
-      if (this.#stage !== 'open' || frame.untaken.length > 0) break;
+      if (this.#stage !== 'open' || frame.unstarted.length > 0) break;
       this.#unread.shift();
       this.#answered(frame);
     }
@@ -305,7 +304,7 @@ export class Exchange implements SessionExchange {
     const deadline = timeoutMs === 0 ? undefined : this.#parts.clock.now() + timeoutMs;
     const options: RequestOptions = deadline === undefined ? { caller, address } : { caller, address, deadline };
     const writer = { session: this.#session, settled: this.#settled };
-    const { answer, abandon } = this.#parts.requests.ask(sized, writer, options);
+    const { answer, abandon } = this.#parts.requests.start(sized, writer, options);
     entry.abandon = abandon;
     void answer.then(
       (content) => this.#reply(entry, content),
@@ -319,19 +318,19 @@ export class Exchange implements SessionExchange {
       frame,
       isWrite: request.sequence !== 0n,
       traceparent: request.traceparent,
-      measure: this.#parts.measures.of(request.request?.$case),
-      begunAt: this.#parts.clock.now(),
-      abandon: nothing,
+      methodStats: this.#parts.measures.of(request.request?.$case),
+      startedAt: this.#parts.clock.now(),
+      abandon: noop,
       isAnswered: false,
     };
     this.#inFlight.set(entry.number, entry);
     return entry;
   }
 
-  #measure({ measure, begunAt, traceparent }: InFlight, code: status): void {
+  #record({ methodStats, startedAt, traceparent }: InFlight, code: status): void {
     const { clock, measures } = this.#parts;
     const origin = traceparent === '' ? this.#origin : { address: () => this.#address, traceparent: () => traceparent };
-    measure.end(code, clock.now() - begunAt, measures.isPatient(measure), 0, origin);
+    methodStats.end(code, clock.now() - startedAt, measures.waitsByDesign(methodStats), 0, origin);
   }
 
   /** Cancels a request in flight. If its reply is already queued, the client still receives the reply. */
@@ -339,21 +338,21 @@ export class Exchange implements SessionExchange {
     const entry = this.#inFlight.get(number);
     if (entry === undefined || entry.isAnswered) return;
     this.#inFlight.delete(number);
-    this.#measure(entry, status.CANCELLED);
+    this.#record(entry, status.CANCELLED);
     entry.abandon();
     this.#answered(entry.frame);
   }
 
   #reply(entry: InFlight, content: Content, code = status.OK): void {
     if (this.#inFlight.get(entry.number) !== entry) return;
-    this.#measure(entry, code);
+    this.#record(entry, code);
     entry.isAnswered = true;
     this.#replies.add({ number: entry.number, content, written: () => this.#written(entry) });
   }
 
   #fail(entry: InFlight, error: unknown): void {
     if (error instanceof InvariantError) throw error;
-    const known = error instanceof QuorateError ? error : this.#unforeseen(error, entry.traceparent);
+    const known = error instanceof QuorateError ? error : this.#unexpected(error, entry.traceparent);
     // End the exchange, so that the client logs in again and resends. Failing one write would leave a sequence gap.
     if (LOGIN_CODES.has(known.code)) return this.#end(known);
     this.#parts.measures.refused(known.code);
@@ -361,7 +360,7 @@ export class Exchange implements SessionExchange {
     this.#reply(entry, failureContent(failure), wireErrors[known.code].status);
   }
 
-  #unforeseen(error: unknown, traceparent?: string): QuorateError {
+  #unexpected(error: unknown, traceparent?: string): QuorateError {
     const trace = traceFields(traceparent);
     this.#parts.logger.error('request failed with an unexpected error', { method: 'Exchange', error, ...trace });
     return new QuorateError('OUTCOME_UNKNOWN', 'internal error');
@@ -408,7 +407,7 @@ export class Exchange implements SessionExchange {
   }
 
   #refuseRest(frame: Frame, error: QuorateError): void {
-    for (const { request } of frame.untaken.reverse()) {
+    for (const { request } of frame.unstarted.reverse()) {
       const number = Number(request.number);
       if (request.request?.$case === 'cancel' || this.#inFlight.has(number)) {
         this.#answered(frame);
@@ -428,10 +427,10 @@ export class Exchange implements SessionExchange {
 
   #endFor(error: unknown): void {
     if (error instanceof InvariantError) throw error;
-    this.#end(error instanceof QuorateError ? error : this.#unforeseen(error));
+    this.#end(error instanceof QuorateError ? error : this.#unexpected(error));
   }
 
-  #bug(error: unknown): void {
+  #onUnexpectedError(error: unknown): void {
     if (this.#stage !== 'over') this.#endFor(error);
   }
 
@@ -442,6 +441,12 @@ export class Exchange implements SessionExchange {
     this.close();
     this.#sink.end();
   }
+}
+
+function leadershipToWire({ leader, term, members }: Leadership): WireLeadership {
+  const clientUrls = members.find(({ id }) => id === leader)?.clientUrls ?? [];
+  const memberUrls = members.flatMap((member) => member.clientUrls);
+  return { leaderId: leader, term: BigInt(term), clientUrls: [...clientUrls], memberUrls };
 }
 
 function textOf({ leaderId, term, clientUrls, memberUrls }: WireLeadership): string {

@@ -15,7 +15,7 @@ import {
 import { bytesFieldSize, varintFieldSize, varintSize, WireWriter } from '../../lib/wire-writer.js';
 import { encodeMessage, MalformedMessage } from '../framing/codec.js';
 import { txnRequestShape } from '../kv/kv-shapes.js';
-import { type PlainAnswer, plainReplySize, writePlainReply } from './plain-answer.js';
+import { type PlainResponse, plainReplySize, writePlainReply } from './plain-answer.js';
 import { type PlainPut, readPlainPuts } from './plain-puts.js';
 import { FLAT, type MessageShape, wireFault } from '../framing/wire-check.js';
 
@@ -25,7 +25,7 @@ export interface SizedRequest {
   readonly bytes: number;
 }
 
-export type ClientSays =
+export type DecodedClientFrame =
   | { readonly kind: 'open'; readonly open: Open }
   | { readonly kind: 'requests'; readonly requests: readonly SizedRequest[]; readonly settled: bigint }
   /** A kind of frame that was added in a later release. */
@@ -38,32 +38,32 @@ const requestShape: MessageShape = { ...flatRequests, 4: readShape, 7: txnReques
 const clientFrameShape: MessageShape = { 1: FLAT, 2: { 1: requestShape } };
 
 /** Decodes a client frame. Throws MalformedMessage. */
-export function readClientFrame(bytes: Buffer): ClientSays {
+export function readClientFrame(bytes: Buffer): DecodedClientFrame {
   const puts = readPlainPuts(bytes);
   if (puts !== undefined) return { kind: 'requests', requests: puts.requests, settled: puts.settled };
-  const says = readFrame(bytes);
+  const frame = readFrame(bytes);
   const fault = wireFault(bytes, clientFrameShape);
   if (fault !== undefined) throw new MalformedMessage(fault);
-  return says;
+  return frame;
 }
 
-function readFrame(bytes: Buffer): ClientSays {
+function readFrame(bytes: Buffer): DecodedClientFrame {
   try {
     const reader = new BinaryReader(bytes);
-    let says: ClientSays = { kind: 'unknown' };
+    let frame: DecodedClientFrame = { kind: 'unknown' };
     while (reader.pos < reader.len) {
       const [field, wireType] = reader.tag();
-      if (field === 1) says = { kind: 'open', open: Open.decode(reader, reader.uint32()) };
-      else if (field === 2) says = readRequests(reader, reader.uint32());
+      if (field === 1) frame = { kind: 'open', open: Open.decode(reader, reader.uint32()) };
+      else if (field === 2) frame = readRequests(reader, reader.uint32());
       else reader.skip(wireType);
     }
-    return says;
+    return frame;
   } catch (error) {
     throw new MalformedMessage(error instanceof Error ? error.message : String(error), { cause: error });
   }
 }
 
-function readRequests(reader: BinaryReader, length: number): ClientSays {
+function readRequests(reader: BinaryReader, length: number): DecodedClientFrame {
   const end = reader.pos + length;
   const requests: SizedRequest[] = [];
   let settled = 0n;
@@ -91,7 +91,7 @@ export function goodbyeFrame(value: Goodbye): Buffer {
 }
 
 /** A reply for the generated encoder, or one for the hand-written fast encoder. */
-export type FramedReply = Reply | { readonly number: number; readonly plain: PlainAnswer };
+export type FramedReply = Reply | { readonly number: number; readonly plain: PlainResponse };
 
 /** Encodes replies as one frame. `wallTime` is the member's current wall-clock time in whole milliseconds. */
 export function repliesFrame(replies: readonly FramedReply[], wallTime: number): Buffer {
@@ -108,29 +108,29 @@ export function repliesFrame(replies: readonly FramedReply[], wallTime: number):
     const reply = replies[place] as FramedReply;
     writer.varintField(tag.reply, sizes[place] ?? 0);
     if ('plain' in reply) writePlainReply(writer, reply.number, reply.plain);
-    else writer.raw(encoded[place] ?? NOTHING);
+    else writer.raw(encoded[place] ?? EMPTY);
   }
   if (wallTime > 0) writer.varintField(tag.wallTime, wallTime);
   return writer.take();
 }
 
 /** The field numbers in Reply of the responses that can be large enough to be encoded in slices. */
-export const answerField = { range: 3, deleteRange: 5, txn: 6 } as const;
+export const responseField = { range: 3, deleteRange: 5, txn: 6 } as const;
 const tag = { replies: (2 << 3) | 2, reply: (1 << 3) | 2, number: 1 << 3, wallTime: 2 << 3 } as const;
 const LENGTH_DELIMITED = 2;
-const NOTHING = Buffer.alloc(0);
+const EMPTY = Buffer.alloc(0);
 
 const writer = new WireWriter();
 
 /** Wraps one large, already encoded response in a frame. `field` is its field number in Reply. */
-export function largeReplyFrame(number: number, field: number, answer: Buffer, wallTime: number): Buffer {
-  const reply = varintFieldSize(number) + bytesFieldSize(answer.length);
+export function largeReplyFrame(number: number, field: number, response: Buffer, wallTime: number): Buffer {
+  const reply = varintFieldSize(number) + bytesFieldSize(response.length);
   const replies = bytesFieldSize(reply) + varintFieldSize(wallTime);
   writer.begin(bytesFieldSize(replies));
   writer.varintField(tag.replies, replies);
   writer.varintField(tag.reply, reply);
   if (number > 0) writer.varintField(tag.number, number);
-  writer.bytesField((field << 3) | LENGTH_DELIMITED, answer);
+  writer.bytesField((field << 3) | LENGTH_DELIMITED, response);
   if (wallTime > 0) writer.varintField(tag.wallTime, wallTime);
   return writer.take();
 }

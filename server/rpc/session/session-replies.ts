@@ -42,9 +42,9 @@ export class SessionReplies {
   #small: PendingReply[] = [];
   readonly #large: PendingReply[] = [];
   /** A large reply that is encoded but not written yet. */
-  #encoded: { readonly reply: PendingReply; readonly field: number; readonly answer: Buffer } | undefined;
+  #encoded: { readonly reply: PendingReply; readonly field: number; readonly response: Buffer } | undefined;
   /** The latest unsent leadership notification. */
-  #news: Buffer | undefined;
+  #notification: Buffer | undefined;
   #encoding: PendingReply | undefined;
   #isBlocked = false;
   #isScheduled = false;
@@ -81,8 +81,8 @@ export class SessionReplies {
   }
 
   /** Queues a notification frame. It replaces an earlier notification that has not been sent. */
-  say(frame: Buffer): void {
-    this.#news = frame;
+  notify(frame: Buffer): void {
+    this.#notification = frame;
     this.#schedule();
   }
 
@@ -124,16 +124,16 @@ export class SessionReplies {
   }
 
   #writeSome(): void {
-    if (this.#news !== undefined && !this.#isBlocked) {
-      const frame = this.#news;
-      this.#news = undefined;
+    if (this.#notification !== undefined && !this.#isBlocked) {
+      const frame = this.#notification;
+      this.#notification = undefined;
       this.#write(frame, []);
     }
     if (this.#encoded !== undefined && !this.#isBlocked) {
-      const { reply, field, answer } = this.#encoded;
+      const { reply, field, response } = this.#encoded;
       this.#encoded = undefined;
       // The frame is built only now because it carries the current wall-clock time.
-      this.#write(largeReplyFrame(reply.number, field, answer, this.#wallTime), [reply]);
+      this.#write(largeReplyFrame(reply.number, field, response, this.#wallTime), [reply]);
     }
     let bytes = 0;
     while (this.#small.length > 0 && !this.#isBlocked && bytes < turnBytesTarget) bytes += this.#writeFrame();
@@ -168,10 +168,10 @@ export class SessionReplies {
       if (this.#isOver) this.#release(this.#held);
     };
     encode(this).then(
-      (answer) => {
+      (response) => {
         done();
         if (this.#isOver) return;
-        this.#encoded = { reply, field, answer };
+        this.#encoded = { reply, field, response };
         this.#schedule();
       },
       (error: unknown) => {

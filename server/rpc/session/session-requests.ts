@@ -50,7 +50,7 @@ const VOID = { kind: 'void' } as const;
  * is too old for the command, permission is denied, or an alarm is raised.
  */
 const NOT_PROPOSED: ReadonlySet<ErrorCode> = new Set(['UNIMPLEMENTED', 'PERMISSION_DENIED', 'NO_SPACE', 'CORRUPT']);
-const nothing = (): void => undefined;
+const noop = (): void => undefined;
 
 export class SessionRequests {
   readonly #parts: SessionRequestsParts;
@@ -65,27 +65,27 @@ export class SessionRequests {
   }
 
   /** Starts any request except a cancel. Never throws: an invalid request rejects the returned promise. */
-  ask({ request, bytes }: SizedRequest, writer: Writer, options: RequestOptions): PendingWrite<Content> {
-    const { request: asked, sequence } = request;
-    if (asked === undefined || asked.$case === 'cancel') {
+  start({ request, bytes }: SizedRequest, writer: Writer, options: RequestOptions): PendingWrite<Content> {
+    const { request: operation, sequence } = request;
+    if (operation === undefined || operation.$case === 'cancel') {
       return this.#write(sequence, writer, options, () => {
         throw new QuorateError('UNIMPLEMENTED', 'this member does not support this kind of request');
       });
     }
-    switch (asked.$case) {
+    switch (operation.$case) {
       case 'read':
-        return this.#reading(sequence, () => this.#read(asked.value, options));
+        return this.#reading(sequence, () => this.#read(operation.value, options));
       case 'leaseKeepAlive':
-        return this.#reading(sequence, () => this.#keepAlive(asked.value.ID, options));
+        return this.#reading(sequence, () => this.#keepAlive(operation.value.ID, options));
       case 'leaseTimeToLive':
-        return this.#reading(sequence, () => this.#timeToLive(asked.value, options));
+        return this.#reading(sequence, () => this.#timeToLive(operation.value, options));
       case 'grantAwait':
-        return this.#awaiting(sequence, asked.value, options);
+        return this.#awaiting(sequence, operation.value, options);
       case 'txn':
-        if (sequence === 0n) return this.#reading(sequence, () => this.#readTxn(asked.value, options));
-        return this.#write(sequence, writer, options, () => this.#commandOf(asked, bytes));
+        if (sequence === 0n) return this.#reading(sequence, () => this.#readTxn(operation.value, options));
+        return this.#write(sequence, writer, options, () => this.#commandOf(operation, bytes));
       default:
-        return this.#write(sequence, writer, options, () => this.#commandOf(asked, bytes));
+        return this.#write(sequence, writer, options, () => this.#commandOf(operation, bytes));
     }
   }
 
@@ -93,7 +93,7 @@ export class SessionRequests {
     if (sequence !== 0n)
       return refused(new QuorateError('INVALID_SEQUENCE', `a read must have sequence number 0, not ${sequence}`));
     try {
-      return { answer: read(), abandon: nothing };
+      return { answer: read(), abandon: noop };
     } catch (error) {
       return refused(error);
     }
@@ -144,7 +144,7 @@ export class SessionRequests {
     try {
       converted = command();
     } catch (error) {
-      return error instanceof QuorateError ? this.#takeNumber(error, stamp, options) : refused(error);
+      return error instanceof QuorateError ? this.#consumeSequence(error, stamp, options) : refused(error);
     }
     const writing = { command: converted.command, stamp, physical: converted.physical ?? false };
     const { answer, abandon } = this.#parts.sessions.write(writing, options);
@@ -153,16 +153,16 @@ export class SessionRequests {
       const isClose = stamp.settled === SETTLED_WHEN_CLOSED && writing.command.kind === 'void';
       if (isClose && error instanceof QuorateError && error.code === 'SEQUENCE_SETTLED') return writeContent(VOID);
       if (!(error instanceof QuorateError) || !NOT_PROPOSED.has(error.code)) throw error;
-      return this.#takeNumber(error, stamp, options).answer;
+      return this.#consumeSequence(error, stamp, options).answer;
     };
-    const told = (written: WriteReply): Content => {
+    const toContent = (written: WriteReply): Content => {
       // A resent write whose first attempt was rejected and replaced by a no-op. It was not applied and never will be.
       if (written.kind === 'void' && writing.command.kind !== 'void') {
         throw new QuorateError('SEQUENCE_SETTLED', 'the write was refused when it was sent before');
       }
       return writeContent(this.#withHolder(written, writing.command, options));
     };
-    return { answer: answer.then(told, failed), abandon };
+    return { answer: answer.then(toContent, failed), abandon };
   }
 
   /** Adds the current holder to the result of an acquire request that was not granted. */
@@ -177,9 +177,9 @@ export class SessionRequests {
    * sequence gap and have to be resent. If the number was already used, the client gets the stored result instead of
    * `refusal`.
    */
-  #takeNumber(refusal: QuorateError, stamp: Stamp, options: RequestOptions): PendingWrite<Content> {
+  #consumeSequence(refusal: QuorateError, stamp: Stamp, options: RequestOptions): PendingWrite<Content> {
     const { answer, abandon } = this.#parts.sessions.write({ command: VOID, stamp }, options);
-    const told = answer.then(
+    const outcome = answer.then(
       (written: WriteReply) => {
         if (written.kind === 'void') throw refusal;
         return writeContent(written);
@@ -188,37 +188,37 @@ export class SessionRequests {
         throw refusal;
       },
     );
-    return { answer: told, abandon };
+    return { answer: outcome, abandon };
   }
 
-  #commandOf(asked: WriteRequest, bytes: number): Converted {
-    const command = this.#converted(asked);
+  #commandOf(operation: WriteRequest, bytes: number): Converted {
+    const command = this.#converted(operation);
     assertFits({ requestBytes: bytes }, this.#parts.limits);
     return command;
   }
 
-  #converted(asked: WriteRequest): Converted {
-    switch (asked.$case) {
+  #converted(operation: WriteRequest): Converted {
+    switch (operation.$case) {
       case 'plainPut':
-        return { command: checkedPut(asked.value) };
+        return { command: checkedPut(operation.value) };
       case 'put':
-        return { command: putFrom(asked.value) };
+        return { command: putFrom(operation.value) };
       case 'deleteRange':
-        return { command: deleteRangeFrom(asked.value) };
+        return { command: deleteRangeFrom(operation.value) };
       case 'txn':
-        return { command: txnFrom(asked.value, this.#parts.limits.maxTxnOps) };
+        return { command: txnFrom(operation.value, this.#parts.limits.maxTxnOps) };
       case 'compact':
-        return { command: compactFrom(asked.value), physical: asked.value.physical };
+        return { command: compactFrom(operation.value), physical: operation.value.physical };
       case 'leaseGrant':
-        return { command: this.#parts.sessions.grantCommand({ id: asked.value.ID, ttl: asked.value.TTL }) };
+        return { command: this.#parts.sessions.grantCommand({ id: operation.value.ID, ttl: operation.value.TTL }) };
       case 'leaseRevoke':
-        return { command: { kind: 'leaseRevoke', id: asked.value.ID } };
+        return { command: { kind: 'leaseRevoke', id: operation.value.ID } };
       case 'grantAcquire':
-        return { command: acquireFrom(asked.value) };
+        return { command: acquireFrom(operation.value) };
       case 'grantRelease':
-        return { command: releaseFrom(asked.value) };
+        return { command: releaseFrom(operation.value) };
       case 'grantProclaim':
-        return { command: proclaimFrom(asked.value) };
+        return { command: proclaimFrom(operation.value) };
       case 'void':
       case 'keepSession':
         return { command: VOID };
@@ -232,7 +232,7 @@ interface Converted {
 }
 
 function refused(error: unknown): PendingWrite<Content> {
-  return { answer: Promise.reject(error), abandon: nothing };
+  return { answer: Promise.reject(error), abandon: noop };
 }
 
 function consistencyFrom(consistency: Read['consistency']): Consistency {

@@ -8,7 +8,7 @@ import type { KvLimits } from '../kv/kv-service.js';
 import { HERE } from '../call/credentials.js';
 import { Exchange, type ExchangeParts } from './session-exchange.js';
 import type { SessionExchange, SessionSink, SessionSource } from './session-port.js';
-import { RequestMeasures } from './request-stats.js';
+import { SessionRequestStats } from './request-stats.js';
 import { SessionRequests } from './session-requests.js';
 
 export interface SessionSourceParts extends Omit<ExchangeParts, 'requests' | 'member' | 'measures'> {
@@ -25,7 +25,7 @@ export class MemberSessions implements SessionSource {
   readonly #parts: ExchangeParts;
 
   constructor(parts: SessionSourceParts) {
-    this.#parts = { ...parts, requests: new SessionRequests(parts), measures: new RequestMeasures(parts.measures) };
+    this.#parts = { ...parts, requests: new SessionRequests(parts), measures: new SessionRequestStats(parts.measures) };
   }
 
   open(sink: SessionSink, caller = NOBODY, origin = LOCAL): SessionExchange {

@@ -99,7 +99,7 @@ export class WatchEncoder {
     const id = idField(watchId);
     const encodedEvents = events.map((event) => eventBytes(event, spec.prevKv));
     const fragments = fragmentsOf(encodedEvents, this.#options.fragmentBytes - HEAD_BYTES);
-    return fragments.map((part, place) => [header, id, ...(place < fragments.length - 1 ? [moreField] : []), ...part]);
+    return fragments.map((part, index) => [header, id, ...(index < fragments.length - 1 ? [moreField] : []), ...part]);
   }
 
   #listsFor({ prevKv }: WatchSpec): WeakMap<readonly Event[], Buffer> {
@@ -165,7 +165,7 @@ function fragmentsOf(events: readonly Buffer[], bytesMax: number): readonly (rea
   return [...fragments, current];
 }
 
-const nothing: WatchResponse = {
+const emptyResponse: WatchResponse = {
   header: undefined,
   watchId: 0n,
   created: false,
@@ -177,7 +177,7 @@ const nothing: WatchResponse = {
 };
 
 function encodeFields(fields: Partial<WatchResponse>): Buffer {
-  return encodeWith((to) => WatchResponse.encode({ ...nothing, ...fields }, to));
+  return encodeWith((to) => WatchResponse.encode({ ...emptyResponse, ...fields }, to));
 }
 
 const moreField = encodeFields({ fragment: true });

@@ -27,7 +27,7 @@ export function serveWatches({ streams, ends, fragmentBytes, ...parts }: WatchSe
   streams.serve(WatchDefinition, WatchDefinition.methods.watch, (stream) => {
     let unsubscribe = (): void => undefined;
     const call = new WatchCall(stream, { ...parts, encoder, caller: ends.callerOf(stream), over: () => unsubscribe() });
-    unsubscribe = ends.attend(stream, (error) => call.end(error));
+    unsubscribe = ends.subscribe(stream, (error) => call.end(error));
     return call;
   });
 }

@@ -134,7 +134,7 @@ describe('pages of other sites', () => {
   });
 
   it('may ask, and programs may use other names, when they are listed', async () => {
-    const open = await openPort({ pages: { origins: [origin], hosts: ['Etcd.Example'] } });
+    const open = await openPort({ originCheck: { origins: [origin], hosts: ['Etcd.Example'] } });
     const { status, headers } = await open.ask('/v3/kv/put', { method: 'OPTIONS', headers: { origin } });
     expect(status).toBe(200);
     expect(headers).toMatchObject({
@@ -149,7 +149,7 @@ describe('pages of other sites', () => {
   });
 
   it('may ask from everywhere with *', async () => {
-    const open = await openPort({ pages: { origins: ['*'], hosts: ['*'] } });
+    const open = await openPort({ originCheck: { origins: ['*'], hosts: ['*'] } });
     const { status, headers } = await open.ask('/', { headers: { origin, host: 'elsewhere.example' } });
     expect([status, headers['access-control-allow-origin']]).toEqual([200, '*']);
     await open.close();

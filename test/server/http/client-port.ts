@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers';
 import { systemClock } from '../../../server/lib/clock.js';
 import { type Logger, silentLogger } from '../../../server/lib/logger.js';
 import { ClientHttp } from '../../../server/http/client-http.js';
-import { ForeignPages, type ForeignPagesOptions } from '../../../server/http/origin-check.js';
+import { OriginCheck, type OriginCheckOptions } from '../../../server/http/origin-check.js';
 import { HttpDoor } from '../../../server/http/probe-server.js';
 import { type ServedMember, type ServedOptions, serveMember } from '../rpc/served-member.js';
 
@@ -30,17 +30,29 @@ export interface ClientPort extends ServedMember {
 }
 
 export interface PortOptions extends ServedOptions {
-  readonly pages?: Partial<ForeignPagesOptions>;
+  readonly originCheck?: Partial<OriginCheckOptions>;
   readonly logger?: Logger;
 }
 
-export async function openPort({ pages, logger = silentLogger, ...options }: PortOptions = {}): Promise<ClientPort> {
+export async function openPort({
+  originCheck,
+  logger = silentLogger,
+  ...options
+}: PortOptions = {}): Promise<ClientPort> {
   const { routes } = new HttpDoor(() => 0);
-  const rules = new ForeignPages({ origins: [], hosts: [], ...pages });
+  const rules = new OriginCheck({ origins: [], hosts: [], ...originCheck });
   const served = await serveMember({
     logger,
-    plainHttp: (door, leases) =>
-      new ClientHttp({ routes, pages: rules, door, leases, messageBytesMax: 2_097_152, clock: systemClock, logger }),
+    plainHttp: (inProcess, leases) =>
+      new ClientHttp({
+        routes,
+        originCheck: rules,
+        inProcess,
+        leases,
+        messageBytesMax: 2_097_152,
+        clock: systemClock,
+        logger,
+      }),
     ...options,
   });
   const url = `http://127.0.0.1:${served.port}`;

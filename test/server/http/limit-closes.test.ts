@@ -11,7 +11,7 @@ import { logLimitCloses } from '../../../server/http/limit-closes.js';
 import { type Clock, systemClock } from '../../../server/lib/clock.js';
 import { endpointUrl } from '../../../server/lib/endpoint-url.js';
 import { type LogFields, silentLogger } from '../../../server/lib/logger.js';
-import { noticeMs, unusedMs } from '../../../server/rpc/grpc/connections.js';
+import { unusedGraceMs, unusedMs } from '../../../server/rpc/grpc/connections.js';
 import { CloseLog } from '../../../server/rpc/listener/close-log.js';
 import { arrivalMs } from '../../../server/rpc/listener/accept.js';
 import { type ClientPort, openPort } from './client-port.js';
@@ -83,7 +83,7 @@ it('logs a connection that sends nothing', async () => {
 });
 
 it('logs an HTTP/2 connection without a request', async () => {
-  await once(connectHttp2((await open(unusedMs, noticeMs)).url), 'close');
+  await once(connectHttp2((await open(unusedMs, unusedGraceMs)).url), 'close');
   await expectOneWarning(`no request within ${unusedMs} ms`);
 });
 

@@ -3,7 +3,7 @@ import { AuthDefinition, AuthUserChangePasswordRequest } from '@quorate/proto/et
 import { expect, it } from 'vitest';
 import { type LogFields, silentLogger } from '../../../server/lib/logger.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
-import { Door } from './door.js';
+import { TestServer } from './test-server.js';
 import { header } from './fake-member.js';
 import { openAuth } from './open-auth.js';
 
@@ -26,10 +26,10 @@ it.each([
       return Promise.resolve({ header });
     },
   };
-  const door = await Door.open({ auth }, { ...silentLogger, info });
+  const fixture = await TestServer.open({ auth }, { ...silentLogger, info });
   const { userChangePassword } = AuthDefinition.methods;
   const request = AuthUserChangePasswordRequest.fromPartial({ name: 'root', password: 'new' });
-  await door.call(AuthDefinition, userChangePassword, request).catch(() => undefined);
-  await door.close();
+  await fixture.call(AuthDefinition, userChangePassword, request).catch(() => undefined);
+  await fixture.close();
   expect(audited).toMatchObject([{ call: '/etcdserverpb.Auth/UserChangePassword', user: 'root', outcome }]);
 });

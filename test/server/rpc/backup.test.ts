@@ -4,23 +4,23 @@ import { Metadata } from '@grpc/grpc-js';
 import { SnapshotResponse } from '@quorate/proto/etcd/maintenance.js';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../../server/lib/clock.js';
-import { Door } from './door.js';
+import { TestServer } from './test-server.js';
 import { header } from './fake-member.js';
 
 const passBytes = (bytes: Buffer): Buffer => bytes;
 const file = Buffer.from(Array.from({ length: 200_000 }, (_, place) => place % 251));
-let door: Door;
+let fixture: TestServer;
 beforeAll(async () => {
   // Nobody waits a minute here.
   const setTimer: Clock['setTimer'] = (fire, ms) => systemClock.setTimer(fire, ms === 60_000 ? 300 : ms);
-  door = await Door.open({ clock: { ...systemClock, setTimer } });
+  fixture = await TestServer.open({ clock: { ...systemClock, setTimer } });
 });
-afterAll(() => door.close());
+afterAll(() => fixture.close());
 
 /** The messages; rejects with the status when there is another one than OK. */
 function backUp(): Promise<readonly SnapshotResponse[]> {
   const path = '/etcdserverpb.Maintenance/Snapshot';
-  const call = door.client.makeServerStreamRequest(path, passBytes, passBytes, Buffer.alloc(0), new Metadata());
+  const call = fixture.client.makeServerStreamRequest(path, passBytes, passBytes, Buffer.alloc(0), new Metadata());
   const messages: SnapshotResponse[] = [];
   call.on('data', (bytes: Buffer) => messages.push(SnapshotResponse.decode(bytes)));
   return new Promise((resolve, reject) => {
@@ -36,7 +36,7 @@ it('comes in messages that say how much is left, four at once at most', async ()
     start = resolve;
   });
   let opened = 0;
-  door.member.openBackup = async () => {
+  fixture.member.openBackup = async () => {
     opened += 1;
     await isStarted;
     async function* pieces(): AsyncGenerator<Buffer> {
@@ -59,7 +59,7 @@ it('comes in messages that say how much is left, four at once at most', async ()
 });
 
 it('that breaks ends with an error, never as if it were whole', async () => {
-  door.member.openBackup = async () => {
+  fixture.member.openBackup = async () => {
     async function* pieces(): AsyncGenerator<Buffer> {
       yield file;
       throw new Error('the disk is gone');
@@ -71,7 +71,7 @@ it('that breaks ends with an error, never as if it were whole', async () => {
 
 it('that nobody reads comes to an end, and lets go of the state', async () => {
   let isClosed = false;
-  door.member.openBackup = async () => {
+  fixture.member.openBackup = async () => {
     async function* pieces(): AsyncGenerator<Buffer> {
       for (;;) yield file;
     }
@@ -79,7 +79,7 @@ it('that nobody reads comes to an end, and lets go of the state', async () => {
     return { header, revision: 1, bytes: 1e9, pieces: pieces(), close };
   };
   // grpc-js would read ahead.
-  const session = connect(door.server.addresses[0]?.url ?? '');
+  const session = connect(fixture.server.addresses[0]?.url ?? '');
   const headers = { 'content-type': 'application/grpc', te: 'trailers' };
   const stream = session.request({ ':method': 'POST', ':path': '/etcdserverpb.Maintenance/Snapshot', ...headers });
   stream.on('error', () => undefined);

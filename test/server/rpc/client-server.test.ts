@@ -22,7 +22,7 @@ import { TestClock } from '../../../server/testing/test-clock.js';
 import { servedServices } from '../../../server/rpc/client-services.js';
 import { ListenError } from '../../../server/rpc/listener/listeners.js';
 import { etcdApiVersion } from '../../../server/member/etcd-version.js';
-import { Door, refusalOf } from './door.js';
+import { TestServer, refusalOf } from './test-server.js';
 import { header } from './fake-member.js';
 
 const { put, range, compact } = KVDefinition.methods;
@@ -35,20 +35,20 @@ const putOfK = PutRequest.fromPartial({ key: Buffer.from('k') });
 const rangeOfK = RangeRequest.fromPartial({ key: Buffer.from('k') });
 const passBytes = (bytes: Buffer): Buffer => bytes;
 
-let door: Door;
+let fixture: TestServer;
 beforeAll(async () => {
-  door = await Door.open();
+  fixture = await TestServer.open();
 });
-afterAll(() => door.close());
+afterAll(() => fixture.close());
 beforeEach(() => {
-  door.member.asked.length = 0;
-  door.member.isReady = true;
+  fixture.member.asked.length = 0;
+  fixture.member.isReady = true;
 });
 
 /** A door of its own, for tests that hurt it. */
-const others: Door[] = [];
-async function anotherDoor(...options: Parameters<typeof Door.open>): Promise<Door> {
-  const other = await Door.open(...options);
+const others: TestServer[] = [];
+async function anotherDoor(...options: Parameters<typeof TestServer.open>): Promise<TestServer> {
+  const other = await TestServer.open(...options);
   others.push(other);
   return other;
 }
@@ -72,8 +72,8 @@ describe('Cluster and Maintenance', () => {
       clientUrls: name === '' ? [] : [`http://${name}:2379`],
       isLearner: id === 2n,
     });
-    door.member.onMembers = [named(2n ** 63n + 1n, 'b'), named(2n, '')];
-    const list = await door.call(ClusterDefinition, ClusterDefinition.methods.memberList, { linearizable: true });
+    fixture.member.onMembers = [named(2n ** 63n + 1n, 'b'), named(2n, '')];
+    const list = await fixture.call(ClusterDefinition, ClusterDefinition.methods.memberList, { linearizable: true });
     expect(list).toEqual({
       header: { ...wireHeader, revision: 0n },
       members: [
@@ -81,11 +81,11 @@ describe('Cluster and Maintenance', () => {
         { ID: 2n ** 63n + 1n, name: 'b', peerURLs: ['http://b:2380'], clientURLs: ['http://b:2379'], isLearner: false },
       ],
     });
-    expect(door.member.asked[0]).toMatchObject({ method: 'members', request: true });
+    expect(fixture.member.asked[0]).toMatchObject({ method: 'members', request: true });
   });
 
   it('tell the status of this member', async () => {
-    expect(await door.call(MaintenanceDefinition, status, {})).toEqual({
+    expect(await fixture.call(MaintenanceDefinition, status, {})).toEqual({
       header: wireHeader,
       version: etcdApiVersion,
       dbSize: 4096n,
@@ -105,33 +105,33 @@ describe('Cluster and Maintenance', () => {
   });
 
   it('say in the status that there is no leader', async () => {
-    door.member.onStatus = { ...door.member.onStatus, leader: 0n };
-    expect(await door.call(MaintenanceDefinition, status, {})).toMatchObject({
+    fixture.member.onStatus = { ...fixture.member.onStatus, leader: 0n };
+    expect(await fixture.call(MaintenanceDefinition, status, {})).toMatchObject({
       leader: 0n,
       errors: ['etcdserver: no leader'],
     });
   });
 
   it('hash', async () => {
-    expect(await door.call(MaintenanceDefinition, hash, {})).toEqual({ header: wireHeader, hash: 0xffff_ffff });
-    expect(await door.call(MaintenanceDefinition, hashKV, { revision: 7n })).toEqual({
+    expect(await fixture.call(MaintenanceDefinition, hash, {})).toEqual({ header: wireHeader, hash: 0xffff_ffff });
+    expect(await fixture.call(MaintenanceDefinition, hashKV, { revision: 7n })).toEqual({
       header: wireHeader,
       hash: 0xffff_ffff,
       compactRevision: -1n,
       hashRevision: 7n,
     });
-    expect(door.member.asked.at(-1)).toMatchObject({ method: 'hashKv', request: 7 });
+    expect(fixture.member.asked.at(-1)).toMatchObject({ method: 'hashKv', request: 7 });
   });
 
   it('refuse to hash up to a negative revision', async () => {
-    const refused = await refusalOf(door.call(MaintenanceDefinition, hashKV, { revision: -1n }));
+    const refused = await refusalOf(fixture.call(MaintenanceDefinition, hashKV, { revision: -1n }));
     expect(refused).toMatchObject({ code: 3, quorateCode: 'INVALID_REVISION' });
-    expect(door.member.asked).toEqual([]);
+    expect(fixture.member.asked).toEqual([]);
   });
 
   it('name every alarm in the status, in the words of etcd', async () => {
-    door.member.onStatus = { ...door.member.onStatus, leader: 1n, alarms: ALARMS };
-    expect(await door.call(MaintenanceDefinition, status, {})).toMatchObject({
+    fixture.member.onStatus = { ...fixture.member.onStatus, leader: 1n, alarms: ALARMS };
+    expect(await fixture.call(MaintenanceDefinition, status, {})).toMatchObject({
       errors: ['memberID:7 alarm:NOSPACE ', 'alarm:CORRUPT '],
     });
   });
@@ -140,9 +140,9 @@ describe('Cluster and Maintenance', () => {
     [AlarmType.NONE, [AlarmType.NOSPACE, AlarmType.CORRUPT]],
     [AlarmType.CORRUPT, [AlarmType.CORRUPT]],
   ])('list the alarms of type %i', async (type, listed) => {
-    door.member.onAlarms = ALARMS;
+    fixture.member.onAlarms = ALARMS;
     const request = { action: AlarmAction.GET, memberID: 99n, alarm: type } as const;
-    const { header, alarms } = await door.call(MaintenanceDefinition, alarm, request);
+    const { header, alarms } = await fixture.call(MaintenanceDefinition, alarm, request);
     expect([header, alarms.map((one) => one.alarm)]).toEqual([wireHeader, listed]);
   });
 
@@ -150,21 +150,21 @@ describe('Cluster and Maintenance', () => {
     ['ACTIVATE', 'raise'],
     ['DEACTIVATE', 'clear'],
   ] as const)('%s an alarm', async (action, change) => {
-    door.member.onAlarms = ALARMS.slice(0, 1);
+    fixture.member.onAlarms = ALARMS.slice(0, 1);
     const request = { action: AlarmAction[action], memberID: 7n, alarm: AlarmType.NOSPACE } as const;
-    expect(await door.call(MaintenanceDefinition, alarm, request)).toEqual({
+    expect(await fixture.call(MaintenanceDefinition, alarm, request)).toEqual({
       header: wireHeader,
       alarms: [{ memberID: 7n, alarm: AlarmType.NOSPACE }],
     });
     const told = { change, alarm: { member: 7n, type: 'noSpace', isOwn: false } };
-    expect(door.member.asked.at(-1)).toMatchObject({ method: 'changeAlarm', request: told });
+    expect(fixture.member.asked.at(-1)).toMatchObject({ method: 'changeAlarm', request: told });
   });
 
   it('clear no alarm without a type', async () => {
-    door.member.onAlarms = ALARMS;
+    fixture.member.onAlarms = ALARMS;
     const request = { action: AlarmAction.DEACTIVATE, memberID: 7n, alarm: AlarmType.NONE } as const;
-    expect(await door.call(MaintenanceDefinition, alarm, request)).toEqual({ header: wireHeader, alarms: [] });
-    expect(door.member.asked.map(({ method }) => method)).not.toContain('changeAlarm');
+    expect(await fixture.call(MaintenanceDefinition, alarm, request)).toEqual({ header: wireHeader, alarms: [] });
+    expect(fixture.member.asked.map(({ method }) => method)).not.toContain('changeAlarm');
   });
 
   it.each([
@@ -172,7 +172,7 @@ describe('Cluster and Maintenance', () => {
     [{ action: 1, alarm: 9 }, 'alarm 9'],
   ])('refuse %j, by name', async (unknown, named) => {
     const request = { memberID: 1n, ...unknown } as never;
-    expect(await refusalOf(door.call(MaintenanceDefinition, alarm, request))).toMatchObject({
+    expect(await refusalOf(fixture.call(MaintenanceDefinition, alarm, request))).toMatchObject({
       code: 12,
       text: `quorate: not implemented: /etcdserverpb.Maintenance/Alarm: ${named}`,
       quorateCode: 'UNIMPLEMENTED',
@@ -218,10 +218,10 @@ describe('what is not served', () => {
   );
 
   function callAny(path: string, requestStream: boolean, responseStream: boolean): Promise<unknown> {
-    if (!responseStream) return door.raw(path, Buffer.alloc(0));
+    if (!responseStream) return fixture.raw(path, Buffer.alloc(0));
     const stream = requestStream
-      ? door.client.makeBidiStreamRequest(path, passBytes, passBytes, new Metadata())
-      : door.client.makeServerStreamRequest(path, passBytes, passBytes, Buffer.alloc(0), new Metadata());
+      ? fixture.client.makeBidiStreamRequest(path, passBytes, passBytes, new Metadata())
+      : fixture.client.makeServerStreamRequest(path, passBytes, passBytes, Buffer.alloc(0), new Metadata());
     return new Promise((resolve, reject) => {
       stream.on('data', () => undefined);
       stream.on('error', reject);
@@ -242,28 +242,28 @@ describe('what is not served', () => {
   });
 
   it.each(['/etcdserverpb.KV/Nonsense', '/nonsense.Service/Method'])('%s is unknown', async (path) => {
-    expect(await refusalOf(door.raw(path, Buffer.alloc(0)))).toMatchObject({ code: 12 });
+    expect(await refusalOf(fixture.raw(path, Buffer.alloc(0)))).toMatchObject({ code: 12 });
   });
 });
 
 describe('a request', () => {
   it('that requires a leader is refused at once when there is none', async () => {
-    door.member.isReady = false;
+    fixture.member.isReady = false;
     const options = { metadata: { hasleader: 'true' } };
     const noLeader = { code: 14, text: 'etcdserver: no leader', quorateCode: 'NO_LEADER' };
-    expect(await refusalOf(door.call(KVDefinition, range, rangeOfK, options))).toMatchObject(noLeader);
-    expect(await refusalOf(door.call(MaintenanceDefinition, status, {}, options))).toMatchObject(noLeader);
-    expect(door.member.asked).toEqual([]);
-    await door.call(KVDefinition, range, rangeOfK, { metadata: { hasleader: 'false' } });
-    door.member.isReady = true;
-    await door.call(KVDefinition, range, rangeOfK, options);
-    expect(door.member.asked).toHaveLength(2);
+    expect(await refusalOf(fixture.call(KVDefinition, range, rangeOfK, options))).toMatchObject(noLeader);
+    expect(await refusalOf(fixture.call(MaintenanceDefinition, status, {}, options))).toMatchObject(noLeader);
+    expect(fixture.member.asked).toEqual([]);
+    await fixture.call(KVDefinition, range, rangeOfK, { metadata: { hasleader: 'false' } });
+    fixture.member.isReady = true;
+    await fixture.call(KVDefinition, range, rangeOfK, options);
+    expect(fixture.member.asked).toHaveLength(2);
   });
 
   it('takes its deadline to the member, in monotonic time', async () => {
-    await door.call(KVDefinition, put, putOfK, { timeoutMs: 5000 });
-    await door.call(KVDefinition, put, putOfK, { timeoutMs: Infinity });
-    const [limited, unlimited] = door.member.asked;
+    await fixture.call(KVDefinition, put, putOfK, { timeoutMs: 5000 });
+    await fixture.call(KVDefinition, put, putOfK, { timeoutMs: Infinity });
+    const [limited, unlimited] = fixture.member.asked;
     const left = (limited?.options?.deadline ?? 0) - performance.now();
     expect(left).toBeGreaterThan(3000);
     expect(left).toBeLessThanOrEqual(5000);
@@ -287,7 +287,8 @@ describe('health', () => {
   const serving = Buffer.from([0x08, 1]);
   const notServing = Buffer.from([0x08, 2]);
   const named = (service: string): Buffer => Buffer.concat([Buffer.from([0x0a, service.length]), Buffer.from(service)]);
-  const check = (of: Door, service: string): Promise<Buffer> => of.raw('/grpc.health.v1.Health/Check', named(service));
+  const check = (of: TestServer, service: string): Promise<Buffer> =>
+    of.raw('/grpc.health.v1.Health/Check', named(service));
 
   it.each(['', 'etcdserverpb.KV', 'etcdserverpb.Lease', 'etcdserverpb.Cluster', 'etcdserverpb.Maintenance'])(
     'of "%s" follows the member',
@@ -302,7 +303,7 @@ describe('health', () => {
   );
 
   it('of what is not served is unknown', async () => {
-    expect(await refusalOf(check(door, 'etcdserverpb.Nothing'))).toMatchObject({ code: 5 });
+    expect(await refusalOf(check(fixture, 'etcdserverpb.Nothing'))).toMatchObject({ code: 5 });
   });
 
   it('is told to whoever watches it, the stop included', async () => {
@@ -329,7 +330,7 @@ describe('reflection', () => {
   const path = '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo';
   const request = { fileByFilename: 3, fileContainingSymbol: 4, listServices: 7 } as const;
   const answer = { files: 4, services: 6 } as const;
-  const ask = (of: Door, field: number, text: string): Promise<Buffer> =>
+  const ask = (of: TestServer, field: number, text: string): Promise<Buffer> =>
     new Promise((resolve, reject) => {
       const stream = of.client.makeBidiStreamRequest(path, passBytes, passBytes, new Metadata());
       stream.on('data', (bytes: Buffer) => {
@@ -352,7 +353,7 @@ describe('reflection', () => {
   };
 
   it('is off unless it was asked for', async () => {
-    expect(await refusalOf(ask(door, request.listServices, '*'))).toMatchObject({ code: 12 });
+    expect(await refusalOf(ask(fixture, request.listServices, '*'))).toMatchObject({ code: 12 });
   });
 
   it('lists every service, and tells all that a strict tool needs to call it, as grpcurl does', async () => {
@@ -404,7 +405,7 @@ describe('listening', () => {
     const taken = portOf(blocker.address());
     const free = await freePort();
     const listen = [free, taken].map((port) => endpointUrl('127.0.0.1', port));
-    const error: unknown = await Door.open({ listen }).catch((reason: unknown) => reason);
+    const error: unknown = await TestServer.open({ listen }).catch((reason: unknown) => reason);
     expect(error).toBeInstanceOf(ListenError);
     expect(error).toMatchObject({
       message: expect.stringContaining(`127.0.0.1 port ${taken}`),
@@ -473,16 +474,16 @@ describe('a hostile client', () => {
     ['HTTP/1', 'GET / HTTP/1.1\r\nHost: x\r\n\r\n'],
     ['a preface and garbage', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff'],
   ])('that sends %s loses its connection and nothing else', async (_, bytes) => {
-    const socket = connect(door.server.addresses[0]?.port ?? 0, '127.0.0.1');
+    const socket = connect(fixture.server.addresses[0]?.port ?? 0, '127.0.0.1');
     socket.on('error', () => undefined);
     socket.end(Buffer.from(bytes, 'latin1'));
     socket.resume();
     await once(socket, 'close');
-    await door.call(KVDefinition, put, putOfK);
+    await fixture.call(KVDefinition, put, putOfK);
   });
 
   it('that pings all the time without a request keeps its connection', async () => {
-    const session = connectHttp2(`http://127.0.0.1:${door.server.addresses[0]?.port}`);
+    const session = connectHttp2(`http://127.0.0.1:${fixture.server.addresses[0]?.port}`);
     await once(session, 'connect');
     let goaways = 0;
     session.on('goaway', () => {
@@ -499,7 +500,7 @@ describe('a hostile client', () => {
   });
 
   it('that breaks off inside a request costs nothing', async () => {
-    const session = connectHttp2(`http://127.0.0.1:${door.server.addresses[0]?.port}`);
+    const session = connectHttp2(`http://127.0.0.1:${fixture.server.addresses[0]?.port}`);
     session.on('error', () => undefined);
     const path = '/etcdserverpb.KV/Put';
     const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc' });
@@ -508,8 +509,8 @@ describe('a hostile client', () => {
     stream.close();
     await once(stream, 'close');
     session.destroy();
-    await door.call(KVDefinition, put, putOfK);
-    expect(door.member.asked).toHaveLength(1);
+    await fixture.call(KVDefinition, put, putOfK);
+    expect(fixture.member.asked).toHaveLength(1);
   });
 });
 

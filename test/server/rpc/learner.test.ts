@@ -10,7 +10,7 @@ import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
 import { WatchDefinition } from '@quorate/proto/etcd/watch.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { callOn, OpenStream } from './call-on.js';
-import { refusalOf } from './door.js';
+import { refusalOf } from './test-server.js';
 import { serveMember, type ServedMember } from './served-member.js';
 
 let member: ServedMember;

@@ -6,8 +6,8 @@ import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { afterEach, expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../../server/lib/clock.js';
 import { arrivalMs } from '../../../server/rpc/listener/accept.js';
-import { noticeMs, unusedMs } from '../../../server/rpc/grpc/connections.js';
-import { Door } from './door.js';
+import { unusedGraceMs, unusedMs } from '../../../server/rpc/grpc/connections.js';
+import { TestServer } from './test-server.js';
 
 const HEADERS = { ':method': 'POST', ':path': '/etcdserverpb.KV/Range', 'content-type': 'application/grpc' };
 const rangeOfK = RangeRequest.fromPartial({ key: Buffer.from('k') });
@@ -18,28 +18,28 @@ afterEach(async () => {
 });
 
 /** `soon`: how many milliseconds pass at once. */
-async function open(...soon: readonly number[]): Promise<Door> {
+async function open(...soon: readonly number[]): Promise<TestServer> {
   const clock: Clock = {
     ...systemClock,
     setTimer: (callback, ms) => systemClock.setTimer(callback, soon.includes(ms) ? 20 : ms),
   };
-  const door = await Door.open({ clock });
-  ends.push(() => door.close());
-  return door;
+  const fixture = await TestServer.open({ clock });
+  ends.push(() => fixture.close());
+  return fixture;
 }
 
-const portOf = ({ server }: Door): number => server.addresses[0]?.port ?? 0;
+const portOf = ({ server }: TestServer): number => server.addresses[0]?.port ?? 0;
 
-function sessionTo(door: Door): ClientHttp2Session {
-  const session = connectHttp2(`http://127.0.0.1:${portOf(door)}`);
+function sessionTo(fixture: TestServer): ClientHttp2Session {
+  const session = connectHttp2(`http://127.0.0.1:${portOf(fixture)}`);
   session.on('error', () => undefined);
   ends.push(() => session.destroy());
   return session;
 }
 
 it('a connection on which thousands of calls are taken back at once is closed, and others go on', async () => {
-  const door = await open();
-  const session = sessionTo(door);
+  const fixture = await open();
+  const session = sessionTo(fixture);
   await once(session, 'connect');
   let count = 0;
   for (; count < 50_000 && !session.closed && !session.destroyed; count += 1) {
@@ -51,18 +51,18 @@ it('a connection on which thousands of calls are taken back at once is closed, a
   }
   await expect.poll(() => session.destroyed, { timeout: 5_000 }).toBe(true);
   expect(count).toBeGreaterThan(4_000);
-  await door.call(KVDefinition, KVDefinition.methods.range, rangeOfK);
+  await fixture.call(KVDefinition, KVDefinition.methods.range, rangeOfK);
 });
 
 it('a call with more headers than any client has is refused', async () => {
-  const door = await open();
+  const fixture = await open();
   const many = Object.fromEntries(Array.from({ length: 200 }, (_, place) => [`x-${place}`, 'v']));
   const large = { 'x-large': 'v'.repeat(60_000), 'x-larger': 'v'.repeat(60_000) };
   for (const headers of [many, large]) {
-    const stream = sessionTo(door).request({ ...HEADERS, ...headers });
+    const stream = sessionTo(fixture).request({ ...HEADERS, ...headers });
     await expect(once(stream, 'response')).rejects.toThrow('NGHTTP2');
   }
-  expect(door.member.asked).toEqual([]);
+  expect(fixture.member.asked).toEqual([]);
 });
 
 it('a connection on which nothing is said is closed in time', async () => {
@@ -72,10 +72,10 @@ it('a connection on which nothing is said is closed in time', async () => {
 });
 
 it('one on which nothing was ever asked is closed later, and one that was used stays', async () => {
-  const door = await open(unusedMs, noticeMs);
-  await door.call(KVDefinition, KVDefinition.methods.range, rangeOfK);
-  await once(sessionTo(door), 'close');
-  const used = sessionTo(door);
+  const fixture = await open(unusedMs, unusedGraceMs);
+  await fixture.call(KVDefinition, KVDefinition.methods.range, rangeOfK);
+  await once(sessionTo(fixture), 'close');
+  const used = sessionTo(fixture);
   const stream = used.request(HEADERS);
   stream.end();
   stream.resume();

@@ -26,7 +26,7 @@ export const openAuth: AuthMember = {
 export const memberAuth: AuthMember = { ...openAuth, callerOf: () => MEMBER };
 export const memberDoor = { auth: memberAuth, ruleOf: accessRuleOf, measures: new CallStats() };
 
-export const openDoor = { auth: openAuth, ruleOf: accessRuleOf, measures: new CallStats() };
+export const openCallPorts = { auth: openAuth, ruleOf: accessRuleOf, measures: new CallStats() };
 
 export const noCredentials: Credentials = {
   token: undefined,

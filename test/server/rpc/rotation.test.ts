@@ -12,7 +12,7 @@ import { DialCredentials } from '../../../server/rpc/grpc-js/dial-credentials.js
 import { Certificates } from '../../../server/tls/certificates.js';
 import type { TlsSettings } from '../../../server/tls/tls-settings.js';
 import { Authority, type Issued } from '../../harness/certificates.js';
-import { Door } from './door.js';
+import { TestServer } from './test-server.js';
 
 const ROTATIONS = 50;
 const RANGE = '/etcdserverpb.KV/Range';
@@ -73,12 +73,12 @@ async function rotate(watched: readonly Certificates[], work: () => Promise<unkn
 it('no call of a client fails, on a connection that stands or on a new one', async () => {
   use(0);
   const own = certificates();
-  const door = await Door.open({ listen: [endpointUrl('127.0.0.1', 0, 'https')], certificates: own });
-  ends.push(() => door.close());
+  const fixture = await TestServer.open({ listen: [endpointUrl('127.0.0.1', 0, 'https')], certificates: own });
+  ends.push(() => fixture.close());
   const connected = (): Client => {
     const options = { 'grpc.use_local_subchannel_pool': 1 };
     const client = new Client(
-      `localhost:${door.server.addresses[0]?.port}`,
+      `localhost:${fixture.server.addresses[0]?.port}`,
       new DialCredentials('localhost', own.dialOptions),
       options,
     );

@@ -13,7 +13,7 @@ import { Listeners } from '../../../server/rpc/listener/listeners.js';
 import type { Logger } from '../../../server/lib/logger.js';
 import { Certificates } from '../../../server/tls/certificates.js';
 import { Authority, type Issued } from '../../harness/certificates.js';
-import { Door } from './door.js';
+import { TestServer } from './test-server.js';
 
 const RANGE = '/etcdserverpb.KV/Range';
 const rangeOfK = Buffer.from([0x0a, 0x01, 0x6b]);
@@ -32,7 +32,7 @@ afterEach(async () => {
 });
 
 interface Served {
-  readonly door: Door;
+  readonly fixture: TestServer;
   readonly port: number;
   readonly said: string[];
 }
@@ -57,9 +57,9 @@ async function serve(options: Options = {}, scheme: Scheme = 'https'): Promise<S
   const said: string[] = [];
   const logger = loggerTo(said);
   const certificates = certificatesFor(options, logger);
-  const door = await Door.open({ listen: [endpointUrl('127.0.0.1', 0, scheme)], certificates }, logger);
-  ends.push(() => door.close());
-  return { door, port: door.server.addresses[0]?.port ?? 0, said };
+  const fixture = await TestServer.open({ listen: [endpointUrl('127.0.0.1', 0, scheme)], certificates }, logger);
+  ends.push(() => fixture.close());
+  return { fixture, port: fixture.server.addresses[0]?.port ?? 0, said };
 }
 
 /** One call with grpc-js: its answer, or what it failed with. */
@@ -77,8 +77,8 @@ function ask(port: number, ca = authority.cert, shown?: Issued): Promise<string>
 }
 
 it('serves clients that show a certificate of the authority, and says nothing about them', async () => {
-  const { door, port, said } = await serve({ 'trusted-ca-file': authority.certFile });
-  expect(door.server.addresses[0]?.url).toBe(`https://127.0.0.1:${port}`);
+  const { fixture, port, said } = await serve({ 'trusted-ca-file': authority.certFile });
+  expect(fixture.server.addresses[0]?.url).toBe(`https://127.0.0.1:${port}`);
   expect(await ask(port, authority.cert, authority.issue('alice'))).toBe('answered');
   expect(said).toEqual([]);
 });
@@ -135,10 +135,10 @@ describe('a caller that is not let in is told why, and so is the log', () => {
 it('addresses with and without TLS stand side by side', async () => {
   const logger = loggerTo([]);
   const listen = (['http', 'https'] as const).map((scheme) => endpointUrl('127.0.0.1', 0, scheme));
-  const door = await Door.open({ listen, certificates: certificatesFor({}, logger) }, logger);
-  ends.push(() => door.close());
-  expect((await door.raw(RANGE, rangeOfK)).length).toBeGreaterThan(0);
-  expect(await ask(door.server.addresses[1]?.port ?? 0)).toBe('answered');
+  const fixture = await TestServer.open({ listen, certificates: certificatesFor({}, logger) }, logger);
+  ends.push(() => fixture.close());
+  expect((await fixture.raw(RANGE, rangeOfK)).length).toBeGreaterThan(0);
+  expect(await ask(fixture.server.addresses[1]?.port ?? 0)).toBe('answered');
 });
 
 it('speaks the cipher suites that were chosen, and those of TLS 1.3 as Go does', async () => {

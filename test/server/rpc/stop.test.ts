@@ -12,7 +12,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { encodeMessage } from '../../../server/rpc/framing/codec.js';
 import { keyQuery } from '../../../server/state/key-query.js';
 import { callOn, OpenStream } from './call-on.js';
-import { refusalOf } from './door.js';
+import { refusalOf } from './test-server.js';
 import { serveMember, type ServedMember } from './served-member.js';
 
 const graceMs = 10_000;

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { type LogFields, silentLogger } from '../../../server/lib/logger.js';
 import { traceFields } from '../../../server/lib/trace-context.js';
 import { CallStats } from '../../../server/stats/call-stats.js';
-import { Door } from './door.js';
+import { TestServer } from './test-server.js';
 import { GrpcClient, putting, reading, request } from './session-client.js';
 
 const TRACE = '0af7651916cd43dd8448eb211c80319c';
@@ -16,18 +16,18 @@ const fields = { trace_id: TRACE, span_id: SPAN };
 const measures = new CallStats();
 const audited: (LogFields | undefined)[] = [];
 const ended: string[] = [];
-let door: Door;
+let fixture: TestServer;
 
 beforeAll(async () => {
   const info = (message: string, said?: LogFields): void => void (message === 'audit' && audited.push(said));
   measures.onSlow(0, ({ name, origin }) => ended.push(`${name} ${origin.traceparent?.()}`));
-  door = await Door.open({ measures }, { ...silentLogger, info });
+  fixture = await TestServer.open({ measures }, { ...silentLogger, info });
 });
 beforeEach(() => {
   audited.length = 0;
   ended.length = 0;
 });
-afterAll(() => door.close());
+afterAll(() => fixture.close());
 
 it.each([
   ['served directly', {}],
@@ -35,7 +35,7 @@ it.each([
 ])('the audit trail names it: %s', async (_name, metadata) => {
   const { roleAdd } = AuthDefinition.methods;
   const add = (named: Readonly<Record<string, string>>): Promise<unknown> =>
-    door
+    fixture
       .call(AuthDefinition, roleAdd, AuthRoleAddRequest.fromPartial({ name: 'r' }), { metadata: named })
       .catch(() => undefined);
   await add({ ...metadata, traceparent });
@@ -48,8 +48,8 @@ it.each([
 
 it('so does whoever measures calls, each request of a session for itself', async () => {
   const range = RangeRequest.fromPartial({ key: Buffer.from('k') });
-  await door.call(KVDefinition, KVDefinition.methods.range, range, { metadata: { traceparent } });
-  const client = new GrpcClient(door.client);
+  await fixture.call(KVDefinition, KVDefinition.methods.range, range, { metadata: { traceparent } });
+  const client = new GrpcClient(fixture.client);
   client.open();
   await client.until(() => client.heard.welcome !== undefined);
   // Their sequence numbers are wrong, so the member answers by itself.

@@ -4,7 +4,7 @@ import { KVDefinition, PutRequest } from '@quorate/proto/etcd/kv.js';
 import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
 import { DiagnosisDefinition, type LookResponse, MemberRole } from '@quorate/proto/quorate/v1/diagnosis.js';
 import { callOn } from '../call-on.js';
-import { refusalOf } from '../door.js';
+import { refusalOf } from '../test-server.js';
 import { serveMember, type ServedMember, type ServedOptions } from '../served-member.js';
 
 const { look, events, renewals } = DiagnosisDefinition.methods;

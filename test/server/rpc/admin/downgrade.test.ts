@@ -3,22 +3,22 @@ import { DowngradeRequest_DowngradeAction as Action, MaintenanceDefinition } fro
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { releaseLevels } from '../../../../server/lib/feature-level.js';
 import { callOn } from '../call-on.js';
-import { Door } from '../door.js';
+import { TestServer } from '../test-server.js';
 
-let door: Door;
+let fixture: TestServer;
 beforeAll(async () => {
-  door = await Door.open();
+  fixture = await TestServer.open();
 });
-afterAll(() => door.close());
+afterAll(() => fixture.close());
 
 const ask = (version: string, action: Action = Action.VALIDATE): Promise<string> =>
-  callOn(door.client, MaintenanceDefinition, MaintenanceDefinition.methods.downgrade, { action, version }).then(
+  callOn(fixture.client, MaintenanceDefinition, MaintenanceDefinition.methods.downgrade, { action, version }).then(
     (answer) => answer.version,
     (error: { details: string }) => error.details,
   );
 
 function useLevel(featureLevel: number): void {
-  door.member.onStatus = { ...door.member.onStatus, featureLevel };
+  fixture.member.onStatus = { ...fixture.member.onStatus, featureLevel };
 }
 
 it('says that the way back is open as long as the cluster uses nothing new', async () => {

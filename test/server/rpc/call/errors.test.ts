@@ -114,7 +114,7 @@ describe('the table of errors', () => {
   it.each(Object.keys(promised).filter(isErrorCode))('%s', (code) => {
     const [number, text] = promised[code];
     const wire = wireStatusOf(new QuorateError(code));
-    expect(wire).toMatchObject({ code: number, details: text, isUnforeseen: false });
+    expect(wire).toMatchObject({ code: number, details: text, isUnexpected: false });
     expect(errorTrailers(wire)).toEqual({ [codeTrailer]: code });
   });
 
@@ -152,14 +152,14 @@ describe('what is no QuorateError', () => {
   it('a malformed message says so', () => {
     const wire = wireStatusOf(new MalformedMessage('unexpected EOF'));
     expect(wire).toMatchObject({ code: 13, details: 'grpc: error unmarshalling request: unexpected EOF' });
-    expect(wire.isUnforeseen).toBe(false);
+    expect(wire.isUnexpected).toBe(false);
   });
 
   it.each([new TypeError('secret internals'), 'a string', undefined, null])('%s is an internal error', (thrown) => {
     expect(wireStatusOf(thrown)).toMatchObject({
       code: status.INTERNAL,
       details: 'quorate: internal error',
-      isUnforeseen: true,
+      isUnexpected: true,
     });
   });
 });

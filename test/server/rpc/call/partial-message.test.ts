@@ -9,7 +9,7 @@ import { IGNORING_READER } from '../../../../server/rpc/call/message-stream.js';
 import { MethodRegistry } from '../../../../server/rpc/call/registry.js';
 import { bytesHeldMax, RequestGate } from '../../../../server/rpc/call/request-limiter.js';
 
-const room = new RequestGate();
+const budget = new RequestGate();
 const nothing = (): void => undefined;
 const methods = new MethodRegistry();
 methods.unary.set('/a/Call', nothing);
@@ -25,7 +25,7 @@ it.each([
     methods,
     clock: systemClock,
     receiveBytesMax: 2 ** 22,
-    room,
+    budget,
     windowBytes: 2 ** 21,
   });
   const server = createServer((socket) => grpc.accept(socket));
@@ -44,16 +44,16 @@ it.each([
     return stream;
   };
   const unfinished = begin();
-  await expect.poll(() => room.bytesHeld).toBeGreaterThan(180_000);
+  await expect.poll(() => budget.bytesHeld).toBeGreaterThan(180_000);
   unfinished.close();
-  await expect.poll(() => room.bytesHeld).toBe(0);
-  room.hold(bytesHeldMax);
+  await expect.poll(() => budget.bytesHeld).toBe(0);
+  budget.hold(bytesHeldMax);
   const refused = begin().resume();
   const said: unknown[] = [];
   for (const event of ['response', 'trailers']) refused.on(event, (headers) => said.push(headers['grpc-status']));
   refused.on('error', nothing);
   if (kind === 'builtin') await expect.poll(() => said).toContain('8');
   else await expect.poll(() => refused.rstCode).toBe(constants.NGHTTP2_ENHANCE_YOUR_CALM);
-  room.release(bytesHeldMax);
+  budget.release(bytesHeldMax);
   session.destroy();
 });

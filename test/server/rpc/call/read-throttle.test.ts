@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../../../server/lib/clock.js';
-import { Pace } from '../../../../server/rpc/call/read-throttle.js';
+import { ReadThrottle } from '../../../../server/rpc/call/read-throttle.js';
 
 const MANY = 1_000;
 
@@ -12,7 +12,7 @@ async function waited(open: (ms: number) => number, backlog: (ms: number) => num
     return systemClock.setTimer(callback, 0);
   };
   const idleMs = (): number => (isIdle ? ms : 0);
-  await new Pace({ now: () => ms, setTimer }, () => backlog(ms), idleMs).caughtUp(() => open(ms));
+  await new ReadThrottle({ now: () => ms, setTimer }, () => backlog(ms), idleMs).caughtUp(() => open(ms));
   return ms;
 }
 
@@ -44,7 +44,7 @@ it('by default the wait ends on the idle time of the event loop, before the time
     return systemClock.setTimer(callback, 5);
   };
   const idleBefore = performance.eventLoopUtilization().idle;
-  await new Pace({ now: () => polls, setTimer }, many).caughtUp(many);
+  await new ReadThrottle({ now: () => polls, setTimer }, many).caughtUp(many);
   expect(performance.eventLoopUtilization().idle - idleBefore).toBeGreaterThanOrEqual(10);
   expect(polls).toBeLessThan(250);
 });

@@ -18,32 +18,32 @@ function start() {
     auth: openAuth,
   });
   const told: string[] = [];
-  const attend = (requiresLeader = false) =>
-    ends.attend({ credentials: noCredentials, requiresLeader }, ({ code }) => told.push(code));
-  return { member, longCalls, told, attend };
+  const subscribe = (requiresLeader = false) =>
+    ends.subscribe({ credentials: noCredentials, requiresLeader }, ({ code }) => told.push(code));
+  return { member, longCalls, told, subscribe };
 }
 
 describe('a stream', () => {
   it('is ended when the member stops, and at once when it has stopped', () => {
-    const { longCalls, told, attend } = start();
-    attend();
+    const { longCalls, told, subscribe } = start();
+    subscribe();
     longCalls.stop();
     expect(told).toEqual(['STOPPED']);
-    attend(needsLeader);
+    subscribe(needsLeader);
     expect(told).toEqual(['STOPPED', 'STOPPED']);
   });
 
   it('is refused by a learner', () => {
-    const { member, longCalls, told, attend } = start();
+    const { member, longCalls, told, subscribe } = start();
     member.isLearner = true;
-    attend(needsLeader);
+    subscribe(needsLeader);
     longCalls.stop();
     expect(told).toEqual(['NOT_ON_LEARNER']);
   });
 
   it('that is over is not told of anything', async () => {
-    const { member, longCalls, told, attend } = start();
-    attend(needsLeader)();
+    const { member, longCalls, told, subscribe } = start();
+    subscribe(needsLeader)();
     member.setReady(false);
     await new Promise((resolve) => setTimeout(resolve, 20));
     longCalls.stop();
@@ -51,11 +51,11 @@ describe('a stream', () => {
   });
 
   it('is told one reason, the first', async () => {
-    const { member, longCalls, told, attend } = start();
-    attend(needsLeader);
+    const { member, longCalls, told, subscribe } = start();
+    subscribe(needsLeader);
     member.setReady(false);
     await expect.poll(() => told).toEqual(['NO_LEADER']);
-    attend(needsLeader);
+    subscribe(needsLeader);
     expect(told).toEqual(['NO_LEADER', 'NO_LEADER']);
     longCalls.stop();
     expect(told).toHaveLength(2);

@@ -1,12 +1,12 @@
 import { setImmediate as round } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { nextTurn } from '../../../../server/rpc/call/time-slices.js';
+import { nextSlice } from '../../../../server/rpc/call/time-slices.js';
 
 it('all slices of work together get one turn in each round of the event loop, in their order', async () => {
   const taken: string[] = [];
   const work = async (name: string): Promise<void> => {
     for (let slice = 1; slice <= 2; slice += 1) {
-      await nextTurn();
+      await nextSlice();
       taken.push(`${name}${slice}`);
     }
   };

@@ -14,7 +14,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.js';
 import type { UnaryMethod } from '../../../../server/rpc/call/unary-calls.js';
 import { callOn } from '../call-on.js';
-import { refusalOf } from '../door.js';
+import { refusalOf } from '../test-server.js';
 import { GrpcClient, request } from '../session-client.js';
 import { serveMember, type ServedMember } from '../served-member.js';
 

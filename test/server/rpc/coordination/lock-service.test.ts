@@ -8,7 +8,7 @@ import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/cod
 import { keyQuery } from '../../../../server/state/key-query.js';
 import type { UnaryMethod } from '../../../../server/rpc/call/unary-calls.js';
 import { callOn, OpenStream } from '../call-on.js';
-import { refusalOf } from '../door.js';
+import { refusalOf } from '../test-server.js';
 import { serveMember, type ServedMember } from '../served-member.js';
 
 const { lock, unlock } = LockDefinition.methods;

@@ -18,13 +18,13 @@ import { silentLogger } from '../../../../server/lib/logger.js';
 import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.js';
 import { Certificates } from '../../../../server/tls/certificates.js';
 import { Authority } from '../../../harness/certificates.js';
-import { Door } from '../door.js';
+import { TestServer } from '../test-server.js';
 
 type Take = (stream: ServerHttp2Stream) => void;
 
 const LARGE = Buffer.from(Array.from({ length: 1_000_003 }, (_, at) => at % 251));
 
-let door: Door;
+let fixture: TestServer;
 let session: ClientHttp2Session;
 let take: Take;
 
@@ -33,19 +33,19 @@ beforeAll(async () => {
     stream.on('error', () => undefined);
     take(stream);
   };
-  door = await Door.open({
+  fixture = await TestServer.open({
     plainHttp: () => ({ takeStream, takeConnection: (socket) => socket.destroy(), drain: () => undefined }),
   });
 });
 beforeEach(() => {
-  session = connect(`http://127.0.0.1:${door.server.addresses[0]?.port}`, { maxSessionMemory: 1_000 });
+  session = connect(`http://127.0.0.1:${fixture.server.addresses[0]?.port}`, { maxSessionMemory: 1_000 });
   take = (stream) => {
     stream.respond({ 'x-by': 'node' });
     stream.end('all');
   };
 });
 afterEach(() => session.destroy());
-afterAll(() => door.close());
+afterAll(() => fixture.close());
 
 async function bytesOf(stream: ClientHttp2Stream): Promise<Buffer> {
   const chunks: Buffer[] = [];
@@ -136,7 +136,7 @@ describe('plain HTTP', () => {
 
 describe('a compressed call', () => {
   it.each([1, 2])('with algorithm %i is answered', async (algorithm) => {
-    const address = `127.0.0.1:${door.server.addresses[0]?.port}`;
+    const address = `127.0.0.1:${fixture.server.addresses[0]?.port}`;
     const client = new Client(address, credentials.createInsecure(), {
       'grpc.default_compression_algorithm': algorithm,
       'grpc.use_local_subchannel_pool': 1,
@@ -187,7 +187,7 @@ it('whoever asks over TLS is known by its certificate', async () => {
     'trusted-ca-file': authority.certFile,
   });
   const certificates = new Certificates({ settings: clientTls, clock: systemClock, logger: silentLogger });
-  const secure = await Door.open({
+  const secure = await TestServer.open({
     listen: [endpointUrl('127.0.0.1', 0, 'https')],
     certificates,
     plainHttp: () => ({

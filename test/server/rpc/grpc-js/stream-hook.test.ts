@@ -11,29 +11,29 @@ import { PutRequest, PutResponse } from '@quorate/proto/etcd/kv.js';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { createDeferred } from '../../../../server/lib/deferred.js';
 import { receiveOverheadBytes } from '../../../../server/rpc/client-services.js';
-import { Door } from '../door.js';
+import { TestServer } from '../test-server.js';
 import { header } from '../fake-member.js';
 
 const maxRequestBytes = 4_096;
 const putPath = '/etcdserverpb.KV/Put';
 const message = Buffer.from(PutRequest.encode(PutRequest.fromPartial({ key: Buffer.from('k') })).finish());
 
-let door: Door;
+let fixture: TestServer;
 let session: ClientHttp2Session;
 beforeAll(async () => {
-  door = await Door.open({ maxRequestBytes });
-  session = connect(`http://127.0.0.1:${door.server.addresses[0]?.port}`);
+  fixture = await TestServer.open({ maxRequestBytes });
+  session = connect(`http://127.0.0.1:${fixture.server.addresses[0]?.port}`);
 });
 afterAll(async () => {
   session.destroy();
-  await door.close();
+  await fixture.close();
 });
 beforeEach(() => {
-  door.member.asked.length = 0;
+  fixture.member.asked.length = 0;
 });
 afterEach(() => {
-  door.member.hold = Promise.resolve();
-  door.member.isReady = true;
+  fixture.member.hold = Promise.resolve();
+  fixture.member.isReady = true;
 });
 
 interface Answered {
@@ -89,14 +89,14 @@ describe('a plain call', () => {
     expect(answered.body.readUInt32BE(1)).toBe(answered.body.length - 5);
     expect(PutResponse.decode(answered.body.subarray(5)).header?.clusterId).toBe(header.clusterId);
     expect(cameThroughLibrary(answered)).toBe(false);
-    expect(door.member.asked).toHaveLength(1);
+    expect(fixture.member.asked).toHaveLength(1);
   });
 
   it('may come in any number of pieces', async () => {
     const bytes = framed(message);
     const pieces = Array.from(bytes, (_, at) => bytes.subarray(at, at + 1));
     expect((await ask(pieces)).trailers).toMatchObject({ 'grpc-status': '0' });
-    expect(door.member.asked).toHaveLength(1);
+    expect(fixture.member.asked).toHaveLength(1);
   });
 
   it('that is refused says why in its only headers', async () => {
@@ -111,11 +111,11 @@ describe('a plain call', () => {
   });
 
   it('that requires a leader is refused at once when there is none', async () => {
-    door.member.isReady = false;
+    fixture.member.isReady = false;
     const answered = await ask(framed(message), { hasleader: 'true' });
     expect(answered.headers).toMatchObject({ 'grpc-status': '14', 'quorate-code': 'NO_LEADER' });
     expect(cameThroughLibrary(answered)).toBe(false);
-    expect(door.member.asked).toEqual([]);
+    expect(fixture.member.asked).toEqual([]);
   });
 
   it.each([
@@ -128,14 +128,14 @@ describe('a plain call', () => {
   ])('takes its deadline of %s along', async (timeout, ms) => {
     const before = performance.now();
     const answered = await ask(framed(message), { 'grpc-timeout': timeout });
-    const deadline = door.member.asked[0]?.options?.deadline ?? Number.NaN;
+    const deadline = fixture.member.asked[0]?.options?.deadline ?? Number.NaN;
     expect(deadline - before).toBeGreaterThanOrEqual(ms);
     expect(deadline - performance.now()).toBeLessThanOrEqual(ms);
     expect(cameThroughLibrary(answered)).toBe(false);
   });
 
   it('is not carried out before its caller has said all', async () => {
-    const port = door.server.addresses[0]?.port ?? 0;
+    const port = fixture.server.addresses[0]?.port ?? 0;
     const broken = connect(`http://127.0.0.1:${port}`);
     broken.on('error', () => undefined);
     const stream = open({}, broken);
@@ -143,18 +143,18 @@ describe('a plain call', () => {
     stream.write(framed(message));
     // A round trip on the same connection: by then the message is there.
     await new Promise((resolve) => broken.ping(resolve));
-    expect(door.member.asked).toEqual([]);
+    expect(fixture.member.asked).toEqual([]);
     broken.destroy();
     expect((await ask(framed(message))).trailers).toMatchObject({ 'grpc-status': '0' });
-    expect(door.member.asked).toHaveLength(1);
+    expect(fixture.member.asked).toHaveLength(1);
   });
 
   it('whose caller is gone is not answered', async () => {
     const held = createDeferred<void>();
-    door.member.hold = held.promise;
+    fixture.member.hold = held.promise;
     const stream = open();
     stream.end(framed(message));
-    await expect.poll(() => door.member.asked.length).toBe(1);
+    await expect.poll(() => fixture.member.asked.length).toBe(1);
     stream.close(constants.NGHTTP2_CANCEL);
     await new Promise((resolve) => session.ping(resolve));
     held.resolve();
@@ -173,7 +173,7 @@ describe('what is not one plain message', () => {
     ['a frame of an unknown kind', framed(message, 2)],
   ])('is refused: %s', async (_, body) => {
     expect((await ask(body)).headers).toMatchObject({ 'grpc-status': '13' });
-    expect(door.member.asked).toEqual([]);
+    expect(fixture.member.asked).toEqual([]);
   });
 
   const limit = maxRequestBytes + receiveOverheadBytes;
@@ -191,7 +191,7 @@ describe('what is not one plain message', () => {
     expect(headers['grpc-message']).toContain(`vs%20${limit}`);
     expect(Number(/\((\d+)/.exec(String(headers['grpc-message']))?.[1])).toBeGreaterThanOrEqual(length);
     expect(stream.destroyed).toBe(true);
-    expect(door.member.asked).toEqual([]);
+    expect(fixture.member.asked).toEqual([]);
   });
 });
 
@@ -200,13 +200,13 @@ describe('what grpc-js serves on the same connection', () => {
     const answered = await ask(framed(gzipSync(message), 1), { 'grpc-encoding': 'gzip' });
     expect(answered.trailers).toMatchObject({ 'grpc-status': '0' });
     expect(cameThroughLibrary(answered)).toBe(true);
-    expect(door.member.asked).toHaveLength(1);
+    expect(fixture.member.asked).toHaveLength(1);
   });
 
   it('is a timeout that makes no sense', async () => {
     const answered = await ask(framed(message), { 'grpc-timeout': 'soon' });
     expect(answered.headers).toMatchObject({ 'grpc-status': '13' });
-    expect(door.member.asked).toEqual([]);
+    expect(fixture.member.asked).toEqual([]);
   });
 
   it('is another content type', async () => {

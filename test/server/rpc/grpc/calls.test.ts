@@ -9,7 +9,7 @@ import { createGrpcServer, type GrpcServer, type GrpcServerKind } from '../../..
 import { type MessageStream, type StreamReader, withRequest } from '../../../../server/rpc/call/message-stream.js';
 import { ResponseWriter } from '../../../../server/rpc/call/open-stream.js';
 import { MethodRegistry } from '../../../../server/rpc/call/registry.js';
-import { Pace } from '../../../../server/rpc/call/read-throttle.js';
+import { ReadThrottle } from '../../../../server/rpc/call/read-throttle.js';
 import { RequestGate } from '../../../../server/rpc/call/request-limiter.js';
 import type { UnaryCall } from '../../../../server/rpc/call/unary-call.js';
 
@@ -57,9 +57,9 @@ async function start(kind: GrpcServerKind): Promise<void> {
     methods,
     clock: systemClock,
     receiveBytesMax: BYTES_MAX,
-    room: gate,
+    budget: gate,
     windowBytes: 2 ** 21,
-    pace: new Pace(systemClock, () => 0),
+    throttle: new ReadThrottle(systemClock, () => 0),
   });
   sockets = [];
   server = createServer((socket) => {

@@ -5,7 +5,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../../../server/lib/clock.js';
 import { MethodRegistry } from '../../../../server/rpc/call/registry.js';
 import { GrpcConnections } from '../../../../server/rpc/grpc/connections.js';
-import { DialledStream } from '../../../../server/rpc/grpc/client-stream.js';
+import { OutgoingStream } from '../../../../server/rpc/grpc/client-stream.js';
 import { flag } from '../../../../server/rpc/http2/frames.js';
 import type { MessageStream, StreamReader } from '../../../../server/rpc/call/message-stream.js';
 import { writeFramed } from '../../../../server/rpc/framing/message-frame.js';
@@ -17,7 +17,7 @@ const nothing = (): void => undefined;
 const silent: StreamReader = { message: nothing, halfClosed: nothing, drained: nothing, closed: nothing };
 
 const open: (Http2Server | Server)[] = [];
-const dialled: DialledStream[] = [];
+const dialled: OutgoingStream[] = [];
 afterEach(async () => {
   for (const stream of dialled.splice(0)) stream.close();
   for (const server of open.splice(0)) await new Promise((resolve) => server.close(resolve));
@@ -41,7 +41,7 @@ function listening(reader: (stream: MessageStream) => StreamReader): Promise<num
       methods,
       clock: systemClock,
       receiveBytesMax: BYTES_MAX,
-      room: { reserve: nothing, release: nothing },
+      budget: { reserve: nothing, release: nothing },
       windowBytes: 128 * 1024,
     },
     nothing,
@@ -59,11 +59,11 @@ class Caller {
   readonly ends: string[] = [];
   drains = 0;
   onMessage = nothing;
-  readonly stream: DialledStream;
+  readonly stream: OutgoingStream;
 
   constructor(port: number, keepaliveMs = 60_000, clock: Clock = systemClock) {
     const url = `http://127.0.0.1:${port}`;
-    this.stream = new DialledStream(
+    this.stream = new OutgoingStream(
       { url, path: PATH, receiveBytesMax: BYTES_MAX, clock, keepaliveMs },
       {
         message: (bytes) => {

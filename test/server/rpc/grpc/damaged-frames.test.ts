@@ -10,10 +10,10 @@ import { systemClock } from '../../../../server/lib/clock.js';
 import { type Random, seededRandom } from '../../../../server/lib/random.js';
 import { GrpcConnections } from '../../../../server/rpc/grpc/connections.js';
 import { FRAME_HEAD_BYTES } from '../../../../server/rpc/http2/frames.js';
-import { joinedEnds } from '../../../../server/rpc/grpc-js/duplex-pair.js';
+import { duplexPair } from '../../../../server/rpc/grpc-js/duplex-pair.js';
 import { MethodRegistry } from '../../../../server/rpc/call/registry.js';
 import { writeFramed } from '../../../../server/rpc/framing/message-frame.js';
-import { Pace } from '../../../../server/rpc/call/read-throttle.js';
+import { ReadThrottle } from '../../../../server/rpc/call/read-throttle.js';
 import { RequestGate } from '../../../../server/rpc/call/request-limiter.js';
 import { PREFACE } from '../http2/loopback.js';
 
@@ -28,8 +28,8 @@ const connections = new GrpcConnections(
     clock: systemClock,
     receiveBytesMax: 100_000,
     windowBytes: 2 ** 21,
-    pace: new Pace(systemClock, () => 0),
-    room: gate,
+    throttle: new ReadThrottle(systemClock, () => 0),
+    budget: gate,
     methods,
   },
   (connection) => plain.emit('connection', connection),
@@ -38,7 +38,7 @@ const connections = new GrpcConnections(
 let frames: readonly Buffer[];
 
 function take(): Duplex {
-  const [near, far] = joinedEnds();
+  const [near, far] = duplexPair();
   near.on('error', () => undefined);
   far.on('error', () => undefined);
   connections.accept(far as Socket);

@@ -1,7 +1,7 @@
 /** Fuzzes HPACK and both ends of an HTTP/2 connection, over in-memory sockets. */
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextSlice } from 'node:timers/promises';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { systemClock } from '../../../../server/lib/clock.js';
@@ -81,11 +81,11 @@ describe.each([7, 65_536])('with reads of %i bytes', (readBytes) => {
   async function deliver(socket: MemorySocket, input: Buffer): Promise<void> {
     try {
       for (let at = 0; at < input.length; at += readBytes) socket.emit('data', input.subarray(at, at + readBytes));
-      await nextTurn();
+      await nextSlice();
       expect(socket.writtenBytes).toBeLessThanOrEqual(OUTPUT_BYTES_BASE + 4 * input.length);
     } finally {
       socket.destroy();
-      await nextTurn();
+      await nextSlice();
     }
   }
 

@@ -9,7 +9,7 @@ import { type ConnectionOptions, Http2Connection } from '../../../../server/rpc/
 import { flag, type Frame, FrameSplitter, frameType, writeFrameHead } from '../../../../server/rpc/http2/frames.js';
 import { encodeHeaders } from '../../../../server/rpc/http2/hpack-encoder.js';
 import type { DataReader, Http2Stream } from '../../../../server/rpc/http2/stream.js';
-import { Pace } from '../../../../server/rpc/call/read-throttle.js';
+import { ReadThrottle } from '../../../../server/rpc/call/read-throttle.js';
 
 export const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 export const NOTHING: Buffer = Buffer.alloc(0);
@@ -43,7 +43,7 @@ export async function serve(accept: Accept, options: Partial<ConnectionOptions> 
         clock,
         streamsMax: 100,
         windowBytes: WINDOW_BYTES,
-        pace: new Pace(systemClock, () => 0),
+        throttle: new ReadThrottle(systemClock, () => 0),
         keepaliveMs: { interval: 60_000, timeout: 60_000 },
         unusedMs: { timeout: 60_000, grace: 60_000 },
         accept,

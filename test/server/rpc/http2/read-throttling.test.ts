@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { systemClock } from '../../../../server/lib/clock.js';
 import type { ConnectionOptions } from '../../../../server/rpc/http2/server-connection.js';
 import { flag, frameType } from '../../../../server/rpc/http2/frames.js';
-import { Pace } from '../../../../server/rpc/call/read-throttle.js';
+import { ReadThrottle } from '../../../../server/rpc/call/read-throttle.js';
 import { frame, headersFrame, okHeaders, RawClient, serve } from './loopback.js';
 
 /** An unknown frame type, which the server ignores. */
@@ -14,17 +14,18 @@ const MANY = 300;
 const nothing = (): undefined => undefined;
 const IDLE_READER = { data: nothing, ended: nothing, drained: nothing, closed: nothing };
 /** Returns a throttle for a cluster that never catches up, with a frozen clock so that the wait never times out. */
-const stuckPace = (backlog = () => 1_000_000): Pace => new Pace({ ...systemClock, now: () => 0 }, backlog, () => 0);
+const stuckPace = (backlog = () => 1_000_000): ReadThrottle =>
+  new ReadThrottle({ ...systemClock, now: () => 0 }, backlog, () => 0);
 
 function requests(count: number): readonly Buffer[] {
   return Array.from({ length: count }, (_, place) => headersFrame(2 * place + 1, flag.endStream));
 }
 
 it.each([
-  ['other work has its turn before all are read', new Pace(systemClock, () => 0), true],
+  ['other work has its turn before all are read', new ReadThrottle(systemClock, () => 0), true],
   ['others have no more than their turn while the cluster decides nothing', stuckPace(), true],
   ['all are read at once of a caller who must not wait', undefined, false],
-])('of requests that take long, %s', async (_, pace, isShared) => {
+])('of requests that take long, %s', async (_, throttle, isShared) => {
   let isServed = false;
   let turns = 0;
   const otherWork = (): void => {
@@ -39,7 +40,7 @@ it.each([
     isServed = stream.id === 2 * REQUESTS - 1;
     return undefined;
   };
-  const door = await serve(accept, { pace, streamsMax: REQUESTS });
+  const door = await serve(accept, { throttle, streamsMax: REQUESTS });
   const client = RawClient.connect(door.port);
   client.send(MUCH, ...requests(REQUESTS));
   await client.waitForFrame(({ stream }) => stream === 2 * REQUESTS - 1);
@@ -51,14 +52,14 @@ it.each([
 
 it('who asks much waits while many requests wait for the cluster, and goes on by itself', async () => {
   let backlog = 1_000_000;
-  const pace = stuckPace(() => backlog);
+  const throttle = stuckPace(() => backlog);
   const last = 2 * MANY + 1;
   const accept: ConnectionOptions['accept'] = (stream) => {
     // The calls between the first and the last stay open.
     stream.respond(okHeaders, stream.id === 1 || stream.id === last);
     return IDLE_READER;
   };
-  const door = await serve(accept, { pace, streamsMax: 2 * MANY });
+  const door = await serve(accept, { throttle, streamsMax: 2 * MANY });
   const client = RawClient.connect(door.port);
   const other = RawClient.connect(door.port);
   client.send(...requests(MANY), MUCH);
@@ -81,7 +82,7 @@ it('a large value does not wait for what others ask of the cluster', async () =>
     drained: () => undefined,
     closed: () => undefined,
   });
-  const door = await serve(accept, { pace: stuckPace() });
+  const door = await serve(accept, { throttle: stuckPace() });
   const client = RawClient.connect(door.port);
   client.send(headersFrame(1), ...Array.from({ length: 15 }, () => frame('data', 1, Buffer.alloc(16_000))));
   await client.settled();
@@ -94,7 +95,10 @@ it.each([
   ['are streams that go on', 0],
   ['wait for something else than the cluster', flag.endStream],
 ])('a caller is read on while others keep the cluster busy, and its many open calls %s', async (_, flags) => {
-  const door = await serve(() => IDLE_READER, { pace: new Pace(systemClock, () => 1_000), streamsMax: 2 * MANY });
+  const door = await serve(() => IDLE_READER, {
+    throttle: new ReadThrottle(systemClock, () => 1_000),
+    streamsMax: 2 * MANY,
+  });
   const client = RawClient.connect(door.port);
   client.send(...Array.from({ length: MANY }, (_, place) => headersFrame(2 * place + 1, flags)), MUCH);
   for (let round = 0; round < 3; round += 1) {

@@ -19,7 +19,7 @@ import type { KeyValue } from '../../../../server/state/model/result.js';
 import { encodeLargeRange } from '../../../../server/rpc/kv/large-answer.js';
 import { answerBytesMax } from '../../../../server/rpc/call/request-limiter.js';
 import { encodeMessage } from '../../../../server/rpc/framing/codec.js';
-import { Door, type Refused, refusalOf } from '../door.js';
+import { TestServer, type Refused, refusalOf } from '../test-server.js';
 import { header } from '../fake-member.js';
 
 const { range, put, deleteRange, txn, compact } = KVDefinition.methods;
@@ -27,13 +27,13 @@ const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');
 const int64Max = 2n ** 63n - 1n;
 const int64Min = -(2n ** 63n);
 
-let door: Door;
+let fixture: TestServer;
 beforeAll(async () => {
-  door = await Door.open();
+  fixture = await TestServer.open();
 });
-afterAll(() => door.close());
+afterAll(() => fixture.close());
 beforeEach(() => {
-  door.member.asked.length = 0;
+  fixture.member.asked.length = 0;
 });
 
 type Fields<T extends { fromPartial(object: never): unknown }> = Parameters<T['fromPartial']>[0];
@@ -90,8 +90,8 @@ describe('converts requests', () => {
       lease: -7n,
       prevKv: true,
     });
-    await door.call(KVDefinition, put, request);
-    expect(door.member.asked).toMatchObject([
+    await fixture.call(KVDefinition, put, request);
+    expect(fixture.member.asked).toMatchObject([
       {
         method: 'put',
         request: {
@@ -108,7 +108,7 @@ describe('converts requests', () => {
   });
 
   it('a range with everything set; wide integers become the nearest safe ones', async () => {
-    await door.call(KVDefinition, range, {
+    await fixture.call(KVDefinition, range, {
       key: bytes('a'),
       rangeEnd: bytes('\0'),
       limit: int64Max,
@@ -123,7 +123,7 @@ describe('converts requests', () => {
       minCreateRevision: -1n,
       maxCreateRevision: 3n,
     });
-    expect(door.member.asked).toMatchObject([
+    expect(fixture.member.asked).toMatchObject([
       {
         method: 'range',
         request: {
@@ -151,8 +151,8 @@ describe('converts requests', () => {
     [1, 'ascend'],
     [2, 'descend'],
   ] as const)('sort order %i is %s', async (sortOrder, expected) => {
-    await door.call(KVDefinition, range, RangeRequest.fromPartial({ key, sortOrder }));
-    expect(door.member.asked).toMatchObject([{ request: { sortOrder: expected } }]);
+    await fixture.call(KVDefinition, range, RangeRequest.fromPartial({ key, sortOrder }));
+    expect(fixture.member.asked).toMatchObject([{ request: { sortOrder: expected } }]);
   });
 
   it.each([
@@ -162,14 +162,14 @@ describe('converts requests', () => {
     [3, 'mod'],
     [4, 'value'],
   ] as const)('sort target %i is %s', async (sortTarget, expected) => {
-    await door.call(KVDefinition, range, RangeRequest.fromPartial({ key, sortTarget }));
-    expect(door.member.asked).toMatchObject([{ request: { sortTarget: expected } }]);
+    await fixture.call(KVDefinition, range, RangeRequest.fromPartial({ key, sortTarget }));
+    expect(fixture.member.asked).toMatchObject([{ request: { sortTarget: expected } }]);
   });
 
   it('a delete and a compaction', async () => {
-    await door.call(KVDefinition, deleteRange, { key: bytes('a'), rangeEnd: bytes('b'), prevKv: true });
-    await door.call(KVDefinition, compact, { revision: 9n, physical: true });
-    expect(door.member.asked).toMatchObject([
+    await fixture.call(KVDefinition, deleteRange, { key: bytes('a'), rangeEnd: bytes('b'), prevKv: true });
+    await fixture.call(KVDefinition, compact, { revision: 9n, physical: true });
+    expect(fixture.member.asked).toMatchObject([
       { method: 'deleteRange', request: { kind: 'deleteRange', key: 'a', rangeEnd: 'b', prevKv: true } },
       { method: 'compact', request: { command: { kind: 'compact', revision: 9 }, physical: true } },
     ]);
@@ -220,18 +220,18 @@ describe('converts requests', () => {
   ];
 
   it.each(compares)('a compare %#; an operand that does not belong to the target is zero', async (fields, expected) => {
-    await door.call(KVDefinition, txn, TxnRequest.fromPartial({ compare: [{ key, ...fields }] }));
-    expect(door.member.asked).toMatchObject([{ request: { compares: [{ key: 'k', ...expected }] } }]);
+    await fixture.call(KVDefinition, txn, TxnRequest.fromPartial({ compare: [{ key, ...fields }] }));
+    expect(fixture.member.asked).toMatchObject([{ request: { compares: [{ key: 'k', ...expected }] } }]);
   });
 
   it('a transaction with nested ones, in order', async () => {
     const inner = txnOp({ failure: [deleteOp({ key: bytes('d') })] });
-    await door.call(
+    await fixture.call(
       KVDefinition,
       txn,
       TxnRequest.fromPartial({ success: [putOp({ key }), inner], failure: [rangeOp({ key })] }),
     );
-    expect(door.member.asked).toMatchObject([
+    expect(fixture.member.asked).toMatchObject([
       {
         method: 'txn',
         request: {
@@ -250,8 +250,8 @@ describe('converts requests', () => {
   it('fields that this release does not know are ignored', async () => {
     const unknownField = Buffer.from([0xfa, 0x07, 0x02, 0x01, 0x02]);
     const request = encodeMessage(PutRequest, PutRequest.fromPartial({ key }));
-    await door.raw('/etcdserverpb.KV/Put', Buffer.concat([request, unknownField]));
-    expect(door.member.asked).toMatchObject([{ method: 'put', request: { key: 'k' } }]);
+    await fixture.raw('/etcdserverpb.KV/Put', Buffer.concat([request, unknownField]));
+    expect(fixture.member.asked).toMatchObject([{ method: 'put', request: { key: 'k' } }]);
   });
 });
 
@@ -415,18 +415,18 @@ describe('refuses, before the member is asked,', () => {
   it.each(badRequests.filter(({ path }) => !path.endsWith('Stream')))(
     '$name',
     async ({ path, bytes: message, refused }) => {
-      expect(await refusalOf(door.raw(path, message))).toMatchObject(refused);
-      expect(door.member.asked).toEqual([]);
+      expect(await refusalOf(fixture.raw(path, message))).toMatchObject(refused);
+      expect(fixture.member.asked).toEqual([]);
     },
   );
 
   it('a request that names limit and value in its trailer', async () => {
     const refused = await refusalOf(
-      door.call(KVDefinition, put, PutRequest.fromPartial({ key, value: tooLargeValue })),
+      fixture.call(KVDefinition, put, PutRequest.fromPartial({ key, value: tooLargeValue })),
     );
     expect(refused.detail).toBe('1572871 bytes, at most 1572864');
     const request = TxnRequest.fromPartial({ success: puts(129) });
-    expect((await refusalOf(door.call(KVDefinition, txn, request))).detail).toBe(
+    expect((await refusalOf(fixture.call(KVDefinition, txn, request))).detail).toBe(
       '129 in one list, at most 128 at depth 1',
     );
   });
@@ -434,38 +434,38 @@ describe('refuses, before the member is asked,', () => {
 
 describe('lets through, at the edge of a limit,', () => {
   it('a value of 1,570,000 bytes', async () => {
-    await door.call(KVDefinition, put, PutRequest.fromPartial({ key, value: Buffer.alloc(1_570_000) }));
-    expect(door.member.asked).toHaveLength(1);
+    await fixture.call(KVDefinition, put, PutRequest.fromPartial({ key, value: Buffer.alloc(1_570_000) }));
+    expect(fixture.member.asked).toHaveLength(1);
   });
 
   it('a request of exactly max-request-bytes', async () => {
     const request = PutRequest.fromPartial({ key, value: Buffer.alloc(maxRequestBytes - 7) });
     expect(encodeMessage(PutRequest, request)).toHaveLength(maxRequestBytes);
-    await door.call(KVDefinition, put, request);
-    expect(door.member.asked).toHaveLength(1);
+    await fixture.call(KVDefinition, put, request);
+    expect(fixture.member.asked).toHaveLength(1);
   });
 
   it('a read larger than max-request-bytes: only what is logged is bounded by it', async () => {
-    await door.call(KVDefinition, range, RangeRequest.fromPartial({ key, rangeEnd: tooLargeValue }));
+    await fixture.call(KVDefinition, range, RangeRequest.fromPartial({ key, rangeEnd: tooLargeValue }));
     const request = TxnRequest.fromPartial({ success: [rangeOp({ key, rangeEnd: tooLargeValue })] });
-    await door.call(KVDefinition, txn, request);
-    expect(door.member.asked.map(({ method }) => method)).toEqual(['range', 'txn']);
+    await fixture.call(KVDefinition, txn, request);
+    expect(fixture.member.asked.map(({ method }) => method)).toEqual(['range', 'txn']);
   });
 
   it('128 operations in each list', async () => {
     const compare = Array.from({ length: 128 }, () => ({ key }));
     const request = TxnRequest.fromPartial({ compare, success: puts(128), failure: puts(128) });
-    await door.call(KVDefinition, txn, request);
-    expect(door.member.asked).toHaveLength(1);
+    await fixture.call(KVDefinition, txn, request);
+    expect(fixture.member.asked).toHaveLength(1);
   });
 
   it('16 levels of transactions', async () => {
-    await door.call(KVDefinition, txn, nested(16));
-    expect(door.member.asked).toHaveLength(1);
+    await fixture.call(KVDefinition, txn, nested(16));
+    expect(fixture.member.asked).toHaveLength(1);
   });
 
   it('more operations when it is told so', async () => {
-    const wide = await Door.open({ maxTxnOps: 1000 });
+    const wide = await TestServer.open({ maxTxnOps: 1000 });
     await wide.call(KVDefinition, txn, TxnRequest.fromPartial({ success: puts(1000) }));
     const refused = await refusalOf(wide.call(KVDefinition, txn, TxnRequest.fromPartial({ success: puts(1001) })));
     expect(refused).toMatchObject(tooManyOps);
@@ -500,8 +500,8 @@ const wireKv = {
 
 describe('converts answers', () => {
   it('of a range', async () => {
-    door.member.onRange = { header, kvs: [kv, { ...kv, value: '' }], more: true, count: 5_000_000_000 };
-    const answer = await door.call(KVDefinition, range, RangeRequest.fromPartial({ key }));
+    fixture.member.onRange = { header, kvs: [kv, { ...kv, value: '' }], more: true, count: 5_000_000_000 };
+    const answer = await fixture.call(KVDefinition, range, RangeRequest.fromPartial({ key }));
     expect(answer).toEqual({
       header: wireHeader,
       kvs: [wireKv, { ...wireKv, value: Buffer.alloc(0) }],
@@ -511,23 +511,25 @@ describe('converts answers', () => {
   });
 
   it('of a put, with and without a previous value', async () => {
-    expect(await door.call(KVDefinition, put, PutRequest.fromPartial({ key }))).toEqual({
+    expect(await fixture.call(KVDefinition, put, PutRequest.fromPartial({ key }))).toEqual({
       header: wireHeader,
       prevKv: undefined,
     });
-    door.member.onPut = { header, prevKv: kv };
-    expect(await door.call(KVDefinition, put, PutRequest.fromPartial({ key }))).toEqual({
+    fixture.member.onPut = { header, prevKv: kv };
+    expect(await fixture.call(KVDefinition, put, PutRequest.fromPartial({ key }))).toEqual({
       header: wireHeader,
       prevKv: wireKv,
     });
   });
 
   it('of a delete and of a compaction', async () => {
-    door.member.onDeleteRange = { header, deleted: 2, prevKvs: [kv] };
+    fixture.member.onDeleteRange = { header, deleted: 2, prevKvs: [kv] };
     const request = DeleteRangeRequest.fromPartial({ key });
-    const answer = await door.call(KVDefinition, deleteRange, request);
+    const answer = await fixture.call(KVDefinition, deleteRange, request);
     expect(answer).toEqual({ header: wireHeader, deleted: 2n, prevKvs: [wireKv] });
-    expect(await door.call(KVDefinition, compact, CompactionRequest.fromPartial({}))).toEqual({ header: wireHeader });
+    expect(await fixture.call(KVDefinition, compact, CompactionRequest.fromPartial({}))).toEqual({
+      header: wireHeader,
+    });
   });
 
   const txnAnswer = (kvs: readonly KeyValue[]) => ({
@@ -565,8 +567,8 @@ describe('converts answers', () => {
   });
 
   it('of a transaction: inner headers show a revision only, a nested one an empty header', async () => {
-    door.member.onTxn = txnAnswer([kv]);
-    const answer = await door.call(KVDefinition, txn, TxnRequest.fromPartial({}));
+    fixture.member.onTxn = txnAnswer([kv]);
+    const answer = await fixture.call(KVDefinition, txn, TxnRequest.fromPartial({}));
     expect(answer).toEqual(wireTxnAnswer([wireKv]));
   });
 
@@ -579,20 +581,20 @@ describe('converts answers', () => {
       version: BigInt(version),
     }));
     // Compared as bytes: comparing so many buffers byte by byte takes a test runner half a minute.
-    door.member.onRange = { header, kvs, more: true, count: 3000 };
-    const ranged = await door.call(KVDefinition, range, RangeRequest.fromPartial({ key }));
+    fixture.member.onRange = { header, kvs, more: true, count: 3000 };
+    const ranged = await fixture.call(KVDefinition, range, RangeRequest.fromPartial({ key }));
     const wireRange = { header: wireHeader, kvs: wireKvs, more: true, count: 3000n };
     expect(encodeMessage(RangeResponse, ranged).equals(encodeMessage(RangeResponse, wireRange))).toBe(true);
 
-    door.member.onDeleteRange = { header, deleted: 2000, prevKvs: kvs };
-    const deleted = await door.call(KVDefinition, deleteRange, DeleteRangeRequest.fromPartial({ key }));
+    fixture.member.onDeleteRange = { header, deleted: 2000, prevKvs: kvs };
+    const deleted = await fixture.call(KVDefinition, deleteRange, DeleteRangeRequest.fromPartial({ key }));
     const wireDelete = { header: wireHeader, deleted: 2000n, prevKvs: wireKvs };
     expect(encodeMessage(DeleteRangeResponse, deleted).equals(encodeMessage(DeleteRangeResponse, wireDelete))).toBe(
       true,
     );
 
-    door.member.onTxn = txnAnswer(kvs);
-    const answer = await door.call(KVDefinition, txn, TxnRequest.fromPartial({}));
+    fixture.member.onTxn = txnAnswer(kvs);
+    const answer = await fixture.call(KVDefinition, txn, TxnRequest.fromPartial({}));
     const expected = encodeMessage(TxnResponse, wireTxnAnswer(wireKvs));
     expect(encodeMessage(TxnResponse, answer).equals(expected)).toBe(true);
   });
@@ -608,38 +610,38 @@ describe('converts answers', () => {
   it('that are too large are refused with limit and size', async () => {
     const huge: KeyValue = { ...kv, value: 'x'.repeat(1024 * 1024) };
     const kvs = Array.from({ length: 128 }, () => huge);
-    door.member.onRange = { header, kvs, more: false, count: 128 };
-    const refused = await refusalOf(door.call(KVDefinition, range, RangeRequest.fromPartial({ key })));
+    fixture.member.onRange = { header, kvs, more: false, count: 128 };
+    const refused = await refusalOf(fixture.call(KVDefinition, range, RangeRequest.fromPartial({ key })));
     expect(refused).toMatchObject({ code: 8, quorateCode: 'RESPONSE_TOO_LARGE' });
     expect(refused.text).toContain(`at most ${answerBytesMax}`);
-    door.member.onRange = { header, kvs: [], more: false, count: 0 };
+    fixture.member.onRange = { header, kvs: [], more: false, count: 0 };
   });
 
   it('that are too large are no refusal of a write, which has happened', async () => {
     const kvs = Array.from({ length: 128 }, () => ({ ...kv, value: 'x'.repeat(1024 * 1024) }));
-    door.member.onTxn = txnAnswer(kvs);
-    door.member.onDeleteRange = { header, deleted: 128, prevKvs: kvs };
+    fixture.member.onTxn = txnAnswer(kvs);
+    fixture.member.onDeleteRange = { header, deleted: 128, prevKvs: kvs };
     const writing = { success: [{ request: { $case: 'requestPut' as const, value: { key } } }] };
     const lost = [
-      await refusalOf(door.call(KVDefinition, txn, TxnRequest.fromPartial(writing))),
-      await refusalOf(door.call(KVDefinition, deleteRange, DeleteRangeRequest.fromPartial({ key }))),
+      await refusalOf(fixture.call(KVDefinition, txn, TxnRequest.fromPartial(writing))),
+      await refusalOf(fixture.call(KVDefinition, deleteRange, DeleteRangeRequest.fromPartial({ key }))),
     ];
     for (const each of lost) {
       expect(each).toMatchObject({ code: 14, text: 'etcdserver: request timed out', quorateCode: 'OUTCOME_UNKNOWN' });
       expect(each.detail).toContain(`at most ${answerBytesMax}`);
     }
-    const read = await refusalOf(door.call(KVDefinition, txn, TxnRequest.fromPartial({})));
+    const read = await refusalOf(fixture.call(KVDefinition, txn, TxnRequest.fromPartial({})));
     expect(read).toMatchObject({ code: 8, quorateCode: 'RESPONSE_TOO_LARGE' });
-    door.member.onTxn = txnAnswer([kv]);
-    door.member.onDeleteRange = { header, deleted: 0, prevKvs: [] };
+    fixture.member.onTxn = txnAnswer([kv]);
+    fixture.member.onDeleteRange = { header, deleted: 0, prevKvs: [] };
   });
 });
 
 describe('what the member refuses', () => {
   it('reaches the client with code, text and trailers', async () => {
-    door.member.failure = new QuorateError('FUTURE_REVISION', 'revision 9, current 5');
-    const refused = await refusalOf(door.call(KVDefinition, range, RangeRequest.fromPartial({ key })));
-    door.member.failure = undefined;
+    fixture.member.failure = new QuorateError('FUTURE_REVISION', 'revision 9, current 5');
+    const refused = await refusalOf(fixture.call(KVDefinition, range, RangeRequest.fromPartial({ key })));
+    fixture.member.failure = undefined;
     expect(refused).toEqual({
       code: 11,
       text: 'etcdserver: mvcc: required revision is a future revision',
@@ -650,7 +652,7 @@ describe('what the member refuses', () => {
 
   it('with an unexpected error fails only that request and is logged', async () => {
     const logged: unknown[] = [];
-    const other = await Door.open({ logger: { ...silentLogger, error: (...line) => void logged.push(line) } });
+    const other = await TestServer.open({ logger: { ...silentLogger, error: (...line) => void logged.push(line) } });
     other.member.failure = new TypeError('x is undefined');
     const refused = await refusalOf(other.call(KVDefinition, put, PutRequest.fromPartial({ key })));
     expect(refused).toMatchObject({ code: 13, text: 'quorate: internal error' });
@@ -670,10 +672,10 @@ describe('what the member refuses', () => {
         resolve(error);
       });
     });
-    door.member.failure = broken;
-    const call = refusalOf(door.call(KVDefinition, put, PutRequest.fromPartial({ key }), { timeoutMs: 300 }));
+    fixture.member.failure = broken;
+    const call = refusalOf(fixture.call(KVDefinition, put, PutRequest.fromPartial({ key }), { timeoutMs: 300 }));
     expect(await escaped).toBe(broken);
-    door.member.failure = undefined;
+    fixture.member.failure = undefined;
     expect((await call).code).toBe(4);
   });
 });

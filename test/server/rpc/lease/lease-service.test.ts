@@ -6,20 +6,20 @@ import { createDeferred } from '../../../../server/lib/deferred.js';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.js';
 import { renewalsPerStreamMax } from '../../../../server/rpc/lease/keep-alive-stream.js';
-import { Door, refusalOf } from '../door.js';
+import { TestServer, refusalOf } from '../test-server.js';
 import { FakeLeases } from '../fake-leases.js';
 import { header } from '../fake-member.js';
 
-let door: Door;
+let fixture: TestServer;
 beforeAll(async () => {
-  door = await Door.open();
+  fixture = await TestServer.open();
 });
-afterAll(() => door.close());
+afterAll(() => fixture.close());
 beforeEach(() => {
-  door.leases.asked.length = 0;
-  door.leases.failure = undefined;
-  door.leases.onKeepAlive = new FakeLeases().onKeepAlive;
-  if (!door.member.isReady) door.member.setReady(true);
+  fixture.leases.asked.length = 0;
+  fixture.leases.failure = undefined;
+  fixture.leases.onKeepAlive = new FakeLeases().onKeepAlive;
+  if (!fixture.member.isReady) fixture.member.setReady(true);
 });
 
 const wireHeader = { ...header, revision: BigInt(header.revision), raftTerm: BigInt(header.raftTerm) };
@@ -43,25 +43,29 @@ describe('single calls', () => {
       { ID: INT64_MAX, TTL: INT64_MAX },
     ],
   ])('LeaseGrant %o', async (request, answer) => {
-    expect(await door.call(LeaseDefinition, leaseGrant, request)).toEqual({ header: wireHeader, ...answer, error: '' });
-    expect(door.leases.asked).toEqual([['grant', { id: request.ID, ttl: request.TTL }]]);
+    expect(await fixture.call(LeaseDefinition, leaseGrant, request)).toEqual({
+      header: wireHeader,
+      ...answer,
+      error: '',
+    });
+    expect(fixture.leases.asked).toEqual([['grant', { id: request.ID, ttl: request.TTL }]]);
   });
 
   it('LeaseRevoke, LeaseTimeToLive and LeaseLeases', async () => {
-    expect(await door.call(LeaseDefinition, leaseRevoke, { ID: -3n })).toEqual({ header: wireHeader });
-    expect(await door.call(LeaseDefinition, leaseTimeToLive, { ID: 4n, keys: true })).toEqual({
+    expect(await fixture.call(LeaseDefinition, leaseRevoke, { ID: -3n })).toEqual({ header: wireHeader });
+    expect(await fixture.call(LeaseDefinition, leaseTimeToLive, { ID: 4n, keys: true })).toEqual({
       header: wireHeader,
       ID: 4n,
       TTL: 5n,
       grantedTTL: 60n,
       keys: [Buffer.from([0xff]), Buffer.from('a')],
     });
-    door.leases.onLeases = [3n, INT64_MIN];
-    expect(await door.call(LeaseDefinition, leaseLeases, {})).toEqual({
+    fixture.leases.onLeases = [3n, INT64_MIN];
+    expect(await fixture.call(LeaseDefinition, leaseLeases, {})).toEqual({
       header: wireHeader,
       leases: [{ ID: 3n }, { ID: INT64_MIN }],
     });
-    expect(door.leases.asked).toEqual([
+    expect(fixture.leases.asked).toEqual([
       ['revoke', -3n],
       ['timeToLive', { id: 4n, keys: true }],
       ['leases', undefined],
@@ -72,15 +76,17 @@ describe('single calls', () => {
     ['LEASE_EXISTS', 9, 'etcdserver: lease already exists'],
     ['LEASE_TTL_TOO_LARGE', 11, 'etcdserver: too large lease TTL'],
   ] as const)('%s has its status', async (code, status, text) => {
-    door.leases.failure = new QuorateError(code);
-    const refused = await refusalOf(door.call(LeaseDefinition, leaseGrant, { ID: 1n, TTL: 1n }));
+    fixture.leases.failure = new QuorateError(code);
+    const refused = await refusalOf(fixture.call(LeaseDefinition, leaseGrant, { ID: 1n, TTL: 1n }));
     expect(refused).toMatchObject({ code: status, text, quorateCode: code });
   });
 
   it('are refused at once where a leader is required and there is none', async () => {
-    door.member.setReady(false);
+    fixture.member.setReady(false);
     const options = { metadata: { hasleader: 'true' } };
-    expect(await refusalOf(door.call(LeaseDefinition, leaseRevoke, { ID: 1n }, options))).toMatchObject({ code: 14 });
+    expect(await refusalOf(fixture.call(LeaseDefinition, leaseRevoke, { ID: 1n }, options))).toMatchObject({
+      code: 14,
+    });
   });
 });
 
@@ -95,7 +101,7 @@ class Renewals {
     const sent = new Metadata();
     for (const [key, value] of Object.entries(metadata)) sent.set(key, value);
     const pass = (bytes: Buffer): Buffer => bytes;
-    this.call = door.client.makeBidiStreamRequest(PATH, pass, pass, sent);
+    this.call = fixture.client.makeBidiStreamRequest(PATH, pass, pass, sent);
     this.call.on('data', (bytes: Buffer) => {
       const { header: got, ID, TTL } = decodeMessage(LeaseKeepAliveResponse, bytes);
       expect(got).toEqual(wireHeader);
@@ -115,11 +121,11 @@ class Renewals {
 describe('a stream of renewals', () => {
   it('answers each request, in their order, and ends well when the client has said all', async () => {
     const held = createDeferred<bigint>();
-    door.leases.onKeepAlive = (id) => (id === 1n ? held.promise : Promise.resolve(id * 10n));
+    fixture.leases.onKeepAlive = (id) => (id === 1n ? held.promise : Promise.resolve(id * 10n));
     const renewals = new Renewals();
     for (const id of [1n, -2n, 0n, INT64_MAX / 10n]) renewals.ask(id);
     renewals.call.end();
-    await expect.poll(() => door.leases.asked.length).toBe(4);
+    await expect.poll(() => fixture.leases.asked.length).toBe(4);
     expect(renewals.answers).toEqual([]);
     held.resolve(5n);
     expect(await renewals.ended).toMatchObject({ code: 0 });
@@ -132,7 +138,7 @@ describe('a stream of renewals', () => {
   });
 
   it('ends with the error of the first request that has one, after the answers before it', async () => {
-    door.leases.onKeepAlive = async (id) => {
+    fixture.leases.onKeepAlive = async (id) => {
       if (id === 2n) throw new QuorateError('NO_LEADER');
       return 9n;
     };
@@ -150,15 +156,15 @@ describe('a stream of renewals', () => {
 
   it(`takes no more than ${renewalsPerStreamMax} requests before it has answered some`, async () => {
     const held = createDeferred<bigint>();
-    door.leases.onKeepAlive = () => held.promise;
+    fixture.leases.onKeepAlive = () => held.promise;
     const renewals = new Renewals();
     const count = renewalsPerStreamMax * 5;
     for (let id = 0; id < count; id += 1) renewals.ask(BigInt(id));
     renewals.call.end();
     // Another call is through: whatever could be read of the stream was.
-    await expect.poll(() => door.leases.asked.length).toBeGreaterThanOrEqual(renewalsPerStreamMax);
-    for (let round = 0; round < 5; round += 1) await door.call(LeaseDefinition, leaseRevoke, { ID: 1n });
-    const asked = door.leases.asked.filter(([method]) => method === 'keepAlive').length;
+    await expect.poll(() => fixture.leases.asked.length).toBeGreaterThanOrEqual(renewalsPerStreamMax);
+    for (let round = 0; round < 5; round += 1) await fixture.call(LeaseDefinition, leaseRevoke, { ID: 1n });
+    const asked = fixture.leases.asked.filter(([method]) => method === 'keepAlive').length;
     // One message may be on its way out of the parser when reading stops.
     expect(asked).toBeLessThanOrEqual(renewalsPerStreamMax + 1);
     held.resolve(1n);
@@ -174,7 +180,7 @@ describe('a stream of renewals', () => {
     other.ask(2n);
     await expect.poll(() => renewals.answers.length + other.answers.length).toBe(2);
     const from = performance.now();
-    door.member.setReady(false);
+    fixture.member.setReady(false);
     expect(await new Renewals({ hasleader: 'true' }).ended).toEqual(noLeader);
     expect(await renewals.ended).toEqual(noLeader);
     expect(performance.now() - from).toBeGreaterThan(290);
@@ -186,8 +192,8 @@ describe('a stream of renewals', () => {
     const renewals = new Renewals({ hasleader: 'true' });
     renewals.ask(1n);
     await expect.poll(() => renewals.answers.length).toBe(1);
-    door.member.setReady(false);
-    door.member.setReady(true);
+    fixture.member.setReady(false);
+    fixture.member.setReady(true);
     renewals.ask(2n);
     renewals.call.end();
     expect(await renewals.ended).toMatchObject({ code: 0 });
@@ -196,14 +202,14 @@ describe('a stream of renewals', () => {
 
   it('that the client gives up frees what it held', async () => {
     const held = createDeferred<bigint>();
-    door.leases.onKeepAlive = () => held.promise;
+    fixture.leases.onKeepAlive = () => held.promise;
     const renewals = new Renewals();
     renewals.ask(1n);
-    await expect.poll(() => door.leases.asked.length).toBe(1);
+    await expect.poll(() => fixture.leases.asked.length).toBe(1);
     renewals.call.cancel();
     expect(await renewals.ended).toMatchObject({ code: 1 });
     held.resolve(1n);
-    const other = await Door.open();
+    const other = await TestServer.open();
     await other.close();
   });
 });

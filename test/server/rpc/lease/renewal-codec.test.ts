@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import type { Header } from '../../../../server/member/member.js';
 import { decodeMessage, encodeMessage, MalformedMessage } from '../../../../server/rpc/framing/codec.js';
 import { headerToWire } from '../../../../server/rpc/kv/kv-answer.js';
-import { decodeRenewal, RenewalAnswers } from '../../../../server/rpc/lease/renewal-codec.js';
+import { decodeRenewal, RenewalEncoder } from '../../../../server/rpc/lease/renewal-codec.js';
 
 const int64 = fc.oneof(
   fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
@@ -55,7 +55,7 @@ it('answers have all that they say, under a header that changes now and then', (
   const answer = fc.record({ header, id: int64, ttl: int64 });
   fc.assert(
     fc.property(fc.array(answer), (answers) => {
-      const encoder = new RenewalAnswers();
+      const encoder = new RenewalEncoder();
       const encoded = answers.map((each) => encoder.encode(each));
       for (const [at, { header: shown, id, ttl }] of answers.entries()) {
         const message = { header: headerToWire(shown), ID: id, TTL: ttl };

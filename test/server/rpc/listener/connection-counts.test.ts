@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { CallerCounts, connectionsOfOneMax } from '../../../../server/rpc/listener/connection-counts.js';
+import { ConnectionCounts, connectionsOfOneMax } from '../../../../server/rpc/listener/connection-counts.js';
 
 it('one address has so many connections and no more, whatever others have', () => {
-  const counts = new CallerCounts();
+  const counts = new ConnectionCounts();
   for (let count = 0; count < connectionsOfOneMax; count += 1) expect(counts.add('a')).toBe(true);
   expect([counts.add('a'), counts.add('b')]).toEqual([false, true]);
   counts.remove('a');

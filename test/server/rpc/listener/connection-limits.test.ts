@@ -1,6 +1,6 @@
 /** The connection limits leave file descriptors free for the storage engine. */
 import { expect, test } from 'vitest';
-import { connectionsMaxOf, innerConnectionsMaxOf } from '../../../../server/rpc/listener/connection-limits.js';
+import { connectionsMaxOf, peerConnectionsMaxOf } from '../../../../server/rpc/listener/connection-limits.js';
 
 test.each([
   ['256', 128, 16],
@@ -13,5 +13,5 @@ test.each([
 Max open files            ${descriptors.padEnd(20)} ${descriptors.padEnd(20)} files
 `;
   expect(connectionsMaxOf(limits)).toBe(connections);
-  expect(innerConnectionsMaxOf(limits)).toBe(inner);
+  expect(peerConnectionsMaxOf(limits)).toBe(inner);
 });

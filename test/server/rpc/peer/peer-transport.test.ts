@@ -10,7 +10,7 @@ import type { PeerMessage } from '../../../../server/node/ports.js';
 import type { Entry, Message } from '../../../../server/raft/types.js';
 import { freePort } from '../../../harness/ports.js';
 import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.js';
-import { nextTurn } from '../../../../server/rpc/call/time-slices.js';
+import { nextSlice } from '../../../../server/rpc/call/time-slices.js';
 import { grpcServer } from '../server-under-test.js';
 
 interface Peer {
@@ -139,7 +139,7 @@ describe('members', () => {
       receive() {
         turns.push(turn);
         if (turns.length > 1) return;
-        for (let more = 0; more < 1_000; more += 1) void nextTurn().then(() => (turn += 1));
+        for (let more = 0; more < 1_000; more += 1) void nextSlice().then(() => (turn += 1));
         for (const end = performance.now() + 20; performance.now() < end; );
       },
     });

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { putToWire, rangeToWire } from '../../../../server/rpc/kv/kv-answer.js';
 import { isPlainRange } from '../../../../server/rpc/session/plain-answer.js';
 import {
-  answerField,
+  responseField,
   type FramedReply,
   largeReplyFrame,
   repliesFrame,
@@ -60,7 +60,7 @@ test('frames of a large reply', () => {
       const reply = { number: BigInt(of), reply: { $case: 'range', value } as const };
       const encoded = Buffer.from(RangeResponse.encode(value).finish());
       const expected = generated({ replies: [reply], wallTimeMs: BigInt(wallTime) });
-      expect(largeReplyFrame(of, answerField.range, encoded, wallTime)).toEqual(expected);
+      expect(largeReplyFrame(of, responseField.range, encoded, wallTime)).toEqual(expected);
     }),
   );
 });

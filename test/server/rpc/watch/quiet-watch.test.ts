@@ -16,7 +16,7 @@ it('can go on at another member, however much the API server of Kubernetes has c
   const onMessage = (bytes: Uint8Array): void => {
     heardOf = Number(WatchResponse.decode(bytes).header?.revision);
   };
-  const watch = server.door.stream('/etcdserverpb.Watch/Watch', {}, { onMessage, onEnd: () => undefined });
+  const watch = server.inProcess.stream('/etcdserverpb.Watch/Watch', {}, { onMessage, onEnd: () => undefined });
   const value = WatchCreateRequest.fromPartial({ key: Buffer.from('quiet'), progressNotify: true });
   watch.send(WatchRequest.encode({ requestUnion: { $case: 'createRequest', value } }).finish());
 

@@ -46,7 +46,7 @@ function watchesOf(member: FakeMember): WatchSource {
 
 const passBytes = (bytes: Buffer): Buffer => bytes;
 
-export class Door {
+export class TestServer {
   private constructor(
     readonly member: FakeMember,
     readonly leases: FakeLeases,
@@ -54,7 +54,7 @@ export class Door {
     readonly client: Client,
   ) {}
 
-  static async open(options: Partial<ClientServerOptions> = {}, logger: Logger = silentLogger): Promise<Door> {
+  static async open(options: Partial<ClientServerOptions> = {}, logger: Logger = silentLogger): Promise<TestServer> {
     const member = new FakeMember();
     const leases = new FakeLeases();
     const server = await startClientServer({
@@ -77,7 +77,7 @@ export class Door {
       watchProgressIntervalMs: 600_000,
       ...options,
     });
-    return new Door(
+    return new TestServer(
       member,
       leases,
       server,

@@ -10,9 +10,9 @@ import { LockDefinition, LockRequest } from '@quorate/proto/etcd/lock.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { systemClock } from '../../../../server/lib/clock.js';
 import { encodeMessage } from '../../../../server/rpc/framing/codec.js';
-import { turnAway } from '../../../../server/rpc/listener/reject.js';
+import { rejectConnection } from '../../../../server/rpc/listener/reject.js';
 import { callOn } from '../call-on.js';
-import { Door } from '../door.js';
+import { TestServer } from '../test-server.js';
 import { serveMember } from '../served-member.js';
 
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
@@ -55,11 +55,11 @@ async function takeBack(port: number, code: number, path: string, said = NOTHING
 const { NGHTTP2_NO_ERROR, NGHTTP2_INTERNAL_ERROR, NGHTTP2_CANCEL } = constants;
 
 describe.each([NGHTTP2_NO_ERROR, NGHTTP2_INTERNAL_ERROR, NGHTTP2_CANCEL])('with code %i', (code) => {
-  let door: Door;
+  let fixture: TestServer;
   beforeAll(async () => {
-    door = await Door.open();
+    fixture = await TestServer.open();
   });
-  afterAll(() => door.close());
+  afterAll(() => fixture.close());
 
   it.each([
     ['a plain call', '/etcdserverpb.KV/Range', NOTHING],
@@ -68,8 +68,8 @@ describe.each([NGHTTP2_NO_ERROR, NGHTTP2_INTERNAL_ERROR, NGHTTP2_CANCEL])('with 
     ['a watch', '/etcdserverpb.Watch/Watch', NOTHING],
     ['a method that nobody has', '/etcdserverpb.KV/Nonsense', NOTHING],
   ])('%s', async (_, path, said) => {
-    await takeBack(door.server.addresses[0]?.port ?? 0, code, path, said);
-    await door.call(KVDefinition, KVDefinition.methods.range, RangeRequest.fromPartial({ key: Buffer.from('k') }));
+    await takeBack(fixture.server.addresses[0]?.port ?? 0, code, path, said);
+    await fixture.call(KVDefinition, KVDefinition.methods.range, RangeRequest.fromPartial({ key: Buffer.from('k') }));
   });
 
   it.each(['application/grpc', 'text/plain'])('a call of somebody who is not let in, in %s', async (type) => {
@@ -77,7 +77,7 @@ describe.each([NGHTTP2_NO_ERROR, NGHTTP2_INTERNAL_ERROR, NGHTTP2_CANCEL])('with 
       socket.once('data', (bytes) => {
         socket.pause();
         socket.unshift(bytes);
-        turnAway(socket, bytes, 'not you', systemClock);
+        rejectConnection(socket, bytes, 'not you', systemClock);
       });
     });
     await once(server.listen(0, '127.0.0.1'), 'listening');

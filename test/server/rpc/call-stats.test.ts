@@ -8,7 +8,7 @@ import type { GrantMember } from '../../../server/member/grant-member.js';
 import type { WatchSource } from '../../../server/member/member.js';
 import { type Caller, NOBODY } from '../../../server/state/model/caller.js';
 import { WatchHub } from '../../../server/watch/watch-hub.js';
-import { Door, refusalOf } from './door.js';
+import { TestServer, refusalOf } from './test-server.js';
 import { NO_GRANTS } from './fake-grants.js';
 import { header } from './fake-member.js';
 import { openAuth } from './open-auth.js';
@@ -16,12 +16,12 @@ import { GrpcClient, putting, request } from './session-client.js';
 import { WatchClient } from './watch-client.js';
 
 const measures = new CallStats();
-let door: Door;
+let fixture: TestServer;
 
 beforeAll(async () => {
-  door = await Door.open({ measures });
+  fixture = await TestServer.open({ measures });
 });
-afterAll(() => door.close());
+afterAll(() => fixture.close());
 
 function counted({ started: begun, ended, durations }: MethodStats): Record<string, number> {
   const codes = ended.flatMap((count, code) => (count > 0 ? [[`code ${code}`, count] as const] : []));
@@ -40,7 +40,7 @@ function over(measure: MethodStats): Promise<void> {
 it('counts unary calls by how they ended, whatever carried them', async () => {
   const range = measures.method('/etcdserverpb.KV/Range', 'unary');
   const ask = (key: string, metadata = {}): Promise<unknown> =>
-    door.call(KVDefinition, KVDefinition.methods.range, RangeRequest.fromPartial({ key: Buffer.from(key) }), {
+    fixture.call(KVDefinition, KVDefinition.methods.range, RangeRequest.fromPartial({ key: Buffer.from(key) }), {
       metadata,
     });
   await ask('k');
@@ -51,15 +51,15 @@ it('counts unary calls by how they ended, whatever carried them', async () => {
   expect(measures.refusals.get('EMPTY_KEY')).toBe(1);
   await new Promise<void>((resolve) => {
     const bytes = Buffer.from(RangeRequest.encode(RangeRequest.fromPartial({ key: Buffer.from('k') })).finish());
-    door.server.door.unary('/etcdserverpb.KV/Range', bytes, { timeoutMs: 5_000 }, () => resolve());
+    fixture.server.inProcess.unary('/etcdserverpb.KV/Range', bytes, { timeoutMs: 5_000 }, () => resolve());
   });
   expect(counted(range)).toMatchObject({ begun: 4, 'code 0': 3 });
 });
 
 it('leaves out how long a lock waited', async () => {
-  door.leases.failure = new QuorateError('NO_LEADER');
+  fixture.leases.failure = new QuorateError('NO_LEADER');
   const request = LockRequest.fromPartial({ name: Buffer.from('a') });
-  await refusalOf(door.call(LockDefinition, LockDefinition.methods.lock, request));
+  await refusalOf(fixture.call(LockDefinition, LockDefinition.methods.lock, request));
   const lock = measures.method('/v3lockpb.Lock/Lock', 'unary');
   expect(lock.started).toBe(1);
   expect(lock.durations.count).toBe(0);
@@ -75,11 +75,11 @@ it('takes a client that waited for a lock until its deadline for one that has ca
       throw signal?.reason;
     },
   };
-  const busy = await Door.open({ measures: counts, grants });
+  const busy = await TestServer.open({ measures: counts, grants });
   const wish = { attempt: 'one', names: [Buffer.from('a')], lease: 1n };
   const bytes = GrantAcquireRequest.encode(GrantAcquireRequest.fromPartial(wish)).finish();
   const told = await new Promise<string>((resolve) => {
-    const { door: local } = busy.server;
+    const { inProcess: local } = busy.server;
     local.unary('/quorate.v1.Coordination/Acquire', bytes, { timeoutMs: 20 }, ({ name }) => resolve(name));
   });
   expect(told).toBe('DEADLINE_EXCEEDED');
@@ -90,7 +90,7 @@ it('takes a client that waited for a lock until its deadline for one that has ca
 
 it('takes a client that hangs up for one that has cancelled its stream', async () => {
   const watch = measures.method('/etcdserverpb.Watch/Watch', 'bidi_stream');
-  const client = new WatchClient(door.client);
+  const client = new WatchClient(fixture.client);
   client.create('k');
   await until(() => watch.received === 1);
   expect(counted(watch)).toEqual({ begun: 1, timed: 0 });
@@ -114,7 +114,7 @@ it('counts what streams are refused, and watches of a stream that goes on', asyn
     if (isKnown) return NOBODY;
     throw new QuorateError('INVALID_AUTH_TOKEN');
   };
-  const guarded = await Door.open({ measures: refused, watches, auth: { ...openAuth, callerOf } });
+  const guarded = await TestServer.open({ measures: refused, watches, auth: { ...openAuth, callerOf } });
   const client = new WatchClient(guarded.client);
   client.create('k');
   await client.told(1);
@@ -130,7 +130,7 @@ it('counts what streams are refused, and watches of a stream that goes on', asyn
 
 it('counts the stream of a session and its requests', async () => {
   const exchange = measures.method('/quorate.v1.Session/Exchange', 'bidi_stream');
-  const client = new GrpcClient(door.client);
+  const client = new GrpcClient(fixture.client);
   client.open();
   await client.until(() => client.heard.welcome !== undefined);
   client.send([request(1, putting(''))]);
