@@ -4,6 +4,7 @@ import { mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { transform } from 'esbuild';
 import { createConnection } from 'mysql2/promise';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { requirePeer, useMembers } from '../../harness/etcd.js';
@@ -13,7 +14,7 @@ import { requireDatabase, useDatabase } from './databases.js';
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../../..');
 const blocks = await runnableBlocks('databases');
-const fileOf = (name: string): string => `${name.replaceAll(/\W/g, '-')}.mts`;
+const baseNameOf = (name: string): string => name.replaceAll(/\W/g, '-');
 
 describe.skipIf(!requirePeer('quorate') || !requireDatabase('postgres', 'mariadb', 'redis'))('the examples', () => {
   const cluster = useMembers('quorate', 1);
@@ -37,12 +38,14 @@ describe.skipIf(!requirePeer('quorate') || !requireDatabase('postgres', 'mariadb
         .replaceAll('127.0.0.1:5432', `127.0.0.1:${postgres()}`)
         .replaceAll('127.0.0.1:3306', `127.0.0.1:${mariadb()}`)
         .replaceAll('127.0.0.1:6379', `127.0.0.1:${redis()}`);
-      await writeFile(join(folder, fileOf(name)), text);
+      await writeFile(join(folder, `${baseNameOf(name)}.mts`), text);
+      const compiled = await transform(text, { loader: 'ts', target: 'node20' });
+      await writeFile(join(folder, `${baseNameOf(name)}.mjs`), compiled.code);
     }
   });
   afterAll(() => rm(folder, { recursive: true, force: true }));
 
-  it('are there', () => {
+  it('cover PostgreSQL, MySQL, Redis and HTTP', () => {
     expect(blocks.length).toBeGreaterThanOrEqual(4);
   });
 
@@ -60,8 +63,7 @@ describe.skipIf(!requirePeer('quorate') || !requireDatabase('postgres', 'mariadb
   });
 
   it.each(blocks)('$name', async ({ name }) => {
-    const tsx = join(root, 'node_modules/tsx/dist/loader.mjs');
-    const args = ['--import', tsx, fileOf(name)];
+    const args = [`${baseNameOf(name)}.mjs`];
     const { stderr } = await run(process.execPath, args, { cwd: folder, timeout: 120_000 });
     expect(stderr).toBe('');
   });
