@@ -1,4 +1,4 @@
-/** What users and permissions cost clients: one of two clusters has them. Then how many can log in. */
+/** Benchmarks the cost of authentication: compares clusters with and without it, then measures the login rate. */
 import { Client, credentials } from '@grpc/grpc-js';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { Permission_Type } from '@quorate/proto/etcd/permission.js';
@@ -7,7 +7,7 @@ import { callOn } from '../server/rpc/call-on.js';
 import { measureLogins } from './logins.js';
 import { endBoth, patience, sideBySide, type SideBySideOptions } from './side-by-side.js';
 
-/** As in a company: somebody is in several teams, each of which has its keys. */
+/** Number of roles of the benchmark user, like an employee in several teams with one key prefix each. */
 const ROLES = 20;
 
 export async function runAuth(options: SideBySideOptions): Promise<string> {
@@ -17,7 +17,7 @@ export async function runAuth(options: SideBySideOptions): Promise<string> {
   try {
     const [one, two] = [await open.untilLeadership(), await guarded.untilLeadership()];
     if (options.nodeArgs.length > 0) {
-      console.log(`processes of the leaders: ${one.leader.process.pid}, with users ${two.leader.process.pid}`);
+      console.log(`leader PIDs: without auth ${one.leader.process.pid}, with auth ${two.leader.process.pid}`);
     }
     const auth = { user: 'alice', password: 'alice' };
     await addUsers(two.leader.spec.endpoint);
@@ -26,7 +26,7 @@ export async function runAuth(options: SideBySideOptions): Promise<string> {
         { cluster: open, endpoint: one.leader.spec.endpoint },
         { cluster: guarded, endpoint: two.leader.spec.endpoint, auth },
       ],
-      'without, with users',
+      'no auth, auth',
       options,
     );
     return `${table}\n${await measureLogins()}`;
@@ -46,7 +46,7 @@ async function addUsers(endpoint: string): Promise<void> {
   for (let number = 0; number < ROLES; number += 1) {
     const name = `team ${number}`;
     await callOn(client, AuthDefinition, roleAdd, { name });
-    // The first one has the keys of the callers.
+    // The first role covers the keys that the load uses.
     const prefix = number === 0 ? 'bench' : `team${number}`;
     const perm = {
       permType: Permission_Type.READWRITE,

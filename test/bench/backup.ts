@@ -1,7 +1,8 @@
 /**
- * Backups of one member that serves, and restores of them: bytes of values a second, because the files of both programs have other sizes; what
- * a backup takes of memory; and what puts notice of it. Both programs on the same disk, one after the other, in turns. The backups go to
- * memory, as if to another machine: on the disk of a member they would mostly measure that disk.
+ * Benchmarks online backup and restore of one member: throughput, extra memory, and the effect on put latency.
+ * Throughput counts value bytes, because the backup files of etcd and Quorate differ in size. Both programs use the
+ * same disk, in alternating rounds. Backups are written to tmpfs, which stands in for another machine: on the member's
+ * disk the benchmark would mostly measure that disk.
  */
 import { execFile } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -19,10 +20,10 @@ import { fill } from './fill.js';
 import { aligned } from './report.js';
 
 const VALUE_BYTES = 10_000;
-/** The same load for both, however fast they are. */
+/** A fixed rate gives both programs the same load, whatever their speed. */
 const PUTS_A_SECOND = 1_000;
 const PUTS_AT_A_TIME = 16;
-/** As long as a backup takes. */
+/** Duration of the baseline put measurement: about as long as a backup takes. */
 const PUTS_ALONE_MS = 7_000;
 const START_MS_MAX = 300_000;
 const ELSEWHERE = '/dev/shm';
@@ -31,25 +32,25 @@ const MB = 1_000_000;
 export interface BackupOptions {
   readonly programs: readonly Program[];
   readonly rounds: number;
-  /** Of 10,000 bytes each. */
+  /** Number of keys, each with a value of 10,000 bytes. */
   readonly keys: number;
   readonly nodeArgs: readonly string[];
 }
 
-/** Of one round. */
+/** The results of one round. */
 interface Figures {
   readonly 'backup, MB/s': number;
-  readonly 'memory for it, MB': number;
+  readonly 'extra memory, MB': number;
   readonly 'restore and start, MB/s': number;
 }
 
 const ROWS = [
   'backup, MB/s',
-  'memory for it, MB',
+  'extra memory, MB',
   'restore and start, MB/s',
 ] as const satisfies readonly (keyof Figures)[];
 
-/** What each put took, in ms, of all rounds: the few slow ones of a single round say more about the disk. */
+/** Put latencies in ms, pooled over all rounds: the few slow puts of a single round mostly reflect the disk. */
 interface Puts {
   readonly alone: number[];
   readonly meanwhile: number[];
@@ -87,9 +88,9 @@ export async function runBackups({ programs, rounds, keys, nodeArgs }: BackupOpt
 interface Round {
   readonly puts: Puts;
   readonly keys: number;
-  /** For the backup. */
+  /** Path of the backup file. */
   readonly file: string;
-  /** For the member that is restored. */
+  /** Directory for the restored member. */
   readonly folder: string;
 }
 
@@ -98,7 +99,7 @@ async function measure({ program, members }: Cluster, { puts, keys, file, folder
   if (member === undefined) throw new Error('a cluster without members');
   await mkdir(folder);
   const dataMb = (keys * VALUE_BYTES) / MB;
-  // What the round before has written is not to count.
+  // Flush the previous round's writes, so that they do not affect this round.
   await run('sync');
   const { endpoint } = member.spec;
   puts.alone.push(...(await putsWhile(endpoint, () => new Promise((done) => setTimeout(done, PUTS_ALONE_MS)))));
@@ -113,12 +114,12 @@ async function measure({ program, members }: Cluster, { puts, keys, file, folder
   for (const each of [folder, file]) await rm(each, { recursive: true });
   return {
     'backup, MB/s': dataMb / (savedMs / 1_000),
-    'memory for it, MB': memoryMb,
+    'extra memory, MB': memoryMb,
     'restore and start, MB/s': dataMb / (restoredMs / 1_000),
   };
 }
 
-/** From when each was due. */
+/** Sends puts at a fixed rate while `work` runs. Returns their latencies in ms, from the scheduled send time. */
 async function putsWhile(endpoint: string, work: () => Promise<unknown>): Promise<readonly number[]> {
   const client = new RawClient(endpoint);
   const times: number[] = [];
@@ -147,7 +148,7 @@ async function putsWhile(endpoint: string, work: () => Promise<unknown>): Promis
   return times;
 }
 
-/** In bytes; the peak from now on. */
+/** Resets the peak RSS of a process. Returns the current RSS and a function that reads the new peak, in bytes. */
 function memoryOf(pid: number): { readonly now: number; readonly peak: () => number } {
   const read = (field: string): number => {
     const status = readFileSync(`/proc/${pid}/status`, 'utf8');
@@ -157,7 +158,7 @@ function memoryOf(pid: number): { readonly now: number; readonly peak: () => num
   return { now: read('VmRSS'), peak: () => read('VmHWM') };
 }
 
-/** Until the first answer. */
+/** Returns the time in ms to restore the backup and start a member, until that member reports a leader. */
 async function restoreMs(program: Program, file: string, folder: string): Promise<number> {
   const [spec] = await planMembers(1, folder);
   if (spec === undefined) throw new Error('no member was planned');
@@ -190,15 +191,15 @@ function putRows(puts: readonly Puts[]): readonly string[][] {
   ];
   return [
     row(
-      'p99 of puts before, ms',
+      'put p99 before backup, ms',
       p99.map(([alone]) => alone),
     ),
     row(
-      'p99 of puts meanwhile, ms',
+      'put p99 during backup, ms',
       p99.map(([, meanwhile]) => meanwhile),
     ),
     row(
-      'times that before',
+      'put p99, during/before',
       p99.map(([alone, meanwhile]) => meanwhile / alone),
     ),
   ];

@@ -1,6 +1,6 @@
 /**
- * Stands in for a member of any program, to find out how much the audience alone can take. What it says was made
- * beforehand; each event has a message and a frame of its own, which is the most laborious way to be told.
+ * A fake member that replays pre-encoded watch events, to measure the maximum rate of the watch client alone. Each
+ * event has its own message and frame, which is the most expensive case for the client.
  */
 import { createServer, type Server, type Socket } from 'node:net';
 import { WatchResponse } from '@quorate/proto/etcd/watch.js';
@@ -27,7 +27,7 @@ export class CannedMember {
     const opening = Buffer.concat([greeting, toEach(options, { created: true })]);
     this.#server = createServer((socket) => {
       this.#connections.push(socket);
-      // It is cut off when all is told.
+      // The client resets the connection after the last event.
       socket.on('error', () => undefined);
       socket.resume().write(opening);
     });
@@ -45,7 +45,7 @@ export class CannedMember {
     return `127.0.0.1:${address.port}`;
   }
 
-  /** Tells every watcher of every connection of all revisions. */
+  /** Sends the events of all revisions to every watcher on every connection. */
   play(): void {
     for (const socket of this.#connections) socket.write(this.#events);
   }
@@ -68,7 +68,7 @@ function eventsOf(options: CannedOptions): Buffer {
   return Buffer.concat(revisions);
 }
 
-/** The message for each watcher of one connection's streams. */
+/** Encodes `message` as one DATA frame for each watcher on each stream of one connection. */
 function toEach(options: CannedOptions, message: Parameters<typeof WatchResponse.fromPartial>[0]): Buffer {
   const frames: Buffer[] = [];
   for (let watcher = 0; watcher < options.watchersPerStream; watcher += 1) {

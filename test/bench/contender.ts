@@ -1,7 +1,6 @@
 /**
- * One program under load: three fresh members and the checks that make a figure worth printing. h2load takes every
- * HTTP 200 for a success, so the proof that the calls were carried out comes from the store itself and from the size of
- * what was answered.
+ * A three-member cluster of etcd or Quorate under h2load, with checks that each result is valid. h2load counts every
+ * HTTP 200 as a success, so the key versions in the store and the response sizes prove that the calls succeeded.
  */
 import { PutRequest, RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { Cluster, type Leadership } from '../harness/cluster.js';
@@ -37,7 +36,7 @@ export class Contender {
     this.#folder = folder;
   }
 
-  /** `nodeArgs` are for Node.js itself, so for Quorate only; `folder` receives bodies and logs. */
+  /** Starts the cluster. `nodeArgs` are Node.js flags (Quorate only); `folder` receives request bodies and logs. */
   static async start(program: Program, folder: string, nodeArgs: readonly string[]): Promise<Contender> {
     const cluster = await Cluster.start({ program, nodeArgs });
     return new Contender(cluster, await cluster.untilSettled(), folder);
@@ -47,7 +46,7 @@ export class Contender {
     return this.#leadership.leader.process.pid;
   }
 
-  /** `calls` on every connection, each to a key of its own, all to the leader. Rejects when one was not carried out. */
+  /** Sends `calls` requests per connection to the leader, with one key per connection. Rejects if any call failed. */
   async measure({ operation, connections, streams }: Shape, calls: number): Promise<LoadResult> {
     const keys = Array.from({ length: connections }, (_, index) => `bench/${index}`);
     await this.#putEach(keys);
@@ -60,7 +59,7 @@ export class Contender {
     const sizeAfter = await this.#answerSize(operation, keys);
 
     const written = operation === 'put' ? calls : 0;
-    // The samples of the answers' size are puts as well, one on each key.
+    // Sampling the response size also puts each key once.
     const sampled = operation === 'put' ? 1 : 0;
     for (const key of keys) {
       this.#expect(`writes of ${key}`, (after.get(key) ?? 0) - (before.get(key) ?? 0), written + sampled);
@@ -74,7 +73,7 @@ export class Contender {
     return result;
   }
 
-  /** Ends the members as an operator would, so that profiles get written. */
+  /** Stops the members gracefully, so that they write their CPU profiles. */
   async end(): Promise<void> {
     this.#client.close();
     await Promise.all(this.#cluster.members.map((member) => member.stop()));
@@ -91,7 +90,7 @@ export class Contender {
     return new Map(found.flatMap(({ kvs }) => kvs.map(({ key, version }) => [key, version] as const)));
   }
 
-  /** Of one answer on every connection, as h2load counts it. Revisions only grow, and so do the answers with them. */
+  /** Returns the total size of one response per key, as h2load counts it. Sizes only grow, because revisions do. */
   async #answerSize(operation: Operation, keys: readonly string[]): Promise<number> {
     let bytes = 0;
     for (const key of keys) bytes += frameHeaderBytes + (await this.#call(operation, key)).length;

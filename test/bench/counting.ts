@@ -1,4 +1,4 @@
-/** What it costs a call to be counted, in processor time: every call pays it, whether anybody reads the metrics or not. */
+/** Benchmarks the CPU time to record the metrics of one call. Every call pays it, even if metrics are never scraped. */
 import { systemClock } from '../../server/lib/clock.js';
 import { HotPrefixes } from '../../server/stats/hot-prefixes.js';
 import { CallStats } from '../../server/stats/call-stats.js';
@@ -11,7 +11,7 @@ const ROUNDS = 21;
 export function countingReport(): string {
   const measures = new CallStats();
   const folders = new HotPrefixes(systemClock);
-  // A call hardly ever finds the same method in the caches of the processor as the one before.
+  // Vary the method: in production, consecutive calls rarely find the same method's counters in the CPU cache.
   const methods = Array.from({ length: 64 }, (_, place) => measures.method(`/bench/${place}`, 'unary'));
   const keys = Array.from({ length: 64 }, (_, place) => `/registry/pods/namespace-${place}/name`);
   measures.onSlow(100, () => undefined);
@@ -32,5 +32,5 @@ export function countingReport(): string {
   round();
   const { median, min, max } = spreadOf(Array.from({ length: ROUNDS }, round));
   const verdict = median <= US_MAX ? 'reached' : 'MISSED';
-  return `${median.toFixed(3)} us (${min.toFixed(3)}-${max.toFixed(3)}) to count a call; at most ${US_MAX}: ${verdict}`;
+  return `${median.toFixed(3)} us (${min.toFixed(3)}-${max.toFixed(3)}) to record the metrics of a call; at most ${US_MAX}: ${verdict}`;
 }

@@ -1,8 +1,8 @@
-/** Many keys in a short time. */
+/** Loads many keys quickly, in batched transactions. */
 import { PutRequest, TxnRequest } from '@quorate/proto/etcd/kv.js';
 import { RawClient } from '../harness/raw-client.js';
 
-/** etcd takes no more operations in one transaction. */
+/** etcd's default limit on operations per transaction. */
 const PUTS_A_TXN = 128;
 const TXN_BYTES_MAX = 1_000_000;
 const TXNS_AT_A_TIME = 16;

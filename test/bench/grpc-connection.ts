@@ -1,10 +1,9 @@
 /**
- * One HTTP/2 connection that carries gRPC streams, as bare as a load generator may be: it speaks just enough of RFC 9113
- * to open streams, send small messages and read large amounts of them. Its windows are opened wide once, so it is TCP
- * alone that slows a member down.
+ * A minimal HTTP/2 connection for gRPC load generation. It implements just enough of RFC 9113 to open streams, send
+ * small messages and receive many. Its flow-control windows are at the maximum, so only TCP slows the server down.
  *
- * node:http2 makes JavaScript work for every DATA frame, and some programs send a frame for each message: the reader would
- * then be what is measured.
+ * node:http2 runs JavaScript for every DATA frame, and some servers send one frame per message. With node:http2, the
+ * benchmark would measure the client.
  */
 import { connect, type Socket } from 'node:net';
 
@@ -18,16 +17,16 @@ const windowMax = 2 ** 31 - 1;
 const firstConnectionWindow = 65_535;
 const nothing = Buffer.alloc(0);
 
-/** `bytes` holds the message from `start` to `end`, and is the connection's again afterwards. */
+/** Receives the message in `bytes[start..end)`. The callback must not keep `bytes` after it returns. */
 export type OnMessage = (stream: number, bytes: Buffer, start: number, end: number) => void;
 
 export interface ConnectionEvents {
   readonly message: OnMessage;
-  /** The connection or one of its streams ended, whoever ended it. */
+  /** Called when either side ends the connection or one of its streams. */
   readonly ended: (reason: string) => void;
 }
 
-/** The part of a gRPC message that has come, as long as the rest is missing. */
+/** The chunks received so far of an incomplete gRPC message. */
 interface Partial {
   pieces: Buffer[];
   bytes: number;
@@ -55,7 +54,7 @@ export class GrpcConnection {
     this.#send(frameTypes.windowUpdate, 0, 0, uint32(windowMax - firstConnectionWindow));
   }
 
-  /** `path` such as /etcdserverpb.Watch/Watch. Returns the stream's number. */
+  /** Opens a stream for a method path such as /etcdserverpb.Watch/Watch, and returns the stream ID. */
   open(path: string): number {
     const stream = this.#nextStream;
     this.#nextStream += 2;
@@ -63,7 +62,7 @@ export class GrpcConnection {
     return stream;
   }
 
-  /** All messages together must fit the window that a peer opens at first, 64 KiB: this sends requests, not data. */
+  /** Sends a message without flow control. All messages together must fit the server's initial window of 64 KiB. */
   send(stream: number, message: Uint8Array): void {
     const header = Buffer.alloc(messageHeaderBytes);
     header.writeUInt32BE(message.length, 1);
@@ -139,7 +138,7 @@ export class GrpcConnection {
   }
 }
 
-/** Whether concatenating brings a message out: long ones come in many pieces. */
+/** Returns whether the chunks hold a complete message, so that a long message is concatenated only once. */
 function isWhole({ pieces, bytes }: Partial): boolean {
   const first = pieces[0] ?? nothing;
   if (first.length < messageHeaderBytes) {
@@ -151,7 +150,7 @@ function isWhole({ pieces, bytes }: Partial): boolean {
 
 function settingsBytes(): Buffer {
   const wanted = [
-    // Nothing of the peer's header compression has to be understood: its headers are not read.
+    // Disable the HPACK dynamic table. This client never decodes response headers.
     [settings.headerTableSize, 0],
     [settings.enablePush, 0],
     [settings.initialWindowSize, windowMax],
@@ -165,7 +164,7 @@ function uint32(value: number): Buffer {
   return bytes;
 }
 
-/** RFC 7541: entries of the static table where there are any, everything else as plain text, nothing remembered. */
+/** Encodes the request headers in HPACK (RFC 7541) with the static table and literals: no Huffman, no indexing. */
 function headerBlock(path: string, authority: string): Buffer {
   return Buffer.concat([
     Buffer.from([0x83, 0x86]),

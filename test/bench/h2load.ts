@@ -1,6 +1,6 @@
 /**
- * Drives gRPC calls with nghttp2's h2load: real HTTP/2 connections, one request body each, a log line for every
- * request. One h2load process sends one body, so a load on several keys is several processes side by side.
+ * Generates gRPC load with nghttp2's h2load, which logs one line per request. An h2load process repeats a single
+ * request body, so a load on several keys runs several processes, each with one HTTP/2 connection.
  */
 import { execFile } from 'node:child_process';
 import { readFile, rm, writeFile } from 'node:fs/promises';
@@ -21,11 +21,11 @@ export interface Load {
   readonly messages: readonly Uint8Array[];
   /** Calls in flight on each connection. */
   readonly streams: number;
-  /** On each connection. */
+  /** Number of calls per connection. */
   readonly calls: number;
 }
 
-/** Of all connections together. `dataBytes`: payload of all answers, gRPC frames included. */
+/** Totals over all connections. `dataBytes` is the size of all responses, including gRPC length prefixes. */
 export interface LoadResult {
   readonly calls: number;
   readonly perSecond: number;
@@ -34,7 +34,7 @@ export interface LoadResult {
   readonly dataBytes: number;
 }
 
-/** Rejects when a single call was not answered with HTTP 200. What gRPC says in the trailers it cannot see. */
+/** Runs the load. Rejects if any response is not HTTP 200. h2load cannot see the gRPC status in the trailers. */
 export async function runLoad(load: Load, folder: string): Promise<LoadResult> {
   const outputs = await Promise.all(load.messages.map((message, index) => runOne(load, message, folder, index)));
   const logs = await Promise.all(outputs.map(({ logFile }) => readLog(logFile)));
@@ -59,7 +59,7 @@ async function runOne(load: Load, message: Uint8Array, folder: string, index: nu
   const bodyFile = join(folder, `body-${index}`);
   const logFile = join(folder, `log-${index}`);
   await writeFile(bodyFile, framed(message));
-  // h2load appends.
+  // h2load would append to an existing log file.
   await rm(logFile, { force: true });
   const { stdout } = await run(
     'h2load',
@@ -74,7 +74,7 @@ async function runOne(load: Load, message: Uint8Array, folder: string, index: nu
   return { logFile, dataBytes: dataBytesFrom(stdout, load.calls) };
 }
 
-/** A gRPC message on the wire: not compressed, its length, itself. */
+/** Adds gRPC's 5-byte prefix to a message: the compression flag (0) and the length. */
 function framed(message: Uint8Array): Buffer {
   const header = Buffer.alloc(5);
   header.writeUInt32BE(message.length, 1);
@@ -85,11 +85,11 @@ function dataBytesFrom(output: string, calls: number): number {
   const all = `${calls} total, ${calls} started, ${calls} done, ${calls} succeeded, 0 failed, 0 errored, 0 timeout`;
   if (!output.includes(`requests: ${all}`)) throw new Error(`not every call succeeded:\n${output}`);
   const bytes = /headers \(.*\), .* \((\d+)\) data/.exec(output)?.[1];
-  if (bytes === undefined) throw new Error(`h2load speaks another dialect:\n${output}`);
+  if (bytes === undefined) throw new Error(`unexpected h2load output format:\n${output}`);
   return Number(bytes);
 }
 
-/** Tab-separated: start in microseconds since 1970, HTTP status, microseconds until the end of the answer. */
+/** Parses an h2load log. Its tab-separated columns are start time (Unix µs), HTTP status and latency (µs). */
 async function readLog(file: string) {
   const lines = (await readFile(file, 'utf8')).trimEnd().split('\n');
   return lines.map((line) => {

@@ -1,35 +1,35 @@
 /**
- * Renewals on one stream, as fast as the member answers: requests are encoded before, many go out in one write, and of
- * the answers only the frames are counted, so that the client is not what is measured. It checks some of them whole.
+ * Sends lease keepalives on one stream as fast as the member responds. To keep the client from being the bottleneck,
+ * requests are pre-encoded and batched, and responses are only counted. A sample of the responses is fully checked.
  */
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2';
 import { performance } from 'node:perf_hooks';
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 
 const frameHeaderBytes = 5;
-/** Asked and not answered, at most; more are asked for once so many are missing. */
+/** Maximum number of outstanding requests. The client sends more once `atOnceMin` slots are free. */
 const inFlight = 2_000;
 const atOnceMin = 250;
-/** One answer of so many is decoded and compared with its request. */
+/** One response in this many is decoded and compared with its request. */
 const checkedEvery = 101;
 const windowBytes = 8 * 1024 * 1024;
 
 export interface KeepAliveResult {
   readonly perSecond: number;
-  /** The part of the time in which this client was busy: near 1 it is the client that was measured. */
+  /** Event loop utilization of the client. A value near 1 means that the client was the bottleneck. */
   readonly clientBusy: number;
 }
 
-/** Every lease in turn, again and again; all of them were granted `ttl` seconds. */
+/** Renews the given leases round-robin. Every lease must have been granted with a TTL of `ttl` seconds. */
 export class KeepAliveLoad {
   readonly #ids: readonly bigint[];
   readonly #ttl: bigint;
   readonly #session: ClientHttp2Session;
   readonly #stream: ClientHttp2Stream;
-  /** All requests, framed; `#ends[n]` is where the n-th one ends. */
+  /** All requests, framed and concatenated. `#ends[n]` is the end offset of request n. */
   readonly #requests: Buffer;
   readonly #ends: readonly number[];
-  /** Of an answer that is not all there yet, with its header. */
+  /** The bytes received so far of an incomplete response, including its prefix. */
   #begun: Buffer = Buffer.alloc(0);
   #asked = 0;
   #answered = 0;
@@ -68,7 +68,7 @@ export class KeepAliveLoad {
     });
   }
 
-  /** Rejects when the stream breaks, or an answer is not what was asked for. */
+  /** Sends `renewals` keepalives. Rejects if the stream breaks or a sampled response does not match its request. */
   async run(renewals: number): Promise<KeepAliveResult> {
     const startedAt = performance.now();
     const before = performance.eventLoopUtilization();
@@ -116,11 +116,11 @@ export class KeepAliveLoad {
   #check(message: Buffer): void {
     const { ID, TTL } = LeaseKeepAliveResponse.decode(message);
     const asked = this.#ids[this.#answered % this.#ids.length];
-    if (ID !== asked || TTL !== this.#ttl) throw new Error(`lease ${asked} was asked for, lease ${ID} has ${TTL} s`);
+    if (ID !== asked || TTL !== this.#ttl) throw new Error(`expected lease ${asked}, got ${ID} with TTL ${TTL} s`);
   }
 }
 
-/** A gRPC message on the wire: not compressed, its length, itself. */
+/** Adds gRPC's 5-byte prefix to a message: the compression flag (0) and the length. */
 function framed(message: Uint8Array): Buffer {
   const header = Buffer.alloc(frameHeaderBytes);
   header.writeUInt32BE(message.length, 1);

@@ -1,6 +1,6 @@
 /**
- * Leases against three members of Quorate and of etcd, in one run on one machine: renewals of 100,000 live leases on one
- * stream, in rounds that alternate between the two; then how late leases end that nobody renews any more.
+ * Benchmarks leases on three members of Quorate and of etcd. It measures keepalive throughput for 100,000 leases on one
+ * stream, in alternating rounds, and then how late leases expire once they are no longer renewed.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -19,34 +19,34 @@ import { KeepAliveLoad, type KeepAliveResult } from './keep-alive-load.js';
 
 export interface LeaseOptions {
   readonly programs: readonly Program[];
-  /** Of renewals in every round. */
+  /** Duration of each keepalive round. */
   readonly seconds: number;
   readonly rounds: number;
-  /** For Node.js itself, so for Quorate only. */
+  /** Node.js flags for Quorate's members. */
   readonly nodeArgs: readonly string[];
 }
 
-/** From the end of a lease's time, counted from before its last renewal was sent, until a watcher knew of it. */
+/** The delay from a lease's deadline (last keepalive sent + TTL) until a watcher sees the deletion of its key. */
 export interface Lateness {
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** Leases that ended before their time. */
+  /** Number of leases that expired before their deadline. */
   readonly early: number;
 }
 
 export interface LeaseFigure {
   readonly program: Program;
   readonly perSecond: Spread;
-  /** Most of all rounds; see KeepAliveResult. */
+  /** The highest event loop utilization of the client in any round. */
   readonly clientBusy: number;
-  /** Of leases whose time is over one after the other, and all at once. */
+  /** Expiry delay of leases with staggered deadlines. `atOnce` is for leases that share one deadline. */
   readonly spread: Lateness;
   readonly atOnce: Lateness;
 }
 
 const liveLeases = 100_000;
 const liveTtl = 3_600n;
-/** Ids of the member's own choice: h2load sends the same message again and again. */
+/** ID 0 lets the member choose each lease ID, because h2load repeats one message. */
 const liveGrant = LeaseGrantRequest.encode({ ID: 0n, TTL: liveTtl }).finish();
 const grants = Array.from({ length: 8 }, () => liveGrant);
 const callsEach = liveLeases / grants.length;
@@ -114,7 +114,7 @@ class LeaseContender {
     const { endpoint } = leader.spec;
     const client = new RawClient(endpoint);
     await runLoad({ endpoint, method: grantPath, messages: grants, streams: 32, calls: callsEach }, folder);
-    // h2load does not see what gRPC says: some were refused where the machine is busy.
+    // A busy machine rejects some grants, and h2load cannot see gRPC errors. Grant the missing leases.
     const missing = liveLeases - (await leasesOf(client)).length;
     await inParallel([...Array(missing).keys()], async () => void (await call(client, grantPath, liveGrant)));
     const ids = await leasesOf(client);
@@ -132,7 +132,9 @@ class LeaseContender {
     return result;
   }
 
-  /** Leases with a key each, renewed for the last time in `groups`, one after the other. */
+  /**
+   * Grants leases with one key each, renews them once in `groups` staggered groups, and measures their expiry delay.
+   */
   async expire(groups: number): Promise<Lateness> {
     this.#expiries += 1;
     const prefix = `expiring/${this.#expiries}/`;
@@ -164,7 +166,7 @@ class LeaseContender {
     }
   }
 
-  /** Ends the members as an operator would, so that profiles get written. */
+  /** Stops the members gracefully, so that they write their CPU profiles. */
   async end(): Promise<void> {
     this.#load.close();
     this.#client.close();
@@ -178,7 +180,7 @@ async function leasesOf(client: RawClient): Promise<readonly bigint[]> {
   return LeaseLeasesResponse.decode(listed).leases.map(({ ID }) => ID);
 }
 
-/** When the key of each lease was seen to be deleted. */
+/** Watches `prefix` and records, by lease ID, when the deletion of each lease's key arrives. */
 function watchEnds(
   client: Client,
   prefix: string,

@@ -1,8 +1,8 @@
 /**
- * Clients that take and give back locks, in a process of their own: @quorate/client as it is built, or the etcd3 package from
- * npm. Its lock() does not wait: it takes the lock or fails, so whoever wants it tries again after a moment.
+ * Runs clients that acquire and release locks in a child process, with the built @quorate/client or the etcd3 npm
+ * package. etcd3's lock() fails instead of waiting, so its callers poll.
  *
- * This file is both ends: imported it starts the process, and as that process it serves.
+ * Importing this file gives the parent's API; running it is the child process.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -13,23 +13,22 @@ import type { Program } from '../harness/etcd.js';
 import { RemoteProcess, serve } from './remote-process.js';
 
 export interface LockLoadOptions {
-  /** The clients are those of the program. */
+  /** Selects the client library: etcd3 for etcd, @quorate/client for Quorate. */
   readonly program: Program;
   /** host:port of the leader. */
   readonly endpoint: string;
-  /** Each with a connection of its own. */
+  /** Number of clients, each with its own connection. */
   readonly clients: number;
-  /** Of each client: how many locks it takes at a time. */
+  /** Number of concurrent acquire/release loops per client. */
   readonly lanes: number;
-  /** Each lane has one of its own; or all want the same. */
+  /** `own`: each loop has its own lock. `one`: all loops contend for one lock. */
   readonly locks: 'own' | 'one';
-  /** Quorate's stay with their client between two uses, as long as nobody else wants them; etcd3 knows no such thing. */
+  /** Whether Quorate's clients cache uncontended locks between uses (`keepFor`). etcd3 has no equivalent. */
   readonly areKept?: boolean;
 }
 
-/** Of one run. */
 export interface LockResult {
-  /** Times that a lock was taken and given back. */
+  /** Number of acquire/release cycles. */
   readonly cycles: number;
   readonly perSecond: number;
   readonly p50Ms: number;
@@ -39,20 +38,20 @@ export interface LockResult {
 type Question =
   | { readonly kind: 'open'; readonly options: LockLoadOptions }
   | { readonly kind: 'run'; readonly seconds: number }
-  /** Takes the lock of each lane and keeps it; answers the moment, on the clock that all processes share. */
+  /** Acquires the lock of each loop and keeps holding it. */
   | { readonly kind: 'hold'; readonly ttlSeconds: number }
-  /** Waits for the lock of each lane; answers the moments at which they were taken. */
+  /** Waits for the lock of each loop, and returns the acquisition times. */
   | { readonly kind: 'await'; readonly ttlSeconds: number }
   | { readonly kind: 'close' };
 
 interface LockClient {
-  /** Resolves with what gives it back. */
+  /** Acquires a lock and resolves with its release function. */
   take(name: string, ttlSeconds: number): Promise<() => Promise<unknown>>;
   close(): Promise<void>;
 }
 
 const ttlSeconds = 10;
-/** Before the next attempt of a client that was told that the lock is taken. */
+/** Delay before an etcd3 client retries a lock that is held. */
 const retryMs = 5;
 const awaitMs = 60_000;
 const keptMs = 10_000;
@@ -79,12 +78,12 @@ export class LockLoad {
     return this.#process.ask<void>({ kind: 'hold', ttlSeconds: ttl });
   }
 
-  /** Milliseconds of the machine's monotonic clock. */
+  /** Waits for the lock of each loop. Returns the acquisition times in ms of the machine's monotonic clock. */
   takenAt(ttl: number): Promise<readonly number[]> {
     return this.#process.ask<readonly number[]>({ kind: 'await', ttlSeconds: ttl });
   }
 
-  /** As a crash would. */
+  /** Kills the child process, to simulate a crash. */
   kill(): void {
     this.#process.end('SIGKILL');
   }
@@ -94,7 +93,7 @@ export class LockLoad {
   }
 }
 
-/** Of the machine: the same in every process. */
+/** Returns the machine's monotonic time in ms, which is comparable across processes. */
 export function machineMs(): number {
   return Number(process.hrtime.bigint()) / 1e6;
 }

@@ -1,11 +1,11 @@
-/** What locks reach, as a table for people, and whether that is what was asked of Quorate's. */
+/** Formats the results of the lock benchmark and compares them with Quorate's targets. */
 import { spreadOf } from '../e2e/figures.js';
 import type { DeathFigure, LockFigure, LockFigures } from './lock.js';
 import { aligned } from './report.js';
 
-/** Of rounds, ours to theirs; in the order of the loads. */
+/** Target for each load: the minimum median of the per-round throughput ratios, Quorate to etcd. */
 const least: Readonly<Record<string, number>> = {
-  'one client, one lock it keeps': 5,
+  'one client, one cached lock': 5,
   'one client, 64 locks': 5,
   '32 clients, one lock': 3,
 };
@@ -47,7 +47,7 @@ function verdictOf(row: readonly LockFigure[]): readonly string[] {
 
 function deathLines({ program, p50Ms, p99Ms, count }: DeathFigure): readonly string[] {
   const figures = `p50 ${p50Ms.toFixed(0)} ms, p99 ${p99Ms.toFixed(0)} ms (${count} times)`;
-  const line = `${program}: from a holder's death to the next grant, without the ttl: ${figures}`;
+  const line = `${program}: from a holder's crash to the next grant, minus the TTL: ${figures}`;
   if (program === 'etcd') return [`         ${line}`];
   return [`${p99Ms <= lateMsMax ? 'reached' : 'MISSED '}  ${line}, at most ${lateMsMax} ms`];
 }

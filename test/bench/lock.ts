@@ -1,7 +1,7 @@
 /**
- * Locks as applications use them: @quorate/client on three members of Quorate, and the etcd3 package from npm on three of
- * etcd. One client that nobody disturbs, 64 with a lock each, 32 that want the same one, in short rounds that take turns;
- * then how long after the death of a holder the next one has the lock.
+ * Benchmarks locks through client libraries: @quorate/client on three Quorate members, and the etcd3 npm package on
+ * three etcd members. It measures throughput with and without contention in short alternating rounds, and then the time
+ * from a holder's crash to the next grant.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { percentile, type Spread, spreadOf } from '../e2e/figures.js';
@@ -11,7 +11,7 @@ import { LockLoad, type LockLoadOptions, type LockResult, machineMs } from './lo
 
 export interface LockOptions {
   readonly programs: readonly Program[];
-  /** Of every figure in every round. */
+  /** Duration of one round, for each load and program. */
   readonly seconds: number;
   readonly rounds: number;
   readonly nodeArgs: readonly string[];
@@ -20,12 +20,11 @@ export interface LockOptions {
 export interface LockFigure {
   readonly program: Program;
   readonly load: string;
-  /** One for each round, in their order. */
   readonly rounds: readonly LockResult[];
   readonly perSecond: Spread;
 }
 
-/** From the death of the holder to the next grant, without the ttl. */
+/** The time from a holder's crash to the next grant, minus the TTL. */
 export interface DeathFigure {
   readonly program: Program;
   readonly p50Ms: number;
@@ -42,7 +41,7 @@ type Load = Omit<LockLoadOptions, 'program' | 'endpoint'>;
 
 const loads: readonly (Load & { readonly name: string })[] = [
   { name: 'one client, one lock', clients: 1, lanes: 1, locks: 'own' },
-  { name: 'one client, one lock it keeps', clients: 1, lanes: 1, locks: 'own', areKept: true },
+  { name: 'one client, one cached lock', clients: 1, lanes: 1, locks: 'own', areKept: true },
   { name: 'one client, 64 locks', clients: 1, lanes: 64, locks: 'own' },
   { name: '64 clients, a lock each', clients: 64, lanes: 1, locks: 'own' },
   { name: '32 clients, one lock', clients: 32, lanes: 1, locks: 'one' },
@@ -51,7 +50,7 @@ const warmUpSeconds = 2;
 const deaths = 5;
 const locksPerDeath = 20;
 const deathTtlSeconds = 2;
-/** Holders renew at a third of the ttl, and die at any moment between two renewals. */
+/** Minimum time before holders are killed. Each crash adds an offset, to cover the keepalive interval (TTL / 3). */
 const deathAfterMs = 1_500;
 
 export async function runLocks(options: LockOptions): Promise<LockFigures> {
@@ -92,7 +91,7 @@ async function measure(
   });
 }
 
-/** Three fresh members, and the checks that make a figure worth printing. */
+/** A three-member cluster of etcd or Quorate, with checks that each result is valid. */
 class LockContender {
   readonly #cluster: Cluster;
   readonly #leadership: Leadership;
@@ -133,7 +132,7 @@ class LockContender {
       const diedAt = machineMs();
       holders.kill();
       for (const at of await taken) {
-        if (at < diedAt) throw new Error(`${this.program}: no valid figure: a lock was taken from one that lives`);
+        if (at < diedAt) throw new Error(`${this.program}: no valid figure: a lock was granted while its holder was alive`);
         late.push(at - diedAt - deathTtlSeconds * 1_000);
       }
     }

@@ -1,6 +1,6 @@
 /**
- * How many can log in at a member in a second, and how long its event loop stands still meanwhile. The member runs in the process that
- * measures, the callers in one of their own. This file is both ends.
+ * Benchmarks a member's login rate and its event loop delay during logins. The member runs in the measuring process.
+ * The clients run in a child process, which executes this same file.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -11,8 +11,8 @@ import { createConfig, startServer } from '../../server/index.js';
 import { callOn } from '../server/rpc/call-on.js';
 import { RemoteProcess, serve } from './remote-process.js';
 
-/** `other`: calls that need no password, at the same pace. What the loop does then is no fault of the logins. */
-const kinds = { first: 'first logins', again: 'logins with a password that was right before', other: 'other calls' };
+/** `other` is the baseline: calls without a password at the same rate, to show the delay that logins do not cause. */
+const kinds = { first: 'first logins', again: 'logins with a cached password', other: 'other calls' };
 
 interface Question {
   readonly kind: keyof typeof kinds;
@@ -22,7 +22,7 @@ interface Question {
 const USERS = 100;
 const PER_SECOND = 500;
 const SECONDS = 5;
-/** Of the monitor, whose figures hold it. */
+/** Sampling interval of the event loop monitor. Its readings include the interval, so it is subtracted. */
 const RESOLUTION_MS = 1;
 
 const names = Array.from({ length: USERS }, (_, number) => `user ${number}`);
@@ -53,7 +53,7 @@ export async function measureLogins(): Promise<string> {
       loop.disable();
       const [p99, max] = [loop.percentile(99), loop.max].map((nanos) => (nanos / 1e6 - RESOLUTION_MS).toFixed(1));
       lines.push(
-        `${kinds[kind]}: ${perSecond.toFixed(0)}/s; the loop stands still for ${max} ms at most, p99 ${p99} ms`,
+        `${kinds[kind]}: ${perSecond.toFixed(0)}/s; event loop delay: max ${max} ms, p99 ${p99} ms`,
       );
     }
     return lines.join('\n');
@@ -63,7 +63,7 @@ export async function measureLogins(): Promise<string> {
   }
 }
 
-/** Everybody at once for the first time; later at a steady pace. Gives how many there were in a second. */
+/** Sends first logins all at once, and the other kinds at a fixed rate. Returns the calls per second. */
 async function logIn({ kind, address }: Question): Promise<number> {
   const client = new Client(address, credentials.createInsecure());
   const startedAt = performance.now();

@@ -12,8 +12,8 @@
  * npm run bench -- counting
  * npm run bench -- tls|auth [--seconds 0.7] [--rounds 11] [--operation put|get] [--in-flight 1|64|512] [--profile FOLDER]
  *
- * Prints figures and leaves with 0; leaves with 1 when a figure would not be valid. With --profile every Quorate
- * process leaves a .cpuprofile for DevTools in FOLDER; its name holds the process id, and that of the leader is printed.
+ * Prints the results and exits with 0, or with 1 if a result would be invalid. With --profile, every Quorate process
+ * writes a .cpuprofile for DevTools to FOLDER. The file name contains the PID, and the leader's PID is printed.
  */
 import { mkdir } from 'node:fs/promises';
 import { resolve } from 'node:path';
@@ -70,7 +70,7 @@ const isSdk = what === 'sdk' || isPair;
 const operations: readonly Operation[] = chosen('operation', values.operation, ['put', 'get']);
 const inFlights = chosen('in-flight', values['in-flight'], ['1', '64', isSdk ? '512' : '1024']).map(Number);
 for (const program of programs) {
-  if (!requirePeer(program)) throw new Error(`${program} is not there (Debian: etcd-server; Quorate: npm run build)`);
+  if (!requirePeer(program)) throw new Error(`${program} is not available (Debian: etcd-server; Quorate: npm run build)`);
 }
 const profileFolder = values.profile === undefined ? undefined : resolve(values.profile);
 if (profileFolder !== undefined) await mkdir(profileFolder, { recursive: true });
@@ -94,13 +94,13 @@ async function watch(): Promise<void> {
   console.log(
     '3 members each; one writer, 1,000 watchers of its key over 50 streams, all at the leader; 256-byte values; medians',
   );
-  console.log(`the reader alone takes ${(await measureAudience()).toFixed(0)} events/s, each in a message of its own`);
+  console.log(`the watch client alone can receive ${(await measureAudience()).toFixed(0)} events/s, each in a message of its own`);
   console.log(watchTablesOf(await runWatch({ programs, rounds, nodeArgs })));
 }
 
 async function lease(): Promise<void> {
   console.log(
-    '3 members each; 100,000 leases, renewed on one stream at the leader; then twice 4,000 that nobody renews; medians',
+    '3 members each; 100,000 leases, renewed on one stream at the leader; then 4,000 leases expire, twice; medians',
   );
   console.log(leaseTableOf(await runLeases({ programs, seconds, rounds, nodeArgs })));
 }
@@ -140,7 +140,7 @@ async function backup(): Promise<void> {
 }
 
 async function wan(): Promise<void> {
-  console.log(`3 members; a proxy delays what reaches the distant end by ${ROUND_TRIP_MS} ms; medians`);
+  console.log(`3 members; a proxy delays traffic to the remote side by ${ROUND_TRIP_MS} ms; medians`);
   console.log(await runWan(rounds));
 }
 
@@ -152,14 +152,14 @@ async function tls(): Promise<void> {
 }
 
 async function auth(): Promise<void> {
-  console.log('two clusters of 3 members, one with users; @quorate/client at the leader; 256-byte values; medians');
+  console.log('two clusters of 3 members, one with authentication; @quorate/client at the leader; 256-byte values; medians');
   console.log(await runAuth({ operations, inFlights, seconds, rounds, nodeArgs }));
 }
 
-/** All of `known`, or the one that was named. */
+/** Returns the value named by a flag, or all `known` values if the flag is absent. Throws for an unknown value. */
 function chosen<T extends string>(flag: string, named: string | undefined, known: readonly T[]): readonly T[] {
   const found = named === undefined ? known : known.filter((each) => each === named);
-  if (found.length === 0) throw new Error(`--${flag}: ${named} is none of ${known.join(', ')}`);
+  if (found.length === 0) throw new Error(`--${flag}: ${named} is not one of ${known.join(', ')}`);
   return found;
 }
 

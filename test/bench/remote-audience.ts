@@ -1,6 +1,6 @@
 /**
- * A WatchAudience in a process of its own, so that reading the watches and writing to them do not share an event loop.
- * This file is both ends: imported it starts the process, and as that process it serves.
+ * Runs a WatchAudience in a child process, so that the watchers and the writer do not share an event loop. Importing
+ * this file gives the parent's API; running it is the child process.
  */
 import { fileURLToPath } from 'node:url';
 import { RemoteProcess, serve } from './remote-process.js';
@@ -8,7 +8,7 @@ import { type Arrivals, type AudienceOptions, type Told, WatchAudience } from '.
 
 type Question =
   | { readonly kind: 'open'; readonly options: AudienceOptions }
-  | { readonly kind: 'told'; readonly events: number }
+  | { readonly kind: 'received'; readonly events: number }
   | { readonly kind: 'recordArrivals' }
   | { readonly kind: 'takeArrivals' };
 
@@ -28,7 +28,7 @@ export class RemoteAudience {
   }
 
   told(events: number): Promise<Told> {
-    return this.#process.ask<Told>({ kind: 'told', events });
+    return this.#process.ask<Told>({ kind: 'received', events });
   }
 
   recordArrivals(): Promise<void> {
@@ -53,7 +53,7 @@ function serveAudience(): void {
     }
     if (audience === undefined) throw new Error('not open');
     switch (question.kind) {
-      case 'told':
+      case 'received':
         return audience.told(question.events);
       case 'recordArrivals':
         return audience.recordArrivals();

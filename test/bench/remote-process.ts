@@ -1,4 +1,4 @@
-/** A process of its own that answers questions, one at a time: so that what is measured has an event loop to itself. */
+/** Runs a child process that handles requests one at a time, so that the measured code has its own event loop. */
 import { type ChildProcess, fork } from 'node:child_process';
 
 type Answer = { readonly result: unknown } | { readonly failure: string };
@@ -8,15 +8,15 @@ const answerMs = 60_000;
 export class RemoteProcess<Question extends { readonly kind: string }> {
   readonly #process: ChildProcess;
 
-  /** `file` calls `serve`. `nodeArgs`: flags of Node.js, besides those of this process. */
+  /** Forks `file`, which must call `serve`. `nodeArgs` are added to the Node.js flags of this process. */
   constructor(file: string, nodeArgs: readonly string[] = []) {
     this.#process = fork(file, { serialization: 'advanced', execArgv: [...process.execArgv, ...nodeArgs] });
   }
 
   ask<T>(question: Question): Promise<T> {
     return new Promise<T>((resolve, reject) => {
-      const timer = setTimeout(() => settle({ failure: `no answer within ${answerMs} ms` }), answerMs);
-      const exited = (): void => settle({ failure: 'the process has ended' });
+      const timer = setTimeout(() => settle({ failure: `no response within ${answerMs} ms` }), answerMs);
+      const exited = (): void => settle({ failure: 'the child process exited' });
       const settle = (answer: Answer): void => {
         clearTimeout(timer);
         this.#process.off('message', settle);
@@ -35,7 +35,7 @@ export class RemoteProcess<Question extends { readonly kind: string }> {
   }
 }
 
-/** Answers the questions of the process that started this one. Returns what tells that nothing is valid any more. */
+/** Handles the requests of the parent process. Returns a function that reports a failure to the parent. */
 export function serve<Question>(answer: (question: Question) => Promise<unknown>): (reason: string) => void {
   const send = (told: Answer): void => void process.send?.(told);
   const fail = (reason: string): void => send({ failure: reason });
@@ -46,7 +46,7 @@ export function serve<Question>(answer: (question: Question) => Promise<unknown>
     );
   });
   process.on('uncaughtException', (error) => fail(error.message));
-  // Also when the one that asks has crashed.
+  // Exit when the parent disconnects or crashes.
   process.on('disconnect', () => process.exit());
   return fail;
 }

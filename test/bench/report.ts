@@ -1,4 +1,4 @@
-/** Prints figures as a table for people: one row for each load, the programs side by side, and their ratio. */
+/** Formats benchmark results as text tables: one row per load, the programs side by side, and their ratio. */
 import type { Program } from '../harness/etcd.js';
 import type { LeaseFigure } from './lease.js';
 import type { UnaryFigure } from './unary.js';
@@ -20,7 +20,7 @@ export function tableOf(figures: readonly UnaryFigure[]): string {
   return aligned([header, ...[...loads.values()].map(rowOf)]);
 }
 
-/** Deliveries with one row for each load, then what else there is with one row for each program. */
+/** Formats two tables: event throughput per load, then delivery delay and idle watcher cost per program. */
 export function watchTablesOf(figures: readonly WatchFigure[]): string {
   return `${deliveriesOf(figures)}\n\n${aligned([
     ['program', 'delay p50 ms', 'p99 ms', 'bytes/idle watcher', 'put ms', 'beside 10,000 idle'],
@@ -60,7 +60,6 @@ function percent(part: number): string {
   return `${part < 0 ? '' : '+'}${(part * 100).toFixed(1)} %`;
 }
 
-/** One row for each program. */
 export function leaseTableOf(figures: readonly LeaseFigure[]): string {
   const header = [
     'program',
@@ -85,7 +84,7 @@ export function leaseTableOf(figures: readonly LeaseFigure[]): string {
   return aligned([header, ...rows]) + (ratio === undefined ? '' : `\nkeepalives/s, quorate/etcd: ${ratio}`);
 }
 
-/** `figures` of one load, in the order of the programs. */
+/** Formats one table row from the results of one load, given in program order. */
 function rowOf(figures: readonly UnaryFigure[]): readonly string[] {
   const [first] = figures;
   if (first === undefined) return [];

@@ -1,6 +1,6 @@
 /**
- * How long a member with many keys takes from its start to its first linearizable read, and a cluster whose members have all died to its
- * first write. Both programs on the same disk, one after the other, in turns.
+ * Benchmarks restarts: the time until a member with many keys serves a linearizable read, and until a cluster whose
+ * members were all killed accepts a write. Both programs use the same disk, in alternating rounds.
  */
 import { join } from 'node:path';
 import { PutRequest, RangeRequest } from '@quorate/proto/etcd/kv.js';
@@ -11,7 +11,7 @@ import { RawClient } from '../harness/raw-client.js';
 import { fill, keyOf } from './fill.js';
 import { aligned } from './report.js';
 
-/** As it is installed: the package joins its modules. */
+/** The bundled command, as the package installs it. */
 const COMMAND = join(import.meta.dirname, '../../dist/server/quorate.cjs');
 const VALUE_BYTES = 100;
 const CALL_MS = 1_000;
@@ -23,7 +23,7 @@ type Ending = 'SIGTERM' | 'SIGKILL';
 export interface RestartOptions {
   readonly programs: readonly Program[];
   readonly rounds: number;
-  /** Of the single member, in each of its runs. */
+  /** The store sizes at which the single member is measured. */
   readonly keyCounts: readonly number[];
   readonly nodeArgs: readonly string[];
 }
@@ -74,7 +74,7 @@ const WRITE: FirstCall = {
   message: PutRequest.encode(PutRequest.fromPartial({ key: Buffer.from('after') })).finish(),
 };
 
-/** In ms, for each cluster the times of all rounds. Whoever goes first in one round goes last in the next. */
+/** Returns each cluster's restart times in ms, one per round. The order of the clusters is reversed every round. */
 async function taken(
   clusters: readonly Cluster[],
   rounds: number,

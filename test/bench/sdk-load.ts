@@ -1,9 +1,9 @@
 /**
- * One client under load, in a process of its own: @quorate/client as it is built, or the etcd3 package from npm. A fixed
- * number of callers, each with a key of its own, call as soon as they were answered. What the process takes of the
- * processor while they do so is all that the client costs: collecting garbage and the callers included.
+ * Runs one client under load in a child process: the built @quorate/client or the etcd3 npm package. A fixed number of
+ * callers, each with its own key, send requests in a closed loop. The client's cost is the CPU time of the whole
+ * process, including garbage collection and the callers.
  *
- * This file is both ends: imported it starts the process, and as that process it serves.
+ * Importing this file gives the parent's API; running it is the child process.
  */
 import { fileURLToPath } from 'node:url';
 import { connect, type ConnectOptions, type TlsOptions } from '@quorate/client';
@@ -14,24 +14,23 @@ import type { Operation } from './contender.js';
 import { RemoteProcess, serve } from './remote-process.js';
 
 export interface LoadOptions {
-  /** The client is that of the program. */
+  /** Selects the client library: etcd3 for etcd, @quorate/client for Quorate. */
   readonly program: Program;
   /** host:port of the leader. */
   readonly endpoint: string;
   readonly operation: Operation;
   readonly inFlight: number;
-  /** Of Quorate's client. */
+  /** Used by @quorate/client only, like `auth`. */
   readonly tls?: TlsOptions;
   readonly auth?: ConnectOptions['auth'];
 }
 
-/** Of one run. */
 export interface SdkResult {
   readonly calls: number;
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** Processor time of the client's process for one call, system time included. */
+  /** CPU time (user and system) of the client process per call. */
   readonly clientMicros: number;
 }
 
@@ -40,7 +39,7 @@ type Question =
   | { readonly kind: 'run'; readonly seconds: number }
   | { readonly kind: 'close' };
 
-/** Rejects when the answer is not what it must be. */
+/** Sends one request for `key`. Rejects if the response is wrong. */
 type Call = (key: string) => Promise<void>;
 
 interface OpenClient {
@@ -50,7 +49,7 @@ interface OpenClient {
 
 export const valueBytes = 256;
 
-/** Of one caller; callers are numbered from 0. */
+/** Returns the key of a caller. Callers are numbered from 0. */
 export function keyOf(caller: number): string {
   return `bench/${String(caller).padStart(4, '0')}`;
 }
@@ -62,7 +61,7 @@ export class SdkLoad {
     this.#process = new RemoteProcess(fileURLToPath(import.meta.url), nodeArgs);
   }
 
-  /** Resolves once the client is connected and every caller's key is there. */
+  /** Resolves once the client has connected and has written every caller's key. */
   static async start(options: LoadOptions, nodeArgs: readonly string[]): Promise<SdkLoad> {
     const load = new SdkLoad(nodeArgs);
     try {
@@ -78,7 +77,7 @@ export class SdkLoad {
     return this.#process.ask<SdkResult>({ kind: 'run', seconds });
   }
 
-  /** Closes the client, whose process then ends by itself. */
+  /** Closes the client, after which the child process exits. */
   end(): Promise<void> {
     return this.#process.ask<void>({ kind: 'close' });
   }

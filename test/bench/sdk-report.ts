@@ -1,10 +1,10 @@
-/** What clients reach, as a table for people, and whether that is what was asked of Quorate's. */
+/** Formats the results of the SDK benchmark and compares them with Quorate's targets. */
 import { type Spread, spreadOf } from '../e2e/figures.js';
 import type { Operation } from './contender.js';
 import { aligned } from './report.js';
 import type { SdkFigure, SdkRound } from './sdk.js';
 
-/** A ratio is that of Quorate to etcd in one round. */
+/** A performance target. `of` computes one round's value; with the unit `x`, it is the ratio of Quorate to etcd. */
 interface Goal {
   readonly what: string;
   readonly operation: Operation;
@@ -26,8 +26,8 @@ const goals: readonly Goal[] = [
   { what: 'calls/s', operation: 'get', inFlight: 64, unit: 'x', of: speed, least: 4 },
   { what: 'latency (p50)', operation: 'put', inFlight: 1, unit: 'x', of: latency, most: 0.8 },
   { what: 'latency (p50)', operation: 'get', inFlight: 1, unit: 'x', of: latency, most: 0.8 },
-  { what: "client's time for a call", operation: 'put', inFlight: 512, unit: 'us', of: clientTime, most: 15 },
-  { what: "client's time for a call", operation: 'get', inFlight: 512, unit: 'us', of: clientTime, most: 15 },
+  { what: "client CPU time per call", operation: 'put', inFlight: 512, unit: 'us', of: clientTime, most: 15 },
+  { what: "client CPU time per call", operation: 'get', inFlight: 512, unit: 'us', of: clientTime, most: 15 },
 ];
 
 interface Row {
@@ -36,7 +36,7 @@ interface Row {
   readonly figures: readonly SdkFigure[];
 }
 
-/** One row for each load, the programs side by side; then one line for each figure that was asked for. */
+/** Formats one row per load with the programs side by side, followed by one verdict line per target. */
 export function sdkReportOf(figures: readonly SdkFigure[]): string {
   const programs = [...new Set(figures.map(({ program }) => program))];
   const rows = rowsOf(figures);
@@ -93,7 +93,7 @@ function ratiosOf(row: Row): readonly string[] {
   ];
 }
 
-/** Of what was measured; nothing of the rest. */
+/** Returns the verdict line of a target, or no line if its load was not measured on both programs. */
 function verdictOf(goal: Goal, rows: readonly Row[]): readonly string[] {
   const { what, operation, inFlight, unit, least, most } = goal;
   const row = rows.find((one) => one.operation === operation && one.inFlight === inFlight);
@@ -106,7 +106,7 @@ function verdictOf(goal: Goal, rows: readonly Row[]): readonly string[] {
   return [`${isReached ? 'reached' : 'MISSED '}  ${operation} at ${inFlight}, ${what}: ${asked}: ${found}`];
 }
 
-/** Of the two programs' figures of the same round; undefined unless both were measured. */
+/** Returns the median and range of `of` over the rounds, or undefined unless both programs were measured. */
 function spreadOver(row: Row, of: (ours: SdkRound, theirs: SdkRound) => number): Spread | undefined {
   const [ours, theirs] = [figureOf(row, 'quorate')?.rounds, figureOf(row, 'etcd')?.rounds];
   if (ours === undefined || theirs === undefined) return undefined;

@@ -1,7 +1,7 @@
 /**
- * Clients as applications use them: @quorate/client on three members of Quorate, and the etcd3 package from npm on three
- * of etcd, both at the leader, with one key for each call in flight. Rounds are short and the two take turns in each, so
- * that whatever else the machine does hits both; what they come to is compared round by round.
+ * Benchmarks client libraries: @quorate/client on three Quorate members, and the etcd3 npm package on three etcd
+ * members. Both connect to the leader and use one key per call in flight. Rounds are short and alternate between the
+ * programs, so that background load affects both alike. Results are compared round by round.
  */
 import { readFile } from 'node:fs/promises';
 import { type Spread, spreadOf } from '../e2e/figures.js';
@@ -14,12 +14,12 @@ export interface SdkOptions {
   readonly programs: readonly Program[];
   readonly operations: readonly Operation[];
   readonly inFlights: readonly number[];
-  /** Of load in every figure of every round. */
+  /** Duration of one round, for each load and program. */
   readonly seconds: number;
   readonly rounds: number;
-  /** Flags of Node.js itself, for Quorate's members and its client. */
+  /** Node.js flags for Quorate's members and client. */
   readonly nodeArgs: readonly string[];
-  /** Told of the figures of each load as soon as they are there: the whole may take minutes. */
+  /** Called with the results of each load as soon as it finishes, because the whole run can take minutes. */
   readonly onMeasured: (figures: readonly SdkFigure[]) => void;
 }
 
@@ -27,22 +27,21 @@ export interface SdkFigure {
   readonly program: Program;
   readonly operation: Operation;
   readonly inFlight: number;
-  /** One for each round, in their order. */
   readonly rounds: readonly SdkRound[];
   readonly perSecond: Spread;
 }
 
 export interface SdkRound extends SdkResult {
-  /** Processor time of all three members for one call. */
+  /** CPU time of all three members per call. */
   readonly memberMicros: number;
 }
 
-/** Until every function that a call goes through is compiled for good, in the client and in the members. */
+/** Enough calls for V8 to optimize every function on the request path, in the client and in the members. */
 const warmUpCalls = 20_000;
 const warmUpSecondsMax = 45;
-/** For both: on a busy machine members must not take each other for dead. No call waits for any of it. */
+/** Long Raft timeouts prevent spurious elections on a busy machine. They do not affect request latency. */
 const patience = ['--heartbeat-interval', '500', '--election-timeout', '5000'];
-/** Of /proc/PID/stat; the kernel tells it in hundredths of a second on every architecture. */
+/** The unit of CPU times in /proc/PID/stat: 1/100 s on every architecture. */
 const microsPerTick = 10_000;
 
 export async function runSdk(options: SdkOptions): Promise<readonly SdkFigure[]> {
@@ -50,7 +49,7 @@ export async function runSdk(options: SdkOptions): Promise<readonly SdkFigure[]>
   try {
     for (const program of options.programs) contenders.push(await SdkContender.start(program, options.nodeArgs));
     const figures: SdkFigure[] = [];
-    // The most calls first: what comes after them finds members that are warm.
+    // Run the highest concurrency first, to warm up the members for the other loads.
     for (const inFlight of [...options.inFlights].sort((a, b) => b - a)) {
       for (const operation of options.operations) {
         const measured = await measure(contenders, operation, inFlight, options);
@@ -80,7 +79,7 @@ async function measure(
     measured.push({ contender, run, results: new Array<SdkRound>() });
   }
   for (let round = 0; round < rounds; round += 1) {
-    // Whoever goes second finds a machine that has just worked: they take turns in that as well.
+    // The second program runs on a machine that was just busy, so reverse the order every round.
     const inTurn = round % 2 === 0 ? measured : [...measured].reverse();
     for (const { run, results } of inTurn) results.push(await run.measure(seconds));
   }
@@ -90,7 +89,7 @@ async function measure(
   });
 }
 
-/** Three fresh members, and the checks that make a figure worth printing. */
+/** A three-member cluster of etcd or Quorate, with checks that each result is valid. */
 class SdkContender {
   readonly #cluster: Cluster;
   readonly #leadership: Leadership;
@@ -124,7 +123,7 @@ class SdkContender {
     };
   }
 
-  /** Rejects when a single call was not carried out. */
+  /** Measures one round. Rejects if any call failed or the leader changed. */
   async #measure(load: SdkLoad, seconds: number, operation: Operation, inFlight: number): Promise<SdkRound> {
     const writesBefore = await this.#writes(inFlight);
     const microsBefore = await microsOf(this.#cluster);
@@ -140,26 +139,26 @@ class SdkContender {
     return { ...result, memberMicros };
   }
 
-  /** How often the keys of all callers have been written. */
+  /** Returns the total number of writes to the callers' keys. */
   async #writes(inFlight: number): Promise<number> {
     const { kvs } = await this.#leadership.leader.client.range({ key: keyOf(0), rangeEnd: keyOf(inFlight) });
     return kvs.reduce((sum, { version }) => sum + version, 0);
   }
 
-  /** Ends the members as an operator would, so that profiles get written. */
+  /** Stops the members gracefully, so that they write their CPU profiles. */
   async end(): Promise<void> {
     await Promise.all(this.#cluster.members.map((member) => member.stop()));
     await this.#cluster.end();
   }
 }
 
-/** Processor time of all members, so far. */
+/** Returns the total CPU time that the members have used, in microseconds. */
 export async function microsOf({ members }: Cluster): Promise<number> {
   const stats = await Promise.all(members.map((member) => readFile(`/proc/${member.process.pid}/stat`, 'latin1')));
   return stats.reduce((sum, stat) => sum + cpuTicksOf(stat) * microsPerTick, 0);
 }
 
-/** The name of the program stands in brackets, and may hold anything. */
+/** Returns utime + stime. Fields are counted after the parenthesized program name, which may contain any character. */
 function cpuTicksOf(stat: string): number {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return Number(fields[11]) + Number(fields[12]);

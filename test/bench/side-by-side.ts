@@ -1,6 +1,6 @@
 /**
- * Two clusters of Quorate under the same load of @quorate/client, of which the second one has something more to do. Rounds take turns, so
- * that whatever else the machine does hits both.
+ * Compares two Quorate clusters under the same @quorate/client load. The second cluster has one more feature enabled.
+ * Rounds alternate between the clusters, so that background load affects both alike.
  */
 import { spreadOf } from '../e2e/figures.js';
 import type { Cluster } from '../harness/cluster.js';
@@ -12,13 +12,13 @@ import { type LoadOptions, SdkLoad, type SdkResult } from './sdk-load.js';
 export interface SideBySideOptions {
   readonly operations: readonly Operation[];
   readonly inFlights: readonly number[];
-  /** Of load in every round. */
+  /** Duration of one round. */
   readonly seconds: number;
   readonly rounds: number;
   readonly nodeArgs: readonly string[];
 }
 
-/** Until what a call goes through is compiled for good. */
+/** Long enough for V8 to optimize the request path. */
 const WARM_UP_SECONDS = 4;
 export const patience: readonly string[] = ['--heartbeat-interval=500', '--election-timeout=5000'];
 
@@ -27,7 +27,7 @@ export interface Target extends Pick<LoadOptions, 'endpoint' | 'tls' | 'auth'> {
 }
 
 interface Round extends SdkResult {
-  /** Processor time of all three members for one call. */
+  /** CPU time of all three members per call. */
   readonly memberMicros: number;
 }
 
@@ -37,7 +37,7 @@ const columns: readonly { readonly title: string; readonly of: (round: Round) =>
   { title: 'members us', of: ({ memberMicros }) => memberMicros },
 ];
 
-/** A table of calls a second and of processor time. `names`: of the two clusters. */
+/** Measures both targets and returns a table of throughput and CPU time. `names` labels the two clusters. */
 export async function sideBySide(
   targets: readonly [Target, Target],
   names: string,
@@ -76,7 +76,7 @@ async function measure(
   return loads.map(({ results }) => results);
 }
 
-/** A process that is killed leaves no profile. */
+/** Stops both clusters gracefully, because a killed process writes no CPU profile. */
 export async function endBoth(first: Cluster, second: Cluster): Promise<void> {
   for (const cluster of [first, second]) {
     await Promise.all(cluster.members.map((member) => member.stop()));
@@ -84,7 +84,7 @@ export async function endBoth(first: Cluster, second: Cluster): Promise<void> {
   }
 }
 
-/** Medians; the ratio is that of the rounds, with its spread. */
+/** Formats both medians, then the median and range of the per-round ratios. */
 function cellOf(first: readonly number[], second: readonly number[]): string {
   const ratio = spreadOf(second.map((value, round) => value / (first[round] ?? NaN)));
   const [one, two] = [first, second].map((values) => spreadOf(values).median.toFixed(0));

@@ -1,4 +1,4 @@
-/** What TLS costs clients: one of two clusters speaks it on all ports. */
+/** Benchmarks the cost of TLS: compares a plaintext cluster with one that uses TLS on client and peer ports. */
 import { Authority } from '../harness/certificates.js';
 import { Cluster } from '../harness/cluster.js';
 import { freePort } from '../harness/ports.js';
@@ -8,7 +8,7 @@ import { endBoth, patience, sideBySide, type SideBySideOptions } from './side-by
 export async function runTls(options: SideBySideOptions): Promise<string> {
   const authority = new Authority();
   const [, { cert, key }] = [authority.issue('member'), authority.issue('client')];
-  // The harness itself asks in plain text.
+  // The test harness connects in plaintext, so each member gets a second client port for TLS.
   const securePorts = new Map<string, number>();
   for (const name of ['m1', 'm2', 'm3']) securePorts.set(name, await freePort());
   const shared = { program: 'quorate', nodeArgs: options.nodeArgs, extraArgs: patience } as const;

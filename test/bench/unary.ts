@@ -1,6 +1,6 @@
 /**
- * Unary puts and linearizable gets against three members of Quorate and of etcd, in one run on one machine: rounds
- * alternate between the two, so that whatever else the machine does hits both. The answer is a table, not a verdict.
+ * Benchmarks unary puts and linearizable gets on three members of Quorate and of etcd. Rounds alternate between the
+ * programs, so that background load affects both alike. This benchmark has no targets.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -13,12 +13,12 @@ import type { LoadResult } from './h2load.js';
 export interface UnaryOptions {
   readonly programs: readonly Program[];
   readonly operations: readonly Operation[];
-  /** Of those that `concurrencies` knows. */
+  /** The numbers of calls in flight to measure. Each must match an entry of `concurrencies`. */
   readonly inFlights: readonly number[];
-  /** Of load in every figure of every round. */
+  /** Duration of one round, for each load and program. */
   readonly seconds: number;
   readonly rounds: number;
-  /** Flags of Node.js itself, for Quorate's members. */
+  /** Node.js flags for Quorate's members. */
   readonly nodeArgs: readonly string[];
 }
 
@@ -37,17 +37,17 @@ export interface UnaryFigure {
 interface Measured {
   readonly contender: Contender;
   readonly results: LoadResult[];
-  /** In the latest run: from it follows how many calls make the next one as long as it should be. */
+  /** Throughput of the latest run, used to choose the number of calls that gives the next run its target duration. */
   perSecond: number;
 }
 
-/** 1, 64 and 1,024 calls in flight. More than one go out on eight connections, each writing or reading its own key. */
+/** 1, 64 and 1,024 calls in flight. Each connection reads or writes its own key. */
 const concurrencies: readonly Omit<Shape, 'operation'>[] = [
   { connections: 1, streams: 1 },
   { connections: 8, streams: 8 },
   { connections: 8, streams: 128 },
 ];
-/** Calls for each one in flight in the very first run, which only tells how fast a program is. */
+/** Calls per stream in the first run, which only estimates the program's throughput. */
 const firstCalls = 40;
 const firstCallsMin = 400;
 
@@ -102,7 +102,7 @@ async function measureShape(
   return measured.map(({ contender, results }) => figureFrom(contender.program, shape, results));
 }
 
-/** On each connection. */
+/** Returns the number of calls per connection for a run of `seconds`. */
 function callsFor({ connections }: Shape, perSecond: number, seconds: number): number {
   return Math.ceil((perSecond * seconds) / connections);
 }

@@ -1,6 +1,6 @@
 /**
- * Large transfers over a line between two regions: a proxy makes each round trip 40 ms longer and leaves the bandwidth as
- * it is. What a transfer takes more than without the delay is spent waiting for HTTP/2's windows, and for round trips.
+ * Benchmarks large transfers over a simulated inter-region link: a proxy adds 40 ms to each round trip and does not
+ * limit bandwidth. Any extra transfer time is spent waiting for round trips and HTTP/2 flow control.
  */
 import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -14,20 +14,20 @@ import { aligned } from './report.js';
 export const ROUND_TRIP_MS = 40;
 const MEBIBYTE = 1024 * 1024;
 const VALUES = 8;
-/** A member that stands still is taken for lost after 4 s; nothing of what it misses is on its way to it then. */
+/** Peers drop the connection to a paused member after 4 s. After this delay, no new entries are in flight to it. */
 const LOST_MS = 6_000;
 const CATCH_UP_MS = 60_000;
 const SNAPSHOT_COUNT = 64;
 const FLAGS = [
-  // The log keeps all values, and not the entries that make a snapshot necessary.
+  // The log retains the entries of all large values, but not the many small entries that force a snapshot.
   ...['--snapshot-count', String(SNAPSHOT_COUNT), '--snapshot-catchup-entries', String(4 * VALUES)],
-  // On a busy machine members must not take each other for dead.
+  // Long Raft timeouts prevent spurious elections on a busy machine.
   ...['--heartbeat-interval', '500', '--election-timeout', '5000'],
 ];
 
 interface Transfer {
   readonly name: string;
-  /** Returns how long it took, in ms. */
+  /** Runs the transfer with `delayMs` of added latency, and returns its duration in ms. */
   run(delayMs: number): Promise<number>;
 }
 
@@ -62,7 +62,7 @@ export async function runWan(rounds: number): Promise<string> {
     },
   });
   try {
-    // The first transfers find code that is not compiled yet.
+    // Warm up V8 before measuring.
     await writeValues(far);
     await readValues(far);
     return await tableOf(rounds, [
@@ -100,7 +100,7 @@ async function timed(work: () => Promise<unknown>): Promise<number> {
 
 const keys = Array.from({ length: VALUES }, (_, place) => `wan/${place}`);
 
-/** Random bytes, which no compression makes smaller. */
+/** Writes random values, which are incompressible. */
 function writeValues(client: Client): Promise<unknown> {
   return Promise.all(keys.map((key) => client.kv.put(key, randomBytes(MEBIBYTE))));
 }
@@ -109,14 +109,17 @@ function readValues(client: Client): Promise<unknown> {
   return Promise.all(keys.map((key) => client.kv.get(key)));
 }
 
-/** One after the other: puts at once share an entry. The state is left with one version of each value. */
+/**
+ * Writes enough entries to force a snapshot, sequentially because concurrent puts share a log entry. Then compacts, so
+ * that the snapshot holds one version of each value.
+ */
 async function outgrowLog(client: Client): Promise<void> {
   for (let count = 0; count < 4 * SNAPSHOT_COUNT; count += 1) await client.kv.put('small', String(count));
   const { revision } = await client.kv.put('small', 'last');
   await client.kv.compact(revision);
 }
 
-/** Lets a stopped member go on, and resolves once it has applied `revision`. */
+/** Resumes a paused member, and resolves once it has applied `revision`. */
 function returned(member: ClusterMember, revision: number): Promise<true> {
   member.resume();
   return until('the follower to catch up', CATCH_UP_MS, async () =>
@@ -124,7 +127,7 @@ function returned(member: ClusterMember, revision: number): Promise<true> {
   );
 }
 
-/** How many have become the state of the member. */
+/** Returns the number of snapshots that the member has installed, according to its log file. */
 async function snapshotsOf({ spec }: ClusterMember): Promise<number> {
   return (await readFile(spec.logFile, 'utf8')).split('snapshot installed').length - 1;
 }

@@ -32,13 +32,13 @@ async function gather(revisions: number): Promise<{
   return { canned, audience, failed };
 }
 
-it('counts what every watcher of every stream is told', async () => {
+it('counts the events of every watcher on every stream', async () => {
   const { canned, audience } = await gather(50);
   canned.play();
   expect(await audience.told(50 * 12)).toMatchObject({ messages: 50 * 12 });
 });
 
-it('refuses what is told twice', async () => {
+it('fails on a duplicate event', async () => {
   const { canned, audience, failed } = await gather(5);
   canned.play();
   await audience.told(5 * 12);
@@ -46,7 +46,7 @@ it('refuses what is told twice', async () => {
   expect((await failed).message).toBe('watcher 0 got revision 1000, not 1005');
 });
 
-it('refuses a member that goes away', async () => {
+it('fails when the member disconnects', async () => {
   const { canned, failed } = await gather(5);
   canned.end();
   expect((await failed).message).toMatch(/closed|ECONNRESET/);
@@ -63,7 +63,7 @@ const scanned = (message: Parameters<typeof WatchResponse.fromPartial>[0]): Watc
   return scan;
 };
 
-it('reads of a message whom it is for and which revisions it tells', () => {
+it('extracts the watch ID and the revisions of a response', () => {
   const header = { clusterId: (1n << 64n) - 1n, memberId: 1n << 63n, revision: 9n, raftTerm: 3n };
   expect(scanned({ header, watchId: 300n, events: [event(1n << 40n), event((1n << 40n) + 1n)] })).toMatchObject({
     watchId: 300,
@@ -80,11 +80,11 @@ it('reads of a message whom it is for and which revisions it tells', () => {
   expect(scanned({ header, canceled: true, cancelReason: 'so' })).toMatchObject({ isCreated: false, isCanceled: true });
 });
 
-it('refuses a message that leaves a revision out', () => {
+it('rejects a response that skips a revision', () => {
   expect(() => scanned({ events: [event(5n), event(7n)] })).toThrow('revision 7 after 5');
 });
 
-it('puts messages together from frames, and frames from pieces, of any size', async () => {
+it('reassembles messages from frames and TCP chunks of any size', async () => {
   const sent = [0, 1, 5, 300, 70_000].map((size) => Buffer.alloc(size, `${size}`));
   const messages = sent.map((bytes) => Buffer.concat([Buffer.from([0]), uint32(bytes.length), bytes]));
   const bytes = Buffer.concat(messages);

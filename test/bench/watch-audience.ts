@@ -1,6 +1,6 @@
 /**
- * The watchers of a bench, in a process of their own: many on each stream, many streams on each connection. Every watcher
- * must get every revision from the first one on, once and in order; a figure comes out only while that holds.
+ * The watch client of the benchmark, with many watchers per stream and many streams per connection. Every watcher must
+ * receive every revision exactly once and in order; otherwise the benchmark fails.
  */
 import { WatchCreateRequest, WatchRequest } from '@quorate/proto/etcd/watch.js';
 import { GrpcConnection } from './grpc-connection.js';
@@ -10,23 +10,23 @@ export interface AudienceOptions {
   /** host:port */
   readonly endpoint: string;
   readonly connections: number;
-  /** The key of every watcher of every stream. Where they are to be told anything, all watch the same key. */
+  /** The watched keys, by stream and watcher. Watchers that are meant to receive events must all watch the same key. */
   readonly keys: readonly (readonly string[])[];
 }
 
 export interface Told {
-  /** Those with events, since the watchers were created. */
+  /** Number of responses with events since the watchers were created. */
   readonly messages: number;
-  /** Of the last event, in ms of the machine's monotonic clock. */
+  /** Arrival time of the last event, in ms of the machine's monotonic clock. */
   readonly atMs: number;
 }
 
-/** When the events of a revision arrived, at every watcher. */
+/** Maps each revision to the times at which its event arrived at the watchers. */
 export type Arrivals = ReadonlyMap<number, readonly number[]>;
 
 const watchPath = '/etcdserverpb.Watch/Watch';
 
-/** The same clock in every process of a machine. */
+/** Returns the machine's monotonic time in ms, which is comparable across processes. */
 export function nowMs(): number {
   return Number(process.hrtime.bigint()) / 1e6;
 }
@@ -34,7 +34,7 @@ export function nowMs(): number {
 export class WatchAudience {
   readonly #connections: GrpcConnection[] = [];
   readonly #scan = new WatchScan();
-  /** The revision that each watcher must be told next, by stream and id; 0: whichever comes first. */
+  /** The next expected revision, by connection, stream ID and watch ID. 0 accepts any revision. */
   readonly #next: readonly Map<number, number[]>[];
   readonly #watchers: number;
   readonly #fail: (error: Error) => void;
@@ -44,7 +44,7 @@ export class WatchAudience {
   #messages = 0;
   #goal: { readonly reached: () => boolean; readonly resolve: (atMs: number) => void } | undefined;
 
-  /** `fail` is told what makes every figure worthless. */
+  /** Opens the streams and creates the watchers. `fail` is called with any error that invalidates the results. */
   constructor({ endpoint, connections, keys }: AudienceOptions, fail: (error: Error) => void) {
     this.#fail = fail;
     this.#watchers = keys.flat().length;
@@ -64,14 +64,14 @@ export class WatchAudience {
     await this.#until(() => this.#created === this.#watchers);
   }
 
-  /** Resolves once the watchers were told so many events, since they were created. */
+  /** Resolves once the watchers have received `events` events in total since they were created. */
   async told(events: number): Promise<Told> {
     const atMs = await this.#until(() => this.#events >= events);
     if (this.#events > events) this.#fail(new Error(`${this.#events} events, not ${events}`));
     return { messages: this.#messages, atMs };
   }
 
-  /** From now on, until takeArrivals(). */
+  /** Starts recording the arrival times of events, until takeArrivals() is called. */
   recordArrivals(): void {
     this.#arrivals = new Map();
   }

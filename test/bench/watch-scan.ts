@@ -1,6 +1,6 @@
 /**
- * Reads what a bench must know of a WatchResponse, and nothing else: no object is made for an event, no value is copied.
- * A reader that decoded everything would be the slowest part of what is measured.
+ * Extracts only the fields of a WatchResponse that the benchmark needs, without allocating events or copying values. A
+ * full protobuf decoder would be the bottleneck of the benchmark.
  */
 
 const VARINT = 0;
@@ -8,22 +8,22 @@ const FIXED64 = 1;
 const LENGTH_DELIMITED = 2;
 const FIXED32 = 5;
 
-/** Fields of WatchResponse, Event and KeyValue. */
+/** Protobuf field numbers in WatchResponse, Event and KeyValue. */
 const fields = { watchId: 2, created: 3, canceled: 4, events: 11, kv: 2, modRevision: 3 } as const;
 
-/** Holds the latest message; its revisions follow each other without a gap, else read() throws. */
+/** Holds the fields of the last response read. read() throws if the revisions in a response are not consecutive. */
 export class WatchScan {
   watchId = 0;
   isCreated = false;
   isCanceled = false;
   events = 0;
-  /** Of the first event; 0 when there is none. */
+  /** Revision of the first event, or 0 if the response has no events. */
   firstRevision = 0;
   lastRevision = 0;
   #bytes: Uint8Array = new Uint8Array();
   #at = 0;
 
-  /** The message stands in `bytes` from `start` to `end`. */
+  /** Parses the response in `bytes[start..end)`. */
   read(bytes: Uint8Array, start: number, end: number): void {
     this.watchId = 0;
     this.isCreated = false;
@@ -109,7 +109,7 @@ export class WatchScan {
     }
   }
 
-  /** Exact up to 2^53: ids, which may be larger, are only skipped. */
+  /** Reads a varint, exact up to 2^53. Cluster, member and lease IDs can be larger, but they are only skipped. */
   #varint(): number {
     let value = 0;
     let factor = 1;

@@ -1,7 +1,7 @@
 /**
- * Watches against three members of Quorate and of etcd, in alternating rounds of one run on one machine: one writer, a
- * thousand watchers of its key over fifty streams. The same processes write to and read from both, and take their share
- * of the machine; how much the reading one can take without any member is printed first.
+ * Benchmarks watches on three members of Quorate and of etcd, in alternating rounds: one writer, and 1,000 watchers of
+ * its key on 50 streams. Both programs get the same writer and watch client, which share the machine with the members.
+ * The maximum rate of the watch client alone is printed first.
  */
 import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -17,7 +17,7 @@ import { nowMs } from './watch-audience.js';
 export interface WatchOptions {
   readonly programs: readonly Program[];
   readonly rounds: number;
-  /** Flags of Node.js itself, for Quorate's members. */
+  /** Node.js flags for Quorate's members. */
   readonly nodeArgs: readonly string[];
 }
 
@@ -25,21 +25,21 @@ export interface WatchOptions {
 export interface WatchFigure {
   readonly program: Program;
   readonly bursts: readonly BurstFigure[];
-  /** From the writer's acknowledgement to an event's arrival, while the writer is paced; negative: it came earlier. */
+  /** Delay from a put's response to the arrival of its event, at a low write rate. Negative if the event came first. */
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** Growth of the member's resident memory for each of many idle watchers. */
+  /** Growth of the member's resident memory per idle watcher. */
   readonly idleWatcherBytes: number;
-  /** One put at a time, without the idle watchers and beside them. */
+  /** Latency of sequential puts without idle watchers. `putBesideIdleMs` is the latency with them. */
   readonly putMs: number;
   readonly putBesideIdleMs: number;
 }
 
-/** The writer writes as fast as it can. */
+/** Results with the writer at full speed. */
 export interface BurstFigure {
-  /** Puts that the writer sends before the first of them is answered. */
+  /** Number of concurrent puts. */
   readonly inFlight: number;
-  /** From its first put to the last event. */
+  /** Event throughput, measured from the first put to the last event. */
   readonly eventsPerSecond: number;
   readonly eventsPerSecondMin: number;
   readonly eventsPerSecondMax: number;
@@ -70,8 +70,8 @@ const watchers = streams * watchersPerStream;
 const valueBytes = 256;
 const burstPuts = 1_000;
 /**
- * The writer does not wait for one put before it sends the next: else its latency would be measured, not the watches. With
- * many puts in flight it is the watches that cannot follow.
+ * The writer sends puts concurrently; otherwise the benchmark would measure put latency. With many puts in flight,
+ * event delivery is the bottleneck.
  */
 const burstsInFlight = [8, 64] as const;
 const warmUpPuts = 100;
@@ -81,7 +81,7 @@ const idleWatchers = 10_000;
 const timedPuts = 300;
 const putPath = '/etcdserverpb.KV/Put';
 
-/** Events per second that the audience takes when nothing but canned bytes come. */
+/** Returns the maximum events per second of the watch client, measured against a fake member. */
 export async function measureAudience(): Promise<number> {
   const streamsPerConnection = streams / connections;
   const canned = await CannedMember.start({
@@ -103,7 +103,7 @@ export async function runWatch({ programs, rounds, nodeArgs }: WatchOptions): Pr
   const subjects: Subject[] = [];
   try {
     for (const program of programs) subjects.push(await Subject.start(program, nodeArgs));
-    // Memory first: later nobody knows what it was before.
+    // Measure memory first, before other loads have grown the heap.
     for (let round = 0; round < rounds; round += 1) for (const subject of subjects) await subject.measureIdle();
     for (const subject of subjects) await subject.gatherAudience();
     for (const inFlight of burstsInFlight) {
@@ -118,7 +118,7 @@ export async function runWatch({ programs, rounds, nodeArgs }: WatchOptions): Pr
   }
 }
 
-/** One program and everything that was measured of it. */
+/** A cluster of etcd or Quorate, and the measurements taken on it. */
 class Subject {
   readonly #cluster: Cluster;
   readonly #endpoint: string;
@@ -182,7 +182,7 @@ class Subject {
     const after = await residentBytes(this.#pid);
     const beside = await this.#timePuts(timedPuts);
     idle.end();
-    // Before and after, so that a machine that gets slower or faster meanwhile counts for neither.
+    // Measure the baseline before and after, to cancel out drift in the machine's speed.
     alone.push(...(await this.#timePuts(timedPuts / 2)));
     this.#idle.push({
       bytesPerWatcher: (after - before) / idleWatchers,
@@ -197,14 +197,14 @@ class Subject {
       bursts: burstsInFlight.map((inFlight) => this.#burstFigure(inFlight)),
       p50Ms: spreadOf(this.#delays.map(({ p50Ms }) => p50Ms)).median,
       p99Ms: spreadOf(this.#delays.map(({ p99Ms }) => p99Ms)).median,
-      // Only the first time does the memory grow: what was freed is used again.
+      // Only the first round grows the memory; later rounds reuse what was freed.
       idleWatcherBytes: this.#idle[0]?.bytesPerWatcher ?? Number.NaN,
       putMs: spreadOf(this.#idle.map(({ putMs }) => putMs)).median,
       putBesideIdleMs: spreadOf(this.#idle.map(({ putBesideIdleMs }) => putBesideIdleMs)).median,
     };
   }
 
-  /** Ends the members as an operator would, so that profiles get written. */
+  /** Stops the members gracefully, so that they write their CPU profiles. */
   async end(): Promise<void> {
     this.#audience?.end();
     this.#writer.close();
@@ -237,7 +237,7 @@ class Subject {
     };
   }
 
-  /** Waits for the events of so many more puts. */
+  /** Waits for the events of `puts` more puts, and returns the arrival time of the last event. */
   async #untilTold(audience: RemoteAudience, puts: number): Promise<number> {
     this.#told += puts * watchers;
     const { messages, atMs } = await audience.told(this.#told);
@@ -263,7 +263,7 @@ class Subject {
     return Number(PutResponse.decode(answer.bytes).header?.revision);
   }
 
-  /** In ms, one after the other. */
+  /** Sends sequential puts and returns their latencies in ms. */
   async #timePuts(puts: number): Promise<number[]> {
     const times: number[] = [];
     for (let count = 0; count < puts; count += 1) {
@@ -286,7 +286,7 @@ function audienceOf(
   return RemoteAudience.start({ endpoint, connections, keys });
 }
 
-/** The lowest of two seconds: garbage comes and goes. */
+/** Returns the lowest RSS seen in two seconds, to reduce the noise from uncollected garbage. */
 async function residentBytes(pid: number): Promise<number> {
   let lowest = Infinity;
   for (let count = 0; count < 4; count += 1) {

@@ -1,16 +1,16 @@
 import type { Stage } from './stage.js';
 
 export interface DrillOptions {
-  /** How long the cluster is left without a majority. */
+  /** How long the `no-majority` drill leaves the cluster without a quorum. */
   readonly silenceMs: number;
 }
 
 export interface Drill {
   readonly name: string;
-  /** What must hold, for people. */
+  /** The property that the drill checks, printed before it runs. */
   readonly claim: string;
-  /** Clients notice no more than changes of the leader, and no call of the client of Quorate fails. */
+  /** If true, no @quorate/client call may fail, and writes may pause only for leader elections. */
   readonly isSmooth: boolean;
-  /** Throws when something is not as it must be. What clients saw is judged afterwards. */
+  /** Runs the scenario and throws if an assertion fails. The clients' history is checked afterwards. */
   readonly run: (stage: Stage, options: DrillOptions) => Promise<void>;
 }

@@ -1,4 +1,4 @@
-/** In the order in which they run. */
+/** All drills, in execution order. */
 import type { Drill } from './drill.js';
 import { firstStart } from './founding.js';
 import { newAddresses, noMajority, sleep } from './outages.js';

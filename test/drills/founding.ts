@@ -1,4 +1,4 @@
-/** The first start. */
+/** The drill for bootstrapping a new cluster. */
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import { shuffled, streamOf } from '../sim/plan/draws.js';
@@ -13,14 +13,14 @@ const ORDERS = [
   [2, 0, 1],
   [2, 1, 0],
 ] as const;
-/** The seed chooses them. */
+/** Number of start orders to try. The seed selects them. */
 const ORDERS_TRIED = 3;
 const GAP_MS = 500;
 const LATE_MS = 10_000;
 
 export const firstStart: Drill = {
   name: 'first-start',
-  claim: 'pods that start in any order, one of them late, found one cluster',
+  claim: 'pods bootstrap a single cluster in any start order, even if one starts late',
   isSmooth: true,
   async run(stage) {
     const { set } = stage;

@@ -1,4 +1,4 @@
-/** What goes on during a drill, and what must be true of it in the end. */
+/** The client workload that runs during a drill, and the checks on its history. */
 import { join } from 'node:path';
 import { seededRandom } from '../../server/lib/random.js';
 import { until } from '../harness/cluster.js';
@@ -13,7 +13,7 @@ import type { Pod } from './pods/pod.js';
 import { longestSilence } from './silence.js';
 
 const WRITERS = 3;
-/** One through the Service for clients, the others by the names of the pods. */
+/** Endpoints by pod name. Two lock clients use them; the third connects through the client Service. */
 const PODS = 'quorate-0.quorate-headless:2379,quorate-1.quorate-headless:2379,quorate-2.quorate-headless:2379';
 const LOCK_USERS = ['quorate:2379', PODS, PODS];
 const SETTLE_MS = 60_000;
@@ -25,10 +25,10 @@ export interface LoadReport {
   readonly outageMs: number;
   readonly writes: number;
   readonly turns: number;
-  /** Of the programs that use the client of Quorate. */
+  /** Error messages of the failed @quorate/client calls. */
   readonly failures: readonly string[];
   readonly longestCallMs: number;
-  /** What must not be. */
+  /** Descriptions of the violated safety properties. */
   readonly violations: readonly string[];
 }
 
@@ -46,7 +46,7 @@ export class Load {
     this.#lockUsers = lockUsers;
   }
 
-  /** On an empty cluster. `ready` changes with the pods that are. */
+  /** Starts the workload on an empty cluster. `ready` is a live list of the ready pods. */
   static async start(ready: readonly Pod[], folder: string, seed: number): Promise<Load> {
     const run = { type: 'run', program: 'quorate', seed, startedAt: new Date().toISOString() } as const;
     const history = new History(run, join(folder, 'history.jsonl'));
@@ -57,18 +57,18 @@ export class Load {
     return new Load(history, writers, lockUsers, firstRevision);
   }
 
-  /** Resolves when a write has succeeded that began now or later. */
+  /** Resolves when a write that starts after this call is acknowledged. */
   async untilWritten(timeoutMs = WRITE_MS): Promise<void> {
     await this.#history.untilAcknowledged(performance.now(), timeoutMs);
   }
 
-  /** Without a judgement. */
+  /** Stops the workload without checking its history. */
   async abandon(): Promise<void> {
     await Promise.all([this.#writers.stop(), this.#lockUsers.abandon()]);
     await this.#history.close();
   }
 
-  /** Ends it, and looks at what every one of `pods` has. */
+  /** Stops the workload and checks its history against the data of every pod in `pods`. */
   async stop(pods: readonly Pod[]): Promise<LoadReport> {
     const { operations, appends } = this.#history;
     const [isLockFree] = await Promise.all([this.#lockUsers.stop(), this.#writers.stop()]);
@@ -90,10 +90,10 @@ export class Load {
       longestCallMs,
       violations: [
         ...violationsOf({ operations, appends, members, firstRevision: this.#firstRevision }).slice(0, SHOWN_MAX),
-        ...(isLockFree ? [] : ['lock: somebody waits for it, and nobody has it']),
-        ...(lost === 0 ? [] : [`lock: ${lost} updates under it were lost`]),
+        ...(isLockFree ? [] : ['lock: a client is still waiting although the lock has no holder']),
+        ...(lost === 0 ? [] : [`lock: ${lost} protected updates were lost`]),
         ...overlaps.slice(0, SHOWN_MAX).map((overlap) => `lock: two holders: ${overlap}`),
-        ...tokens.slice(0, SHOWN_MAX).map((pair) => `lock: tokens do not rise: ${pair}`),
+        ...tokens.slice(0, SHOWN_MAX).map((pair) => `lock: fencing tokens do not increase: ${pair}`),
         ...(await divisions(pods)),
       ],
     };
@@ -119,7 +119,7 @@ async function timelinesOf(pods: readonly Pod[]) {
   );
 }
 
-/** All must be members of the same cluster. */
+/** Returns one violation for each pod whose cluster ID or member list differs from the first pod's. */
 async function divisions(pods: readonly Pod[]): Promise<readonly string[]> {
   const [first, ...others] = await Promise.all(pods.map(clusterAt));
   return others

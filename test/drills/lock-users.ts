@@ -1,6 +1,6 @@
 /**
- * Programs that use the client of Quorate: they take turns with one lock, and write while they hold it. What they write
- * joins the history that the checkers judge.
+ * @quorate/client instances that contend for one lock and write while they hold it. Their writes are added to the
+ * history that the checkers verify.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type Client } from '../../client/index.js';
@@ -12,16 +12,16 @@ import type { History } from '../e2e/history.js';
 import type { Cycle } from '../e2e/mutex/cycle.js';
 
 const CONNECT_TIMEOUT_MS = 60_000;
-/** Whoever had it is gone after 10 s. */
+/** Time that `stop` waits for the clients. The lease of an abandoned lock expires after 10 s. */
 const STOP_MS_MAX = 30_000;
 const CLOSE_MS = 1_000;
 const WORK_MS_MAX = 12;
 const REST_MS_MAX = 40;
 
 export interface LockUsersOptions {
-  /** Where each of them connects to. */
+  /** One endpoint list per client. */
   readonly endpoints: readonly string[];
-  /** The number of the first one among the clients of the history. */
+  /** The first client's number in the history. */
   readonly firstClient: number;
   readonly history: History;
   readonly random: Random;
@@ -29,12 +29,12 @@ export interface LockUsersOptions {
 
 export class LockUsers {
   readonly cycles: Cycle[] = [];
-  /** What calls were answered with instead of success. */
+  /** Error messages of the failed puts. */
   readonly failures: string[] = [];
   readonly #options: LockUsersOptions;
   readonly #clients: readonly Client[];
   readonly #running: Promise<unknown>;
-  /** Whoever has the lock adds one. */
+  /** A counter that each lock holder increments with a non-atomic read and write, to detect lost updates. */
   #register = 0;
   #longestCallMs = 0;
   #isStopped = false;
@@ -43,7 +43,7 @@ export class LockUsers {
     this.#options = options;
     this.#clients = clients;
     this.#running = Promise.all(clients.map((client, place) => this.#run(client, place)));
-    // Whoever stops them is told; until then it is no news.
+    // Prevent an unhandled rejection. stop() reports the error.
     this.#running.catch(() => undefined);
   }
 
@@ -60,7 +60,9 @@ export class LockUsers {
     return this.#longestCallMs;
   }
 
-  /** Resolves when each has given the lock back. False: one of them waits for it although nobody has it. */
+  /**
+   * Waits for every client to release the lock, then closes the clients. Returns false if a client is stuck waiting.
+   */
   async stop(): Promise<boolean> {
     this.#isStopped = true;
     try {
@@ -70,7 +72,7 @@ export class LockUsers {
     }
   }
 
-  /** Whatever they are doing. */
+  /** Closes the clients without waiting for their current cycle. */
   async abandon(): Promise<void> {
     this.#isStopped = true;
     await Promise.all(this.#clients.map((client) => client.close({ timeout: CLOSE_MS })));
@@ -83,7 +85,7 @@ export class LockUsers {
       const grant = await mutex.acquire();
       const [fromUs, read] = [nowUs(), this.#register];
       await delay(1 + random.below(WORK_MS_MAX));
-      // One that was lost in an outage is no turn.
+      // A grant that was lost during an outage does not count as a cycle.
       if (grant.remainingMs > 0) {
         this.#register = read + 1;
         this.cycles.push({ worker: place, fromUs, toUs: nowUs(), read, token: grant.token, isOverdue: false });

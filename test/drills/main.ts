@@ -1,10 +1,10 @@
 /**
  * npm run drills -- [--only NAME]... [--silence SECONDS] [--keep]
  *
- * Runs members as the pods of the StatefulSet in deploy/kubernetes, as real processes with networks of their own, through
- * what happens to a StatefulSet in its life. In each drill clients write and take turns with a lock; in the end nothing that
- * was acknowledged is lost, no lock had two holders, and there was one cluster. Leaves with 0, with 1 when something was
- * not so, with 2 when it cannot run. Needs root on Linux.
+ * Runs members as the pods of the StatefulSet in deploy/kubernetes, as real processes in their own network namespaces,
+ * through scenarios such as scaling, updates and volume loss. During each drill, clients write and contend for a lock.
+ * Afterwards the drill checks that no acknowledged write was lost, that no lock had two holders, and that all pods are
+ * in one cluster. Exits with 0 on success, 1 if a drill failed, and 2 if the drills cannot run. Requires root on Linux.
  */
 import { parseArgs } from 'node:util';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -16,9 +16,9 @@ import { isIsolated, obstacle, runIsolated } from './pods/isolation.js';
 import { PACE } from './pods/probing.js';
 import { Stage } from './stage.js';
 
-/** Beyond the silence that was asked for. */
+/** Timeout of one drill. The duration of --silence is added to it. */
 const LIMIT_MS = 400_000;
-/** A change of the leader takes a second, and several on a busy machine. */
+/** Longest write outage allowed in a smooth drill. An election takes a second, or several on a busy machine. */
 const HITCH_MS_MAX = 10_000;
 
 const { values } = parseArgs({
@@ -40,13 +40,13 @@ if (!isIsolated) {
   if (reason !== undefined) console.error(`the drills cannot run here: ${reason}`);
   process.exit(reason === undefined ? await runIsolated() : 2);
 }
-// The first process of its namespace gets no signal that it does not ask for.
+// PID 1 of a namespace receives only the signals that it has handlers for.
 process.once('SIGINT', () => process.exit(130));
 process.once('SIGTERM', () => process.exit(143));
 
 const seed = firstSeed();
 const chosen = DRILLS.filter(({ name }) => values.only?.includes(name) ?? true);
-console.log(`seed ${seed}; waits of Kubernetes are ${PACE} times shorter than in the manifest`);
+console.log(`seed ${seed}; Kubernetes delays are ${PACE} times shorter than in the manifest`);
 let failed = 0;
 for (const drill of chosen) if (!(await isPassed(drill, { silenceMs }))) failed += 1;
 console.log(`${chosen.length - failed} drills passed, ${failed} failed`);
@@ -59,7 +59,7 @@ async function isPassed(drill: Drill, options: DrillOptions): Promise<boolean> {
   let faults: readonly string[];
   try {
     const late = delay(LIMIT_MS + options.silenceMs, undefined, { ref: false }).then(() => {
-      throw new Error('it takes too long');
+      throw new Error('the drill timed out');
     });
     faults = await Promise.race([playAndJudge(drill, stage, options), late]);
   } catch (error) {
@@ -86,7 +86,7 @@ function hitches({ failures, outageMs }: LoadReport): readonly string[] {
 function inWords({ outageMs, writes, turns, failures, longestCallMs }: LoadReport): string {
   const seconds = (ms: number): string => `${(ms / 1_000).toFixed(2)} s`;
   return (
-    `longest time without a successful write: ${seconds(outageMs)}; ${writes} writes, ${turns} turns with the lock; ` +
-    `with the client of Quorate ${failures.length} calls failed, the longest took ${seconds(longestCallMs)}`
+    `longest time without a successful write: ${seconds(outageMs)}; ${writes} writes, ${turns} lock cycles; ` +
+    `${failures.length} @quorate/client calls failed, the longest took ${seconds(longestCallMs)}`
   );
 }

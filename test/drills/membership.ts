@@ -1,4 +1,4 @@
-/** What pods say of the members of their cluster. */
+/** Queries the cluster membership as each pod reports it. */
 import { until } from '../harness/cluster.js';
 import { ask, memberList } from '../integration/members-client.js';
 import type { Pod } from './pods/pod.js';
@@ -7,7 +7,7 @@ const SETTLE_MS = 60_000;
 
 const listAt = ({ clientUrl }: Pod) => ask({ clientUrls: [clientUrl] }, memberList, { linearizable: true });
 
-/** In words that are equal for members of the same cluster. */
+/** Returns a pod's cluster ID and member IDs as text, which is equal for all members of one cluster. */
 export async function clusterAt(pod: Pod): Promise<{ readonly name: string; readonly text: string }> {
   const { header, members } = await listAt(pod);
   const ids = members.map(({ ID }) => ID.toString(16)).sort();
@@ -18,28 +18,28 @@ export async function idOf({ client }: Pod): Promise<string> {
   return (await client.status()).memberId.toString(16);
 }
 
-/** Waits until exactly these pods vote. */
+/** Waits until the cluster's members are exactly these pods, all as voters. */
 export async function untilVoters(pods: readonly Pod[]): Promise<void> {
   const [asked] = pods;
-  if (asked === undefined) throw new Error('somebody has to vote');
+  if (asked === undefined) throw new Error('expected at least one pod');
   const wanted = pods.map(({ name }) => name).join();
-  let seen = 'nobody';
+  let seen = 'unknown';
   try {
     await until('the voters', SETTLE_MS, async () => {
       const { members } = await listAt(asked);
       seen = members
-        .map(({ name, isLearner }) => `${name}${isLearner ? ' (learns)' : ''}`)
+        .map(({ name, isLearner }) => `${name}${isLearner ? ' (learner)' : ''}`)
         .sort()
         .join();
       return seen === wanted ? true : undefined;
     });
   } catch (error) {
-    throw new Error(`these should vote: ${wanted}; the members are ${seen}`, { cause: error });
+    throw new Error(`expected voters: ${wanted}; the members are ${seen}`, { cause: error });
   }
 }
 
-/** Where the members reach each other. */
+/** Returns the peer URLs of all members, as the first pod reports them. */
 export async function peerUrls([asked]: readonly Pod[]): Promise<readonly string[]> {
-  if (asked === undefined) throw new Error('somebody has to say it');
+  if (asked === undefined) throw new Error('expected at least one pod');
   return (await listAt(asked)).members.flatMap(({ peerURLs }) => peerURLs);
 }

@@ -1,4 +1,4 @@
-/** Times in which pods are gone and their volumes are not. */
+/** Drills in which pods go down but keep their volumes. */
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import { until } from '../harness/cluster.js';

@@ -4,7 +4,7 @@ import { withArguments } from './pods/set-spec.js';
 
 export const scaling: Drill = {
   name: 'scaling',
-  claim: 'whatever the number of pods is, they are the voters, also with the volumes of an earlier time',
+  claim: 'after each scaling step the voters are exactly the pods, even with leftover volumes',
   isSmooth: true,
   async run(stage) {
     const { set } = stage;
@@ -15,7 +15,7 @@ export const scaling: Drill = {
       await untilVoters(set.pods);
       await load.untilWritten();
     }
-    // `helm upgrade` changes the template at the same time.
+    // Scale and change the pod template at the same time, as `helm upgrade` can.
     await set.update(withArguments(set.spec, '--snapshot-count=5000'), 3);
     await untilVoters(set.pods);
     await load.untilWritten();

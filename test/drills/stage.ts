@@ -1,4 +1,4 @@
-/** What a drill has at its hands: an empty StatefulSet, with names, a Service and an API server around it. */
+/** The environment of a drill: an empty StatefulSet, a DNS server, a client Service and an API server. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ const CLIENT_PORT = 2379;
 const DNS_PORT = 53;
 
 export class Stage {
-  /** For whatever a drill leaves on disk. */
+  /** Temporary directory for the drill's volumes, logs and other files. */
   readonly folder: string;
   readonly #around: readonly { stop(): void }[];
   #load: Load | undefined;
@@ -38,20 +38,20 @@ export class Stage {
     return new Stage(folder, set, seed, [api, names, await ClientService.start(CLIENT_PORT, ready)]);
   }
 
-  /** Starts the pods, and the load once they are ready. `changed` are flags that differ from the manifest. */
+  /** Starts the pods, then starts the workload once they are ready. `changed` overrides flags of the manifest. */
   async begin(replicas = 3, ...changed: readonly string[]): Promise<Load> {
     await this.set.update(withArguments(this.set.spec, ...changed), replicas);
     return this.load();
   }
 
-  /** On the pods that there are. */
+  /** Starts the workload on the running pods, and waits for its first write. */
   async load(): Promise<Load> {
     this.#load = await Load.start(this.set.endpoints, this.folder, this.seed);
     await this.#load.untilWritten();
     return this.#load;
   }
 
-  /** Once all pods are ready. */
+  /** Waits until all pods are ready, then stops the workload and checks it. A container restart is a violation. */
   async judge(): Promise<LoadReport> {
     if (this.#load === undefined) throw new Error('the drill has not begun');
     await this.set.untilReady();
@@ -61,7 +61,7 @@ export class Stage {
     const report = await load.stop(pods);
     const restarted = pods
       .filter(({ restarts }) => restarts > 0)
-      .map(({ name, restarts }) => `pods: the container of ${name} was started again ${restarts} times`);
+      .map(({ name, restarts }) => `pods: the container of ${name} restarted ${restarts} times`);
     return { ...report, violations: [...report.violations, ...restarted] };
   }
 

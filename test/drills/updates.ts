@@ -1,4 +1,4 @@
-/** Changes of the template: all pods are replaced, one by one, and keep their volumes. */
+/** Drills that change the pod template: all pods are replaced one at a time, and keep their volumes. */
 import assert from 'node:assert/strict';
 import { chmodSync } from 'node:fs';
 import { Authority } from '../harness/certificates.js';
@@ -8,7 +8,7 @@ import { withArguments } from './pods/set-spec.js';
 
 export const rollingUpdate: Drill = {
   name: 'rolling-update',
-  claim: 'a rolling update costs no call',
+  claim: 'no call fails during a rolling update',
   isSmooth: true,
   async run(stage) {
     const load = await stage.begin();
@@ -19,7 +19,7 @@ export const rollingUpdate: Drill = {
 
 export const brokenPod: Drill = {
   name: 'broken-pod',
-  claim: 'an update does not wait for a broken pod 0: it costs the majority for a while, and no data',
+  claim: 'an update does not wait for a broken pod 0: quorum is lost for a while, but no data',
   isSmooth: false,
   async run(stage) {
     const { set } = stage;
@@ -33,11 +33,11 @@ export const brokenPod: Drill = {
 
 export const otherOptions: Drill = {
   name: 'other-options',
-  claim: 'members with data start with another service name and another founding size',
+  claim: 'members with data start with another service name and another bootstrap size',
   isSmooth: true,
   async run(stage) {
     const { set } = stage;
-    // The other two have joined: no option says where they are.
+    // Pods 1 and 2 join later, so no flag contains their addresses.
     const load = await stage.begin(3, '--bootstrap-size=1');
     await set.update({ ...withArguments(set.spec, '--peer-service=quorate-peers'), serviceName: 'quorate-peers' });
     await set.update(withArguments(set.spec, '--bootstrap-size=5'));
@@ -48,14 +48,14 @@ export const otherOptions: Drill = {
 
 export const peersWithTls: Drill = {
   name: 'peers-with-tls',
-  claim: 'members in plain text change to TLS among themselves by two updates of the template, and keep serving',
+  claim: 'two rolling updates switch peer traffic from plaintext to TLS without an outage',
   isSmooth: true,
   async run(stage) {
     const { set } = stage;
     const load = await stage.begin();
     const authority = new Authority('members');
     const { certFile, keyFile } = authority.issue('member', { san: `DNS:*.${set.spec.serviceName}` });
-    // Pods are users of their own.
+    // The pods run as another user, which must be able to read the key.
     chmodSync(authority.folder, 0o755);
     chmodSync(keyFile, 0o644);
     const files = [`--peer-cert-file=${certFile}`, `--peer-key-file=${keyFile}`];

@@ -1,4 +1,4 @@
-/** Volumes that are lost, one or most of them. */
+/** Drills in which one, most or all volumes are lost. */
 import assert from 'node:assert/strict';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -13,12 +13,12 @@ import type { StatefulSet } from './pods/stateful-set.js';
 import { withArguments } from './pods/set-spec.js';
 
 const PATIENCE_MS = 60_000;
-/** Long enough for an election, and more. */
+/** How long writes must keep failing: well over one election timeout. */
 const SILENCE_MS = 4_000;
 
 export const lostVolumes: Drill = {
   name: 'lost-volumes',
-  claim: 'a pod that has lost its volume joins as a new member, or waits and says for whom',
+  claim: 'a pod that has lost its volume joins as a new member, or waits and logs the reason',
   isSmooth: false,
   async run(stage) {
     const { set } = stage;
@@ -28,7 +28,7 @@ export const lostVolumes: Drill = {
     await set.untilReady([1]);
     assert.notEqual(await idOf(set.pod(1)), before, 'the member has a new id');
 
-    // While another one is away: those that are left are no majority.
+    // Lose a volume while another pod is down, so that the remaining member has no quorum.
     await set.lose(2);
     await load.untilWritten();
     await set.delete(1, { withVolume: true });
@@ -36,7 +36,7 @@ export const lostVolumes: Drill = {
     await set.schedule(2);
     await set.untilReady();
 
-    // What was written last is with 0 and 1. Then 1 has lost it, 2 never had it, and both start before 0.
+    // Only pods 0 and 1 get the last write. Then pod 1 loses its volume, and pods 1 and 2 start before pod 0.
     await set.lose(2);
     await load.untilWritten();
     await set.lose(0, 1);
@@ -49,13 +49,13 @@ export const lostVolumes: Drill = {
   },
 };
 
-/** Nobody is told that a write has happened, and the log of the pod says for whom it waits. */
+/** Asserts that pod `number` logs what it is waiting for, and that no write is acknowledged. */
 async function staysSilent(set: StatefulSet, load: Load, number: number): Promise<void> {
   const waits = /waiting (to join the cluster|for the other initial members).*|"reasons":.*waiting/;
   const lines = async (): Promise<number> =>
     (await readFile(set.logOf(number), 'utf8')).split('\n').filter((line) => waits.test(line)).length;
   const earlier = await lines();
-  await until(`pod ${number} to say for whom it waits`, PATIENCE_MS, async () =>
+  await until(`pod ${number} to log why it waits`, PATIENCE_MS, async () =>
     (await lines()) > earlier ? true : undefined,
   );
   await assert.rejects(load.untilWritten(SILENCE_MS), /no write was acknowledged/);
@@ -63,12 +63,12 @@ async function staysSilent(set: StatefulSet, load: Load, number: number): Promis
 
 export const restoredBackup: Drill = {
   name: 'restored-backup',
-  claim: 'a cluster that has lost all volumes goes on from its backup, and its other members join by themselves',
+  claim: 'a cluster that has lost all volumes is restored from a backup, and its other members join automatically',
   isSmooth: false,
   async run(stage) {
     const { set } = stage;
     await stage.begin();
-    // Nothing is written after the backup, so nothing may be missing.
+    // The workload stops before the backup, so the restored cluster must have every key.
     assert.deepEqual((await stage.judge()).violations, []);
     const before = await keysAt(set.pod(1).clientUrl);
     const backup = join(stage.folder, 'backup.db');
@@ -80,7 +80,7 @@ export const restoredBackup: Drill = {
     await set.untilReady();
     await untilVoters(set.pods);
     for (const pod of set.pods) assert.deepEqual(await keysAt(pod.clientUrl), before, pod.name);
-    // The next clients know nothing of the former ones' keys.
+    // A new workload expects an empty store.
     await callAt(set.pod(0).clientUrl, 'DeleteRange', DeleteRangeRequest.encode(DeleteRangeRequest.fromPartial(ALL)));
     await (await stage.load()).untilWritten();
   },
@@ -88,7 +88,7 @@ export const restoredBackup: Drill = {
 
 const ALL = { key: Buffer.from([0]), rangeEnd: Buffer.from([0]) } as const;
 
-/** All keys that no lease ends. */
+/** Returns all keys that have no lease, with their values and revisions. */
 async function keysAt(clientUrl: string): Promise<unknown> {
   const answer = await callAt(clientUrl, 'Range', RangeRequest.encode(RangeRequest.fromPartial(ALL)));
   return RangeResponse.decode(answer)
@@ -106,7 +106,7 @@ async function callAt(clientUrl: string, method: string, message: { finish(): Ui
 
 export const newMachines: Drill = {
   name: 'new-machines',
-  claim: 'all members move to new machines with empty volumes, one by one, and it costs no call',
+  claim: 'all members move to new machines with empty volumes, one by one, and no call fails',
   isSmooth: true,
   async run(stage) {
     const { set } = stage;
@@ -124,7 +124,7 @@ const FORCED = '--force-new-cluster';
 
 export const survivor: Drill = {
   name: 'survivor',
-  claim: `${FORCED} saves the last volume, and does no harm when it is left in place`,
+  claim: `${FORCED} recovers from the last volume, and is harmless if it stays set`,
   isSmooth: false,
   async run(stage) {
     const { set } = stage;
@@ -145,16 +145,16 @@ export const survivor: Drill = {
 
 export const lateOption: Drill = {
   name: 'late-option',
-  claim: `${FORCED} does no harm to a member that has joined the survivor before it is given the option`,
+  claim: `${FORCED} is harmless on a member that joined the recovered cluster before it got the flag`,
   isSmooth: false,
   async run(stage) {
     const { set } = stage;
     const load = await stage.begin();
     await loseTwoVolumes(set, load);
-    // They wait to be let in.
+    // Pods 1 and 2 have empty volumes and wait to join.
     await set.schedule(1, 2);
     const old = set.pod(2);
-    // The update waits for pod 2, and pod 2 for pod 0, which a person deletes.
+    // The update waits for pod 2, which waits for pod 0. An operator must delete pod 0 to unblock it.
     const deleteFirst = async (): Promise<void> => {
       await until('the update to begin', PATIENCE_MS, async () =>
         set.pods.length === 3 && !set.pods.includes(old) ? true : undefined,
@@ -166,7 +166,7 @@ export const lateOption: Drill = {
   },
 };
 
-/** What is left, that of pod 0, has all that was acknowledged. */
+/** Loses the volumes of pods 1 and 2, in an order that leaves pod 0 with every acknowledged write. */
 async function loseTwoVolumes(set: StatefulSet, load: Load): Promise<void> {
   await set.lose(2);
   await load.untilWritten();

@@ -1,4 +1,6 @@
-/** A backup of a member that serves: a thread of its own makes it, from the files that the engine is writing meanwhile. */
+/**
+ * Tests online backups, which a worker thread makes from the storage engine's files while the engine writes to them.
+ */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,14 +12,14 @@ import { ENGINES } from '../server/storage/member-kit.js';
 
 const WRITERS = 8;
 const BACKUPS = 3;
-/** Several times what the engine keeps in memory: it makes new tables and deletes logs meanwhile. */
+/** Large values overflow the memtable many times, so the engine creates tables and deletes logs during the backup. */
 const VALUE = 'x'.repeat(50_000);
 
 const folder = await mkdtemp(join(tmpdir(), 'quorate-backup-'));
 afterAll(() => rm(folder, { recursive: true }));
 
-it.skipIf(!requirePeer('etcdctl')).each(ENGINES)('%s: it has all that was acknowledged before', async (engine) => {
-  // Node.js says then which threads it starts.
+it.skipIf(!requirePeer('etcdctl')).each(ENGINES)('%s: backups include earlier writes', async (engine) => {
+  // NODE_DEBUG=worker makes Node.js log each worker thread that it starts.
   const options = { extraArgs: ['--storage-engine', engine], env: { NODE_DEBUG: 'worker' } };
   await withCluster({ program: 'quorate', size: 1, ...options }, async ({ members: [member] }) => {
     if (member === undefined) throw new Error('no member');
@@ -43,7 +45,7 @@ async function checkBackups(member: ClusterMember, engine: string): Promise<void
       const { stdout } = await etcdctl([], ['snapshot', 'status', file, '-w', 'json']);
       const { revision, totalKey } = JSON.parse(stdout) as { revision: number; totalKey: number };
       expect(revision).toBeGreaterThanOrEqual(before);
-      // Each revision put one key, and nothing was compacted. The others are of the buckets beside.
+      // Each revision put one key, and nothing was compacted. The total also counts keys in bbolt's other buckets.
       expect(totalKey).toBeGreaterThanOrEqual(revision - 1);
     }
   } finally {

@@ -1,10 +1,10 @@
 /**
- * Members die by SIGKILL while clients read and write. What the clients saw must pass the checkers that judge the
- * simulator's histories, and every member must hold the same in the end.
+ * Kills members with SIGKILL while clients read and write. The clients' history must pass the same checkers as the
+ * simulator's histories, and all members must end with identical data.
  *
- * QUORATE_EXPLORE=1: more members die, and real etcd goes through the same: a checker that finds a fault in it is first of
- * all a suspect checker. And a leader's death may cost no more time than it costs etcd on the same machine in the same run,
- * as far as so few deaths can tell: medians of random outages change places by chance, ranks three deviations apart do not.
+ * With QUORATE_EXPLORE=1, more members are killed, and real etcd runs the same test to validate the checkers. Quorate's
+ * outage after a leader crash must also be no longer than etcd's in the same run. That comparison uses a rank test,
+ * because the medians of so few random outages are too noisy.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -28,18 +28,18 @@ import { isExploring } from '../harness/seed.js';
 const rounds = isExploring ? 32 : 4;
 const writerCount = 6;
 const deathsOfEach = 21;
-/** Of each checker. */
+/** Maximum number of violations shown per checker. */
 const violationsShown = 8;
 const testTimeoutMs = 300_000;
-/** Above it, outages that are no longer come once in a thousand runs. */
+/** Threshold of the rank test, in standard deviations. Equally long outages exceed it in one run of 1,000. */
 const excessMax = 3;
 
-/** Less is no load, and the run would prove nothing. */
+/** With fewer acknowledged writes, the run would prove nothing. */
 const acknowledgedMin = isExploring ? 500 : 100;
 
 for (const program of new Set([subject, ...(isExploring ? (['etcd'] as const) : [])])) {
   describe.runIf(requirePeer(program))(`${program}: members die`, () => {
-    it('loses nothing, invents nothing, and has one order for all', { timeout: testTimeoutMs }, async () => {
+    it('has no lost, phantom or reordered writes', { timeout: testTimeoutMs }, async () => {
       const folder = await mkdtemp(join(tmpdir(), 'quorate-history-'));
       const run = { type: 'run', program, seed, startedAt: new Date().toISOString() } as const;
       const history = new History(run, join(folder, 'history.jsonl'));
@@ -105,7 +105,7 @@ function reportJudgement(program: Program, { operations, appends }: History, vio
   const outcomes = { ok: 0, failed: 0, unknown: 0 };
   for (const { outcome } of operations) outcomes[outcome.kind] += 1;
   console.log(
-    `${program}: ${operations.length} operations judged (${outcomes.ok} ok, ${outcomes.failed} failed, ` +
+    `${program}: ${operations.length} operations checked (${outcomes.ok} ok, ${outcomes.failed} failed, ` +
       `${outcomes.unknown} unknown; ${operations.filter(isAcknowledged).length} acknowledged writes), ` +
       `${registersIn(operations).length} registers, ${appends.length} list transactions ` +
       `(${appends.filter(isAppended).length} appended): ${violations} violations, ${(tookMs / 1000).toFixed(1)} s of checking`,
@@ -113,7 +113,7 @@ function reportJudgement(program: Program, { operations, appends }: History, vio
 }
 
 describe.runIf(isExploring && hasSubject() && requirePeer('etcd'))(`${subject}: the leader dies`, () => {
-  it('takes writes again no later than etcd does', { timeout: testTimeoutMs }, async () => {
+  it('accepts writes again no later than etcd', { timeout: testTimeoutMs }, async () => {
     const random = seededRandom(seed);
     const outages = await withCluster({ program: subject }, (ours) =>
       withCluster({ program: 'etcd' }, (theirs) => alternate(ours, theirs, random)),
@@ -132,7 +132,7 @@ interface Outages {
   readonly theirs: number[];
 }
 
-/** One death here, one death there: whatever else the machine does at the time hits both. */
+/** Kills the leaders of both clusters alternately, so that background load affects both alike. */
 async function alternate(ours: Cluster, theirs: Cluster, random: Random): Promise<Outages> {
   const outages: Outages = { ours: [], theirs: [] };
   for (let death = 0; death < deathsOfEach; death += 1) {

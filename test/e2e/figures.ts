@@ -1,4 +1,4 @@
-/** Medians and spreads, as suites print and compare them. */
+/** Statistics for tests and benchmarks: median and range, percentiles, and a rank test. */
 export interface Spread {
   readonly count: number;
   readonly min: number;
@@ -14,15 +14,15 @@ export function spreadOf(values: readonly number[]): Spread {
   return { count: length, min: at(0), median, max: at(length - 1) };
 }
 
-/** The smallest value that at least `share` of all values do not exceed. */
+/** Returns the nearest-rank percentile: the smallest value that is >= the fraction `share` of all values. */
 export function percentile(values: readonly number[], share: number): number {
   const sorted = [...values].sort((a, b) => a - b);
   return sorted[Math.max(0, Math.ceil(sorted.length * share) - 1)] ?? Number.NaN;
 }
 
 /**
- * How far `values` rank above `others`, in standard deviations of what chance alone would do (Mann and Whitney's U, both
- * of at least eight values): 0 for like with like, above 3 for one draw of like with like in a thousand.
+ * Returns the z-score of the Mann-Whitney U test, which is positive if `values` tend to be larger than `others`. Each
+ * sample needs at least eight values. For samples from one distribution, the score exceeds 3 about once in 1,000.
  */
 export function rankExcess(values: readonly number[], others: readonly number[]): number {
   let above = 0;

@@ -1,4 +1,4 @@
-/** Small histories by hand, each with one planted fault: that every checker is asked, and is given what it needs. */
+/** Verifies that every checker is called with the right inputs, using small histories with one injected fault each. */
 import { describe, expect, it } from 'vitest';
 import type { AppendRecord } from '../checkers/append-op.js';
 import type { FinalHistory } from '../checkers/final-history.js';
@@ -37,7 +37,7 @@ const found = (revision: number, ...kvs: readonly KeyValue[]): Outcome => ({
 const unknown: Outcome = { kind: 'unknown', code: 'DEADLINE_EXCEEDED: ' };
 const failed: Outcome = { kind: 'failed', code: 'UNAVAILABLE: ' };
 
-/** Each call lasts from `at` to `at` + 1. */
+/** Builds an operation that lasts from `at` to `at` + 1. */
 const operation = (at: number, call: Call, outcome: Outcome): Operation => ({
   client: 0,
   member: 'm1',
@@ -113,12 +113,12 @@ describe('history checks', () => {
     [
       'an acknowledged write that is lost',
       everywhere({ current: [fourth, won] }),
-      [/revision order: .*b=3/, /members: .*m3 has it not/],
+      [/revision order: .*b=3/, /members: .*m3 lacks the write/],
     ],
     [
       'an acknowledged write that one member lacks',
       onlyOn('m2', { current: [fourth, won] }),
-      [/members: .*m2 has it not/],
+      [/members: .*m2 lacks the write/],
     ],
     [
       'an unknown write that one member lacks',
@@ -145,9 +145,9 @@ describe('history checks', () => {
     [
       'an acknowledged write at another revision',
       replaced(2, operation(20, put('b', '3'), written(5))),
-      [/revision order/, /members: .*m1 has it at 4/],
+      [/revision order/, /members: .*m1 has the write at revision 4/],
     ],
-    ['half a transaction', everywhere({ current: [b, fourth] }), [/revision order/, /members: .*has it not/]],
+    ['half a transaction', everywhere({ current: [b, fourth] }), [/revision order/, /members: .*lacks the write/]],
     ['a version left out', everywhere({ current: [b, { ...fourth, version: 4 }, won] }), [/revision order/]],
     [
       'a read of an old value',

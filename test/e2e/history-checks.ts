@@ -1,6 +1,6 @@
 /**
- * Judges a history of real processes: by the checkers that judge the simulator's, and besides by what every single
- * member holds in the end. Pure; every check has planted faults in its own test.
+ * Checks a history recorded from real processes, with the simulator's checkers and against each member's final data.
+ * The functions are pure, and history-checks.test.ts injects a fault for every check.
  */
 import type { AppendRecord } from '../checkers/append-op.js';
 import { checkHistory } from '../checkers/check-history.js';
@@ -12,13 +12,13 @@ import { isAnswered, putsOf, stepsOf } from '../checkers/operation-facts.js';
 export interface Evidence {
   readonly operations: readonly Operation[];
   readonly appends: readonly AppendRecord[];
-  /** By the name of the member: all that was ever written, up to one revision. */
+  /** Each member's full write history up to one common revision, by member name. */
   readonly members: Readonly<Record<string, FinalHistory>>;
-  /** Of an empty store: the first write makes the next one. */
+  /** The revision of the empty store. The first write creates the next revision. */
   readonly firstRevision: number;
 }
 
-/** One sentence for each violation, the checker's name first; none when all is well. */
+/** Returns one message per violation, prefixed with the checker's name. */
 export function violationsOf({ operations, appends, members, firstRevision }: Evidence): readonly string[] {
   const [first] = Object.entries(members);
   if (first === undefined) throw new Error('nothing to check: no member');
@@ -43,7 +43,7 @@ interface Promised {
   readonly revision: number;
 }
 
-/** The puts that a client was told had happened. */
+/** Returns the puts of an operation that were acknowledged to its client. */
 function promisesOf(operation: Operation): readonly Promised[] {
   if (!isAnswered(operation)) return [];
   const { revision } = operation.outcome;
@@ -52,7 +52,7 @@ function promisesOf(operation: Operation): readonly Promised[] {
   );
 }
 
-/** The puts that may be found in a store. */
+/** Returns the puts of an operation that may have been applied: acknowledged, or with an unknown outcome. */
 function possiblePuts(operation: Operation): readonly string[] {
   if (isAnswered(operation)) return promisesOf(operation).map(({ put }) => put);
   if (operation.outcome.kind === 'failed') return [];
@@ -63,12 +63,12 @@ function lost([name, history]: Held, promised: readonly Promised[]): readonly st
   const held = new Map(allOf(history).map((kv) => [nameOf(kv.key, kv.value), kv.modRevision]));
   return promised.flatMap(({ operation, put, revision }) => {
     const at = held.get(put);
-    if (at === revision) return [];
-    return [`members: ${describeOperation(operation)}: ${name} has it ${at === undefined ? 'not' : `at ${at}`}`];
+    if (at === revision) return [];    const actual = at === undefined ? 'lacks the write' : `has the write at revision ${at}`;
+    return [`members: ${describeOperation(operation)}: ${name} ${actual}`];
   });
 }
 
-/** What is there and nobody wrote. */
+/** Reports the values in a member's history that no client wrote. */
 function phantoms([name, history]: Held, possible: ReadonlySet<string>): readonly string[] {
   return allOf(history)
     .filter(({ key, value }) => !possible.has(nameOf(key, value)))

@@ -1,7 +1,7 @@
 /**
- * What clients saw, as data: every call with its times and its outcome, and every fault. A history is kept in memory
- * for the checkers and, line by line, in a file (JSON lines, one HistoryRecord each, in order of their end) that they
- * can read later. Times are milliseconds of the test process's monotonic clock, with fractions.
+ * Records every client call, with its times and outcome, and every injected fault. The history is kept in memory for
+ * the checkers, and is written to a JSON Lines file (one HistoryRecord per line, in completion order) for later
+ * analysis. Times are fractional milliseconds of the test process's monotonic clock.
  */
 import { createWriteStream, type WriteStream } from 'node:fs';
 import type { AppendRecord } from '../checkers/append-op.js';
@@ -10,7 +10,7 @@ import { hasWritten, isAnswered } from '../checkers/operation-facts.js';
 
 export type HistoryRecord = RunRecord | OperationRecord | ListRecord | FaultRecord;
 
-/** The first line. */
+/** The first line of a history file, which identifies the run. */
 export interface RunRecord {
   readonly type: 'run';
   readonly program: string;
@@ -29,7 +29,7 @@ export interface OperationRecord extends Operation {
   readonly type: 'operation';
 }
 
-/** A transaction over lists, as its client understood it; the call itself is an operation besides. */
+/** A list-append transaction as its client interpreted it. The same call is also recorded as an OperationRecord. */
 export interface ListRecord extends AppendRecord {
   readonly type: 'append';
 }
@@ -63,7 +63,7 @@ export class History {
     this.#write(fault);
   }
 
-  /** The next write that is acknowledged and was started at `startedSince` or later. Rejects after `timeoutMs`. */
+  /** Resolves with the next acknowledged write that started at or after `startedSince`. Rejects after `timeoutMs`. */
   untilAcknowledged(startedSince: number, timeoutMs: number): Promise<Operation> {
     return new Promise((resolve, reject) => {
       const settle = (operation?: Operation): void => {
@@ -80,7 +80,7 @@ export class History {
     });
   }
 
-  /** Resolves when the file is complete. */
+  /** Flushes and closes the history file. */
   close(): Promise<void> {
     return new Promise((resolve) => this.#file.end(resolve));
   }
@@ -90,7 +90,7 @@ export class History {
   }
 }
 
-/** Whether it wrote, and its client was told so. */
+/** Returns whether the operation changed the store and its client received a successful response. */
 export function isAcknowledged(operation: Operation): boolean {
   return isAnswered(operation) && hasWritten(operation);
 }

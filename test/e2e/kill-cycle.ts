@@ -1,6 +1,6 @@
 /**
- * Kills members with SIGKILL while a load runs, and starts them again: of four rounds, two hit the leader, one a
- * follower, one all members at once. The next round may come while a member is still catching up.
+ * Kills members with SIGKILL under load and restarts them. Of every four rounds, two kill the leader, one kills a
+ * follower, and one kills all members. A round may start while a member is still catching up.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Random } from '../../server/lib/random.js';
@@ -10,16 +10,16 @@ import type { History } from './history.js';
 export type Victim = 'leader' | 'follower' | 'all';
 
 const victims: readonly Victim[] = ['leader', 'follower', 'leader', 'all'];
-/** How long a victim stays down, and how long the cluster is left alone after a round, at most. */
+/** Upper bounds of the random downtime of a killed member, and of the random pause between rounds. */
 const downMsMax = 1_500;
 const calmMsMax = 500;
-/** From the moment a quorum of processes runs: an election, a restart of Node.js and a busy machine fit well in. */
+/** Time allowed for recovery once a quorum is running. It covers Node.js startup and an election on a busy machine. */
 const recoveryTimeoutMs = 20_000;
 
 export interface Round {
   readonly victim: Victim;
   readonly killed: number;
-  /** From the kill, or for `all` from the restart, to the end of the next acknowledged write. */
+  /** Time from the kill (for `all`: from the restart) until the next write is acknowledged. */
   readonly recoveryMs: number;
 }
 

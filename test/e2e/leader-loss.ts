@@ -1,19 +1,19 @@
-/** Measures for how long a cluster takes no writes when its leader dies, and when it is asked to leave. */
+/** Measures the write outage when the leader crashes, and when it shuts down gracefully. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Random } from '../../server/lib/random.js';
 import type { Cluster } from '../harness/cluster.js';
 import type { ProcessExit } from '../harness/process.js';
 import { Probes } from './probes.js';
 
-/** Before the loss: long enough for probes to flow, of random length so that it does not fall in step with ticks. */
+/** Time for the probe writes to get going. The random jitter avoids a fixed phase relative to Raft's ticks. */
 const warmUpMs = 500;
 const jitterMs = 500;
-/** After a leader that was asked to leave has ended: whatever its leaving did to the cluster shows within it. */
+/** How long to keep measuring after the leader has exited, to catch delayed effects of its shutdown. */
 const aftermathMs = 1_500;
 
 /**
- * Kills the leader of a settled cluster and restarts it when writes go on. Returns the time from the kill to the end
- * of the first acknowledged write of those sent after the kill, in ms.
+ * Kills the leader of a stable cluster, and restarts it once writes resume. Returns the time in ms from the kill until
+ * a write sent after the kill is acknowledged.
  */
 export async function measureLeaderDeath(cluster: Cluster, random: Random): Promise<number> {
   const { leader, followers } = await cluster.untilSettled();
@@ -29,13 +29,13 @@ export async function measureLeaderDeath(cluster: Cluster, random: Random): Prom
 
 export interface Departure {
   readonly exit: ProcessExit | undefined;
-  /** From the signal to the end of the process. */
+  /** Time from SIGTERM until the process exits. */
   readonly exitMs: number;
-  /** The longest time between two acknowledged writes, from the signal on. */
+  /** The longest gap between acknowledged writes after SIGTERM. */
   readonly longestGapMs: number;
 }
 
-/** Sends SIGTERM to the leader of a settled cluster, and does not start it again. */
+/** Stops the leader of a stable cluster with SIGTERM and measures the effect on writes. Does not restart it. */
 export async function measureLeaderDeparture(cluster: Cluster): Promise<Departure> {
   const { leader, followers } = await cluster.untilSettled();
   const probes = new Probes(followers);

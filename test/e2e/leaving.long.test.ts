@@ -1,6 +1,6 @@
 /**
- * A member is asked to leave while clients wait at it: for a lock and an election, as observers, with a lease that they
- * keep alive, with a watch. Nobody's wait holds it up, and each is told why it ended.
+ * Shuts a member down while it has open Lock, Campaign, Observe, LeaseKeepAlive and Watch calls. These calls must not
+ * delay the shutdown, and each must end with the error "server stopped".
  */
 import { Client, credentials } from '@grpc/grpc-js';
 import { CampaignRequest, LeaderRequest } from '@quorate/proto/etcd/election.js';
@@ -29,7 +29,7 @@ async function ask(client: RawClient, method: string, request: Uint8Array): Prom
   return answer.bytes;
 }
 
-/** Locks and leads under lease 1 by `holder`; lease 2 is there for whoever waits. */
+/** Acquires the lock and wins the election with lease 1. Also grants lease 2, for the waiters. */
 async function occupy(holder: RawClient): Promise<void> {
   for (const ID of [1n, 2n]) {
     await ask(holder, '/etcdserverpb.Lease/LeaseGrant', LeaseGrantRequest.encode({ ID, TTL: 600n }).finish());
@@ -58,7 +58,7 @@ function waitAt(client: Client): readonly OpenStream[] {
   ];
 }
 
-describe.runIf(subject === 'quorate' && hasSubject())('quorate: a member leaves while clients wait at it', () => {
+describe.runIf(subject === 'quorate' && hasSubject())('quorate: graceful shutdown with waiting calls', () => {
   it.each(['the leader', 'a follower'])('%s', { timeout: timeoutMs }, async (which) => {
     await withCluster({ program: subject }, async (cluster) => {
       const { leader, followers } = await cluster.untilSettled();
@@ -71,7 +71,7 @@ describe.runIf(subject === 'quorate' && hasSubject())('quorate: a member leaves 
       const calls = waitAt(client);
       const isAtWork = async (): Promise<true | undefined> =>
         (calls.slice(2).every(({ told }) => told > 0) && (await keysOf(holder)).length === 4) || undefined;
-      await until('everybody to wait', 20_000, isAtWork);
+      await until('all calls to be waiting', 20_000, isAtWork);
 
       const signalMs = performance.now();
       const exit = await leaving.stop();
@@ -80,8 +80,8 @@ describe.runIf(subject === 'quorate' && hasSubject())('quorate: a member leaves 
       expect(exit).toEqual({ code: 0, signal: null });
       expect(exitMs).toBeLessThan(stopLimitMs);
       expect(await Promise.all(calls.map(({ ended }) => ended))).toEqual(calls.map(() => stopped));
-      // Nobody waits in line any more.
-      await until('the places to be given back', 20_000, async () => (await keysOf(holder)).length === 2 || undefined);
+      // The keys of the two waiters are deleted.
+      await until('the waiters to be removed', 20_000, async () => (await keysOf(holder)).length === 2 || undefined);
       client.close();
       holder.close();
     });

@@ -1,19 +1,19 @@
 /**
- * The keys that the load's clients share. A key retires after so many calls and its successor takes its place: checkers
- * that try out orders need short stories, and the whole past of a key must be read back in the end. Calls that failed
- * do not count, so that a key's story goes on where a fault stopped everybody.
+ * The keys that the workload's clients share. Each key is replaced by a new one after a fixed number of calls, because
+ * the linearizability checker needs short histories and every version of a key is read back at the end. Failed calls do
+ * not count, so a key stays in use across an outage.
  */
 import type { Random } from '../../server/lib/random.js';
 import type { Operation } from '../checkers/operation.js';
 
 const registerSlots = 2;
-/** The checker bears 200, and every client may have chosen the key when it retires, for one play. */
+/** The checker handles 200 calls per key. The margin is for clients that chose the key just before it was replaced. */
 const registerCalls = 150;
 const listSlots = 3;
 const listCalls = 80;
 const ownCalls = 200;
 
-/** `prefix.0`, `prefix.1`, ... */
+/** A key name that advances through `prefix.0`, `prefix.1`, ... every `callsMax` calls. */
 class RotatingKey {
   readonly #prefix: string;
   readonly #callsMax: number;
@@ -44,18 +44,18 @@ export class LoadKeys {
     this.#own = slots(clients, (place) => new RotatingKey(`own/${place}`, ownCalls));
   }
 
-  /** Of all clients. */
+  /** Returns a random register key. All clients share the registers. */
   register(random: Random): string {
     return nameOf(this.#registers[random.below(this.#registers.length)]);
   }
 
-  /** All lists, or all but one. */
+  /** Returns the keys of all lists, or of all but a random one. */
   lists(random: Random): readonly string[] {
     const left = random.below(this.#lists.length * 2);
     return this.#lists.filter((_, place) => place !== left).map(nameOf);
   }
 
-  /** Only `client` writes it. */
+  /** Returns the key that only `client` writes. */
   own(client: number): string {
     return nameOf(this.#own[client]);
   }
@@ -68,7 +68,7 @@ export class LoadKeys {
   }
 }
 
-/** All keys that clients have for their own. */
+/** The range of all per-client keys. */
 export const ownSpan = { key: 'own/', rangeEnd: 'own0' } as const;
 
 function nameOf(slot: RotatingKey | undefined): string {

@@ -1,4 +1,4 @@
-/** A process that brings load to a member, of a kind that could hold its event loop. See stalls.long.test.ts. */
+/** A child process of stalls.long.test.ts that generates loads which could block a member's event loop. */
 import { connect } from 'node:http2';
 import { constants, setPriority } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -29,7 +29,7 @@ function putOf(key: string, bytes: number): Uint8Array {
   return PutRequest.encode(PutRequest.fromPartial({ key: Buffer.from(key), value: Buffer.alloc(bytes, 'v') })).finish();
 }
 
-/** Puts again and again, `atOnce` of them at a time. What is refused is asked again. */
+/** Returns a load of `atOnce` concurrent put loops. Errors are ignored. */
 function puts(atOnce: number, bytes: number): Load {
   return async (endpoint, until) => {
     const client = new RawClient(endpoint);
@@ -75,13 +75,13 @@ async function deleteAndCompact(endpoint: string, until: number): Promise<void> 
 }
 
 const LOADS = {
-  'nothing else': (_, until) => delay(until - performance.now()),
-  '40,000 puts at once': puts(40_000, 100),
-  'answers of 20 MB that nobody reads': leaveUnread,
+  'no load': (_, until) => delay(until - performance.now()),
+  '40,000 concurrent puts': puts(40_000, 100),
+  'unread responses of 20 MB': leaveUnread,
   'values of 1 MiB': puts(4, MEBIBYTE),
-  '100,000 keys that are deleted and compacted': deleteAndCompact,
+  'deleting and compacting 100,000 keys': deleteAndCompact,
 } as const satisfies Readonly<Record<string, Load>>;
 
-// It is meant to keep the members busy, not the machine.
+// The load should keep the members busy without taking CPU time from them.
 setPriority(constants.priority.PRIORITY_LOW);
 serve(({ kind, endpoint, ms }: LoadQuestion) => LOADS[kind](endpoint, performance.now() + ms));

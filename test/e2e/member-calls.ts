@@ -1,18 +1,18 @@
-/** Sends the checkers' calls to a member, and says of each what came of it. */
+/** Sends calls in the checkers' format to a member, and converts each response or error to an Outcome. */
 import type { Answer, Call, Outcome } from '../checkers/operation.js';
 import type { MemberClient } from '../harness/cluster-client.js';
 import { CallError } from '../harness/cluster-outcome.js';
 
-/** A member, or in tests of the load something that answers like one. */
+/** A member, or a fake one in the workload's own tests. */
 export interface CallTarget {
   readonly name: string;
   readonly client: Pick<MemberClient, 'put' | 'range' | 'txn'>;
 }
 
-/** Compactions and deletes are not sent: what one member holds in the end must still show all that was written. */
+/** The calls that the workload sends. It never deletes or compacts, so every write can be read back at the end. */
 export type SentCall = Exclude<Call, { kind: 'compact' | 'deleteRange' }>;
 
-/** Rejects only when what came was no answer at all. */
+/** Sends a call and returns its outcome. gRPC errors become outcomes; only other errors reject. */
 export function send(target: CallTarget, call: SentCall, timeoutMs: number): Promise<Outcome> {
   return answerTo(target, call, timeoutMs).catch(outcomeFromError);
 }
@@ -39,7 +39,7 @@ function ok(revision: number, answer: Answer): Outcome {
   return { kind: 'ok', revision, answer };
 }
 
-/** What checkers know by these names, in etcd's words. */
+/** Maps etcd's error messages to the error codes that the checkers use. */
 const codes: Readonly<Record<string, string>> = {
   'etcdserver: mvcc: required revision has been compacted': 'COMPACTED',
   'etcdserver: mvcc: required revision is a future revision': 'FUTURE_REVISION',

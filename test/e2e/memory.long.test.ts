@@ -1,4 +1,4 @@
-/** More data than fits into memory: a member refuses it while it still can, and says so when it cannot start. */
+/** Tests that a member rejects writes before its heap is full, and exits with advice if its data exceeds the heap. */
 import { readFile } from 'node:fs/promises';
 import { DeleteRangeRequest } from '@quorate/proto/etcd/kv.js';
 import { expect, it } from 'vitest';
@@ -24,7 +24,7 @@ async function deleteAll(endpoint: string): Promise<void> {
 }
 
 it(
-  'refuses data before memory ends, starts on it again, and takes more once some is deleted',
+  'rejects writes before the heap is full, restarts with that data, and accepts writes after a delete',
   async () => {
     const cluster = await Cluster.start({ program: 'quorate', size: 1, nodeArgs: ['--max-old-space-size=200'] });
     const { leader } = await cluster.untilSettled();
@@ -39,9 +39,9 @@ it(
       expect(await small.exited()).toEqual({ code: exitCodes.memoryTooSmall, signal: null });
       expect(await readFile(leader.spec.logFile, 'utf8')).toContain('NODE_OPTIONS=--max-old-space-size=200');
       await again.start();
-      await until('it to serve', TIMEOUT_MS, async () => ((await again.status())?.leader ?? 0n) || undefined);
+      await until('the member to serve', TIMEOUT_MS, async () => ((await again.status())?.leader ?? 0n) || undefined);
       await deleteAll(leader.spec.endpoint);
-      await until('room', TIMEOUT_MS, () =>
+      await until('a write to succeed', TIMEOUT_MS, () =>
         fill(leader.spec.endpoint, 1, 10).then(
           () => true,
           () => undefined,
@@ -55,7 +55,7 @@ it(
   TIMEOUT_MS * 2,
 );
 
-// How much garbage stands in the way differs from run to run, so this searches.
+// The amount of uncollected garbage varies between runs, so this test runs only in `npm run explore`.
 it.runIf(isExploring).each(['16', '64'])(
   'can delete all keys at once when their memory is full, however small they are: with %s MiB for new objects',
   async (newMb) => {
@@ -65,7 +65,7 @@ it.runIf(isExploring).each(['16', '64'])(
     try {
       await expect(fill(leader.spec.endpoint, 1_000_000, 10)).rejects.toThrow('space exceeded');
       await deleteAll(leader.spec.endpoint);
-      // Its disk may need longer for so many than a stop may take.
+      // Accept any exit code: persisting so many deletes can take longer than the shutdown timeout.
       expect(await leader.stop()).toMatchObject({ signal: null });
     } finally {
       await cluster.end();

@@ -1,4 +1,4 @@
-/** A process that asks a member for a small thing again and again, whatever the member does otherwise. See stalls.long.test.ts. */
+/** A child process of stalls.long.test.ts that sends a small read at a fixed rate and records the latencies. */
 import { readdirSync } from 'node:fs';
 import { setPriority } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -11,7 +11,7 @@ const PAUSE_MS = 10;
 
 export type PingerQuestion =
   | { readonly kind: 'start'; readonly endpoint: string }
-  /** Answers with what each answer took, in ms. */
+  /** Stops the reads and returns their latencies in ms. */
   | { readonly kind: 'stop' };
 
 let isOver = false;
@@ -20,7 +20,7 @@ let pinging: Promise<readonly number[]> | undefined;
 async function ping(endpoint: string): Promise<readonly number[]> {
   const client = new RawClient(endpoint);
   await client.connect(new Date(Date.now() + 10_000));
-  // The member answers by itself, so that no other one counts.
+  // A serializable read is served locally, so other members do not affect its latency.
   const message = RangeRequest.encode(
     RangeRequest.fromPartial({ key: Buffer.from('none'), serializable: true }),
   ).finish();
@@ -50,7 +50,7 @@ serve(async (question: PingerQuestion) => {
   }
   isOver = false;
   pinging = ping(question.endpoint);
-  // Whoever stops it hears of it.
+  // Prevent an unhandled rejection. The `stop` request reports the error.
   pinging.catch(() => undefined);
   return undefined;
 });

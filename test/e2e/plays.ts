@@ -1,4 +1,4 @@
-/** What a client of the load does in one turn: mostly writes, and enough of each kind for every checker to judge. */
+/** The actions of the workload's clients: mostly writes, with enough of each kind to exercise every checker. */
 import type { Random } from '../../server/lib/random.js';
 import { type AppendOp, type AppendRecord, decodeList } from '../checkers/append-op.js';
 import { appendTxn, type SeenList } from '../checkers/append-txn.js';
@@ -10,11 +10,11 @@ export interface Turn {
   readonly client: number;
   readonly random: Random;
   readonly keys: LoadKeys;
-  /** Never given to anybody before. */
+  /** Returns a value that is unique within the run. */
   freshValue(): string;
-  /** Nothing older was ever there. */
+  /** The revision of the store before the workload started. */
   readonly firstRevision: number;
-  /** The newest that any client was told of. */
+  /** Returns the highest revision that any client has seen. */
   newestRevision(): number;
   ask(call: SentCall): Promise<Operation>;
   addAppend(append: AppendRecord): void;
@@ -48,7 +48,7 @@ const lookBack: Play = (turn) => {
   return turn.ask({ kind: 'range', ...where, revision, limit: 0, read: readOf(turn) });
 };
 
-/** Reads a register and writes it, and a key that nobody else writes, provided that it has not changed since. */
+/** Compare-and-swap: reads a register, then writes it and a unique marker key if the register is unchanged. */
 const swap: Play = async (turn) => {
   const key = turn.keys.register(turn.random);
   const { outcome } = await turn.ask({ ...get(key), read: 'linearizable' });
@@ -65,7 +65,7 @@ const swap: Play = async (turn) => {
   });
 };
 
-/** Reads two or three lists at once, then appends to some, provided that none of them has changed since. */
+/** Reads two or three lists in one transaction, then appends to some of them if all are unchanged. */
 const append: Play = async (turn) => {
   const { client, random } = turn;
   const names = turn.keys.lists(random);
@@ -86,7 +86,7 @@ const append: Play = async (turn) => {
   });
 };
 
-/** Weights; of 100. */
+/** The actions and their weights, in percent. */
 const mix: readonly (readonly [number, Play])[] = [
   [32, putFresh],
   [14, putOwn],
@@ -105,7 +105,7 @@ export function drawPlay(random: Random): Play {
     if (left < weight) return play;
     left -= weight;
   }
-  throw new Error('a draw beyond all plays');
+  throw new Error('the random number exceeds the total weight');
 }
 
 function get(key: string): Range {
@@ -116,7 +116,7 @@ function readOf({ random }: Turn): 'linearizable' | 'serializable' {
   return random.below(100) < 60 ? 'linearizable' : 'serializable';
 }
 
-/** Undefined when the transaction was not answered. */
+/** Returns the lists that a transaction read, or undefined if the transaction did not succeed. */
 function listsIn({ outcome }: Operation, names: readonly string[]): readonly SeenList[] | undefined {
   if (outcome.kind !== 'ok' || outcome.answer.kind !== 'txn') return undefined;
   const { results } = outcome.answer;

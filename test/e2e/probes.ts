@@ -1,6 +1,6 @@
 /**
- * Small writes at a fixed rate to some members in turn. Nobody waits for an earlier one, so that what they measure is
- * the cluster's own time and not that of a client's time-out.
+ * Sends small writes at a fixed rate, round-robin to the given members. The writes do not wait for each other (open
+ * loop), so they measure the cluster's outage and not a client's timeout.
  */
 import type { ClusterMember } from '../harness/cluster.js';
 
@@ -8,14 +8,14 @@ const probeEveryMs = 10;
 const probeTimeoutMs = 3_000;
 const giveUpMs = 20_000;
 
-/** Monotonic times. */
+/** The times of an acknowledged write, on the monotonic clock. */
 export interface AcknowledgedProbe {
   readonly sentMs: number;
   readonly endMs: number;
 }
 
 export class Probes {
-  /** In order of their end. */
+  /** The acknowledged writes, in completion order. */
   readonly acknowledged: AcknowledgedProbe[] = [];
   readonly #timer: NodeJS.Timeout;
   #targets: readonly ClusterMember[];
@@ -27,12 +27,12 @@ export class Probes {
     this.#timer = setInterval(() => void this.#probe(), probeEveryMs);
   }
 
-  /** Where probes go from now on. */
+  /** Sets the members that receive further writes. */
   aim(targets: readonly ClusterMember[]): void {
     this.#targets = targets;
   }
 
-  /** The next acknowledged probe of those that were sent at `sentSince` or later. One caller at a time. */
+  /** Resolves with the next acknowledged write sent at or after `sentSince`. Supports one caller at a time. */
   untilAcknowledged(sentSince: number): Promise<AcknowledgedProbe> {
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => reject(new Error(`no write was acknowledged for ${giveUpMs} ms`)), giveUpMs);

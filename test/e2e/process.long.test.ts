@@ -1,4 +1,4 @@
-/** What an operator meets: start, stop, restart, refusals, exit codes, and what survives. */
+/** Tests the server as a process: start, stop, restart, startup errors, exit codes and durability. */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
@@ -18,7 +18,7 @@ const stopLimitMs = 5_000;
 const testTimeoutMs = 60_000;
 const run = promisify(execFile);
 
-/** etcd ends by the signal that it was sent, Quorate with a number. */
+/** How each program exits on SIGTERM: etcd dies from the signal, and Quorate exits with code 0. */
 const stopped: Readonly<Record<typeof subject, ProcessExit>> = {
   etcd: { code: null, signal: 'SIGTERM' },
   quorate: { code: 0, signal: null },
@@ -74,7 +74,7 @@ describe.runIf(hasSubject() && requirePeer('etcdctl'))(`${subject}: one member`,
   });
 
   it.runIf(subject === 'quorate' && process.platform === 'linux' && getPriority() === 0)(
-    'answers before other programs run, and before it merges files, where the system lets it',
+    'raises its priority above other processes and its compaction threads, where permitted',
     { timeout: testTimeoutMs },
     async () => {
       const { pid } = await serve(await planOne());
@@ -83,7 +83,7 @@ describe.runIf(hasSubject() && requirePeer('etcdctl'))(`${subject}: one member`,
       const named = await Promise.all(
         threads.map(async (thread) => [await readFile(`/proc/${pid}/task/${thread}/comm`, 'utf8'), thread] as const),
       );
-      // V8's four worker threads cannot be told from the others by name. No other code sets this priority.
+      // V8's four worker threads have no distinctive name, but only they get this priority.
       const raised = threads.filter((thread) => getPriority(Number(thread)) === -4);
       if (mayRaisePriority()) expect(raised.length).toBeGreaterThanOrEqual(4);
       else expect(raised).toEqual([]);
@@ -107,7 +107,7 @@ describe.runIf(hasSubject() && requirePeer('etcdctl'))(`${subject}: one member`,
     expect(await etcdctl(spec.endpoint, 'get', 'greeting')).toBe('greeting\nhello\n');
   });
 
-  it('serves while nothing can be logged, because that disk is full', { timeout: testTimeoutMs }, async () => {
+  it('keeps serving when the disk for its log output is full', { timeout: testTimeoutMs }, async () => {
     const spec = { ...(await planOne()), logFile: '/dev/full' };
     const member = await serve(spec);
     expect(await etcdctl(spec.endpoint, 'put', 'greeting', 'hello')).toBe('OK\n');
@@ -130,7 +130,7 @@ describe.runIf(hasSubject())(`${subject}: three members`, () => {
     });
   });
 
-  it('take writes on while their leader leaves', { timeout: testTimeoutMs }, async () => {
+  it('keep accepting writes while the leader shuts down', { timeout: testTimeoutMs }, async () => {
     await withCluster({ program: subject }, async (cluster) => {
       const { exit, exitMs, longestGapMs } = await measureLeaderDeparture(cluster);
       console.log(
@@ -143,10 +143,10 @@ describe.runIf(hasSubject())(`${subject}: three members`, () => {
   });
 });
 
-/** As server/host/exit-codes.ts promises. */
+/** The exit codes that server/host/exit-codes.ts documents. */
 const exitCodes = { badConfig: 2, dataDirLocked: 3, badDataDir: 4, cannotListen: 6 };
 
-describe.runIf(subject === 'quorate' && hasSubject())('quorate: what it refuses', () => {
+describe.runIf(subject === 'quorate' && hasSubject())('quorate: refuses to start with', () => {
   async function refusal(spec: MemberSpec, extraArgs: readonly string[] = []): Promise<{ code: unknown; log: string }> {
     const process = await start(spec, extraArgs);
     const { code } = await process.exited;
@@ -190,7 +190,7 @@ describe.runIf(subject === 'quorate' && hasSubject())('quorate: what it refuses'
     ['an unknown flag', ['--snapshot-cuont', '5'], '--snapshot-cuont'],
     ['a value out of range', ['--heartbeat-interval', '0'], '--heartbeat-interval'],
     ['timers that do not fit together', ['--heartbeat-interval', '900'], 'election-timeout: 1000'],
-  ])('%s, before anything is made', { timeout: testTimeoutMs }, async (_name, extraArgs, named) => {
+  ])('%s, without creating files', { timeout: testTimeoutMs }, async (_name, extraArgs, named) => {
     const spec = await planOne();
     const { code, log } = await refusal(spec, extraArgs);
     expect(code).toBe(exitCodes.badConfig);
@@ -199,7 +199,7 @@ describe.runIf(subject === 'quorate' && hasSubject())('quorate: what it refuses'
   });
 });
 
-describe.runIf(subject === 'quorate' && hasSubject())('quorate: what it says of itself', () => {
+describe.runIf(subject === 'quorate' && hasSubject())('quorate: informational flags', () => {
   it.each([
     ['--version', /^quorate \d+\.\d+\.\d+\n$/],
     ['--help', /--data-dir[^]*--initial-cluster/],

@@ -1,4 +1,4 @@
-/** A cluster of real processes in which everybody shows a certificate: members, etcdctl and the SDK. */
+/** Tests a cluster of real processes with mutual TLS for members, etcdctl and the SDK. */
 import { execFile } from 'node:child_process';
 import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -82,7 +82,7 @@ describe.skipIf(!requirePeer('quorate', 'etcdctl'))('three members with certific
     expect(stdout).toBe('held v\n');
   });
 
-  it('go on without their leader, and with new certificates, and no call of a client fails', async () => {
+  it('survive certificate rotation and a leader crash without a failed client call', async () => {
     const tls = { caFile: inFolder('ca.pem'), certFile: inFolder('client.pem'), keyFile: inFolder('client.key') };
     const client = await connect(urls(), { tls, timeout: 60_000 });
     let isOver = false;

@@ -1,4 +1,4 @@
-/** What systemd hears of a member, on a real socket. */
+/** Tests a member's systemd readiness notification on a real socket. */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -9,7 +9,7 @@ import { connect } from '../../client/index.js';
 import { askDescription } from '../../server/rpc/peer/describe.js';
 import { freePort } from '../harness/ports.js';
 
-/** Says when it listens, and then what it hears. */
+/** A Python stand-in for systemd that prints "listening", and then each notification that it receives. */
 const RECEIVER = `
 import socket, sys
 receiver = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
@@ -52,7 +52,7 @@ function run(command: string, args: readonly string[], environment: NodeJS.Proce
   return () => said;
 }
 
-it.skipIf(!hasTools())('a member says that it is ready when it serves, and not while it waits for others', async () => {
+it.skipIf(!hasTools())('a member sends READY=1 once it serves, and not while it waits for peers', async () => {
   const socket = join(folder, 'notify');
   const heard = run('python3', ['-c', RECEIVER, socket]);
   await expect.poll(heard, { timeout: 60_000 }).toBe('listening\n');
@@ -72,7 +72,7 @@ it.skipIf(!hasTools())('a member says that it is ready when it serves, and not w
     run(process.execPath, ['--conditions=quorate-source', '--import', 'tsx', main, ...args], environment);
   };
   start(0, { NOTIFY_SOCKET: socket });
-  // It has started, and waits.
+  // Wait until the first member has started and is waiting for its peer.
   const isThere = (): Promise<boolean> =>
     askDescription({ url: `http://127.0.0.1:${peers[0]}`, certificates: undefined }).then(
       () => true,

@@ -1,6 +1,6 @@
 /**
- * A follower misses far more writes than the leader's log keeps, and comes back while clients go on writing: it must
- * get a snapshot, become equal to the others, and disturb neither the leader nor the term.
+ * A follower misses far more writes than the leader's log retains, and returns under load. It must receive a snapshot
+ * and converge with the other members, without causing a change of leader or term.
  */
 import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -16,22 +16,22 @@ const keyCount = 5_000;
 const valueBytes = 128;
 const loadEveryMs = 10;
 const watchEveryMs = 50;
-/** Two election timeouts: as long as that the leader keeps the log for a follower that is silent. */
+/** Two election timeouts: how long the leader retains log entries for an unresponsive follower. */
 const keptForMs = 10_000;
 const catchUpTimeoutMs = 60_000;
 const testTimeoutMs = 240_000;
 
 /**
- * Trims early and keeps a short tail. etcd always keeps 5,000 entries. Of ours one may hold all writes in flight, so
- * that the writes which are missed are no more than 780 entries.
+ * Flags that compact the Raft log early. etcd always retains 5,000 entries. Quorate needs lower values because it can
+ * batch all 64 writes in flight into one entry: 50,000 missed writes can be as few as 780 entries.
  */
 const trimEarly: Readonly<Record<typeof subject, readonly string[]>> = {
   etcd: ['--snapshot-count', '1000'],
-  // On a busy machine the leader itself may be late by a second. Here it is asked who disturbs it.
+  // A long election timeout rules out elections caused by a busy machine instead of the returning follower.
   quorate: ['--snapshot-count', '200', '--snapshot-catchup-entries', '200', '--election-timeout', '5000'],
 };
 
-/** What a member logs when a snapshot has become its state. */
+/** The message that each program logs when it has installed a snapshot. */
 const installed: Readonly<Record<typeof subject, RegExp>> = {
   etcd: /applied incoming snapshot|applied snapshot/,
   quorate: /snapshot installed/,
@@ -50,14 +50,14 @@ const absences: Readonly<Record<string, Absence>> = {
     },
     end: (member) => member.start(),
   },
-  'stood still': {
+  'was paused': {
     begin: async (member) => member.pause(),
     end: async (member) => member.resume(),
   },
 };
 
-describe.runIf(hasSubject())(`${subject}: a follower that ${missedWrites} writes have passed by`, () => {
-  it.each(Object.keys(absences))('comes back by snapshot when it %s', { timeout: testTimeoutMs }, async (how) => {
+describe.runIf(hasSubject())(`${subject}: a follower that missed ${missedWrites} writes`, () => {
+  it.each(Object.keys(absences))('catches up by snapshot after it %s', { timeout: testTimeoutMs }, async (how) => {
     const absence = absences[how];
     if (absence === undefined) throw new Error(`no such absence: ${how}`);
     await withCluster({ program: subject, extraArgs: trimEarly[subject] }, (cluster) =>
@@ -123,7 +123,7 @@ async function writeMany({ client }: ClusterMember, count: number): Promise<void
   );
 }
 
-/** One write at a time, a little apart, with the time that each took. */
+/** Sends sequential writes with short pauses, and records their latencies. */
 class SteadyLoad {
   readonly latencies: number[] = [];
   readonly failures: string[] = [];
@@ -155,7 +155,7 @@ class SteadyLoad {
   }
 }
 
-/** Asks the two members that stay whether they still have the same leader in the same term. */
+/** Polls the two members that stay up, and records any change of leader or term. */
 class LeaderWatch {
   readonly #changes: string[] = [];
   readonly #running: Promise<void>;
@@ -165,7 +165,7 @@ class LeaderWatch {
     this.#running = this.#run([leader, ...followers.slice(1)], term);
   }
 
-  /** What changed; nothing when all stayed as it was. */
+  /** Stops polling and returns the changes seen. */
   async stop(): Promise<readonly string[]> {
     this.#isStopped = true;
     await this.#running;

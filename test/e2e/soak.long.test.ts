@@ -1,4 +1,6 @@
-/** For `npm run explore`, since it takes ten minutes. What clients begin and end all day leaves nothing in memory, neither theirs nor the members'. */
+/**
+ * Checks clients and members for memory leaks under a mixed load. Takes ten minutes, so only `npm run explore` runs it.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
@@ -8,11 +10,11 @@ import { withCluster } from '../harness/cluster.js';
 import { isExploring } from '../harness/seed.js';
 
 const MINUTE_MS = 60_000;
-/** A session whose client has gone is kept for five of them. */
+/** The warm-up outlasts the five minutes for which members keep the session of a disconnected client. */
 const WARM_MS = 6 * MINUTE_MS;
 const SOAK_MS = 4 * MINUTE_MS;
 const GROWTH_BYTES_MAX = 5_000_000;
-/** Small, so that members collect their garbage often and say what is left. */
+/** A small heap forces frequent major garbage collections, which update the metric of retained heap. */
 const MEMBER_HEAP_MB = 120;
 const KEYS = 1_000;
 
@@ -23,11 +25,11 @@ const anyKey = (): string => `k/${Math.floor(Math.random() * KEYS)}`;
 const WORK: Readonly<Record<string, Work>> = {
   put: (client) => client.kv.put(anyKey(), 'v'.repeat(Math.random() * 2_000)),
   delete: (client) => client.kv.delete(anyKey()),
-  'call that is given up': (client) =>
+  'aborted call': (client) =>
     client.kv.get(anyKey(), { signal: AbortSignal.timeout(0) }).catch(() => delay(1)),
   'new lock': (client, round) => client.mutex(`new/${round}`).run((lock) => lock.assertHeld()),
-  'wanted lock': (client) => client.mutex('wanted').run(() => delay(1)),
-  'lock that is given up': (client) =>
+  'contended lock': (client) => client.mutex('wanted').run(() => delay(1)),
+  'aborted acquire': (client) =>
     client
       .mutex('busy')
       .run(() => delay(50), { signal: AbortSignal.timeout(70) })
@@ -54,7 +56,7 @@ async function keptBytes(endpoint: string): Promise<number> {
 }
 
 it.runIf(isExploring)(
-  'leaves nothing in memory, however long it goes on',
+  'memory does not grow under sustained load',
   { timeout: 2 * (WARM_MS + SOAK_MS) },
   async () => {
     const extraArgs = ['--auto-compaction-mode=periodic', '--auto-compaction-retention=10s'];
@@ -84,7 +86,7 @@ it.runIf(isExploring)(
       await done;
       const after = await sizes();
       console.log(
-        `kept in MB, of the client and the members: ${[before, after].map((all) => all.map((bytes) => (bytes / 1e6).toFixed(1)).join(' ')).join(' -> ')}`,
+        `retained heap of the client and the members, in MB: ${[before, after].map((all) => all.map((bytes) => (bytes / 1e6).toFixed(1)).join(' ')).join(' -> ')}`,
       );
       for (const [place, bytes] of after.entries()) expect(bytes - (before[place] ?? 0)).toBeLessThan(GROWTH_BYTES_MAX);
       await client.close();

@@ -1,6 +1,6 @@
 /**
- * For `npm run explore`, since it needs a machine for itself. Whatever clients do to a leader, it stays leader, and answers small requests
- * beside that without delay.
+ * Tests that a leader under heavy client load keeps its leadership and serves small reads promptly. Runs only in `npm
+ * run explore`, because it needs an idle machine.
  */
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -13,17 +13,17 @@ import type { PingerQuestion } from './pinger.js';
 
 const TYPESCRIPT = ['--conditions=quorate-source', '--import', 'tsx'];
 const LOADS = [
-  'nothing else',
-  '40,000 puts at once',
-  'answers of 20 MB that nobody reads',
+  'no load',
+  '40,000 concurrent puts',
+  'unread responses of 20 MB',
   'values of 1 MiB',
-  '100,000 keys that are deleted and compacted',
+  'deleting and compacting 100,000 keys',
 ] as const satisfies readonly LoadQuestion['kind'][];
 const LOAD_MS = 10_000;
-/** A p99.9 rests on a few samples, and that of either program varies by this factor between two runs. */
+/** The p99.9 rests on a few samples, and varies by this factor between two runs of either program. */
 const RATIO_MAX = 2;
 
-/** What 999 of 1,000 small reads take at most beside each load, in ms: the longer of two runs. */
+/** Returns the p99.9 latency of small reads under each load, in ms: the worse of two runs. */
 async function delaysOf(program: 'etcd' | 'quorate'): Promise<readonly number[]> {
   const delays: number[] = [];
   await withCluster({ program }, async (cluster) => {
@@ -37,10 +37,10 @@ async function delaysOf(program: 'etcd' | 'quorate'): Promise<readonly number[]>
       return percentile(await pinger.ask<readonly number[]>({ kind: 'stop' }), 0.999);
     };
     for (const load of LOADS) {
-      // A program that has just been started is slower for some seconds.
+      // A newly started process is slower for a few seconds, so report the two runs separately.
       const first = await delayBeside(load);
       const delay = await delayBeside(load);
-      console.log(`${program} beside ${load}: p99.9 ${delay.toFixed(1)} ms, at first ${first.toFixed(1)} ms`);
+      console.log(`${program}, ${load}: p99.9 ${delay.toFixed(1)} ms, first run ${first.toFixed(1)} ms`);
       delays.push(Math.max(first, delay));
     }
     pinger.end();

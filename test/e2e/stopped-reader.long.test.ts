@@ -1,7 +1,6 @@
 /**
- * For `npm run explore`, since resident memory is no exact figure. A reader of a watch stops reading for a minute while 1 GiB
- * of events pass: the member's memory must not grow by what the reader does not read, and afterwards the reader must be told
- * every event.
+ * A watch client stops reading for a minute while 1 GiB of events is written. The member must not buffer the unread
+ * events, and the client must receive all of them afterwards. Runs only in `npm run explore`, because RSS is noisy.
  */
 import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -33,7 +32,7 @@ it.runIf(isExploring)(
       if (member === undefined) throw new Error('no member');
       const { endpoint } = member.spec;
       const writer = new RawClient(endpoint);
-      // Whatever a gigabyte of writes costs by itself, the log in memory above all, is there before.
+      // Write first, so that the baseline includes the memory that the writes themselves need, mainly the Raft log.
       await write(writer, puts / 2);
       const before = await settledBytes(member.process.pid);
 
@@ -87,7 +86,7 @@ async function write(client: RawClient, count: number): Promise<void> {
   await Promise.all(Array.from({ length: inFlight }, work));
 }
 
-/** Resident memory, once garbage had time to go: the lowest of some seconds. */
+/** Returns the lowest RSS seen in five seconds, to reduce the noise from uncollected garbage. */
 async function settledBytes(pid: number): Promise<number> {
   let lowest = Infinity;
   for (let second = 0; second < 5; second += 1) {

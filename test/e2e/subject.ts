@@ -1,16 +1,16 @@
 /**
- * Which program the suites hurt: Quorate, or with QUORATE_TARGET=etcd the real etcd, which must come out clean too. A
- * suite that finds a fault in etcd is first of all a suspect suite.
+ * The program under test: Quorate, or real etcd with QUORATE_TARGET=etcd. etcd must pass too; if it fails a test,
+ * suspect the test first.
  */
 import { requirePeer, targetProgram } from '../harness/etcd.js';
 import { firstSeed } from '../harness/seed.js';
 
 export const subject = targetProgram;
 
-/** For `describe.runIf`; throws in CI when something is missing. */
+/** Returns whether the program under test is available, for `describe.runIf`. In CI, throws if it is missing. */
 export function hasSubject(): boolean {
   return requirePeer(subject);
 }
 
-/** All draws of a run follow from it. */
+/** The seed of all random choices in a run. */
 export const seed = firstSeed();

@@ -1,6 +1,6 @@
 /**
- * Everything that one member says was ever written, read back from it alone: the current keys, and for every key that
- * was written more than once its whole past, version by version. Works while nothing is deleted or compacted.
+ * Reads one member's full write history with serializable reads: the current keys, and every earlier version of each.
+ * This works only if nothing was deleted or compacted.
  */
 import type { FinalHistory } from '../checkers/final-history.js';
 import type { KeyValue } from '../checkers/operation.js';
@@ -10,7 +10,7 @@ const pageSize = 2_000;
 const lanes = 32;
 const readTimeoutMs = 20_000;
 
-/** `revision` must have been applied by the member. Nothing of the past is left out, and it is in order. */
+/** Reads the history up to `revision`, which the member must have applied. Past versions are sorted by revision. */
 export async function readTimeline(client: MemberClient, revision: number): Promise<FinalHistory> {
   const current = await readAll(client, revision);
   const past: KeyValue[] = [];

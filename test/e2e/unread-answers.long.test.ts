@@ -1,6 +1,6 @@
 /**
- * For `npm run explore`, since resident memory is no exact figure. Somebody asks for 4 GB in 200 answers and reads none of them: the
- * member refuses what it has no room for, and goes on to serve everybody else.
+ * A client requests 4 GB in 200 responses and reads none of them. The member must reject the requests that exceed its
+ * response memory budget, and keep serving other clients. Runs only in `npm run explore`, because RSS is noisy.
  */
 import { readFile } from 'node:fs/promises';
 import { connect } from 'node:http2';
@@ -15,14 +15,14 @@ import { askWithoutReading } from '../harness/unread-answers.js';
 const mebibyte = 1024 * 1024;
 const answers = 200;
 const keys = 20;
-/** What a member holds for its clients at most, twice: an answer is copied once while it is made. */
+/** Twice the 512 MiB response budget, because encoding copies each response once, plus a margin. */
 const growthMaxBytes = 2 * 512 * mebibyte + 200 * mebibyte;
 
 const rangeOfBig = RangeRequest.encode(
   RangeRequest.fromPartial({ key: Buffer.from('big'), rangeEnd: Buffer.from('bih') }),
 ).finish();
 
-it.runIf(isExploring)('4 GB of answers that nobody reads cost a member a bounded share of its memory', async () => {
+it.runIf(isExploring)('4 GB of unread responses use a bounded amount of member memory', async () => {
   await withCluster({ program: 'quorate', size: 1 }, async ({ members: [member] }) => {
     if (member === undefined) throw new Error('no member');
     const client = new RawClient(member.spec.endpoint);
@@ -43,7 +43,7 @@ it.runIf(isExploring)('4 GB of answers that nobody reads cost a member a bounded
       await delay(200);
       most = Math.max(most, await residentBytes(pid));
     }
-    // Whoever reads is served beside them.
+    // Other clients are still served.
     const one = RangeRequest.encode(RangeRequest.fromPartial({ key: Buffer.from('big0') })).finish();
     expect(await client.call('/etcdserverpb.KV/Range', one)).toMatchObject({ ok: true });
     console.log(`${statuses.length} of ${answers} refused; grew by ${((most - before) / mebibyte).toFixed(0)} MiB`);
@@ -52,7 +52,7 @@ it.runIf(isExploring)('4 GB of answers that nobody reads cost a member a bounded
     expect(most - before).toBeLessThan(growthMaxBytes);
     for (const stream of streams) stream.close();
     session.destroy();
-    await until('room for the next one', 10_000, async () =>
+    await until('a large read to succeed again', 10_000, async () =>
       (await client.call('/etcdserverpb.KV/Range', rangeOfBig)).ok ? true : undefined,
     );
     client.close();

@@ -1,6 +1,6 @@
 /**
- * The load on members that are made up, so that its histories can be checked for what they are worth: as they were
- * recorded they are right, and with a single fact changed they are not.
+ * Runs the workload against fake members, to verify that its histories are sensitive enough: a recorded history must
+ * pass the checkers, and must fail them after any one of several small changes.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -23,11 +23,11 @@ const seed = 7;
 const writerCount = 6;
 const operationsMin = 2_000;
 const ackTimeoutMs = 5_000;
-/** Calls that are carried out or not without a word, and calls that are refused. */
+/** Percentages of calls that time out (applied or not), and of calls that are rejected. */
 const silentPercent = 2;
 const refusedPercent = 2;
 
-/** All members at once, as one store that never is behind. */
+/** A fake cluster: all members share one store, so none ever lags. */
 class Store {
   readonly #spec = new KvSpec(1);
   readonly #random = seededRandom(seed);
@@ -168,7 +168,7 @@ describe('a history of the load', () => {
   });
 });
 
-/** The checkers that complain, once each. */
+/** Returns the names of the checkers that report a violation. */
 function said(evidence: Evidence): readonly string[] {
   return [...new Set(violationsOf(evidence).map((violation) => violation.slice(0, violation.indexOf(':'))))];
 }
@@ -183,7 +183,7 @@ function withOperation(operation: Operation, change: Partial<Operation>, evidenc
   return { ...evidence, operations: operations.with(operations.indexOf(operation), { ...operation, ...change }) };
 }
 
-/** Of keys that nobody else writes. */
+/** Returns the acknowledged puts to keys that are written only once. */
 function putsAcknowledged(): readonly [PutOperation, PutOperation, PutOperation, ...PutOperation[]] {
   const [one, two, three, ...others] = recorded.operations.filter(isFreshPut);
   if (one === undefined || two === undefined || three === undefined) throw new Error('too few writes');
@@ -199,7 +199,7 @@ function isFreshPut(operation: Operation): operation is PutOperation {
   return call.kind === 'put' && call.key.startsWith('fresh/') && isAcknowledged(operation);
 }
 
-/** A linearizable read of a register, and what had been there long before it. */
+/** Returns a linearizable read of a register, and a version that was overwritten long before that read. */
 function staleRead(): readonly [Operation, KeyValue] {
   for (const operation of recorded.operations.toReversed()) {
     const { call, outcome } = operation;
@@ -208,7 +208,7 @@ function staleRead(): readonly [Operation, KeyValue] {
     const older = recorded.members['m1']?.past.filter((kv) => kv.key === call.key && kv.version <= 3) ?? [];
     const [first] = older.filter(({ version }) => version === 1);
     if (shown === undefined || shown.version <= 3 || first === undefined) continue;
-    // What nobody acknowledged may have been written at any later time as well.
+    // An unacknowledged write could have taken effect at any later time, so its value would not be stale.
     if (older.every(({ value }) => isCertain(value))) return [operation, first];
   }
   throw new Error('no register was read after several writes');
@@ -218,7 +218,7 @@ function hasRead({ ops, outcome }: AppendRecord): boolean {
   return outcome === 'ok' && ops.some((op) => op.kind === 'read' && op.list.length > 1 && isCertain(op.list.at(-1)));
 }
 
-/** Whether a call that was answered wrote it, or appended it to a list. */
+/** Returns whether a call that received a successful response wrote `value` or appended it to a list. */
 function isCertain(value: string | undefined): boolean {
   return recorded.operations.some(
     ({ call, outcome }) => outcome.kind === 'ok' && putsOf(call).some((put) => decodeList(put.value).at(-1) === value),

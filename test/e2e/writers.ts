@@ -1,6 +1,6 @@
 /**
- * The load of the fault suites: clients that call without pause for breath, one call each at a time, move on to the
- * next member when one fails, and put everything they see into a history. They never retry a write.
+ * The workload of the fault tests. Each client sends one call at a time, switches to the next member after a failure,
+ * and records every call in a history. Clients never retry a write.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Random } from '../../server/lib/random.js';
@@ -12,7 +12,7 @@ import { type CallTarget, type SentCall, send } from './member-calls.js';
 import { drawPlay, type Turn } from './plays.js';
 
 const callTimeoutMs = 1_000;
-/** Between two plays of a client: keeps the load, and the history, at a size that two cores bear. */
+/** Maximum pause between a client's actions. It keeps the load and the history small enough for two cores. */
 const pauseMsMax = 12;
 
 export interface WriterOptions {
@@ -20,7 +20,7 @@ export interface WriterOptions {
   readonly members: readonly CallTarget[];
   readonly history: History;
   readonly random: Random;
-  /** Of the store before they write; 1 when absent. */
+  /** The revision of the store before the workload starts. Defaults to 1. */
   readonly firstRevision?: number;
 }
 
@@ -35,14 +35,14 @@ export class Writers {
     this.#running = Promise.all(writers.map((writer) => writer.run(() => this.#isStopped)));
   }
 
-  /** Resolves when the last call has ended. */
+  /** Stops the clients, and resolves when their last calls have completed. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     await this.#running;
   }
 }
 
-/** What all writers have in common. */
+/** The state that all writers share. */
 interface Shared extends Omit<WriterOptions, 'count'> {
   readonly keys: LoadKeys;
   readonly firstRevision: number;
@@ -52,7 +52,7 @@ interface Shared extends Omit<WriterOptions, 'count'> {
 class Writer implements Turn {
   readonly client: number;
   readonly #shared: Shared;
-  /** Of the member that is asked. */
+  /** Index of the member that receives the next call, modulo the number of members. */
   #place: number;
   #values = 0;
 

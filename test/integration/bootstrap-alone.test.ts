@@ -1,4 +1,4 @@
-/** A member that founded its cluster alone and lost its disk: the members that joined it are all who know. */
+/** A member that bootstrapped a cluster alone loses its disk. Only the members that joined later know that cluster. */
 import { afterEach, expect, it } from 'vitest';
 import { connect } from '../../client/index.js';
 import { createConfig } from '../../server/config/config.js';
@@ -16,7 +16,7 @@ afterEach(async () => {
   running.clear();
 });
 
-/** Its disk is memory: every start finds it empty. */
+/** Starts an in-memory member, so every start is like one after disk loss. */
 function start(name: string, url: string, others: readonly string[]): Promise<RunningServer> {
   const config = createConfig({
     name,
@@ -34,7 +34,7 @@ function start(name: string, url: string, others: readonly string[]): Promise<Ru
   return server;
 }
 
-it('founds no second one, and joins as a new member', async () => {
+it('the member does not bootstrap a second cluster, and rejoins as a new member', async () => {
   const urlOf = async (): Promise<string> => `http://127.0.0.1:${await freePort()}`;
   const [a, b, c] = [await urlOf(), await urlOf(), await urlOf()];
   const founder = await start('a', a, []);
@@ -52,7 +52,7 @@ it('founds no second one, and joins as a new member', async () => {
   const emptied = start('a', a, []);
   await expect.poll(() => lines.some((line) => line.startsWith('a: the cluster knows this member'))).toBe(true);
   expect(await Promise.race([emptied, Promise.resolve('it waits')])).toBe('it waits');
-  // What its log says an operator should do.
+  // Follow the advice in the member's log: remove the member and add it again.
   await change(second, memberRemove, { ID: await idOf(second, a) });
   await change(second, memberAdd, { peerURLs: [a], isLearner: false });
   const replaced = await connect(await emptied, { timeout: 30_000 });

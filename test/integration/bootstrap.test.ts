@@ -1,4 +1,7 @@
-/** A member with an empty disk founds a cluster only if all others say that they are about to, and never votes with what it has lost. */
+/**
+ * Tests that a member with an empty disk bootstraps a cluster only if all initial members are about to do so too, and
+ * that it never votes under the identity of a member whose data was lost.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -39,20 +42,20 @@ const gone = { ...member(1n), name: '', peerUrls: [], isRemoved: true } as const
 const letIn = { ...other, members: [member(8n), { ...member(5n), name: '', peerUrls: ['http://m1:1'] }] };
 const restored = { ...other, members: [member(8n), gone] };
 
-describe('what the others say', () => {
+describe('the bootstrap decision, given the responses of two peers', () => {
   it.each<[string, Description | string, Description | string, string]>([
-    ['all are about to found it', about(2n), about(3n), 'ready'],
-    ['one is silent', about(2n), 'connection refused', 'wait'],
-    ['all are silent', 'connection refused', 'timeout', 'wait'],
-    ['one has founded it with this disk', founded(all), about(3n), 'bootstrapped'],
-    ['one has founded it with this disk, and the other one is silent', founded(all), 'timeout', 'bootstrapped'],
+    ['all are about to bootstrap', about(2n), about(3n), 'ready'],
+    ['one is unreachable', about(2n), 'connection refused', 'wait'],
+    ['all are unreachable', 'connection refused', 'timeout', 'wait'],
+    ['one has bootstrapped with this disk', founded(all), about(3n), 'bootstrapped'],
+    ['one has bootstrapped with this disk, and the other is unreachable', founded(all), 'timeout', 'bootstrapped'],
     ['one knows this member with another disk', founded([[1n, 'older']]), about(3n), 'lost'],
-    ['one does, and the other one does not', founded(all), founded([[1n, 'older']]), 'lost'],
-    ['one comes from a release that did not ask', founded([]), about(3n), 'lost'],
+    ['one knows this disk, and the other knows an older disk', founded(all), founded([[1n, 'older']]), 'lost'],
+    ['one runs a release that recorded no disk IDs', founded([]), about(3n), 'lost'],
     ['the cluster has grown since, and knows the name', founded([], 5n), about(3n), 'lost'],
     ['one belongs to another cluster', other, about(3n), 'wait'],
     ['one was restored from a backup, without this member', restored, about(3n), 'lost'],
-    ['one belongs to another cluster, which has let this member in', letIn, about(3n), 'lost'],
+    ['one belongs to another cluster, which has added this member', letIn, about(3n), 'lost'],
     ['one has another list of members', about(2n, 'd2', 5n), about(3n), 'wait'],
   ])('%s', (_, second, third, kind) => {
     const answers: Answers = new Map([
@@ -63,10 +66,10 @@ describe('what the others say', () => {
   });
 });
 
-it('pods that wait for others that are not there say which option may be missing', () => {
+it('a pod whose peers have no DNS name logs which setting may be missing', () => {
   const nowhere = ['q-0: 14 UNAVAILABLE: Name resolution failed for target dns:q-0.quorate-headless:2380'];
   expect(podAdvice(true, nowhere).advice).toContain('--founding-start');
-  // Kubernetes starts them one after the other unless it is told not to.
+  // By default, a StatefulSet starts its pods sequentially.
   expect(podAdvice(true, nowhere).advice).toContain('podManagementPolicy: Parallel');
   expect([podAdvice(false, nowhere), podAdvice(true, ['q-0: no answer'])]).toEqual([{}, {}]);
 });
@@ -78,7 +81,7 @@ describe('three members', () => {
   let lines: string[] = [];
 
   beforeEach(async () => {
-    folder = mkdtempSync(join(tmpdir(), 'quorate-founding-'));
+    folder = mkdtempSync(join(tmpdir(), 'quorate-bootstrap-'));
     const ports = await Promise.all([1, 2, 3].map(() => freePort()));
     urls = Object.fromEntries(['a', 'b', 'c'].map((name, place) => [name, `http://127.0.0.1:${ports[place]}`]));
     lines = [];
@@ -123,7 +126,7 @@ describe('three members', () => {
     await client.close();
   }
 
-  it('wait for each other, and stop when they are asked to', async () => {
+  it('wait for each other, and can be stopped while waiting', async () => {
     const stopping = new AbortController();
     const first = start('a', stopping.signal);
     running.delete('a');
@@ -133,7 +136,7 @@ describe('three members', () => {
       .toBe(2);
     stopping.abort();
     await expect(first).rejects.toMatchObject({ reason: 'stopped' });
-    // It is known by its disk, whatever happened to its process.
+    // The restarted member keeps its identity, which is stored on its disk.
     await Promise.all([start('a'), start('c'), late]);
     await write('a', 'v');
   });
@@ -148,7 +151,7 @@ describe('three members', () => {
     const emptied = start('b');
     const late = await start('c');
     await expect.poll(() => lines.some((line) => line.startsWith('b: the cluster knows this member'))).toBe(true);
-    // Together they would be a majority, and would not know of the write.
+    // If b could vote, b and c would form a quorum that lacks the acknowledged write.
     await expect(
       connect(late, { connectTimeout: 2_000, timeout: 1_000 }).then((client) => client.kv.get('k')),
     ).rejects.toThrow(/UNAVAILABLE|DEADLINE|NO_LEADER|TIMEOUT/);
@@ -156,7 +159,7 @@ describe('three members', () => {
     const client = await connect(back, { timeout: 30_000 });
     expect((await client.kv.get('k'))?.text()).toBe('acknowledged');
     await client.close();
-    // What its log says an operator should do.
+    // Follow the advice in the member's log: remove the member and add it again.
     const url = urls['b'] ?? '';
     await change(back, memberRemove, { ID: await idOf(back, url) });
     await change(back, memberAdd, { peerURLs: [url], isLearner: false });
@@ -165,7 +168,7 @@ describe('three members', () => {
     await replaced.close();
   });
 
-  it('stay together when one of them is told to go on alone while the others run', async () => {
+  it('ignore --force-new-cluster while peers are running', async () => {
     await Promise.all(['a', 'b', 'c'].map((name) => start(name)));
     await write('a', 'first');
     await stop('c');
@@ -175,7 +178,7 @@ describe('three members', () => {
     expect((await client.kv.get('k'))?.text()).toBe('acknowledged');
     await client.close();
     expect(lines.find((line) => line.includes('force-new-cluster'))).toMatch(/^c: .* [ab] runs, and may have/);
-    // Nor when it is left in place, and this member is the first to start.
+    // The flag is also ignored if it stays set and this member starts first.
     await write('a', 'newest');
     await Promise.all(['a', 'b', 'c'].map(stop));
     const again = start('c', undefined, { 'force-new-cluster': true });
@@ -184,7 +187,7 @@ describe('three members', () => {
     expect(members).toHaveLength(3);
   });
 
-  it('go on with one of them when the others are gone for good, and grow again', async () => {
+  it('recover from one member with --force-new-cluster, and grow again', async () => {
     await Promise.all(['a', 'b', 'c'].map((name) => start(name)));
     await write('a', 'kept');
     await Promise.all(['a', 'b', 'c'].map(stop));
@@ -192,7 +195,7 @@ describe('three members', () => {
     const client = await connect(alone, { timeout: 30_000 });
     expect((await client.kv.get('k'))?.text()).toBe('kept');
     await client.kv.put('k', 'alone');
-    // Those that were thought to be gone are told, whatever they remember.
+    // The former members learn that they were removed, although their own data still lists them.
     for (const name of ['b', 'c']) expect(await (await start(name)).done).toBe('removed');
     running.delete('b');
     running.delete('c');
@@ -200,18 +203,18 @@ describe('three members', () => {
     const url = `http://127.0.0.1:${await freePort()}`;
     await change(alone, memberAdd, { peerURLs: [url], isLearner: false });
     urls = { ...urls, d: url };
-    // All pods of a StatefulSet are given the same options.
+    // The new member has the flag too, because all pods of a StatefulSet get the same flags.
     await start('d', undefined, { 'initial-cluster-state': 'existing', 'force-new-cluster': true });
     await expect.poll(async () => (await ask(alone, memberList, { linearizable: true })).members.length).toBe(2);
     await stop('a');
-    // The option is still there, and must not end the new member's part in the cluster.
+    // The flag is still set, but must not remove the new member.
     const again = await start('a', undefined, { 'force-new-cluster': true });
     const { members } = await ask(again, memberList, { linearizable: true });
     expect(members).toHaveLength(2);
     expect(lines.filter((line) => line.includes('the only member of its cluster'))).toHaveLength(1);
   });
 
-  it('found one cluster, whether or not they are told to go on alone: there is nothing yet to go on with', async () => {
+  it('bootstrap one cluster from empty disks, even with --force-new-cluster', async () => {
     const servers = ['a', 'b', 'c'].map((name) => start(name, undefined, { 'force-new-cluster': true }));
     await write('a', 'v');
     for (const server of await Promise.all(servers)) {
@@ -220,7 +223,7 @@ describe('three members', () => {
   });
 });
 
-it('a member that joined, and ended before its first state was whole, joins again and founds nothing', async () => {
+it('a member that crashed while joining tries to join again, and does not bootstrap', async () => {
   const config = createConfig({
     'initial-cluster': 'default=http://127.0.0.1:2380,other=http://127.0.0.1:1',
     'initial-cluster-state': 'existing',
@@ -232,7 +235,7 @@ it('a member that joined, and ended before its first state was whole, joins agai
     certificates: undefined,
     logger: silentLogger,
     signal: AbortSignal.abort(),
-    resolveSrv: () => Promise.reject(new Error('nobody asks DNS')),
+    resolveSrv: () => Promise.reject(new Error('unexpected DNS query')),
   });
   await expect(beginning).rejects.toMatchObject({ reason: 'stopped' });
 });

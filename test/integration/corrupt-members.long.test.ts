@@ -1,8 +1,9 @@
 /**
- * One bit of any file of one of three members is wrong when it starts, or flips while it runs. What was damaged is never served: the
- * member notices, and joins again with the data of the others, or says what is wrong. Where the bit meant nothing, it goes on.
+ * Flips one random bit in a file of one of three members, before it starts or while it runs. Corrupt data must never be
+ * served: the member detects it and either rejoins with its peers' data or reports the error. If the bit was unused,
+ * the member keeps running.
  *
- * QUORATE_EXPLORE=1: 100 trials, ten minutes. Else a few.
+ * QUORATE_EXPLORE=1 runs 100 trials (ten minutes) instead of a few.
  */
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -49,7 +50,7 @@ async function start(name: string): Promise<RunningServer> {
   return server;
 }
 
-/** Answers which one. */
+/** Flips a random bit in a random file that matches `pattern`, and returns a description of that bit. */
 async function flipBit(directory: string, random: Random, pattern = /./): Promise<string> {
   const files = [];
   const all = await readdir(directory, { recursive: true });
@@ -65,7 +66,7 @@ async function flipBit(directory: string, random: Random, pattern = /./): Promis
   return `${name}, bit ${bit} of byte ${at}`;
 }
 
-/** Undefined: it says what is wrong. The others may need a moment to notice that it is gone. */
+/** Starts a member, with retries while its peers notice that it went down. Returns undefined if it keeps refusing. */
 async function startedAnyhow(name: string): Promise<RunningServer | undefined> {
   for (let attempt = 0; attempt < 5; attempt += 1) {
     try {
@@ -82,9 +83,9 @@ it(`${TRIALS} flipped bits are never served`, async () => {
   const seed = firstSeed();
   const random = seededRandom(seed);
   const [a] = await Promise.all(names.map(start));
-  if (a === undefined) throw new Error('nobody was started');
+  if (a === undefined) throw new Error('no member was started');
   const client = await connect(a);
-  const outcomes = { 'went on or joined again': 0, refused: 0 };
+  const outcomes = { 'started or rejoined': 0, refused: 0 };
   for (let trial = 1; trial <= TRIALS; trial += 1) {
     await write(client, trial);
     await running.get('c')?.stop();
@@ -97,7 +98,7 @@ it(`${TRIALS} flipped bits are never served`, async () => {
       continue;
     }
     await untilVoting(c, a);
-    outcomes['went on or joined again'] += 1;
+    outcomes['started or rejoined'] += 1;
     const [own, others] = await Promise.all([c, a].map(hashOf));
     expect(own, what).toEqual(others);
   }
@@ -108,11 +109,11 @@ it(`${TRIALS} flipped bits are never served`, async () => {
 it(`${RUNNING_TRIALS} bits that flip while the member runs are found within a minute, and not served until then`, async () => {
   const random = seededRandom(firstSeed());
   const [a] = await Promise.all(names.map(async (name) => running.get(name) ?? start(name)));
-  if (a === undefined) throw new Error('nobody was started');
+  if (a === undefined) throw new Error('no member was started');
   const client = await connect(a);
   for (let trial = 1; trial <= RUNNING_TRIALS; trial += 1) {
     await write(client, trial);
-    // A start puts what the log holds into tables.
+    // A restart flushes the engine's write-ahead log to table files.
     await running.get('c')?.stop();
     const c = await start('c');
     await untilVoting(c, a);

@@ -1,4 +1,4 @@
-/** A disk can lose a bit while a member runs. Whoever reads it first hears of an error, and the member stops, to come back with whole data. */
+/** Corrupts a table file of a running member. The first read of it must fail, and the member must stop. */
 import { randomBytes } from 'node:crypto';
 import { mkdtemp, open, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -17,13 +17,13 @@ beforeEach(async () => {
 });
 afterEach(() => rm(folder, { recursive: true }));
 
-/** Flips a bit of `value`, wherever it is stored: the log has it, too. */
+/** Flips a bit in every copy of `value` in the table files. The Raft log holds a copy too. */
 async function damage(value: Buffer): Promise<void> {
   const names = await readdir(folder, { recursive: true });
   let count = 0;
   for (const file of names.filter((name) => name.endsWith('.sst')).map((name) => join(folder, name))) {
     const bytes = await readFile(file);
-    // Not written anew: engines have their files in memory.
+    // Modify the file in place, because the engine has it open.
     const opened = await open(file, 'r+');
     const part = value.subarray(0, 100);
     for (let at = bytes.indexOf(part); at !== -1; at = bytes.indexOf(part, at + 1)) {
@@ -35,7 +35,7 @@ async function damage(value: Buffer): Promise<void> {
   expect(count).toBeGreaterThan(0);
 }
 
-it('a read that finds damage stops the member before the next check of all files', async () => {
+it('a read that finds corruption stops the member before the next scrub', async () => {
   const config = createConfig({
     'data-dir': folder,
     'storage-engine': 'rocksdb',
@@ -56,11 +56,11 @@ it('a read that finds damage stops the member before the next check of all files
   const former = await using(async ({ kv }) => {
     const { revision } = await kv.put('k', value);
     await kv.put('k', 'another one');
-    // More than an engine keeps in memory.
+    // Write more than the engine keeps in memory.
     for (let number = 0; number < 45; number += 1) await kv.put(`other ${number}`, randomBytes(1_000_000));
     return revision;
   });
-  // A start puts what the log holds into tables.
+  // A restart flushes the engine's write-ahead log to table files.
   await using(async ({ kv }, { done }) => {
     await damage(value);
     const read = kv.get('k', { consistency: { revision: former }, timeout: 500 });

@@ -1,4 +1,4 @@
-/** Real members: one that is left alone says who is missing, since when, and why it elects nobody. */
+/** Tests the Diagnosis service on real members, for example its report on unreachable peers and failed elections. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -49,20 +49,20 @@ function connect(server: RunningServer | undefined): Client {
   return client;
 }
 
-it('the last of three members says what keeps it from having a leader', async () => {
+it('the last of three members reports why it has no leader', async () => {
   await startThree();
   const client = connect(running[2]);
   const ask = (): Promise<LookResponse> => callOn(client, DiagnosisDefinition, look, {});
   await expect.poll(async () => (await ask()).leader).not.toBe(0n);
   await expect.poll(async () => (await ask()).peers.map(({ name }) => name).sort()).toEqual(['a', 'b']);
-  // There may be a leader before all are connected.
+  // A leader can be elected before all peers are connected.
   await expect.poll(async () => (await ask()).peers.every(({ isConnected }) => isConnected)).toBe(true);
   const well = await ask();
   expect(well).toMatchObject({ name: 'c', engine: 'memory', warnings: [], diskBytes: 0n });
 
   await Promise.all(running.splice(0, 2).map((server) => server.stop()));
   const stoppedAt = Date.now();
-  // While they stopped, each may have led for a moment.
+  // Poll, because leadership may have moved briefly while the two members stopped.
   let left = well;
   const isAlone = async (): Promise<boolean> => {
     left = await ask();
@@ -78,7 +78,7 @@ it('the last of three members says what keeps it from having a leader', async ()
   }
   for (const { isConnected, silenceMs, problem } of left.peers) {
     expect({ isConnected, problem }).toEqual({ isConnected: false, problem: expect.stringMatching('ECONNREFUSED') });
-    // A little more than the time since the stop, which took a while itself.
+    // The silence can exceed the time since `stoppedAt`, because stopping took some time too.
     expect(Number(silenceMs)).toBeGreaterThan(0);
     expect(Number(silenceMs)).toBeLessThan(Date.now() - stoppedAt + 10_000);
   }
@@ -87,7 +87,7 @@ it('the last of three members says what keeps it from having a leader', async ()
     .toEqual(expect.arrayContaining(['leader-known', 'leader-lost', 'election-begun', 'election-failed', 'peer-lost']));
 });
 
-it('the leader says who renews a lease, whichever way and through whichever member', async () => {
+it('the leader reports which client renews a lease, through any API and member', async () => {
   await startThree();
   const members = running.map(connect);
   const sdk = await Promise.all(
@@ -114,7 +114,7 @@ it('the leader says who renews a lease, whichever way and through whichever memb
   await expect.poll(async () => (await told()).map(({ lease }) => lease)).toEqual(leases);
   const callers = (await told()).map(({ caller }) => caller);
   expect(callers).toEqual(leases.map(() => expect.stringMatching(/^127\.0\.0\.1:\d+$/)));
-  // Each of them has a connection of its own.
+  // Each caller has its own connection.
   expect(new Set(callers).size).toBe(leases.length);
   expect(streams.every(({ told: answers }) => answers === 1)).toBe(true);
   await Promise.all(sdk.map((client) => client.close({ timeout: 1_000 })));
@@ -122,7 +122,7 @@ it('the leader says who renews a lease, whichever way and through whichever memb
 
 const kindOf = ({ kind }: { readonly kind: string }): string => kind;
 
-it('the certificate for other members counts as well', async () => {
+it('the reported certificate expiry includes the peer certificate', async () => {
   const peerUrl = `https://127.0.0.1:${await freePort()}`;
   const tls = { 'listen-peer-urls': peerUrl, 'initial-advertise-peer-urls': peerUrl, 'peer-auto-tls': true };
   const dataDir = await mkdtemp(join(tmpdir(), 'quorate-test-'));

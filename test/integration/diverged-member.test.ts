@@ -1,4 +1,4 @@
-/** A member that has applied something else than the others, from the planted bug to a state that is right again. */
+/** Injects a bug that makes one member's state diverge, and tests detection and recovery. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -53,7 +53,7 @@ async function start(options: Options, signal?: AbortSignal): Promise<RunningSer
   return server;
 }
 
-/** One of the members takes a value for another. */
+/** Makes one member apply a put with a wrong value. */
 async function misapply(servers: readonly RunningServer[]): Promise<void> {
   const appliedBy: StateMachine[] = [];
   StateMachine.prototype.apply = function (command, ...rest) {
@@ -64,14 +64,14 @@ async function misapply(servers: readonly RunningServer[]): Promise<void> {
   const client = await connect(servers.flatMap(({ clientUrls }) => clientUrls));
   try {
     const { revision } = await client.kv.put('k', 'right');
-    // They compare after it at the latest, and may be gone before they answer.
+    // The compaction triggers a state hash comparison, which may stop the member before it responds.
     await client.kv.compact(revision, { timeout: 1000 }).catch(() => undefined);
   } finally {
     await client.close();
   }
 }
 
-/** From the state of this member. */
+/** Reads the test key through this member. */
 async function valueAt(server: RunningServer): Promise<string> {
   const client = await connect(server);
   try {
@@ -81,7 +81,7 @@ async function valueAt(server: RunningServer): Promise<string> {
   }
 }
 
-it('it stops, and comes back with the state of the leader', async () => {
+it('a diverged member stops, and restarts with the state of the leader', async () => {
   const members = await membersOf(['a', 'b', 'c']);
   const servers = await Promise.all(members.map((options) => start(options)));
   await misapply(servers);
@@ -95,7 +95,7 @@ it('it stops, and comes back with the state of the leader', async () => {
   for (const [at, server] of servers.entries()) if (at !== place) expect(await valueAt(server)).toBe('right');
 });
 
-it('of two members neither serves until somebody says which one is right', async () => {
+it('if two members disagree, neither serves until --force-new-cluster selects one', async () => {
   const members = await membersOf(['a', 'b']);
   const servers = await Promise.all(members.map((options) => start(options)));
   await misapply(servers);
@@ -109,6 +109,6 @@ it('of two members neither serves until somebody says which one is right', async
   const alone = await start({ ...members[0], 'force-new-cluster': true });
   expect(['right', 'wrong']).toContain(await valueAt(alone));
   await alone.stop();
-  // It was vouched for, once and for all.
+  // The forced state stays accepted on later starts without the flag.
   expect(['right', 'wrong']).toContain(await valueAt(await start(members[0] ?? {})));
 }, 30_000);

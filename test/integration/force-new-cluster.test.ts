@@ -9,7 +9,7 @@ import { MemoryIdentityFile, readIdentity } from '../../server/storage/data-dir/
 import { forceNewCluster } from '../../server/bootstrap/force-new-cluster.js';
 import { hard, MEMBER, openStore, SYNC } from '../server/storage/member-kit.js';
 
-it('a member that goes on alone removes also those that only its log has heard of', async () => {
+it('--force-new-cluster also removes members that appear only in unapplied log entries', async () => {
   const identityFile = new MemoryIdentityFile();
   const store = await openStore(new MemoryEngine(new MemoryDisk()), { identityFile });
   const found = await store.load();

@@ -1,4 +1,4 @@
-/** A member with an empty disk never takes an id under which somebody may have voted, whatever it is told first. */
+/** Tests that a member with an empty disk never takes an ID that may already have voted, even if a peer is stale. */
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
@@ -29,7 +29,7 @@ async function listen(methods: MethodRegistry, port: number): Promise<void> {
   });
 }
 
-it('says where the member that was added is awaited, if that is elsewhere', async () => {
+it('logs the peer URL of the added member if it differs from its own', async () => {
   const [ownPort, otherPort] = [await freePort(), await freePort()];
   const awaited = { id: 5n, name: '', peerUrls: ['http://10.0.0.4:2380'], clientUrls: [] };
   const methods = new MethodRegistry();
@@ -50,11 +50,11 @@ it('says where the member that was added is awaited, if that is elsewhere', asyn
   asked.abort();
 });
 
-it('asks a member that may be behind only once that one has asked its leader', async () => {
+it('reads the member list of a possibly stale peer only after the admission request', async () => {
   const [ownPort, otherPort] = [await freePort(), await freePort()];
   const own = `http://127.0.0.1:${ownPort}`;
   const recordOf = (id: bigint) => ({ id, name: '', peerUrls: [own], clientUrls: [] });
-  // It has missed that member 5 has started, and lost its disk.
+  // This peer is stale: it does not know that member 5 has already started and then lost its disk.
   let known = [recordOf(5n)];
   const methods = new MethodRegistry();
   serveDescription(methods, () => encodeDescription({ clusterId: 1n, members: known, founders: new Map() }));

@@ -1,4 +1,4 @@
-/** Asks a member about the members, as any client of etcd does. */
+/** Helpers that call etcd's Cluster and Maintenance APIs on a member. */
 import { Client, credentials } from '@grpc/grpc-js';
 import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
 import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
@@ -28,7 +28,7 @@ export async function ask<Request, Response>(
   }
 }
 
-/** Asks again as long as the leader does not reach all members: then it refuses a change, and on a busy machine that happens. */
+/** Sends a membership change, with retries while the leader rejects it as unsafe, which happens on a busy machine. */
 export function change<Request, Response>(
   server: Asked,
   method: UnaryMethod<Request, Response>,
@@ -49,7 +49,7 @@ export async function idOf(server: Asked, peerUrl: string): Promise<bigint> {
   return members.find(({ peerURLs }) => peerURLs.includes(peerUrl))?.ID ?? 0n;
 }
 
-/** Once it has everything, and votes. */
+/** Waits until `server` is a voter and has applied as many entries as `leader`. */
 export async function untilVoting(server: RunningServer, leader: RunningServer): Promise<void> {
   const { status } = MaintenanceDefinition.methods;
   await expect

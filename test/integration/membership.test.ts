@@ -1,4 +1,4 @@
-/** Members that join a running cluster, take the place of others, and leave it. */
+/** Tests adding, replacing and removing members of a running cluster. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { connect, type Client as Sdk } from '../../client/index.js';
 import { createConfig, type ServerConfig } from '../../server/config/config.js';
@@ -65,7 +65,7 @@ async function sdkOf(server: RunningServer): Promise<Sdk> {
 
 async function namesAt(server: RunningServer): Promise<readonly string[]> {
   const { members } = await ask(server, memberList, { linearizable: true });
-  return members.map(({ name, isLearner }) => `${name}${isLearner ? ' learns' : ''}`).sort();
+  return members.map(({ name, isLearner }) => `${name}${isLearner ? ' (learner)' : ''}`).sort();
 }
 
 async function founded(count: number): Promise<readonly [readonly Place[], readonly RunningServer[]]> {
@@ -120,7 +120,7 @@ describe('three members', () => {
     expect((await (await sdkOf(newcomer)).kv.get('k', { consistency: 'serializable' }))?.text()).toBe('v');
   });
 
-  it('let those in that come by themselves, also in the place of one that has lost its disk', async () => {
+  it('admit members that join automatically, also to replace one that lost its disk', async () => {
     const [places, servers] = await founded(3);
     const [first, second] = servers as [RunningServer, RunningServer];
     const [, b] = places as [Place, Place];
@@ -129,7 +129,7 @@ describe('three members', () => {
     await untilVoting(await start(newcomer, [...places, newcomer], 'existing', byItself), first);
     const former = await idOf(first, b.peerUrl);
     await second.stop();
-    // Its data was in memory.
+    // The member restarts empty, because its data was in memory.
     await untilVoting(await start(b, places, 'new', byItself), first);
     expect(await idOf(first, b.peerUrl)).not.toBe(former);
     expect(await namesAt(first)).toEqual(['a', 'b', 'c', 'd']);
@@ -171,7 +171,7 @@ describe('three members', () => {
     expect(await namesAt(last as RunningServer)).toEqual(['new-0', 'new-1', 'new-2']);
   });
 
-  it('tell one that was removed, which stops and says so', async () => {
+  it('notify a removed member, which then stops', async () => {
     const [places, servers] = await founded(3);
     const [first, second, third] = servers as [RunningServer, RunningServer, RunningServer];
     for (const [server, place] of [
@@ -185,7 +185,7 @@ describe('three members', () => {
     await (await sdkOf(second)).kv.put('k', 'alone');
   });
 
-  it('answer whoever has asked a member for its own removal', async () => {
+  it('respond to a request that removes the receiving member', async () => {
     const [places, servers] = await founded(3);
     const [first, second] = servers as [RunningServer, RunningServer, RunningServer];
     for (const [at, server] of [first, second].entries()) {
@@ -197,7 +197,7 @@ describe('three members', () => {
     }
   });
 
-  it("refuse what makes no sense or would cost the majority, in etcd's words", async () => {
+  it("reject invalid changes and changes that would lose quorum, with etcd's errors", async () => {
     const [places, servers] = await founded(3);
     const [first, , third] = servers as [RunningServer, RunningServer, RunningServer];
     const [a, b, c] = places as [Place, Place, Place];
@@ -222,7 +222,7 @@ describe('three members', () => {
     expect(await refusalOf(ask(first, memberRemove, { ID: learner }))).toBe('done');
     await third.stop();
     running.delete('c');
-    // Two of three are there: the next one to go must be the one that has gone.
+    // With two of three members up, only the member that is down may be removed.
     await expect.poll(() => refusalOf(ask(first, memberRemove, { ID: voter }))).toBe('etcdserver: unhealthy cluster');
     expect(await refusalOf(ask(first, memberRemove, { ID: await idOf(first, c.peerUrl) }))).toBe('done');
   });

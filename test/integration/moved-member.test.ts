@@ -1,4 +1,6 @@
-/** What is on the disk decides which member starts; the flags that found a cluster may change once there is data. */
+/**
+ * Tests that the data directory determines a member's identity, so bootstrap flags may change after the first start.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -60,7 +62,7 @@ async function valueAt(server: RunningServer, write?: string): Promise<string> {
 
 const IGNORED = 'using the identity in the data directory: the bootstrap flags are ignored';
 
-it('a single member keeps its data when its peer URLs, its token and its founding list change', async () => {
+it('a single member keeps its data when its peer URLs, its token and its initial cluster change', async () => {
   const first = await freePort();
   const second = await freePort();
   const founding = {
@@ -111,7 +113,7 @@ it('the members of a cluster move one by one, each with a list of where all of t
   }
 });
 
-it('a member that a service names tells the others its new address', async () => {
+it('a member with --peer-service updates its peer URL in the cluster', async () => {
   const startAt = async (url: string): Promise<RunningServer> => {
     const options = {
       'listen-peer-urls': url,

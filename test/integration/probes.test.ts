@@ -1,4 +1,4 @@
-/** What Kubernetes hears of real members: alive from the first moment, ready only while they are of use. */
+/** Tests the Kubernetes probes of real members: live from the start, and ready only while they can serve. */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { open } from 'node:fs/promises';
@@ -53,7 +53,7 @@ function start(place: number, members: number = names.length): Promise<RunningSe
   return server;
 }
 
-/** 0: nobody listens. */
+/** Returns the HTTP status of a probe, or 0 if the connection fails. */
 async function statusOf(place: number, path: string): Promise<number> {
   return fetch(`${probeUrls[place]}${path}`).then(
     ({ status }) => status,
@@ -95,7 +95,7 @@ it('a member is not ready from the moment in which it is asked to stop', async (
   const socket = connect(port, host);
   const answer = text(socket);
   socket.write('GET /readyz HTTP/1.1\r\nHost: a\r\n');
-  // Connected after it and answered: the server has the first half.
+  // Once a later connection gets a response, the server has read the first part of this request.
   expect(await statusOf(0, '/livez')).toBe(200);
   const stopped = server.stop();
   socket.write('\r\n');
@@ -104,7 +104,7 @@ it('a member is not ready from the moment in which it is asked to stop', async (
 });
 
 it('a member whose disk does not finish a write is not alive after a minute', async () => {
-  // Whoever opens a pipe to write waits for a reader.
+  // Opening a FIFO for writing blocks until it has a reader, which simulates a hung disk.
   const pipe = join(folder, '0', 'identity.json.tmp');
   mkdirSync(dirname(pipe));
   execFileSync('mkfifo', [pipe]);
@@ -121,7 +121,7 @@ it('a member whose disk does not finish a write is not alive after a minute', as
     })
     .toBe(503);
   clock.mockRestore();
-  // A pipe cannot be synced. The start may fail before the pipe is known to be open here.
+  // The start fails because a FIFO cannot be synced. Attach the handler first, since that can precede open().
   const failure = server.catch((error: unknown) => error);
   const reader = await open(pipe, 'r');
   expect(String(await failure)).toContain('EINVAL');

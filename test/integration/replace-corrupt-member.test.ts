@@ -1,4 +1,4 @@
-/** A member whose disk has damaged what it stored comes back by itself, but only while the others can do without it. */
+/** Tests that a member with corrupt data rejoins automatically, but only if its peers have a quorum without it. */
 import { existsSync } from 'node:fs';
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -57,7 +57,7 @@ async function stop(name: Name): Promise<void> {
   running.delete(name);
 }
 
-/** One bit of the newest log of the engine, which holds the last entries. */
+/** Flips one bit in the engine's newest write-ahead log, which holds the last entries. */
 async function damage(name: Name): Promise<void> {
   const engine = join(folder, name, 'classic-level');
   const file =
@@ -73,14 +73,14 @@ async function damage(name: Name): Promise<void> {
 
 it('joins again with the data of the others, and keeps what was damaged until it votes', async () => {
   const [a] = await Promise.all(NAMES.map(start));
-  if (a === undefined) throw new Error('nobody was started');
+  if (a === undefined) throw new Error('no member was started');
   const client = await connect(a);
   for (let key = 0; key < 50; key += 1) await client.kv.put(`k${key}`, 'v');
   const url = urls.get('c') ?? '';
   const former = await idOf(a, url);
   await stop('c');
   await damage('c');
-  // The others may not have noticed yet that it is gone.
+  // Retry, because the peers may not have noticed yet that the member is down.
   await expect
     .poll(async () =>
       start('c').then(
@@ -91,7 +91,7 @@ it('joins again with the data of the others, and keeps what was damaged until it
     .toBe(true);
   expect(lines).toContain('the data is corrupt: rejoining the cluster as a new member');
   const c = running.get('c');
-  if (c === undefined) throw new Error('it does not run');
+  if (c === undefined) throw new Error('the member is not running');
   await untilVoting(c, a);
   expect(await idOf(a, url)).not.toBe(former);
   const own = await connect(c);
@@ -102,7 +102,7 @@ it('joins again with the data of the others, and keeps what was damaged until it
 
 it('stays as it is when the others are no majority, or damaged as well', async () => {
   const [a] = await Promise.all(NAMES.map(start));
-  if (a === undefined) throw new Error('nobody was started');
+  if (a === undefined) throw new Error('no member was started');
   const client = await connect(a);
   for (let key = 0; key < 50; key += 1) await client.kv.put(`k${key}`, 'v');
   await client.close();
@@ -117,7 +117,7 @@ it('stays as it is when the others are no majority, or damaged as well', async (
 
 it('joins again also as the first member of a restored cluster, which no flag names', async () => {
   const [first] = await Promise.all(NAMES.map(start));
-  if (first === undefined) throw new Error('nobody was started');
+  if (first === undefined) throw new Error('no member was started');
   const file = join(folder, 'backup.db');
   await writeFile(file, await backUp(first));
   await Promise.all(NAMES.map(stop));
@@ -145,6 +145,6 @@ it('joins again also as the first member of a restored cluster, which no flag na
     )
     .toBe(true);
   const again = running.get('a');
-  if (again === undefined) throw new Error('it does not run');
+  if (again === undefined) throw new Error('the member is not running');
   await untilVoting(again, b);
 });

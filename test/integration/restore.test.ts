@@ -1,4 +1,4 @@
-/** A backup becomes a cluster again: the command as people call it, and what clients of the former cluster see. */
+/** Tests the `quorate restore` command, and the guarantees that a restored cluster gives to existing clients. */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
@@ -41,7 +41,7 @@ async function start(dataDir: string): Promise<RunningServer> {
 const text = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? []).toString();
 
 describe('a cluster that is restored', () => {
-  it('has what was saved, and counts on above all that the former one has given out', async () => {
+  it('has the saved data, and issues higher revisions and tokens than the old cluster', async () => {
     const former = await start('former');
     const client = await connect(former);
     first = await client.kv.put('k', 'one');
@@ -67,7 +67,7 @@ describe('a cluster that is restored', () => {
       code: 'COMPACTED',
     });
     expect((await next.mutex('other').acquire()).token).toBeGreaterThan(later.token + 1_000_000_000);
-    // Its holder may not know yet that it has lost it.
+    // The lock stays held, because its holder may not know about the restore yet.
     await expect(next.mutex('held').acquire({ timeout: 300 })).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' });
     expect(held.token).toBeLessThan(later.token);
     await next.close();
@@ -83,7 +83,7 @@ describe('a cluster that is restored', () => {
     await client.close();
   });
 
-  it('never takes the place of a member', async () => {
+  it('never overwrites the data of a member', async () => {
     const told = await restored(backupFile(), '--data-dir', join(folder, 'former'));
     expect(told.reason).toBe('badDataDir');
     expect(told.error).toContain('use an empty directory');
@@ -121,7 +121,7 @@ describe('a backup that cannot be restored', () => {
 
   it('halfway leaves no directory from which a member starts, and the next restore makes one', async () => {
     const file = join(folder, 'half.db');
-    // Of a lock, which is read after all keys. The checksum of the file is right.
+    // Corrupt a lock record, which is restored after all keys, and recompute the file's checksum.
     const database = (await readFile(backupFile())).subarray(0, -32);
     const at = database.lastIndexOf('held');
     expect(at).toBeGreaterThan(0);

@@ -1,8 +1,8 @@
 /**
- * Backups at random moments of load, restored after more has happened. Nothing that was ever given out comes again, everything that the
- * backup covers is there, and a member of the former cluster that turns up is left alone.
+ * Takes backups at random moments under load, and restores them after further writes. No revision or fencing token may
+ * be reused, all data in the backup must be present, and a returning member of the old cluster must stay out.
  *
- * QUORATE_EXPLORE=1: 100 restores, some minutes. Else a few.
+ * QUORATE_EXPLORE=1 runs 100 restores (several minutes) instead of a few.
  */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -32,7 +32,7 @@ afterAll(async () => {
   await rm(folder, { recursive: true, force: true });
 });
 
-/** As pods start: always with the same options. */
+/** Starts a member with the same flags every time, as a StatefulSet does. */
 async function start(name: 'a' | 'b', dataDir: string): Promise<RunningServer> {
   const config = createConfig({
     name,
@@ -48,11 +48,11 @@ async function start(name: 'a' | 'b', dataDir: string): Promise<RunningServer> {
   return server;
 }
 
-/** What clients were told, by all clusters one after the other. */
+/** Records the revisions and fencing tokens that clients have received from the successive clusters. */
 class Witness {
   revision = 0;
   token = 0;
-  /** Of each writer's key, by revision. */
+  /** The acknowledged values, by key and revision. */
   puts = new Map<string, Map<number, string>>();
 
   put(key: string, value: string, revision: number): void {
@@ -63,7 +63,7 @@ class Witness {
   }
 }
 
-/** Until the cluster is gone. */
+/** Runs writers and lock clients until `signal` is aborted. */
 async function load(client: Client, witness: Witness, signal: AbortSignal): Promise<void> {
   const untilGone = async (work: (round: number) => Promise<void>): Promise<void> => {
     for (let round = 0; !signal.aborted; round += 1) await work(round).catch(() => undefined);
@@ -91,7 +91,7 @@ async function load(client: Client, witness: Witness, signal: AbortSignal): Prom
   await Promise.all([...writers, ...users]);
 }
 
-it(`${RESTORES} restores give out nothing twice, and lose nothing that was saved`, async () => {
+it(`${RESTORES} restores reuse no revision or token, and lose no saved data`, async () => {
   const seed = firstSeed();
   const random = seededRandom(seed);
   const witness = new Witness();
@@ -114,7 +114,7 @@ it(`${RESTORES} restores give out nothing twice, and lose nothing that was saved
     expect(told, label).toMatchObject({ reason: 'stopped', error: '' });
     const saved = Number(/restored revision (\d+)/.exec(told.out)?.[1]);
     a = await start('a', `a${trial}`);
-    // With what it knew of the former cluster.
+    // Start b with its data directory from the old cluster.
     b = await start('b', `b${trial - 1}`);
     const next = await connect(a);
     await expectSaved(next, witness, saved, label);
@@ -137,7 +137,7 @@ it(`${RESTORES} restores give out nothing twice, and lose nothing that was saved
   await Promise.all([a.stop(), b.stop()]);
 }, 1_200_000);
 
-/** Of each key the newest put that was answered before the backup, or one that was under way then. */
+/** Checks that each key has its last acknowledged put up to revision `saved`, or a later put that was in flight. */
 async function expectSaved(client: Client, { puts }: Witness, saved: number, label: string): Promise<void> {
   for (const [key, answered] of puts) {
     const last = Math.max(0, ...[...answered.keys()].filter((revision) => revision <= saved));

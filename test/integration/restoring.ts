@@ -1,4 +1,4 @@
-/** Backups and `quorate restore`, as people use them. */
+/** Helpers that take a backup over gRPC and run `quorate restore`. */
 import { Client, credentials, Metadata } from '@grpc/grpc-js';
 import { SnapshotResponse } from '@quorate/proto/etcd/maintenance.js';
 import { systemClock } from '../../server/lib/clock.js';

@@ -48,10 +48,10 @@ class FakeServer implements RunningServer {
   readonly clientUrls = [];
   readonly peerUrls = [];
   readonly metricsUrls = [];
-  readonly sessions = { open: () => expect.unreachable('nobody asks') };
+  readonly sessions = { open: () => expect.unreachable('unexpected call') };
   readonly door = {
-    unary: () => expect.unreachable('nobody asks'),
-    stream: () => expect.unreachable('nobody asks'),
+    unary: () => expect.unreachable('unexpected call'),
+    stream: () => expect.unreachable('unexpected call'),
   };
   readonly inProcess = this.door;
   readonly ended: Deferred<ExitReason> = createDeferred();

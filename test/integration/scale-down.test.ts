@@ -1,4 +1,6 @@
-/** The pods of a StatefulSet that gets smaller and larger: surplus members leave the cluster, and come back as new ones. */
+/**
+ * Tests scaling a StatefulSet: surplus members leave the cluster on scale-down, and rejoin as new members on scale-up.
+ */
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -31,7 +33,7 @@ afterEach(async () => {
   rmSync(folder, { recursive: true });
 });
 
-/** As `--peer-service` makes it, with ports in the place of names. */
+/** Starts a member with the configuration that `--peer-service` produces, using ports instead of DNS names. */
 async function start(number: number): Promise<void> {
   const founding = urls.slice(0, FOUNDING).map((url, place) => `q-${place}=${url}`);
   const isFounding = number < FOUNDING;
@@ -53,7 +55,7 @@ async function start(number: number): Promise<void> {
 
 const dataOf = (number: number): string => join(folder, `volume-${number}`, 'data');
 
-/** All surplus pods stop at once, as with `podManagementPolicy: Parallel`. */
+/** Scales the set. All surplus pods stop at once, as with `podManagementPolicy: Parallel`. */
 async function scaleTo(count: number): Promise<void> {
   replicas = count;
   const surplus = [...pods.keys()].filter((number) => number >= count);
@@ -65,7 +67,7 @@ async function scaleTo(count: number): Promise<void> {
 
 async function voters(): Promise<readonly string[]> {
   const { members } = await ask(pods.get(0) as RunningServer, memberList, { linearizable: true });
-  return members.map(({ name, isLearner }) => `${name}${isLearner ? ' learns' : ''}`).sort();
+  return members.map(({ name, isLearner }) => `${name}${isLearner ? ' (learner)' : ''}`).sort();
 }
 
 async function value(write?: string): Promise<string | undefined> {
@@ -80,16 +82,16 @@ it('a set that shrinks to one pod and grows again has the right voters and all d
   await value('before');
   await scaleTo(1);
   expect(await voters()).toEqual(['q-0']);
-  // One member is a majority.
+  // The remaining member is a quorum by itself.
   await value('alone');
   await scaleTo(4);
   await expect.poll(voters).toEqual(['q-0', 'q-1', 'q-2', 'q-3']);
   expect(await value()).toBe('alone');
-  // Their former data is gone once they vote.
+  // A rejoined member deletes its old data once it is a voter.
   await expect.poll(() => existsSync(`${dataOf(1)}.removed`)).toBe(false);
 });
 
-it('a set that sleeps keeps its members', async () => {
+it('a set that is scaled to zero keeps its members', async () => {
   await value('before');
   await scaleTo(0);
   await scaleTo(FOUNDING);
@@ -97,8 +99,8 @@ it('a set that sleeps keeps its members', async () => {
   expect(await value()).toBe('before');
 });
 
-it('a member that somebody has removed joins anew at its next start', async () => {
-  // Members tell their names some moments after their start.
+it('a removed member joins as a new member at its next start', async () => {
+  // Members publish their names shortly after they start.
   await expect.poll(voters).toEqual(['q-0', 'q-1', 'q-2']);
   const first = pods.get(0) as RunningServer;
   const { members } = await ask(first, memberList, { linearizable: true });

@@ -1,4 +1,4 @@
-/** Members that found their cluster anew by themselves, because all disks were lost: nothing that it numbers comes twice. */
+/** Tests the automatic bootstrap after all disks are lost: revisions and fencing tokens must never be reused. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -18,7 +18,7 @@ const running = new Map<string, Promise<RunningServer>>();
 const clients: Client[] = [];
 let urls: Readonly<Record<string, string>> = {};
 let lines: string[] = [];
-/** Where `late` keeps its data, if it does. */
+/** The data directory of the member `late`, or undefined to keep its data in memory. */
 let folder: string | undefined;
 
 afterEach(async () => {
@@ -34,7 +34,9 @@ async function place(...names: readonly string[]): Promise<void> {
   lines = [];
 }
 
-/** Its disk is memory, so every start finds it empty, unless there is a folder for it. */
+/**
+ * Starts a member in memory, so that every start is like one after disk loss. Only `late` can have a data directory.
+ */
 function start(
   name: string,
   joinsByItself = true,
@@ -87,7 +89,7 @@ function expectLater(later: Numbers, earlier: Numbers): void {
   expect(later.token).toBeGreaterThan(earlier.token);
 }
 
-it('three count on, a watch of old revisions is told, and a fourth learns it all', async () => {
+it('three members continue at higher revisions, cancel old watches, and let a fourth catch up', async () => {
   await place('a', 'b', 'c', 'late');
   await Promise.all([start('a'), start('b'), start('c')]);
   const earlier = await numbersOf(await clientOf(start('late')));
@@ -110,14 +112,14 @@ it('three count on, a watch of old revisions is told, and a fourth learns it all
   expectLater(await numbersOf(late), later);
 });
 
-it('one alone counts on', async () => {
+it('a single member continues at higher revisions', async () => {
   await place('a');
   const earlier = await numbersOf(await clientOf(start('a')));
   await stop('a');
   expectLater(await numbersOf(await clientOf(start('a'))), earlier);
 });
 
-it('three found it together, although the first one was told that its data was lost', async () => {
+it('three members bootstrap again after one of them has already detected its data loss', async () => {
   await place('a', 'b', 'c');
   await Promise.all([start('a'), start('b'), start('c')]);
   await stop('a', 'b');
@@ -128,7 +130,7 @@ it('three found it together, although the first one was told that its data was l
   await (await clientOf(first)).kv.put('k', 'v');
 });
 
-it('three do not found it anew while one that has joined since still has its data', async () => {
+it('three members do not bootstrap again while a later member still has its data', async () => {
   await place('a', 'b', 'c', 'late', 'later');
   const three = await Promise.all([start('a'), start('b'), start('c')]);
   const [late, later] = [await start('late'), await start('later')];
@@ -136,25 +138,25 @@ it('three do not found it anew while one that has joined since still has its dat
   await untilVoting(later, three[0]);
   await stop('a', 'b', 'c');
   const emptied = ['a', 'b', 'c'].map((name) => start(name));
-  // The first one to hear of it is enough: the others wait for it.
+  // One member that detects the existing cluster is enough, because the other two wait for it.
   await expect.poll(() => lines.some((line) => line.includes('its data directory is empty'))).toBe(true);
-  expect(await Promise.race([...emptied, Promise.resolve('nobody serves')])).toBe('nobody serves');
+  expect(await Promise.race([...emptied, Promise.resolve('still waiting')])).toBe('still waiting');
   await Promise.all([late.stop(), later.stop()]);
   running.delete('late');
   running.delete('later');
-  // Nobody is left who knows anything.
+  // No member of the old cluster is left, so the bootstrap proceeds.
   await Promise.all(emptied);
 });
 
-it('three wait for one that has joined since and is there, but does not answer yet', async () => {
+it('three members wait for a later member whose pod exists but does not respond yet', async () => {
   await place('a', 'b', 'c', 'late');
-  // A pod has its name as long as it exists.
+  // A host name that resolves stands for a pod that exists.
   urls = { ...urls, late: urls['late']?.replace('127.0.0.1', 'localhost') ?? '' };
-  folder = mkdtempSync(join(tmpdir(), 'quorate-refounding-'));
+  folder = mkdtempSync(join(tmpdir(), 'quorate-second-bootstrap-'));
   const founding = ['a', 'b', 'c'].map((name) => start(name));
   const isWaitedFor = (): boolean => lines.some((line) => line.includes('waiting for the other initial members'));
   await expect.poll(isWaitedFor).toBe(true);
-  // It says that it has no data.
+  // `late` reports that it has no data, which unblocks the bootstrap.
   const late = await start('late');
   await Promise.all(founding);
   await untilVoting(late, late);
@@ -166,18 +168,18 @@ it('three wait for one that has joined since and is there, but does not answer y
   await expect.poll(isWaitedFor).toBe(true);
   void start('late');
   await expect.poll(() => lines.some((line) => line.includes('its data directory is empty'))).toBe(true);
-  expect(await Promise.race([...emptied, Promise.resolve('nobody serves')])).toBe('nobody serves');
+  expect(await Promise.race([...emptied, Promise.resolve('still waiting')])).toBe('still waiting');
   stopping.abort();
   expect((await Promise.allSettled(emptied)).map(({ status }) => status)).toEqual(Array(3).fill('rejected'));
 });
 
-it('all begin at 1 when one does not tell when its disk was made, as an older release', async () => {
+it('revisions start at 1 if a member, like an older release, reports no disk creation time', async () => {
   await place('a', 'b', 'c');
   const [first] = await Promise.all([start('a'), start('b', false), start('c')]);
   expect((await (await clientOf(Promise.resolve(first))).kv.put('k', 'v')).revision).toBe(2);
 });
 
-it('a cluster of listed members begins as those of etcd', async () => {
+it('a statically configured cluster starts at revision 1, like etcd', async () => {
   await place('a', 'b');
   const [first] = await Promise.all([start('a', false), start('b', false)]);
   expect((await (await clientOf(Promise.resolve(first))).kv.put('k', 'v')).revision).toBe(2);

@@ -1,4 +1,4 @@
-/** Members that talk to each other over TLS, each with a certificate of its own. */
+/** Tests peer TLS, with a separate certificate for each member. */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,7 +13,7 @@ import { Authority } from '../harness/certificates.js';
 import { freePort } from '../harness/ports.js';
 import { ask, change, idOf, memberAdd, memberList, memberUpdate, untilVoting } from './members-client.js';
 
-/** For a busy machine. */
+/** Long client timeouts, for a busy machine. */
 const PATIENT = { timeout: 60_000, connectTimeout: 60_000 };
 
 type Options = Partial<Record<OptionName, unknown>>;
@@ -76,7 +76,7 @@ async function stop(name: Name): Promise<void> {
   running.delete(name);
 }
 
-it('found a cluster, go on without one of them, and give a fourth one a snapshot', async () => {
+it('members bootstrap, tolerate a failure, and send a snapshot to a fourth member', async () => {
   await begin();
   const short = { 'snapshot-count': 10, 'snapshot-catchup-entries': 0 };
   const founders = ['a', 'b', 'c'] as const;
@@ -103,7 +103,7 @@ it('found a cluster, go on without one of them, and give a fourth one a snapshot
   await Promise.all([own.close(), client.close()]);
 });
 
-it('found a cluster with certificates of their own making, and keep them', async () => {
+it('members bootstrap with self-signed certificates, and reuse them after a restart', async () => {
   await begin();
   const founders = ['a', 'b', 'c'] as const;
   const own = { 'peer-auto-tls': true, 'auto-tls': true, 'listen-client-urls': 'https://127.0.0.1:0' };
@@ -119,7 +119,7 @@ it('found a cluster with certificates of their own making, and keep them', async
   expect(said.filter((line) => line.includes('generated a self-signed certificate'))).toHaveLength(2 * founders.length);
 });
 
-it('change from plain text to TLS one by one, and a client that writes all the while sees none of it', async () => {
+it('members switch from plaintext to TLS one at a time, without a failed write', async () => {
   await begin();
   const founders = ['a', 'b', 'c'] as const;
   const clientPorts = { a: await freePort(), b: await freePort(), c: await freePort() };

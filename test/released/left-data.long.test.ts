@@ -1,4 +1,7 @@
-/** Data and a program of each release: today's members open the data, respond as that release did, and serve its program. */
+/**
+ * Tests compatibility with each release's recorded data directories and sample program. The current server must open
+ * the data, return the same responses as that release, and serve the program.
+ */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
@@ -16,7 +19,7 @@ import { StoreView } from './store-view.js';
 
 const run = promisify(execFile);
 const timeoutMs = 180_000;
-/** The program first reads what its release wrote, then begins anew in each of `modes`. */
+/** The data archives. The released program first reads the archived data, then runs from scratch in each of `modes`. */
 const stores = [
   { archive: 'one-rocksdb', members: 1, modes: ['write', 'read'] },
   { archive: 'one-classic', members: 1, modes: [] },
@@ -36,7 +39,7 @@ afterEach(async () => {
   await rm(root, { recursive: true });
 });
 
-/** The peer ports are those of the data: another run on this machine may still have them. */
+/** Starts a member, and retries while its port is taken: the data fixes the peer ports, so parallel runs collide. */
 async function start(spec: MemberSpec, isServing = untilServing): Promise<RunningProcess> {
   return until(`the peer port of ${spec.name}`, timeoutMs, async () => {
     const member = await startMember('quorate', spec);
@@ -83,7 +86,7 @@ describe.runIf(requirePeer('quorate'))('the data of ab26b6b', () => {
 });
 
 describe.runIf(requirePeer('quorate', 'etcdctl'))('the data of febb792a', { timeout: timeoutMs }, () => {
-  /** `untilServing` needs a read without a login, and these stores have authentication enabled. */
+  /** Replaces `untilServing`, which reads without logging in, because these stores have authentication enabled. */
   const untilLeaderKnown = async (member: RunningProcess): Promise<void> => {
     const isKnown = async () => member.exit() !== undefined || member.logTail().includes('leader known') || undefined;
     await until('a leader', timeoutMs, isKnown);
@@ -140,7 +143,7 @@ describe.runIf(requirePeer('quorate', 'etcdctl'))('the data of febb792a', { time
   });
 });
 
-/** The waiter of that release has the lock when its holder gives it back, under a token above all earlier ones. */
+/** Releases the archived lock, and checks that the archived waiter acquires it with a higher fencing token. */
 async function passTheLockOn(endpoint: string): Promise<void> {
   const view = new StoreView(endpoint);
   const [before] = await view.grants();

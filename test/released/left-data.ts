@@ -1,6 +1,6 @@
 /**
- * What a release left behind: data directories, and what its members answered just before they ended. The README of
- * test/testdata/released describes the files.
+ * Loads the data directories and recorded responses of earlier releases. test/testdata/released/README.md describes the
+ * files.
  */
 import { execFile } from 'node:child_process';
 import { mkdir, readFile } from 'node:fs/promises';
@@ -17,10 +17,10 @@ export type Release = 'ab26b6b' | 'febb792a';
 export const releasedFile = (release: Release, name: string): string =>
   join(repository, 'test/testdata/released', release, name);
 
-/** The ids of the members follow from their peer URLs. */
+/** The base peer port of each release's data. The ports are fixed, because member IDs are derived from peer URLs. */
 const PEER_PORTS: Readonly<Record<Release, number>> = { ab26b6b: 26_310, febb792a: 31_310 };
 
-/** Unpacks an archive under `root`. Nobody dials a member that is alone, so it listens on any free port. */
+/** Unpacks an archive under `root`. A single member has no peers, so it can listen on any free port. */
 export async function unpackMembers(
   archive: string,
   count: number,
@@ -49,7 +49,7 @@ export async function unpackMembers(
   );
 }
 
-/** A key as `etcdctl -w json` prints it; absent numbers are 0. */
+/** A key as `etcdctl -w json` prints it. Omitted numbers are 0. */
 export interface RecordedKey {
   readonly key: string;
   readonly value: string;
@@ -66,7 +66,7 @@ export interface RecordedStore {
   readonly compactRevision: number;
 }
 
-/** Ids have more digits than a number keeps. */
+/** Reads a recorded JSON file with all numbers as strings, because 64-bit IDs do not fit a JavaScript number. */
 async function readJson(name: string) {
   const text = await readFile(releasedFile('ab26b6b', name), 'utf8');
   return JSON.parse(text.replaceAll(/:(\d+)(?=[,}])/g, ':"$1"'));
@@ -90,7 +90,7 @@ export async function recordedStore(archive: string): Promise<RecordedStore> {
   };
 }
 
-/** Runs the program of that release, unchanged, with today's client. Resolves with the line that it prints. */
+/** Runs a release's sample program, unchanged, with the current client. Returns the line that it prints. */
 export async function runReleasedProgram(
   endpoints: readonly string[],
   mode: 'write' | 'read' | 'both',

@@ -1,6 +1,6 @@
 /**
- * Clients at work while the members under them change: writers, processes that take turns with a lock, one that keeps its
- * lock all the time, and a watcher. Nothing of it may fail, and `check` compares what they were told with the store.
+ * The workload of the rolling update test: writers, clients that contend for a lock, a long-held lock, and a watcher.
+ * No call may fail, and `check` compares the clients' results with the store.
  */
 import { type Client, connect, fence, type Grant, put, revision, type Watch } from '@quorate/client';
 import { expect } from 'vitest';
@@ -9,18 +9,18 @@ import { until } from '../harness/cluster.js';
 const WRITERS = 3;
 const LOCKERS = 2;
 const WRITER = 'writer/';
-/** No call may fail because a machine is busy. */
+/** Long enough that no call times out on a busy machine. */
 const patienceMs = 120_000;
 
 export class Load {
   readonly #clients: readonly Client[];
   readonly #kept: Grant;
-  /** The last value that each writer was acknowledged. */
+  /** The last acknowledged value of each writer. */
   readonly #written: number[] = [];
-  /** In the order in which the lock was held. */
+  /** The fencing tokens, in the order in which the lock was held. */
   readonly #tokens: number[] = [];
   readonly #watch: Watch;
-  /** The last value of each writer that the watch has told. */
+  /** The last value of each writer that the watch has delivered. */
   readonly #seen: number[] = [];
   readonly #work: readonly Promise<void>[];
   #isOver = false;
@@ -50,17 +50,17 @@ export class Load {
     return new Load(clients, await first.mutex('kept').acquire({ ttl: patienceMs }), watch);
   }
 
-  /** Resolves once every writer has written `writes` more values, and the lock was taken `turns` more times. */
+  /** Resolves once every writer has written `writes` more values and the lock was acquired `turns` more times. */
   async more(writes: number, turns: number): Promise<void> {
     const goals = Array.from({ length: WRITERS }, (_, writer) => (this.#written[writer] ?? 0) + writes);
     const tokens = this.#tokens.length + turns;
     const isReached = (): boolean =>
       goals.every((goal, writer) => (this.#written[writer] ?? 0) >= goal) && this.#tokens.length >= tokens;
-    const reached = until('the load to go on', patienceMs, async () => isReached() || undefined);
+    const reached = until('the workload to make progress', patienceMs, async () => isReached() || undefined);
     await Promise.race([reached, Promise.all(this.#work)]);
   }
 
-  /** Ends the load, and compares. */
+  /** Stops the workload and checks its results against the store. */
   async check(): Promise<void> {
     this.#isOver = true;
     const { length } = this.#work;
@@ -73,7 +73,7 @@ export class Load {
     for (const [writer, last] of this.#written.entries()) {
       const kv = await client?.kv.get(`${WRITER}${writer}`);
       expect(kv?.text()).toBe(String(last));
-      // Each value was written once.
+      // Each value was written exactly once.
       expect(kv?.version).toBe(last);
     }
     this.#kept.assertHeld();
@@ -89,7 +89,7 @@ export class Load {
     }
   }
 
-  /** What is read under the lock and written back would lose a turn if two had the lock at once. */
+  /** Increments a counter under the lock. Two simultaneous holders would lose an increment. */
   async #takeTurns(client: Client): Promise<void> {
     while (!this.#isOver) {
       await client.mutex('turns').run(
@@ -107,12 +107,12 @@ export class Load {
     }
   }
 
-  /** Sees every value of every writer, in order. */
+  /** Checks that the watch delivers every value of every writer, in order. */
   async #follow(): Promise<void> {
     for await (const batch of this.#watch) {
       if (batch.kind !== 'events') continue;
       for (const event of batch.events) {
-        if (event.kind !== 'put') throw new Error('nobody deletes');
+        if (event.kind !== 'put') throw new Error('unexpected delete event');
         const writer = Number(event.kv.key.toString().slice(WRITER.length));
         expect(event.kv.text()).toBe(String((this.#seen[writer] ?? 0) + 1));
         this.#seen[writer] = Number(event.kv.text());

@@ -1,6 +1,6 @@
 /**
- * The first release (commit ab26b6b) knows no feature levels. Started on the data of a cluster whose level has risen, it
- * stops instead of passing over what it does not know.
+ * The first release (commit ab26b6b) does not know feature levels. On data with a raised feature level, it must stop
+ * instead of skipping what it cannot interpret.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -24,7 +24,7 @@ beforeEach(async () => {
 });
 afterEach(() => rm(root, { recursive: true }));
 
-/** Adds the entry that raises the level to the end of the log. */
+/** Appends a log entry that raises the feature level, and applies it if `isApplied` is set. */
 async function raiseLevel({ dataDir }: MemberSpec, isApplied: boolean): Promise<void> {
   const directory = await openDataDirectory(dataDir);
   const { identityFile } = directory;

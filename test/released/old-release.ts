@@ -1,6 +1,6 @@
 /**
- * Builds a released version of the members from this repository's history. What is built is kept for the next run, in the
- * user's cache and outside of the checkout: tools that look at all files must not find a second project there.
+ * Builds a released server version from this repository's Git history. Builds are cached in the user's cache directory,
+ * outside the checkout, so that tools that scan the checkout do not find a second project.
  */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -14,9 +14,9 @@ const run = promisify(execFile);
 const repository = resolve(import.meta.dirname, '../..');
 const cache = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'quorate-released');
 
-/** Returns the path of that release's `main.js`. */
+/** Builds the release if it is not cached, and returns the path of its `main.js`. */
 export async function buildRelease(commit: string): Promise<string> {
-  // Native modules belong to one version of Node.js.
+  // Native modules are specific to one Node.js ABI version.
   const place = join(cache, `${commit}-node${process.versions.modules}`);
   const main = join(place, 'server/dist/main.js');
   if (existsSync(main)) return main;
@@ -27,7 +27,7 @@ export async function buildRelease(commit: string): Promise<string> {
     const workspaces = ['--workspace', 'server', '--workspace', 'proto', '--include-workspace-root'];
     await run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund', ...workspaces], { cwd: building });
     await run(join(building, 'node_modules/.bin/tsc'), ['-b', 'server'], { cwd: building });
-    // Another run may have been faster: then its result stays.
+    // If a concurrent run finished first, keep its build.
     await rename(building, place).catch((error: unknown) => {
       if (!existsSync(main)) throw error;
     });

@@ -1,6 +1,6 @@
 /**
- * A running cluster goes from each release to today's and back, member by member, while clients
- * write, watch and hold locks: they notice nothing. QUORATE_EXPLORE=1 does it ten times.
+ * Upgrades a running cluster from each release to the current code and back, one member at a time, while clients write,
+ * watch and hold locks. No call may fail. QUORATE_EXPLORE=1 repeats this ten times.
  */
 import { beforeAll, describe, expect, it } from 'vitest';
 import { type Cluster, withCluster } from '../harness/cluster.js';

@@ -1,4 +1,4 @@
-/** Everything that a member says of its store, in the shape in which the released answers were recorded. */
+/** Reads a member's keys, leases and grants, in the format of the responses recorded from earlier releases. */
 import { RangeRequest, RangeResponse } from '@quorate/proto/etcd/kv.js';
 import type { KeyValue } from '@quorate/proto/etcd/mvcc.js';
 import { LeaseLeasesRequest, LeaseLeasesResponse } from '@quorate/proto/etcd/lease.js';
@@ -18,7 +18,7 @@ interface Codec<Request, Response> {
   readonly response: { decode(bytes: Uint8Array): Response };
 }
 
-/** From the first key on; etcd writes an open end so. */
+/** etcd's notation for the range of all keys. */
 const everything = { key: Buffer.from('\0'), rangeEnd: Buffer.from('\0') };
 
 export class StoreView {
@@ -41,7 +41,7 @@ export class StoreView {
     };
   }
 
-  /** Every lease, with how long it was granted for and what hangs on it. */
+  /** Returns the granted TTL and the attached keys of every lease. */
   async leases(): Promise<readonly { readonly grantedTtl: number; readonly keys: readonly string[] }[]> {
     const all = { request: LeaseLeasesRequest, response: LeaseLeasesResponse };
     const one = { request: LeaseTimeToLiveRequest, response: LeaseTimeToLiveResponse };
@@ -54,7 +54,7 @@ export class StoreView {
     );
   }
 
-  /** Who holds and who waits, by name. */
+  /** Returns the holders and waiters of every lock and semaphore. */
   async grants() {
     const describe = { request: GrantDescribeRequest, response: GrantDescribeResponse };
     const request = GrantDescribeRequest.fromPartial({ rangeEnd: Buffer.from('\0') });

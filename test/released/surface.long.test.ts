@@ -1,4 +1,4 @@
-/** Every name that a release offered is still offered by the built package. */
+/** Checks that the built package still has every public name of a release: exports, flags, metrics and more. */
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -17,7 +17,7 @@ const node = (...args: string[]): string => execFileSync(process.execPath, args,
 const flagsOf = (...command: string[]): string[] => matches(node(quorateMain, ...command, '--help'), /^ +(--[\w-]+)/gm);
 const entries: Record<string, { readonly types: string }> = JSON.parse(read('package.json')).exports;
 
-/** The declarations name the types as well as the values. */
+/** Returns the exported names from the declaration files, which list types as well as values. */
 function exportedNames(): string[] {
   return Object.entries(entries).flatMap(([entry, { types }]) => {
     const lists = matches(read(types), /^export (?:type )?\{([^}]*)\}/gm).join(',');

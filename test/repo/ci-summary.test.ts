@@ -1,4 +1,4 @@
-/** How the gate counts: the summary over reports that a run leaves, with and without a second try. */
+/** Tests the CI summary script on vitest's JSON reports, with and without a rerun of failed files. */
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -9,13 +9,13 @@ const ci = resolve(import.meta.dirname, '../../.ci');
 let folder: string;
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'quorate-gate-'));
+  folder = await mkdtemp(join(tmpdir(), 'quorate-ci-'));
 });
 afterEach(() => rm(folder, { recursive: true, force: true }));
 
 type Tests = Readonly<Record<string, 'passed' | 'failed' | 'skipped'>>;
 
-/** Writes what vitest would report of these files. */
+/** Writes a vitest JSON report with the given test results. */
 async function report(name: string, files: Readonly<Record<string, Tests>>): Promise<void> {
   const testResults = Object.entries(files).map(([file, tests]) => ({
     name: resolve(file),

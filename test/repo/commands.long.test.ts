@@ -1,4 +1,4 @@
-/** The two bundled commands in `dist/`. */
+/** Tests the two bundled commands in `dist/`. */
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';

@@ -1,6 +1,6 @@
 /**
- * The .proto files against etcd's v3 wire contract. testdata/etcd-v3-contract.txt lists every call, field and enum value
- * of etcd's main branch at c34dc7ee (2026-08-20), one a line; it was taken from there, not from our files.
+ * Compares our .proto files with etcd's v3 wire contract. testdata/etcd-v3-contract.txt lists every RPC, field and enum
+ * value of etcd's main branch at c34dc7ee (2026-08-20), one per line. It was generated from etcd's files.
  */
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
@@ -53,7 +53,9 @@ interface MethodDescriptor {
   readonly serverStreaming?: boolean;
 }
 
-/** Ours inside etcd's messages: fields from 1000 on, which its clients skip, and their types. */
+/**
+ * Quorate's extensions to etcd's messages, and their types. Field numbers start at 1000, and etcd clients skip them.
+ */
 const extensions = [
   'message mvccpb.Event 1000 delete_cause mvccpb.Event.DeleteCause',
   'enum mvccpb.Event.DeleteCause 0 DELETE_CAUSE_UNSPECIFIED',
@@ -69,7 +71,7 @@ const extensions = [
   'message etcdserverpb.FenceRequest 2 token int64',
 ];
 
-/** Type names in descriptors begin with a dot. */
+/** Removes the leading dot from a descriptor's type name. */
 const bare = (typeName: string): string => typeName.slice(1);
 
 function fieldLine(message: MessageDescriptor, field: FieldDescriptor): string {
@@ -102,7 +104,7 @@ function serviceLines(scope: string, { name, method }: ServiceDescriptor): reado
   );
 }
 
-it('is spoken by our .proto files, word by word, with our extensions and no other addition', async () => {
+it('our .proto files match the etcd contract exactly, apart from the listed extensions', async () => {
   const { stdout } = await promisify(execFile)(
     resolve(root, 'node_modules/.bin/buf'),
     ['build', 'proto', '--output', '-#format=json'],

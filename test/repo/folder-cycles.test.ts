@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 
 const root = resolve(import.meta.dirname, '../..');
 
-/** Returns `a -> b` for each import, where a and b are the sibling folders in which the two paths part. */
+/** Returns `a -> b` for each import, where a and b are the sibling folders at which the two paths diverge. */
 function folderImports(workspace: string): ReadonlySet<string> {
   const edges = new Set<string>();
   for (const name of readdirSync(join(root, workspace), { recursive: true, encoding: 'utf8' })) {

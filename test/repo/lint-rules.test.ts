@@ -1,6 +1,6 @@
 /**
- * The house rules, tried out: each test plants one violation in a scratch copy of the layout and expects the tool that
- * keeps the rule to name it, so that no rule can fall silent unseen. The rules themselves stand in the tools' configs.
+ * Tests that every import, lint and compiler rule is in effect. Each case puts one violation into a scratch copy of the
+ * layout and expects the tool to report it. The rules themselves are in the tools' configuration files.
  */
 import { execFile } from 'node:child_process';
 import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
@@ -12,13 +12,13 @@ const root = resolve(import.meta.dirname, '../..');
 const tool = (name: string): string => join(root, 'node_modules/.bin', name);
 
 interface Plant {
-  /** Where the violation stands. Every plant has a file of its own. */
+  /** The file that contains the violation. Each violation has its own file. */
   readonly file: string;
   readonly text: string;
   readonly rule: string;
 }
 
-/** Well-behaved files that the plants import. None of them may be reported. */
+/** Valid files that the violating files import. None of them may be reported. */
 const innocents: Readonly<Record<string, string>> = {
   'package.json': '{ "name": "scratch", "type": "module", "devDependencies": { "vitest": "*" } }',
   'tsconfig.json': '{ "extends": "./tsconfig.base.json", "compilerOptions": { "types": [], "noEmit": true } }',
@@ -152,7 +152,7 @@ const importPlants: readonly Plant[] = [
     rule: 'no-cycle',
   },
   {
-    // The other half: a cycle is reported once, so this file has a fault of its own.
+    // The other half of the cycle. A cycle is reported only once, so this file also violates another rule.
     file: 'server/lib/cycle-b.ts',
     text: "import 'node:os';\nimport type { A } from './cycle-a.js';\nexport type B = A | 2;",
     rule: 'lib-imports-nothing',
@@ -272,7 +272,7 @@ interface Report {
   readonly rule: string;
 }
 
-/** A folder with the project's tool settings, the innocent files and the plants. */
+/** Creates a scratch directory with the project's tool configuration, the valid files and the violations. */
 async function layOut(plants: readonly Plant[]): Promise<string> {
   const scratch = await mkdtemp(join(tmpdir(), 'quorate-house-'));
   for (const config of ['.oxlintrc.json', '.dependency-cruiser.json', 'biome.json', 'tsconfig.base.json']) {
@@ -286,7 +286,7 @@ async function layOut(plants: readonly Plant[]): Promise<string> {
   return scratch;
 }
 
-/** What a tool prints; most exit with an error once they have found something. */
+/** Runs a tool and returns its stdout. The exit code is ignored, because most tools fail when they find a violation. */
 function outputOf(name: string, args: readonly string[], cwd: string): Promise<string> {
   const env = { ...process.env, OXLINT_TSGOLINT_PATH: tool('tsgolint') };
   return new Promise((done) => {
@@ -294,7 +294,7 @@ function outputOf(name: string, args: readonly string[], cwd: string): Promise<s
   });
 }
 
-/** Every line that `pattern` matches, as a report; its groups are `file` and `rule`. */
+/** Returns one report per match of `pattern`, which must have the named groups `file` and `rule`. */
 function reportsIn(output: string, pattern: RegExp): readonly Report[] {
   return [...output.matchAll(pattern)].map(({ groups }) => ({ file: groups?.file ?? '', rule: groups?.rule ?? '' }));
 }
@@ -335,13 +335,13 @@ describe.each([
     expect(reports).toContainEqual({ file, rule });
   });
 
-  it('reports nothing innocent', () => {
+  it('reports no valid file', () => {
     expect(reports.filter(({ file }) => file in innocents)).toEqual([]);
   });
 });
 
 describe('settings', () => {
-  it('hold one rule of imports for each planted one', async () => {
+  it('have a violation case for every import rule', async () => {
     const { forbidden }: { forbidden: readonly { name: string }[] } = JSON.parse(
       await readFile(join(root, '.dependency-cruiser.json'), 'utf8'),
     );
@@ -350,7 +350,7 @@ describe('settings', () => {
     );
   });
 
-  it('keep the lock file free of addresses, and whole, or npm ci refuses it', async () => {
+  it('keep the lock file complete for npm ci, and free of registry URLs', async () => {
     interface Locked {
       readonly resolved?: string;
       readonly optionalDependencies?: Readonly<Record<string, string>>;
@@ -360,7 +360,7 @@ describe('settings', () => {
     );
     const entries = Object.values(packages);
     expect(entries.flatMap(({ resolved = '' }) => (resolved.includes('://') ? [resolved] : []))).toEqual([]);
-    // npm leaves out the binaries of other platforms when the registry at hand does not serve them.
+    // npm omits the binaries of other platforms from the lock file if the configured registry does not serve them.
     const wanted = entries.flatMap(({ optionalDependencies = {} }) => Object.keys(optionalDependencies));
     expect(wanted.filter((name) => !(`node_modules/${name}` in packages))).toEqual([]);
   });

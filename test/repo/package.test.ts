@@ -1,4 +1,4 @@
-/** package.json of the package `quorate`, which is also the root of the repository. */
+/** Tests the root package.json, which is also the manifest of the published package `quorate`. */
 import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
@@ -23,8 +23,8 @@ test('quorate depends on what its parts depend on, in the same versions', async 
 });
 
 /**
- * On other releases npm would compile RocksDB for minutes, also for each installation from git. npm reads the range from
- * package-lock.json and keeps it there; after an update of the package it has to be written again.
+ * On other Node.js versions, npm would compile RocksDB for minutes, also on each installation from Git. npm reads the
+ * `engines` range from package-lock.json, where it must be set again by hand after an update of `rocksdb`.
  */
 test('npm installs RocksDB only where its prebuilt binding loads', async () => {
   const lock = JSON.parse(await readFile(resolve(import.meta.dirname, '../../package-lock.json'), 'utf8'));

@@ -9,7 +9,7 @@ import { createConfig, startServer } from '../../server/index.js';
 
 /** Windows refuses to sync a directory, or a file that was opened for reading only. */
 async function imitateWindows(): Promise<void> {
-  // The native binding is chosen by the platform.
+  // Load the native binding first, because its choice depends on `process.platform`.
   await import('classic-level');
   const handle = await open(import.meta.filename);
   await handle.close();

@@ -1,4 +1,4 @@
-/** Of Kubernetes' API server the one request that a pod may make: how many replicas its StatefulSet has. */
+/** A fake Kubernetes API server for the only request that a member makes: reading its StatefulSet's replica count. */
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -16,13 +16,13 @@ export class ApiServer {
 
   private constructor(
     server: Server,
-    /** What is mounted into pods as their service account. */
+    /** The directory that is mounted into pods as their service account. */
     readonly account: string,
   ) {
     this.#server = server;
   }
 
-  /** `objects` says what is at a path; undefined: nothing. */
+  /** Starts the server. `objects` returns the object at an API path, or undefined for a 404. */
   static async start(folder: string, objects: (path: string) => object | undefined): Promise<ApiServer> {
     const account = join(folder, 'service-account');
     await mkdir(account);
@@ -49,7 +49,7 @@ export class ApiServer {
     return new ApiServer(server, account);
   }
 
-  /** What every container is told. */
+  /** The environment variables with which containers find the API server. */
   get environment(): Readonly<Record<string, string>> {
     const { port } = this.#server.address() as AddressInfo;
     return { KUBERNETES_SERVICE_HOST: GATEWAY, KUBERNETES_SERVICE_PORT: String(port) };

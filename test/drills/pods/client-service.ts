@@ -1,4 +1,4 @@
-/** The Service for clients: one address, and behind it the pods that are ready. A connection stays with its pod. */
+/** A fake Kubernetes Service for clients: a TCP proxy that assigns connections round-robin to the ready pods. */
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';

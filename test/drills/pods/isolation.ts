@@ -1,10 +1,10 @@
 /**
- * Runs this program again in namespaces of its own, with a bridge for the pods. Whatever it does to networks, mounts and
- * processes ends with it, however it ends: the kernel sees to that.
+ * Re-executes this program in new network, mount and PID namespaces, with a bridge for the pods. The kernel removes all
+ * of its networks, mounts and processes when it exits, even after a crash.
  */
 import { spawn, spawnSync } from 'node:child_process';
 
-/** Of the bridge: here are the name server, the API server and the Service for clients. */
+/** The bridge's address. The DNS server, the API server and the client Service listen on it. */
 export const GATEWAY = '10.77.0.1';
 export const NAMESPACE = 'default';
 export const CLUSTER_DOMAIN = 'cluster.local';
@@ -12,7 +12,7 @@ export const CLUSTER_DOMAIN = 'cluster.local';
 const MARK = 'QUORATE_DRILLS_ISOLATED';
 const NEEDED = ['unshare', 'setpriv', 'ip', 'openssl'];
 
-/** Every pod inherits the name server and the search list, as the kubelet writes them. */
+/** Sets up the namespaces. Every pod inherits this resolv.conf, which is like the one that the kubelet writes. */
 const SETUP = `set -e
 mount -t tmpfs tmpfs /run
 mkdir /run/netns
@@ -26,7 +26,7 @@ exec "$@"`;
 
 export const isIsolated: boolean = process.env[MARK] === '1';
 
-/** What this machine lacks; undefined: nothing. */
+/** Returns the reason why the drills cannot run on this machine, or undefined if they can. */
 export function obstacle(): string | undefined {
   if (process.platform !== 'linux' || process.getuid?.() !== 0)
     return 'they need root on Linux, for network namespaces';
@@ -34,7 +34,7 @@ export function obstacle(): string | undefined {
   return missing.length > 0 ? `these programs are missing: ${missing.join(', ')}` : undefined;
 }
 
-/** Resolves with the exit code. */
+/** Runs this program in the new namespaces and resolves with its exit code. */
 export function runIsolated(): Promise<number> {
   const own = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
   const namespaces = ['--net', '--mount', '--pid', '--fork', '--mount-proc', '--kill-child'];

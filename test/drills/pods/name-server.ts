@@ -1,15 +1,15 @@
 /**
- * A DNS server for IPv4 addresses. It repeats an answer for some seconds, "there is no such name" as well, as the caches in
- * front of a real one do: whoever asks too early has to wait.
+ * A DNS server for A records. Like a real resolver, it caches answers for a few seconds, including NXDOMAIN, so a
+ * client that queries too early must wait for the cache entry to expire.
  */
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { answerTo, questionIn } from '../../harness/dns-message.js';
 
-/** Undefined: there is no such name. */
+/** Returns the IPv4 addresses of a name, or undefined for NXDOMAIN. */
 export type LookUp = (name: string) => readonly string[] | undefined;
 
-/** What CoreDNS gives names of pods by default is 5 s. */
+/** How long answers are cached. CoreDNS's default TTL for pod names is 5 s. */
 export const CACHE_MS = 2_000;
 
 const TYPE_A = 1;

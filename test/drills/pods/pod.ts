@@ -1,6 +1,6 @@
 /**
- * One pod on its node, as the kubelet keeps it: a network of its own, its volume, and a container that is probed, and
- * started again whenever it ends, until the pod is deleted.
+ * Emulates the kubelet for one pod: a network namespace, a volume, and a container that is probed and is restarted
+ * whenever it exits, until the pod is deleted.
  */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
@@ -12,7 +12,7 @@ import { type Container, environmentOf, type PodSpec, portOf, type Probe } from 
 
 const run = promisify(execFile);
 
-/** What the image brings along. */
+/** Environment variables that stand in for the container image's defaults. */
 export const IMAGE_ENVIRONMENT = { QUORATE_STORAGE_ENGINE: 'classic-level' };
 
 const CREATE_NETWORK = `set -e
@@ -23,7 +23,7 @@ ip -n "$1" address add "$3/16" dev eth0
 ip -n "$1" link set eth0 up
 ip -n "$1" link set lo up`;
 
-/** The pod's mounts are its own, and over with its process. */
+/** Starts the container. Its mounts are private and disappear when its process exits. */
 const START_CONTAINER = `set -e
 volume=$1 path=$2 account=$3 user=$4 group=$5
 shift 5
@@ -42,14 +42,14 @@ const BACKOFF_SECONDS_MAX = 300;
 
 export interface PodPlace {
   readonly name: string;
-  /** No other pod has ever had it. */
+  /** The pod's IP address, which is never reused. */
   readonly address: string;
   readonly spec: PodSpec;
-  /** A folder. */
+  /** The host directory that backs the pod's volume. */
   readonly volume: string;
-  /** Of all pods of this name, one after the other. */
+  /** The log file, shared by all successive pods of this name. */
   readonly logFile: string;
-  /** A folder with the credentials for the API server. */
+  /** The directory with the service account credentials. */
   readonly account: string;
   readonly environment: Readonly<Record<string, string>>;
   readonly onReadiness: () => void;
@@ -98,7 +98,7 @@ export class Pod {
     return this.#restarts;
   }
 
-  /** In order: the Service forgets it, it is asked to stop, and after its time it is killed. Resolves when it is gone. */
+  /** Deletes the pod gracefully: marks it not ready, sends SIGTERM, and sends SIGKILL after the grace period. */
   async delete(): Promise<void> {
     this.#deleted.abort();
     this.#setReady(false);
@@ -106,7 +106,7 @@ export class Pod {
     await this.#remove();
   }
 
-  /** Its machine is gone, or somebody deletes it by force. */
+  /** Kills the pod at once, as a node failure or a forced deletion does. */
   async kill(): Promise<void> {
     this.#deleted.abort();
     this.#process.signal('SIGKILL');
@@ -130,7 +130,7 @@ export class Pod {
       this.#setReady(false);
       if (signal.aborted) return;
       const seconds = FIRST_BACKOFF_SECONDS * 2 ** (this.#restarts - 1);
-      // The first time at once.
+      // The first restart has no backoff.
       if (this.#restarts > 0) await pause(Math.min(BACKOFF_SECONDS_MAX, seconds), signal);
       if (signal.aborted) return;
       this.#restarts += 1;
@@ -145,7 +145,7 @@ export class Pod {
     await Promise.all([this.#isAlive(livenessProbe, over, false), this.#watchReadiness(readinessProbe, over)]);
   }
 
-  /** A container that is not is ended, to be started again. */
+  /** Runs a startup or liveness probe. If it fails, stops the container, which causes a restart, and returns false. */
   async #isAlive(probe: Probe, over: AbortSignal, isOnceEnough: boolean): Promise<boolean> {
     for await (const isWell of opinions(this.#targetOf(probe), over)) {
       if (isWell && isOnceEnough) return true;

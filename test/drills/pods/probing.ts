@@ -1,10 +1,9 @@
-/** Asks a container how it is, as the kubelet does. */
+/** Runs HTTP probes against a container, as the kubelet does. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Probe } from './set-spec.js';
 
 /**
- * Waits that cost a drill nothing but time are so much shorter than the manifest and the kubelet have them: between probes,
- * before a signal to stop, and before a restart. Time limits stay as they are.
+ * The factor by which drills shorten probe periods, the preStop sleep and the restart backoff. Timeouts are unchanged.
  */
 export const PACE = 5;
 
@@ -13,12 +12,12 @@ export interface Target {
   readonly probe: Probe;
 }
 
-/** Ends early when `over` does. */
+/** Sleeps for `seconds` divided by PACE, or until `over` is aborted. */
 export async function pause(seconds: number, over: AbortSignal): Promise<void> {
   await delay((seconds * 1_000) / PACE, undefined, { signal: over }).catch(() => undefined);
 }
 
-/** Says true after each success, and false after each failure once there were too many in a row. */
+/** Probes periodically. Yields true for each success, and false for each failure once `failureThreshold` is reached. */
 export async function* opinions({ url, probe }: Target, over: AbortSignal): AsyncGenerator<boolean> {
   for (let failures = 0; !over.aborted; await pause(probe.periodSeconds, over)) {
     const isWell = await ask(url, probe.timeoutSeconds ?? 1);

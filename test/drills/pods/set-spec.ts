@@ -1,4 +1,4 @@
-/** What the manifest says of the pods, as far as it is carried out here. */
+/** Reads the parts of the StatefulSet manifest that the drills emulate. */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { parse } from 'yaml';
@@ -46,7 +46,7 @@ export async function readSetSpec(): Promise<SetSpec> {
   return parse(await readFile(manifest, 'utf8')).spec;
 }
 
-/** `changed` are flags such as --bootstrap-size=1. They take the place of those with the same name. */
+/** Returns `set` with the `changed` flags, such as --bootstrap-size=1, replacing any flags of the same name. */
 export function withArguments(set: SetSpec, ...changed: readonly string[]): SetSpec {
   const nameOf = (argument: string): string => argument.split('=', 1)[0] ?? '';
   const { spec } = set.template;
@@ -66,7 +66,7 @@ export function environmentOf({ env }: Container, pod: string): Readonly<Record<
   return Object.fromEntries(
     env.map(({ name, value, valueFrom }) => {
       const given = value ?? fields[valueFrom?.fieldRef.fieldPath ?? ''];
-      if (given === undefined) throw new Error(`nobody knows here what ${name} should be`);
+      if (given === undefined) throw new Error(`the drills cannot resolve the environment variable ${name}`);
       return [name, given];
     }),
   );

@@ -1,6 +1,6 @@
 /**
- * The pods of one StatefulSet, as the controller keeps them with podManagementPolicy: Parallel. It remembers volumes and
- * gives every new pod a new address.
+ * Emulates the StatefulSet controller with podManagementPolicy: Parallel. Volumes outlive their pods, and every new pod
+ * gets a new IP address.
  */
 import { execFile } from 'node:child_process';
 import { chmod, chown, mkdir, rm } from 'node:fs/promises';
@@ -17,19 +17,19 @@ const run = promisify(execFile);
 
 const NAME = 'quorate';
 const READY_TIMEOUT_MS = 120_000;
-/** The gateway has the first one. */
+/** The last host number assigned. The gateway has number 1. */
 let addresses = 1;
 
 export class StatefulSet {
   readonly #folder: string;
   readonly #api: Pick<ApiServer, 'account' | 'environment'>;
-  /** By number. `service`: the headless Service that names the pod. */
+  /** The pods by ordinal. `service` is the headless Service in the pod's DNS name. */
   readonly #pods = new Map<number, { readonly pod: Pod; readonly service: string }>();
-  /** On their way into `#pods`. */
+  /** Ordinals of the pods that are being created and are not yet in `#pods`. */
   readonly #starting = new Set<number>();
-  /** No machine has room for them. */
+  /** Ordinals of the pods that cannot be scheduled (Pending). */
   readonly #pending = new Set<number>();
-  /** Those that are ready. Where no pod is, the last ones stay, and refuse. */
+  /** The ready pods. When no pod is ready, the previous list stays, so that clients get connection errors. */
   readonly endpoints: Pod[] = [];
   #spec: SetSpec;
   #replicas = 0;
@@ -58,7 +58,7 @@ export class StatefulSet {
     return join(this.#folder, `${nameOf(number)}.log`);
   }
 
-  /** For the name server. */
+  /** Resolves the DNS name of a pod or of the client Service. */
   lookUp(name: string): readonly string[] | undefined {
     const domain = `.${NAMESPACE}.svc.${CLUSTER_DOMAIN}`;
     if (name === `${NAME}${domain}`) return [GATEWAY];
@@ -66,20 +66,25 @@ export class StatefulSet {
     return found && [found.pod.address];
   }
 
-  /** For the API server. */
+  /** Returns the Kubernetes API object at `path`. */
   objectAt(path: string): object | undefined {
     if (path !== `/apis/apps/v1/namespaces/${NAMESPACE}/statefulsets/${NAME}`) return undefined;
     return { apiVersion: 'apps/v1', kind: 'StatefulSet', metadata: { name: NAME }, spec: { replicas: this.#replicas } };
   }
 
-  /** All at once. Resolves when the surplus pods are gone and the missing ones have started. */
+  /**
+   * Sets the replica count. Resolves when the surplus pods are deleted and the missing pods have started, in parallel.
+   */
   async scale(replicas: number): Promise<void> {
     this.#replicas = replicas;
     const surplus = [...this.#pods.keys()].filter((number) => number >= replicas);
     await Promise.all([...surplus.map((number) => this.#delete(number)), this.#createMissing()]);
   }
 
-  /** The rolling update: the highest number first, each once the one before is ready; what is not ready otherwise is ignored. */
+  /**
+   * Performs a rolling update from the highest ordinal down. It waits for each replaced pod to be ready, and ignores
+   * other pods that are not ready.
+   */
   async update(spec: SetSpec, replicas: number = this.#replicas): Promise<void> {
     const old = [...this.#pods.keys()].filter((number) => number < replicas).sort((a, b) => b - a);
     this.#spec = spec;
@@ -92,14 +97,14 @@ export class StatefulSet {
     }
   }
 
-  /** `kubectl delete pod`; with its volume: `kubectl delete pvc` before. Another one takes its place at once. */
+  /** Emulates `kubectl delete pod`, plus `kubectl delete pvc` if `withVolume` is set. A new pod is created at once. */
   async delete(number: number, options: { readonly withVolume: boolean } = { withVolume: false }): Promise<void> {
     await this.#delete(number);
     if (options.withVolume) await this.loseVolume(number);
     await this.#createMissing();
   }
 
-  /** The machines are gone, and no other has room. Resolves when the pods are. */
+  /** Kills the pods, as a node failure does. Their replacements stay pending until `schedule` is called. */
   async lose(...numbers: readonly number[]): Promise<void> {
     for (const number of numbers) this.#pending.add(number);
     await Promise.all(
@@ -110,23 +115,23 @@ export class StatefulSet {
     );
   }
 
-  /** There is room again, or only now. */
+  /** Starts pods that `lose` or `hold` left pending. */
   async schedule(...numbers: readonly number[]): Promise<void> {
     for (const number of numbers) this.#pending.delete(number);
     await this.#createMissing();
   }
 
-  /** Before the first start: these pods wait until they are scheduled. */
+  /** Keeps pods that have not started yet pending until `schedule` is called. */
   hold(...numbers: readonly number[]): void {
     for (const number of numbers) this.#pending.add(number);
   }
 
-  /** Of a pod that is not there. */
+  /** Deletes the volume of a pod that is not running. */
   async loseVolume(number: number): Promise<void> {
     await rm(this.#volumeOf(number), { recursive: true, force: true });
   }
 
-  /** Into the volume of a pod that is not there, with its options. */
+  /** Restores a backup into the volume of a pod that is not running, with that pod's flags. */
   async restore(number: number, backup: string): Promise<void> {
     const { securityContext, containers } = this.#spec.template.spec;
     const [container] = containers;
@@ -137,7 +142,7 @@ export class StatefulSet {
     await run('chown', ['-R', `${securityContext.runAsUser}:${securityContext.runAsGroup}`, `${volume}/data`]);
   }
 
-  /** All pods that should be there, or those with these numbers. */
+  /** Waits until the pods with the given ordinals are ready; by default, all replicas. */
   async untilReady(numbers?: readonly number[], timeoutMs = READY_TIMEOUT_MS): Promise<void> {
     const wanted = numbers ?? Array.from({ length: this.#replicas }, (_, number) => number);
     await until(`pods ${wanted.join(', ')} to be ready`, timeoutMs, async () =>

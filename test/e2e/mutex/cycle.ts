@@ -1,32 +1,32 @@
 /**
- * What a process does under a lock, as data, and what must hold of all of them together: nobody's time with the lock
- * overlaps anybody else's, and every update of the outside register is there in the end. Pure.
+ * Checks mutual exclusion over recorded critical sections (cycles): no two may overlap, and no increment of the
+ * external counter may be lost.
  */
 
 export interface Cycle {
   readonly worker: number;
-  /** Microseconds of the machine's monotonic clock, the same in every process. Between them the worker had the lock. */
+  /** Start of the critical section, in microseconds of the machine's monotonic clock, which all processes share. */
   readonly fromUs: number;
   readonly toUs: number;
-  /** What the register held at the beginning; it wrote one more. */
+  /** The counter value that the worker read. The worker wrote this value plus one. */
   readonly read: number;
-  /** Rises with every holder, where the lock has one. */
+  /** The fencing token, if this kind of lock has one. It must increase with every holder. */
   readonly token: number | undefined;
-  /** The lease may have been over before the end: the machine was too slow for this cycle to prove anything. */
+  /** Whether the lease may have expired before the cycle ended. Such a cycle proves nothing about the lock. */
   readonly isOverdue: boolean;
 }
 
 export interface Judgement {
-  /** Updates that are not in the register. */
+  /** Number of increments missing from the counter. */
   readonly lost: number;
-  /** One sentence for each pair of neighbours in time that had the lock at once. */
+  /** One message for each pair of cycles that held the lock at the same time. */
   readonly overlaps: readonly string[];
-  /** One sentence for each token that is not above the one before. */
+  /** One message for each fencing token that is not greater than its predecessor. */
   readonly tokens: readonly string[];
   readonly overdue: number;
 }
 
-/** `count` is what the register held in the end; it began with 0. */
+/** Checks the cycles. `count` is the final value of the counter, which started at 0. */
 export function judge(cycles: readonly Cycle[], count: number): Judgement {
   const inOrder = cycles.toSorted((a, b) => a.fromUs - b.fromUs);
   const overlaps: string[] = [];
@@ -36,7 +36,7 @@ export function judge(cycles: readonly Cycle[], count: number): Judgement {
     if (last !== undefined && cycle.fromUs < last.toUs) overlaps.push(`${inWords(last)} and ${inWords(cycle)}`);
     const isAbove = last?.token === undefined || (cycle.token ?? -1) > last.token;
     if (last !== undefined && !isAbove) tokens.push(`${last.token}, then ${cycle.token}`);
-    // Who overlaps is compared on with whoever had it the longest.
+    // After an overlap, compare the following cycles with the one that ends last.
     if (last === undefined || cycle.toUs >= last.toUs) last = cycle;
   }
   return {

@@ -1,4 +1,4 @@
-/** The locks that the workers take turns with. */
+/** The interface of the lock implementations that the workers contend for. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Random } from '../../../server/lib/random.js';
 
@@ -6,21 +6,21 @@ export type LockKind = 'npm' | 'service' | 'none';
 
 export interface Held {
   readonly token: number | undefined;
-  /** performance.now() at which the lease that the lock hangs on may be over, if nobody renews it. */
+  /** The earliest performance.now() at which the lock's lease can expire without a keepalive. */
   readonly endsAtMs: number;
-  /** Resolves once it is given back for sure. */
+  /** Releases the lock, and retries until the release is confirmed. */
   release(): Promise<void>;
-  /** Leaves it to its lease. Undefined: this kind of lock cannot be left. */
+  /** Lets the lock expire with its lease. Undefined if this kind of lock does not support that. */
   readonly abandon: (() => void) | undefined;
 }
 
 export interface ExclusiveLock {
-  /** Resolves once it is held; waits as long as it takes, whatever happens to the cluster. */
+  /** Acquires the lock. Retries through any cluster failure, without a timeout. */
   acquire(wish: { readonly ttlSeconds: number }): Promise<Held>;
   close(): void;
 }
 
-/** Nothing at all: what the others are compared with. */
+/** A lock that excludes nothing: the negative control of the test. */
 export class NoLock implements ExclusiveLock {
   async acquire(): Promise<Held> {
     return { token: undefined, endsAtMs: Infinity, release: async () => undefined, abandon: undefined };
@@ -29,7 +29,7 @@ export class NoLock implements ExclusiveLock {
   close(): void {}
 }
 
-/** Before the next attempt, so that those who want the same do not stay in step. */
+/** Sleeps for a random time before a retry, so that contenders do not retry in lockstep. */
 export async function pause(random: Random, msMax: number): Promise<void> {
   await delay(1 + random.below(msMax));
 }

@@ -1,7 +1,7 @@
 /**
- * Five processes share one lock, and with it a register outside the cluster, while the leader is killed again and again:
- * no two of them have the lock at once, and no update is lost. Without the lock the same run loses updates.
- * QUORATE_TARGET=etcd runs the same against etcd.
+ * Five processes increment a counter outside the cluster under one lock, while the leader is killed repeatedly. No two
+ * may hold the lock at once, and no update may be lost. As a control, the same run without a lock must lose updates.
+ * QUORATE_TARGET=etcd runs the test against etcd.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -18,9 +18,9 @@ import { Workers } from './workers.js';
 const workerCount = 5;
 const cyclesMin = isExploring ? 200 : 60;
 const killsMin = isExploring ? 3 : 2;
-/** Between a leader's death and the next: each of them finds the lock in use. */
+/** Cycles to wait for before and after each leader kill, so that every kill happens while the lock is in use. */
 const cyclesBetween = 20;
-/** A run takes less than a minute; on a machine that others use, several. */
+/** A run takes less than a minute on an idle machine, and several minutes on a busy one. */
 const patienceMs = 120_000;
 const timeoutMs = 400_000;
 
@@ -80,7 +80,7 @@ function report(kind: LockKind, { cycles, count, kills, duringOutages }: Run): v
 
 describe.runIf(hasSubject())(`${subject}: five processes and one lock`, () => {
   it.each(['npm', 'service'] as const)(
-    '%s: one at a time, and nothing is lost',
+    '%s: holders never overlap, and no update is lost',
     { timeout: timeoutMs },
     async (kind) => {
       await withCluster({ program: subject }, async (cluster) => {
@@ -94,7 +94,7 @@ describe.runIf(hasSubject())(`${subject}: five processes and one lock`, () => {
     },
   );
 
-  it('without a lock updates are lost, and the judge sees it', { timeout: timeoutMs }, async () => {
+  it('without a lock updates are lost, and the checker notices', { timeout: timeoutMs }, async () => {
     await withCluster({ program: subject }, async (cluster) => {
       const result = await run('none', cluster);
       report('none', result);

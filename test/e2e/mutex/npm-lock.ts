@@ -1,10 +1,10 @@
-/** lock() of the etcd3 package from npm: it takes the lock or fails, so whoever wants it tries again and again. */
+/** A lock based on lock() of the etcd3 npm package, which fails instead of waiting, so contenders poll. */
 import { Etcd3, EtcdLockFailedError, type Lock } from 'etcd3';
 import type { Random } from '../../../server/lib/random.js';
 import { type ExclusiveLock, type Held, pause } from './locks.js';
 
 const callMs = 3_000;
-/** An attempt that fails costs the cluster three writes. */
+/** Maximum retry delay. Each failed attempt costs the cluster three writes. */
 const retryMsMax = 100;
 
 export class NpmLock implements ExclusiveLock {
@@ -27,7 +27,7 @@ export class NpmLock implements ExclusiveLock {
         await lock.acquire();
         return { token: undefined, endsAtMs, release: () => this.#release(lock), abandon: undefined };
       } catch (error) {
-        // Unless it says that it failed, it may hold the lock without a word.
+        // After any other error the outcome is unknown, and this client may hold the lock.
         if (!(error instanceof EtcdLockFailedError)) await this.#release(lock);
       }
       await pause(this.#random, retryMsMax);

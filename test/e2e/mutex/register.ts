@@ -1,7 +1,7 @@
-/** A number outside the cluster that any process may read and write, and that protects itself from nothing. */
+/** An unsynchronized counter in a file, outside the cluster, that all worker processes read and write. */
 import { readFileSync, writeFileSync } from 'node:fs';
 
-/** So that no write leaves a part of the one before. */
+/** A fixed width makes each write overwrite the previous value completely. */
 const digits = 12;
 
 export class OutsideRegister {
@@ -16,11 +16,11 @@ export class OutsideRegister {
   }
 
   write(value: number): void {
-    // In place: never empty for whoever reads at the same time.
+    // Overwrite without truncating, so that a concurrent reader never sees an empty file.
     writeFileSync(this.#file, String(value).padStart(digits, '0'), { flag: 'r+' });
   }
 
-  /** Creates it, with 0. */
+  /** Creates the file with the value 0. */
   static create(file: string): OutsideRegister {
     writeFileSync(file, '0'.repeat(digits));
     return new OutsideRegister(file);

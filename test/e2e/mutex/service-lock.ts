@@ -1,6 +1,6 @@
 /**
- * The lock service of the members. It waits in line, under a lease of its own each time; a call that takes long or fails
- * is given up and made again at another member under the same lease, which has its place already.
+ * A lock based on etcd's Lock service, with a new lease for each acquisition. A call that fails or times out is retried
+ * on another member with the same lease, which keeps its position in the queue.
  */
 import { Client, credentials, type ServiceError } from '@grpc/grpc-js';
 import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
@@ -11,14 +11,14 @@ import { callOn } from '../../server/rpc/call-on.js';
 import { type ExclusiveLock, type Held, pause } from './locks.js';
 
 const callMs = 3_000;
-/** How long a call waits in line, at most: often less than it takes. */
+/** Upper bound of a Lock call's random deadline. It is often shorter than the wait, to exercise retries. */
 const waitMsMax = 400;
 const retryMsMax = 25;
 
 const { leaseGrant, leaseRevoke } = LeaseDefinition.methods;
 const { lock, unlock } = LockDefinition.methods;
 
-/** The lease is over, or the place is gone: another attempt needs another lease. */
+/** Errors that mean the lease or its queue entry is gone, so the next attempt needs a new lease. */
 const fromTheStart = /requested lease not found|session is expired/;
 
 export class ServiceLock implements ExclusiveLock {
@@ -57,7 +57,7 @@ export class ServiceLock implements ExclusiveLock {
     for (const client of this.#clients) client.close();
   }
 
-  /** Undefined when the lease is over. */
+  /** Waits for the lock and returns its key, or undefined if the lease has expired. */
   async #enter(lease: bigint): Promise<Buffer | undefined> {
     try {
       return await this.#untilDone(async (client) => {
@@ -70,7 +70,7 @@ export class ServiceLock implements ExclusiveLock {
     }
   }
 
-  /** Create revision of the key; undefined when it is gone. */
+  /** Returns the key's create revision as the fencing token, or undefined if the key is gone. */
   async #tokenOf(key: Buffer): Promise<number | undefined> {
     const request = RangeRequest.fromPartial({ key });
     const { kvs } = await this.#untilDone((client) =>
@@ -79,7 +79,7 @@ export class ServiceLock implements ExclusiveLock {
     return kvs[0] && Number(kvs[0].createRevision);
   }
 
-  /** By the one way or the other. */
+  /** Revokes the lease, half of the time after an explicit Unlock, to cover both ways of releasing. */
   async #release(key: Buffer, ID: bigint): Promise<void> {
     if (this.#random.below(2) === 0) {
       await this.#untilDone((client) => callOn(client, LockDefinition, unlock, { key }, callMs));
@@ -91,7 +91,7 @@ export class ServiceLock implements ExclusiveLock {
     );
   }
 
-  /** At one member after the other, until one answers. Rejects with what another member would say, too. */
+  /** Tries the members in turn until the call succeeds. Rejects on an error that is not transient. */
   async #untilDone<T>(call: (client: Client) => Promise<T>): Promise<T> {
     for (;;) {
       const client = this.#clients[this.#place % this.#clients.length];
@@ -107,7 +107,10 @@ export class ServiceLock implements ExclusiveLock {
   }
 }
 
-/** Too late, no connection, no leader: it may go better elsewhere. etcd's lock service says the last with code 2. */
+/**
+ * Returns whether another member may succeed: after a timeout, a lost connection or a lost leader. etcd's Lock service
+ * reports leader problems with code 2 (UNKNOWN), so the message is checked too.
+ */
 function isPassing(error: unknown): boolean {
   const { code, details } = error as ServiceError;
   return code === 4 || code === 14 || code === 1 || /request timed out|leader changed|^context /.test(details);

@@ -1,6 +1,6 @@
 /**
- * One process of the run: takes the lock, reads the register, waits a moment, writes one more, gives the lock back, and
- * so on until its parent says that it is enough. Each cycle is reported.
+ * A worker process. Until its parent stops it, it acquires the lock, reads the counter, sleeps briefly, writes the
+ * counter plus one, and releases the lock. It reports each cycle to the parent.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { seededRandom } from '../../../server/lib/random.js';
@@ -17,7 +17,7 @@ export interface WorkerOrder {
 }
 
 const ttlSeconds = 30;
-/** A lease that is used to its end, nearly, and then left alone: now and then, and not by all workers at once. */
+/** Selects the rare cycles, staggered by worker, that hold the lock almost until expiry and then let it expire. */
 const isAbandoned = (worker: number, count: number): boolean => count % 100 === 10 + 5 * worker;
 const abandonedTtlSeconds = 3;
 const abandonedMarginMs = 1_000;
@@ -44,7 +44,7 @@ async function run(order: WorkerOrder, isEnough: () => boolean): Promise<void> {
     const abandon = isToBeAbandoned ? held.abandon : undefined;
     const workMs = abandon === undefined ? 1 + random.below(workMsMax) : leftMs(held) - abandonedMarginMs;
     const fromUs = nowUs();
-    // A lease that is nearly over when the turn comes is of no use.
+    // Skip the cycle if the lease had almost expired when the lock was granted.
     if (workMs > 0) {
       const read = register.read();
       await delay(workMs);
@@ -76,7 +76,7 @@ let isEnough = false;
 process.on('message', () => {
   isEnough = true;
 });
-// Nobody is there to stop it any more.
+// Exit if the parent dies.
 process.on('disconnect', () => process.exit());
 const order: WorkerOrder = JSON.parse(process.argv[2] ?? '');
 await run(order, () => isEnough);

@@ -1,15 +1,15 @@
-/** The processes of a run as their parent sees them. */
+/** Starts and stops the worker processes, and collects their cycles. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { join } from 'node:path';
 import type { Cycle } from './cycle.js';
 import type { WorkerOrder } from './worker.js';
 
-/** TypeScript as it stands, our own packages from their sources. */
+/** Node.js flags to run TypeScript directly and resolve the workspace packages to their sources. */
 const nodeArgs = ['--conditions=quorate-source', '--import', 'tsx'];
 const errorCharsMax = 4_000;
 
 export class Workers {
-  /** In the order in which they were told. */
+  /** The reported cycles, in order of arrival. */
   readonly cycles: Cycle[] = [];
   readonly #children: readonly ChildProcess[];
   readonly #ready: Promise<unknown>;
@@ -28,16 +28,16 @@ export class Workers {
     });
     this.#ready = Promise.all(this.#children.map((child) => new Promise((resolve) => child.once('message', resolve))));
     this.#ended = Promise.all(this.#children.map(endOf));
-    // Whoever awaits it is told; until then it is no news.
+    // Prevent an unhandled rejection. start() and finish() report the error.
     this.#ended.catch(() => undefined);
   }
 
-  /** Rejects when one of them has failed. */
+  /** Resolves when all workers are ready. Rejects if a worker fails. */
   async start(): Promise<void> {
     await Promise.race([this.#ready, this.#ended]);
   }
 
-  /** Resolves once each has finished its last cycle; rejects when one of them has failed. */
+  /** Stops the workers after their current cycle. Rejects if a worker failed. */
   async finish(): Promise<void> {
     for (const child of this.#children) if (child.connected) child.send('enough');
     await this.#ended;
@@ -53,7 +53,7 @@ function endOf(child: ChildProcess): Promise<void> {
   child.stderr?.on('data', (bytes: Buffer) => {
     errors = (errors + bytes.toString()).slice(-errorCharsMax);
   });
-  // Behind everything that it told.
+  // The disconnect event comes after all of the child's messages.
   const silent = new Promise<void>((resolve) => child.once('disconnect', resolve));
   return new Promise((resolve, reject) => {
     child.once('close', (code) => {

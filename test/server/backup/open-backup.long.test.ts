@@ -1,4 +1,4 @@
-/** The thread of a backup as the package has it. It reads files that no engine has open here: they do not change meanwhile. */
+/** Tests the backup worker thread of the built package, on the files of a closed storage engine. */
 import { execFile } from 'node:child_process';
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -16,7 +16,7 @@ const packaged = '../../../dist/server/backup/open-backup.js';
 const { openThreadedBackup }: { openThreadedBackup: typeof OpenThreadedBackup } = await import(packaged);
 const ENTRIES = 2_000;
 
-/** As the second life of a member leaves it: what the first one had in its log is in tables. */
+/** Writes a store and opens it a second time, which flushes the engine's write-ahead log to table files. */
 async function makeState(engine: (typeof ENGINES)[number], location: string): Promise<void> {
   const identityFile = new MemoryIdentityFile();
   for (const life of [1, 2]) {

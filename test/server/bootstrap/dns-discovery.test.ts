@@ -1,4 +1,4 @@
-/** Members that find each other in DNS, as those of etcd do. */
+/** Tests etcd-compatible member discovery through DNS SRV records. */
 import { Resolver } from 'node:dns/promises';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -18,7 +18,7 @@ const NAME = '_etcd-server._tcp.example.test';
 const SECURE = '_etcd-server-ssl._tcp.example.test';
 let folder: string;
 let dns: DnsServer;
-/** Asks that server and no other. */
+/** A resolver that queries only the test's DNS server. */
 let resolver: Resolver;
 let ports: readonly number[];
 let lines: string[];
@@ -79,7 +79,7 @@ it('wait for their records, also for those that come late, and need none once th
   await untilSaid(`${NAME} does not name this member, at http://127.0.0.1:${ports[0]}`);
   dns.records.set(NAME, [record(1), record(0)]);
   await untilSaid('members found in DNS');
-  // Now it waits for the second one, who will hear of a third.
+  // m0 is now waiting for m1, which will see a third record.
   dns.records.set(NAME, [record(2), record(1), record(0)]);
   const others = [start(1), start(2)];
   const client = await connect(await first, { timeout: 30_000, connectTimeout: 30_000 });

@@ -1,4 +1,4 @@
-/** A member that is started in etcd's data directory. */
+/** Tests starting a member in a data directory of etcd. */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

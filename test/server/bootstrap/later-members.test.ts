@@ -1,4 +1,4 @@
-/** Whoever founds a cluster anew waits for a member that may still have data, but not for ever. */
+/** Tests that a new bootstrap waits, for a limited time, for later members that may still have data. */
 import { afterEach, expect, it, vi } from 'vitest';
 import { LaterMembers } from '../../../server/bootstrap/later-members.js';
 import { endpointUrl } from '../../../server/lib/endpoint-url.js';
@@ -6,7 +6,7 @@ import { freePort } from '../../harness/ports.js';
 
 afterEach(() => vi.restoreAllMocks());
 
-it('waits a minute for one whose name is known, and for no address alone', async () => {
+it('waits a minute for a member whose name resolves, but not for a bare IP address', async () => {
   const port = await freePort();
   const named = new LaterMembers([endpointUrl('localhost', port, 'http')], undefined);
   const { descriptions, reasons } = await named.poll();

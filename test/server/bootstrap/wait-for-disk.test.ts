@@ -1,4 +1,4 @@
-/** A start on a full disk waits, and goes on when there is space again. */
+/** Tests that a member waits at startup while its disk is full, and continues once there is space. */
 import { expect, test } from 'vitest';
 import { DiskSpace, spaceOf as spaceIn } from '../../../server/bootstrap/wait-for-disk.js';
 import { silentLogger } from '../../../server/lib/logger.js';

@@ -6,7 +6,7 @@ import { mayRaisePriority } from '../../harness/priority.js';
 
 const MODULE = new URL('../../../server/host/thread-priority.ts', import.meta.url).href;
 
-/** The priority of a process of its own, after it was started with one and has called a function. */
+/** Calls the function named `call` in a child process with priority `started`, and returns the resulting priority. */
 async function after(call: string, started = 0): Promise<number> {
   const code = `
     import { getPriority, setPriority } from 'node:os';
@@ -19,7 +19,7 @@ async function after(call: string, started = 0): Promise<number> {
 }
 
 it.runIf(process.platform === 'linux' && getPriority() === 0)(
-  'whoever answers requests goes first where the system lets it, unless it was started with another priority',
+  'the main thread raises its priority where permitted, unless it was started with another priority',
   async () => {
     expect(await after('prioritizeMainThread')).toBe(mayRaisePriority() ? -10 : 0);
     expect(await after('prioritizeMainThread', 7)).toBe(7);

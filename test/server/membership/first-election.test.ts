@@ -1,4 +1,4 @@
-/** When a member that has just started asks for votes, although no election timeout has passed. */
+/** Tests when a newly started member campaigns before its first election timeout. */
 import { expect, it } from 'vitest';
 import { FirstElection } from '../../../server/membership/first-election.js';
 import { VirtualClock } from '../node/virtual-clock.js';
@@ -6,7 +6,7 @@ import { VirtualClock } from '../node/virtual-clock.js';
 const HEARTBEAT_MS = 100;
 const ELECTION_MS = 1_000;
 
-/** Answers when the member asked for votes, in ms. `draw`: of 0 to 11. */
+/** Returns the times in ms at which the member campaigned. `draw` fixes the random number (0 to 11). */
 async function campaigns(
   {
     leader = () => 0n,
@@ -37,13 +37,13 @@ async function campaigns(
   return asked;
 }
 
-it('asks within three heartbeats, and again when nothing comes of it', async () => {
+it('campaigns within three heartbeats, and again if no leader is elected', async () => {
   expect((await campaigns({}))[0]).toBe(25);
   expect((await campaigns({}, 11))[0]).toBe(300);
   expect((await campaigns({})).length).toBeGreaterThan(1);
 });
 
-it('leaves the rest to the election timeouts', async () => {
+it('stops campaigning after one election timeout', async () => {
   expect(Math.max(...(await campaigns({})))).toBeLessThan(ELECTION_MS);
 });
 
@@ -53,6 +53,6 @@ it('waits until a majority is connected', async () => {
   expect(first).toBeGreaterThanOrEqual(500);
 });
 
-it('asks nobody once a leader is known', async () => {
+it('does not campaign once a leader is known', async () => {
   expect(await campaigns({ leader: (ms) => (ms >= 150 ? 2n : 0n) }, 6)).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** Which stop is a farewell, and how long a member tries to leave. */
+/** Tests when a stopping pod removes its member from the cluster, and how long it retries. */
 import { describe, expect, it } from 'vitest';
 import { isSurplus, leaveIfSurplus, leaveMsMax } from '../../../server/membership/leave.js';
 import type { Scale } from '../../../server/membership/stateful-set.js';
@@ -90,7 +90,7 @@ describe('a member whose pod stops', () => {
     expect(lines.join()).toContain('`etcdctl member remove a`');
   });
 
-  it('stays when nobody can say how many pods there are to be', async () => {
+  it('stays when the replica count cannot be read', async () => {
     const { left, changes, lines } = await run([new Error('403')], [undefined]);
     expect([left, changes.length]).toEqual([false, 0]);
     expect(lines.at(-1)).toContain('`etcdctl member remove a`');

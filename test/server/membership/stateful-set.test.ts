@@ -1,4 +1,4 @@
-/** The one question that a member asks of Kubernetes, put to an https server that answers like the API server. */
+/** Tests how a member reads its StatefulSet's replica count, against a fake Kubernetes API server. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
@@ -39,7 +39,7 @@ const scaleOf = (status: number, body: unknown) => {
   return scaleReader('my-quorate-12', access)();
 };
 
-it('is about the set whose name the pod has, with the token of the pod', async () => {
+it('requests the StatefulSet named by the pod, with the token of the pod', async () => {
   await scaleOf(200, { metadata: {}, spec: { replicas: 5 } });
   expect(asked).toEqual([
     { url: '/apis/apps/v1/namespaces/prod/statefulsets/my-quorate', authorization: 'Bearer secret' },
@@ -72,11 +72,11 @@ it.each([
   [404, {}, 'answers 404'],
   [200, 'no JSON', 'JSON'],
   [200, { metadata: {}, spec: { replicas: 'many' } }, 'replicas'],
-])('has no answer in %i %j', async (status, body, message) => {
+])('rejects the response %i %j', async (status, body, message) => {
   await expect(scaleOf(status, body)).rejects.toThrow(message);
 });
 
-it('has none outside of a pod, nor from a server that another authority vouches for', async () => {
+it('rejects outside a pod, and when the server certificate is not trusted', async () => {
   await expect(scaleReader('q-0', apiAccess({}))()).rejects.toThrow('is not running in a pod');
   const { port } = access;
   const other = { host: 'localhost', port, folder: mkdtempSync(join(tmpdir(), 'quorate-account-')) };

@@ -1,4 +1,7 @@
-/** Which exit code the errors of a disk end in: a damaged one is not a failed write, and says what to do. */
+/**
+ * Tests the mapping of storage errors to exit reasons. Corruption is distinct from a failed write, and comes with
+ * advice.
+ */
 import { expect, test } from 'vitest';
 import { reasonOf, startFailure } from '../../../server/wiring/exit-mapping.js';
 import { InvariantError } from '../../../server/lib/assert.js';
@@ -25,7 +28,7 @@ test.each([
   expect(startFailure(error)).toMatchObject({ name: 'FatalError', reason, message, cause: error });
 });
 
-test('damage has a way out with a majority, without one, and without any whole member', () => {
+test('the corruption advice covers a remaining quorum, a lost quorum, and no intact member', () => {
   expect(CORRUPTION_ADVICE).toMatch(
     /majority without this member, remove it .* --force-new-cluster\. .* `quorate restore`/,
   );
@@ -47,7 +50,7 @@ test.each([
   });
 });
 
-test('an error without a number of its own stays as it is', () => {
+test('an error without an exit reason is returned unchanged', () => {
   const error = new InvariantError('a bug');
   expect(startFailure(error)).toBe(error);
 });
@@ -61,7 +64,7 @@ test.each([
   expect(reasonOf(diskFailure(error))).toBe(reason);
 });
 
-test('a member that has forgotten what it confirmed has an old copy of its data', () => {
+test('a member that lost acknowledged entries reports an old copy of its data', () => {
   const fatal = loopFailure(new LostEntriesError(46, 5));
   expect(reasonOf(fatal)).toBe('badDataDir');
   expect(fatal.error).toMatchObject({ message: expect.stringMatching(/entry 46, and its log ends at 5: .* old copy/) });

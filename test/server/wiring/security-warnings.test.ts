@@ -8,7 +8,7 @@ function told(url: string, hasUsers: boolean, requiresCallerCert = false): reado
   return securityWarnings({ listenClientUrls: [parseEndpointUrl(url)], clientTls }, hasUsers);
 }
 
-it('a member says who else could use it, and nothing on loopback', () => {
+it('warns about missing TLS and authentication, except on loopback', () => {
   expect(told('http://127.0.0.1:2379', false)).toEqual([]);
   expect(told('http://0.0.0.0:2379', false)).toEqual([
     'http://0.0.0.0:2379 has no TLS: others on the network can read passwords and data',
