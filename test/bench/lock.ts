@@ -132,7 +132,8 @@ class LockContender {
       const diedAt = machineMs();
       holders.kill();
       for (const at of await taken) {
-        if (at < diedAt) throw new Error(`${this.program}: no valid figure: a lock was granted while its holder was alive`);
+        if (at < diedAt)
+          throw new Error(`${this.program}: no valid figure: a lock was granted while its holder was alive`);
         late.push(at - diedAt - deathTtlSeconds * 1_000);
       }
     }

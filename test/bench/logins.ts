@@ -52,9 +52,7 @@ export async function measureLogins(): Promise<string> {
       const perSecond = await callers.ask<number>({ kind, address });
       loop.disable();
       const [p99, max] = [loop.percentile(99), loop.max].map((nanos) => (nanos / 1e6 - RESOLUTION_MS).toFixed(1));
-      lines.push(
-        `${kinds[kind]}: ${perSecond.toFixed(0)}/s; event loop delay: max ${max} ms, p99 ${p99} ms`,
-      );
+      lines.push(`${kinds[kind]}: ${perSecond.toFixed(0)}/s; event loop delay: max ${max} ms, p99 ${p99} ms`);
     }
     return lines.join('\n');
   } finally {

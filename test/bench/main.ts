@@ -70,7 +70,8 @@ const isSdk = what === 'sdk' || isPair;
 const operations: readonly Operation[] = chosen('operation', values.operation, ['put', 'get']);
 const inFlights = chosen('in-flight', values['in-flight'], ['1', '64', isSdk ? '512' : '1024']).map(Number);
 for (const program of programs) {
-  if (!requirePeer(program)) throw new Error(`${program} is not available (Debian: etcd-server; Quorate: npm run build)`);
+  if (!requirePeer(program))
+    throw new Error(`${program} is not available (Debian: etcd-server; Quorate: npm run build)`);
 }
 const profileFolder = values.profile === undefined ? undefined : resolve(values.profile);
 if (profileFolder !== undefined) await mkdir(profileFolder, { recursive: true });
@@ -94,7 +95,9 @@ async function watch(): Promise<void> {
   console.log(
     '3 members each; one writer, 1,000 watchers of its key over 50 streams, all at the leader; 256-byte values; medians',
   );
-  console.log(`the watch client alone can receive ${(await measureAudience()).toFixed(0)} events/s, each in a message of its own`);
+  console.log(
+    `the watch client alone can receive ${(await measureAudience()).toFixed(0)} events/s, each in a message of its own`,
+  );
   console.log(watchTablesOf(await runWatch({ programs, rounds, nodeArgs })));
 }
 
@@ -152,7 +155,9 @@ async function tls(): Promise<void> {
 }
 
 async function auth(): Promise<void> {
-  console.log('two clusters of 3 members, one with authentication; @quorate/client at the leader; 256-byte values; medians');
+  console.log(
+    'two clusters of 3 members, one with authentication; @quorate/client at the leader; 256-byte values; medians',
+  );
   console.log(await runAuth({ operations, inFlights, seconds, rounds, nodeArgs }));
 }
 

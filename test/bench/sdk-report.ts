@@ -26,8 +26,8 @@ const goals: readonly Goal[] = [
   { what: 'calls/s', operation: 'get', inFlight: 64, unit: 'x', of: speed, least: 4 },
   { what: 'latency (p50)', operation: 'put', inFlight: 1, unit: 'x', of: latency, most: 0.8 },
   { what: 'latency (p50)', operation: 'get', inFlight: 1, unit: 'x', of: latency, most: 0.8 },
-  { what: "client CPU time per call", operation: 'put', inFlight: 512, unit: 'us', of: clientTime, most: 15 },
-  { what: "client CPU time per call", operation: 'get', inFlight: 512, unit: 'us', of: clientTime, most: 15 },
+  { what: 'client CPU time per call', operation: 'put', inFlight: 512, unit: 'us', of: clientTime, most: 15 },
+  { what: 'client CPU time per call', operation: 'get', inFlight: 512, unit: 'us', of: clientTime, most: 15 },
 ];
 
 interface Row {

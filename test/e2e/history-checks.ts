@@ -63,7 +63,8 @@ function lost([name, history]: Held, promised: readonly Promised[]): readonly st
   const held = new Map(allOf(history).map((kv) => [nameOf(kv.key, kv.value), kv.modRevision]));
   return promised.flatMap(({ operation, put, revision }) => {
     const at = held.get(put);
-    if (at === revision) return [];    const actual = at === undefined ? 'lacks the write' : `has the write at revision ${at}`;
+    if (at === revision) return [];
+    const actual = at === undefined ? 'lacks the write' : `has the write at revision ${at}`;
     return [`members: ${describeOperation(operation)}: ${name} ${actual}`];
   });
 }

@@ -25,8 +25,7 @@ const anyKey = (): string => `k/${Math.floor(Math.random() * KEYS)}`;
 const WORK: Readonly<Record<string, Work>> = {
   put: (client) => client.kv.put(anyKey(), 'v'.repeat(Math.random() * 2_000)),
   delete: (client) => client.kv.delete(anyKey()),
-  'aborted call': (client) =>
-    client.kv.get(anyKey(), { signal: AbortSignal.timeout(0) }).catch(() => delay(1)),
+  'aborted call': (client) => client.kv.get(anyKey(), { signal: AbortSignal.timeout(0) }).catch(() => delay(1)),
   'new lock': (client, round) => client.mutex(`new/${round}`).run((lock) => lock.assertHeld()),
   'contended lock': (client) => client.mutex('wanted').run(() => delay(1)),
   'aborted acquire': (client) =>
@@ -55,41 +54,37 @@ async function keptBytes(endpoint: string): Promise<number> {
   return Number(/^quorate_heap_kept_bytes (\d+)/m.exec(page)?.[1]);
 }
 
-it.runIf(isExploring)(
-  'memory does not grow under sustained load',
-  { timeout: 2 * (WARM_MS + SOAK_MS) },
-  async () => {
-    const extraArgs = ['--auto-compaction-mode=periodic', '--auto-compaction-retention=10s'];
-    const options = { program: 'quorate', extraArgs, nodeArgs: [`--max-old-space-size=${MEMBER_HEAP_MB}`] } as const;
-    await withCluster(options, async (cluster) => {
-      await cluster.untilSettled();
-      const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
-      const client = await connect(endpoints);
-      const until = performance.now() + WARM_MS + SOAK_MS;
-      const working = Object.values(WORK).map(async (work) => {
-        for (let round = 0; performance.now() < until; round += 1) await work(client, round);
-      });
-      const coming = async (): Promise<void> => {
-        for (; performance.now() < until; await delay(1_000)) {
-          const other = await connect(endpoints);
-          await other.kv.put('other', 'x');
-          await other.close();
-        }
-      };
-      const sizes = async (): Promise<readonly number[]> => [
-        heapBytes(),
-        ...(await Promise.all(endpoints.map(keptBytes))),
-      ];
-      const done = Promise.all([...working, coming()]);
-      await Promise.race([done, delay(WARM_MS)]);
-      const before = await sizes();
-      await done;
-      const after = await sizes();
-      console.log(
-        `retained heap of the client and the members, in MB: ${[before, after].map((all) => all.map((bytes) => (bytes / 1e6).toFixed(1)).join(' ')).join(' -> ')}`,
-      );
-      for (const [place, bytes] of after.entries()) expect(bytes - (before[place] ?? 0)).toBeLessThan(GROWTH_BYTES_MAX);
-      await client.close();
+it.runIf(isExploring)('memory does not grow under sustained load', { timeout: 2 * (WARM_MS + SOAK_MS) }, async () => {
+  const extraArgs = ['--auto-compaction-mode=periodic', '--auto-compaction-retention=10s'];
+  const options = { program: 'quorate', extraArgs, nodeArgs: [`--max-old-space-size=${MEMBER_HEAP_MB}`] } as const;
+  await withCluster(options, async (cluster) => {
+    await cluster.untilSettled();
+    const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
+    const client = await connect(endpoints);
+    const until = performance.now() + WARM_MS + SOAK_MS;
+    const working = Object.values(WORK).map(async (work) => {
+      for (let round = 0; performance.now() < until; round += 1) await work(client, round);
     });
-  },
-);
+    const coming = async (): Promise<void> => {
+      for (; performance.now() < until; await delay(1_000)) {
+        const other = await connect(endpoints);
+        await other.kv.put('other', 'x');
+        await other.close();
+      }
+    };
+    const sizes = async (): Promise<readonly number[]> => [
+      heapBytes(),
+      ...(await Promise.all(endpoints.map(keptBytes))),
+    ];
+    const done = Promise.all([...working, coming()]);
+    await Promise.race([done, delay(WARM_MS)]);
+    const before = await sizes();
+    await done;
+    const after = await sizes();
+    console.log(
+      `retained heap of the client and the members, in MB: ${[before, after].map((all) => all.map((bytes) => (bytes / 1e6).toFixed(1)).join(' ')).join(' -> ')}`,
+    );
+    for (const [place, bytes] of after.entries()) expect(bytes - (before[place] ?? 0)).toBeLessThan(GROWTH_BYTES_MAX);
+    await client.close();
+  });
+});

@@ -68,7 +68,7 @@ describe('the bootstrap decision, given the responses of two peers', () => {
 
 it('a pod whose peers have no DNS name logs which setting may be missing', () => {
   const nowhere = ['q-0: 14 UNAVAILABLE: Name resolution failed for target dns:q-0.quorate-headless:2380'];
-  expect(podAdvice(true, nowhere).advice).toContain('--founding-start');
+  expect(podAdvice(true, nowhere).advice).toContain('--bootstrap-start');
   // By default, a StatefulSet starts its pods sequentially.
   expect(podAdvice(true, nowhere).advice).toContain('podManagementPolicy: Parallel');
   expect([podAdvice(false, nowhere), podAdvice(true, ['q-0: no answer'])]).toEqual([{}, {}]);
@@ -177,7 +177,7 @@ describe('three members', () => {
     const client = await connect(late, { timeout: 30_000 });
     expect((await client.kv.get('k'))?.text()).toBe('acknowledged');
     await client.close();
-    expect(lines.find((line) => line.includes('force-new-cluster'))).toMatch(/^c: .* [ab] runs, and may have/);
+    expect(lines.find((line) => line.includes('force-new-cluster'))).toMatch(/^c: .* [ab] is running and may have/);
     // The flag is also ignored if it stays set and this member starts first.
     await write('a', 'newest');
     await Promise.all(['a', 'b', 'c'].map(stop));

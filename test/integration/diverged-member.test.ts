@@ -103,7 +103,7 @@ it('if two members disagree, neither serves until --force-new-cluster selects on
   StateMachine.prototype.apply = apply;
   const stop = new AbortController();
   const waiting = start(members[0] ?? {}, stop.signal);
-  await expect.poll(() => lines.some((line) => line.startsWith('other members had another state'))).toBe(true);
+  await expect.poll(() => lines.some((line) => line.startsWith("this member's state has diverged"))).toBe(true);
   stop.abort();
   await expect(waiting).rejects.toMatchObject({ reason: 'stopped' });
   const alone = await start({ ...members[0], 'force-new-cluster': true });

@@ -68,8 +68,12 @@ it.each([
 });
 
 it.each([
-  [403, { kind: 'Status' }, 'the API server answers 403 to GET /apis/apps/v1/namespaces/prod/statefulsets/my-quorate'],
-  [404, {}, 'answers 404'],
+  [
+    403,
+    { kind: 'Status' },
+    'the API server returned 403 for GET /apis/apps/v1/namespaces/prod/statefulsets/my-quorate',
+  ],
+  [404, {}, 'returned 404'],
   [200, 'no JSON', 'JSON'],
   [200, { metadata: {}, spec: { replicas: 'many' } }, 'replicas'],
 ])('rejects the response %i %j', async (status, body, message) => {
