@@ -40,6 +40,8 @@ import type { Trace } from './trace.js';
 import type { VirtualTime } from './virtual-time.js';
 
 const CLIENT_LATENCY_MS = { from: 0.1, to: 2 } as const;
+/** The calls that must always complete or fail, unlike a wait for a grant. */
+const KV_CALLS: ReadonlySet<string> = new Set(['put', 'deleteRange', 'txn', 'range']);
 
 export interface KvEndpointParts {
   readonly id: bigint;
@@ -67,9 +69,15 @@ export interface Call<T> {
 export class KvEndpoint implements Member, Admin {
   readonly admin: Admin = this;
   readonly #parts: KvEndpointParts;
+  readonly #pending = new Set<object>();
 
   constructor(parts: KvEndpointParts) {
     this.#parts = parts;
+  }
+
+  /** The number of key-value requests that the member has received and has neither completed nor failed. */
+  get pendingCalls(): number {
+    return this.#pending.size;
   }
 
   put(command: PutCommand, options?: RequestOptions): Promise<PutReply> {
@@ -215,9 +223,10 @@ export class KvEndpoint implements Member, Admin {
     return new Promise<T>((resolve, reject) => {
       this.#transmit(() =>
         process.run(() => {
+          if (KV_CALLS.has(call.name)) this.#pending.add(call);
           call.make(kv, this.#local(options)).then(
             (response) => this.#respond(call, response, floor, () => resolve(response)),
-            (error: unknown) => this.#reject(call.name, error, () => reject(asError(error))),
+            (error: unknown) => this.#reject(call, error, () => reject(asError(error))),
           );
         }),
       );
@@ -226,6 +235,7 @@ export class KvEndpoint implements Member, Admin {
 
   #respond<T>(call: Call<T>, response: T, floor: number | undefined, arrive: () => void): void {
     const { process, id, checks, trace } = this.#parts;
+    this.#pending.delete(call);
     this.#parts.beforeResponse();
     if (process.isEnded) return;
     const header = call.headerOf(response);
@@ -235,11 +245,12 @@ export class KvEndpoint implements Member, Admin {
     this.#transmit(arrive);
   }
 
-  #reject(name: string, error: unknown, arrive: () => void): void {
+  #reject<T>(call: Call<T>, error: unknown, arrive: () => void): void {
     const { process, id, trace } = this.#parts;
+    this.#pending.delete(call);
     if (process.isEnded) return;
     const code = error instanceof QuorateError ? error.code : String(error);
-    trace.event(() => `m${id} refuses ${name}: ${code}`, Number(id), code.length);
+    trace.event(() => `m${id} refuses ${call.name}: ${code}`, Number(id), code.length);
     this.#transmit(arrive);
   }
 

@@ -60,6 +60,7 @@ export class QuietPhase {
       () => this.#allIdle(),
       () => this.#allEqual(),
       () => this.#judge(workload),
+      () => this.#allCallsEnd(),
     ];
     for (const step of steps) {
       const problem = await step();
@@ -308,6 +309,12 @@ export class QuietPhase {
     return (await this.#world.until(() => isOver, PROOF_MS_MAX + IDLE_MS_MAX))
       ? undefined
       : 'the final reads and history checks did not finish';
+  }
+
+  /** Checks that no member has dropped a request. The clients cannot detect that, because they time out and move on. */
+  async #allCallsEnd(): Promise<string | undefined> {
+    const isDone = (): boolean => this.#configured.every(({ running }) => running.kvEndpoint.pendingCalls === 0);
+    return (await this.#world.until(isDone, IDLE_MS_MAX, 20)) ? undefined : 'a member never responded to a request';
   }
 
   readonly #onError = (error: unknown): void => this.#world.report('exception', describeError(error));
