@@ -7,7 +7,7 @@ import type { World } from './world.js';
 /** The longest time that a removed member keeps running, possibly unaware of its removal. */
 const REMOVED_RUNS_MS = 20_000;
 
-/** Shuts a member down for good after a random delay, but only if its removal has committed by then. */
+/** Shuts a member down permanently after a random delay, but only if its removal has committed by then. */
 export function decommissionLater(world: World, random: Random, id: NodeId): void {
   world.time.after(longTail(random, 100, REMOVED_RUNS_MS), () => {
     if (!world.isFaulty) return;
