@@ -21,7 +21,7 @@ import type { PeerTransport, StateCheck } from '../ports.js';
 export interface HashCheckParts {
   readonly raft: Pick<Raft, 'id' | 'role' | 'term' | 'leader' | 'conf' | 'commitIndex' | 'isConfKnown'>;
   readonly transport: Pick<PeerTransport, 'send' | 'levelOf'>;
-  readonly store: Pick<MemberStore, 'sums' | 'refute'>;
+  readonly store: Pick<MemberStore, 'hashes' | 'markDiverged'>;
   readonly clock: Pick<Clock, 'now'>;
   readonly logger: Logger;
   readonly options: Pick<NodeOptions, 'stateCheckMs'>;
