@@ -21,7 +21,7 @@ const AHEAD = 4;
 export async function openThreadedBackup(
   source: BackupSource,
   logger: Logger,
-  onCorruption: (damage: Error) => void = () => undefined,
+  onCorruption: (corruption: Error) => void = () => undefined,
 ): Promise<BackupReader | undefined> {
   const file = new URL('./worker.js', import.meta.url);
   const worker = new Worker(file, { workerData: source, execArgv: [] });
@@ -52,6 +52,6 @@ export async function openThreadedBackup(
   if (head !== undefined && 'revision' in head) return { ...head, pieces: pieces(), close };
   await close();
   if (head === undefined) return undefined;
-  onCorruption(new EngineError('CORRUPTION', head.damage));
-  throw new QuorateError('CORRUPT', head.damage);
+  onCorruption(new EngineError('CORRUPTION', head.corruption));
+  throw new QuorateError('CORRUPT', head.corruption);
 }

@@ -17,7 +17,7 @@ import { deprioritizeThread } from '../host/thread-priority.js';
 export type BackupHead =
   | Pick<BackupReader, 'revision' | 'bytes'>
   /** A table file failed its checksum, which the engine itself would not report. */
-  | { readonly damage: string };
+  | { readonly corruption: string };
 
 async function run({ engine, location, generation }: BackupSource, port: MessagePort): Promise<void> {
   deprioritizeThread();
@@ -35,7 +35,7 @@ async function run({ engine, location, generation }: BackupSource, port: Message
     backup = await openBackup(iterators, spare);
   } catch (error: unknown) {
     if (!(error instanceof EngineError)) throw error;
-    return post({ damage: error.message });
+    return post({ corruption: error.message });
   }
   post({ revision: backup.revision, bytes: backup.bytes });
   for await (const piece of backup.pieces) {

@@ -3,7 +3,7 @@ import type { Hello } from '@quorate/proto/quorate/internal/peer.js';
 import { systemClock } from '../lib/clock.js';
 import type { EndpointUrl } from '../lib/endpoint-url.js';
 import type { Logger } from '../lib/logger.js';
-import { askDescription, DescriptionDoor } from '../rpc/peer/describe.js';
+import { fetchDescription, BootstrapPeerServer } from '../rpc/peer/describe.js';
 import { decodeDescription, type Description, encodeDescription } from '../storage/codec/description.js';
 import type { Certificates } from '../tls/certificates.js';
 
@@ -19,7 +19,7 @@ export async function withDescriptionServer<T>(
   onPeerHello?: (hello: Hello) => void,
 ): Promise<T> {
   const parts = { certificates, logger, clock: systemClock };
-  const server = new DescriptionDoor(() => encodeDescription(describe()), parts, onPeerHello);
+  const server = new BootstrapPeerServer(() => encodeDescription(describe()), parts, onPeerHello);
   await server.listen(endpoints);
   try {
     return await work();
@@ -36,7 +36,7 @@ export async function fetchDescriptionFrom(
   let reason = 'has no address';
   for (const url of peerUrls) {
     try {
-      return decodeDescription(await askDescription({ url, certificates }));
+      return decodeDescription(await fetchDescription({ url, certificates }));
     } catch (error) {
       reason = error instanceof Error ? error.message : String(error);
     }

@@ -1,7 +1,7 @@
 /** Joins an existing cluster: a member with an empty data directory gets its id and the member list from its peers. */
 import type { ServerConfig } from '../config/config.js';
 import { withDescriptionServer } from './cluster-info.js';
-import { askAdmission, askDescription } from '../rpc/peer/describe.js';
+import { requestAdmission, fetchDescription } from '../rpc/peer/describe.js';
 import type { MemberRecord } from '../state/model/result.js';
 import { decodeDescription, type Description } from '../storage/codec/description.js';
 import type { MemberIdentity } from '../storage/data-dir/identity.js';
@@ -62,7 +62,7 @@ async function pollUntilAdded(
   const urls = [...named, ...extraPeerUrls];
   const own = config.initialAdvertisePeerUrls.map(({ url }) => url);
   const described = async (url: string): Promise<Description> =>
-    decodeDescription(await askDescription({ url, certificates }));
+    decodeDescription(await fetchDescription({ url, certificates }));
   const wait = new StartupWait(RETRY_MS, signal);
   for (;;) {
     const reasons: string[] = [];
@@ -74,7 +74,7 @@ async function pollUntilAdded(
         // That peer has not bootstrapped or joined a cluster yet.
         if (description.members.length === 0) throw new Error('has no data yet');
         if (config.joinsByItself) {
-          await askAdmission({ url, certificates }, { name: config.name, peerUrls: [...own] });
+          await requestAdmission({ url, certificates }, { name: config.name, peerUrls: [...own] });
           // Fetch again: only after the request is the peer sure to know whether this address has started before, and
           // may have voted.
           description = await described(url);

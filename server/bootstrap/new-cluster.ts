@@ -37,18 +37,18 @@ export interface Question extends MemberIdentity {
 }
 
 /** The response of each initial member by name, or an error message if it did not respond. */
-export type Answers = ReadonlyMap<string, Description | string>;
+export type Responses = ReadonlyMap<string, Description | string>;
 
 const RETRY_MS = 100;
 const OTHER_CLUSTER = 'belongs to another cluster';
 const NOT_POLLED: LaterResponses = { descriptions: [], reasons: [] };
 
 /** Evaluates one round of responses. A pure function, so the simulator can run it. */
-export function verdictOf(question: Question, answers: Answers): Verdict {
+export function verdictOf(question: Question, answers: Responses): Verdict {
   const { clusterId, memberId, disk, others } = question;
   const founders = new Map([[memberId, disk]]);
   const reasons: string[] = [];
-  let founded: BootstrapDisks | undefined;
+  let bootstrapped: BootstrapDisks | undefined;
   for (const other of others) {
     const answer = answers.get(other.name) ?? 'no answer';
     if (typeof answer === 'string') {
@@ -57,7 +57,7 @@ export function verdictOf(question: Question, answers: Answers): Verdict {
     }
     const theirs = answer.founders.get(other.id);
     if (answer.members.length > 0) {
-      if (answer.clusterId === clusterId && answer.founders.get(memberId) === disk) founded = answer.founders;
+      if (answer.clusterId === clusterId && answer.founders.get(memberId) === disk) bootstrapped = answer.founders;
       // One peer that does not know this disk overrides any peer that does.
       else if (knows(answer, question)) return { kind: 'lost' };
       else reasons.push(`${other.name}: ${OTHER_CLUSTER}`);
@@ -67,7 +67,7 @@ export function verdictOf(question: Question, answers: Answers): Verdict {
       founders.set(other.id, theirs);
     }
   }
-  if (founded !== undefined) return { kind: 'bootstrapped', founders: founded };
+  if (bootstrapped !== undefined) return { kind: 'bootstrapped', founders: bootstrapped };
   return reasons.length > 0 ? { kind: 'wait', reasons } : { kind: 'ready', founders };
 }
 
@@ -102,7 +102,7 @@ export class BootstrapRounds {
    * Evaluates a round, and returns `ready` only after two equal rounds. One round may mix responses from before and
    * after a bootstrap; two equal rounds prove that all these disks were empty at one moment.
    */
-  evaluate(answers: Answers): Verdict {
+  evaluate(answers: Responses): Verdict {
     const verdict = verdictOf(this.#question, answers);
     const before = this.#founders;
     this.#founders = verdict.kind === 'ready' ? verdict.founders : this.#own;
@@ -119,7 +119,7 @@ export class BootstrapRounds {
    * from those timestamps, so these peers must agree. None can then bootstrap with another set, which would need this
    * member's agreement.
    */
-  #disagreeingPeers(founders: BootstrapDisks, answers: Answers): readonly string[] {
+  #disagreeingPeers(founders: BootstrapDisks, answers: Responses): readonly string[] {
     const apart = this.#question.others.filter(({ id, name }) => {
       const answer = answers.get(name);
       const isAgreed = typeof answer === 'object' && areSameDisks(answer.founders, founders);
@@ -202,9 +202,9 @@ function newDiskId(comesBackByItself: boolean): string {
   return comesBackByItself ? datedDisk(name, systemClock.wallTime()) : name;
 }
 
-async function pollPeers(others: readonly InitialMember[], certificates: Certificates | undefined): Promise<Answers> {
-  const asked = others.map(
+async function pollPeers(others: readonly InitialMember[], certificates: Certificates | undefined): Promise<Responses> {
+  const responses = others.map(
     async ({ name, peerUrls }) => [name, await fetchDescriptionFrom(peerUrls, certificates)] as const,
   );
-  return new Map(await Promise.all(asked));
+  return new Map(await Promise.all(responses));
 }

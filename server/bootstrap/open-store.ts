@@ -31,7 +31,7 @@ interface OpenedDisk {
 }
 
 export async function openStore(config: ServerConfig, context: StartContext): Promise<OpenedStore> {
-  const { clock, logger, measures, diskCalls, diskSpace } = context;
+  const { clock, logger, stats, diskCalls, diskSpace } = context;
   const isInMemory = config.dataDir === ':memory:';
   const disk = isInMemory ? memoryDisk(clock) : await openDisk(config, logger, diskCalls);
   const parts = { ...context, certificates: context.certificates.peer };
@@ -40,7 +40,7 @@ export async function openStore(config: ServerConfig, context: StartContext): Pr
   const host: StateHost = {
     pause: () => new Promise((resolve) => systemClock.defer(resolve)),
     onCorruption: corruption.resolve,
-    snapshotOpened: () => measures.snapshotOpened(),
+    snapshotOpened: () => stats.snapshotOpened(),
     openBackup: (source) => openThreadedBackup(source, logger, corruption.resolve),
     ...(!isInMemory && { roomForSnapshot: (writtenBytes) => diskSpace.enoughForState(writtenBytes) }),
   };

@@ -4,7 +4,7 @@
  */
 import type { ServerConfig } from '../config/config.js';
 import type { Logger } from '../lib/logger.js';
-import { askAdmission } from '../rpc/peer/describe.js';
+import { requestAdmission } from '../rpc/peer/describe.js';
 import { canSetDataAside, setDataAside } from '../storage/data-dir/former-data.js';
 import { DataDirectoryError, type DataDirectoryErrorCode, isCorruption } from '../storage/storage-errors.js';
 import type { Certificates } from '../tls/certificates.js';
@@ -40,7 +40,7 @@ export async function replaceIfCorrupt(
   const reasons: string[] = [];
   for (const url of [...others, ...laterPeerUrls.map((later) => later.url)]) {
     try {
-      await askAdmission({ url, certificates }, { name, peerUrls });
+      await requestAdmission({ url, certificates }, { name, peerUrls });
       const formerData = await setDataAside(config.dataDir);
       logger.error('the data is corrupt: rejoining the cluster as a new member', { error, formerData });
       return true;

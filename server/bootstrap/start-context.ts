@@ -1,4 +1,4 @@
-import type { HttpDoor } from '../http/probe-server.js';
+import type { ProbeServer } from '../http/probe-server.js';
 import type { Clock } from '../lib/clock.js';
 import type { TokenScheme } from '../member/auth/tokens.js';
 import type { ReadScale } from '../membership/stateful-set.js';
@@ -14,8 +14,8 @@ import type { DiskSpace } from './wait-for-disk.js';
 export interface StartContext extends WaitOptions {
   readonly clock: Clock;
   readonly certificates: PortCertificates;
-  readonly probes: HttpDoor;
-  readonly measures: Stats;
+  readonly probes: ProbeServer;
+  readonly stats: Stats;
   readonly page: MetricsPage;
   readonly tokens: TokenScheme;
   readonly diskCalls: DiskCalls;

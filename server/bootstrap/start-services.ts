@@ -20,7 +20,7 @@ import type { NodeParts } from '../node/node-parts.js';
 import { RaftNode } from '../node/raft-node.js';
 import type { ClientServer } from '../rpc/client-server.js';
 import { watchLimitsWithin } from '../watch/watch-limits.js';
-import { openClientDoor } from '../wiring/client-server.js';
+import { openClientPort } from '../wiring/client-server.js';
 import { diagnosisOf } from '../wiring/diagnosis.js';
 import type { MemberState } from './load-member.js';
 import type { OpenedStore } from './open-store.js';
@@ -48,7 +48,7 @@ export async function startServices(
   config: ServerConfig,
   context: StartContext,
 ): Promise<Services> {
-  const { certificates, logger, probes, tokens, readScale, measures, page, clock } = context;
+  const { certificates, logger, probes, tokens, readScale, stats, page, clock } = context;
   const random = systemRandom();
   const { store } = opened;
   const { clusterId } = loaded;
@@ -61,12 +61,12 @@ export async function startServices(
     certificates: certificates.peer,
     clock,
     logger,
-    measures: measures.peers,
+    stats: stats.peers,
   });
   const { transport } = peers;
   await transport.listen();
-  const overheard = new TransportTap(transport);
-  const parts = { store, loaded, machine, transport: overheard, clock, random, logger, observer: page.observer };
+  const transportTap = new TransportTap(transport);
+  const parts = { store, loaded, machine, transport: transportTap, clock, random, logger, observer: page.observer };
   const node = nodeOf(parts, config, page);
   const member = new KvMember(node, store, clock, clusterId, { removed: peers.removed, watchLimits, heap: page.heap });
   peers.follow(node, member.admin);
@@ -78,8 +78,8 @@ export async function startServices(
     member,
     space,
     links: transport,
-    transport: overheard,
-    stats: measures,
+    transport: transportTap,
+    stats: stats,
     clock,
     clusterId,
   };
@@ -88,14 +88,14 @@ export async function startServices(
   page.attach({ node, member, space, store, transport, heartbeatMs, quotaBytes, build });
   let clients: ClientServer;
   try {
-    const parts = { node, clusterId, member, diagnosis, measures, tokens, certificates, probes };
-    clients = await openClientDoor({ ...parts, clock, random, logger, heap: page.heap }, config);
+    const parts = { node, clusterId, member, diagnosis, stats, tokens, certificates, probes };
+    clients = await openClientPort({ ...parts, clock, random, logger, heap: page.heap }, config);
   } catch (error) {
     await transport.stop();
     throw error;
   }
   await node.start();
-  measures.loopDelays.start();
+  stats.loopDelays.start();
   const firstElection = new FirstElection({ node, transport, clock, random, heartbeatMs, electionMs });
   firstElection.start();
   const promotions = new LearnerPromotion(node, member.admin, clock);
@@ -112,9 +112,9 @@ export async function startServices(
   const advertised = config.advertiseClientUrls.map(({ url }) => url);
   void member.admin.publish(config.name, advertised.length > 0 ? advertised : clientUrls);
   logger.info('serving', { clientUrls, peerUrls, metricsUrls: probes.urls });
-  const tidying = new AutoDefrag({ node, store, member: member.admin, clock, random, logger });
-  tidying.start();
-  const tasks = [firstElection, promotions, space, diagnosis, compaction, tidying, measures.loopDelays];
+  const autoDefrag = new AutoDefrag({ node, store, member: member.admin, clock, random, logger });
+  autoDefrag.start();
+  const tasks = [firstElection, promotions, space, diagnosis, compaction, autoDefrag, stats.loopDelays];
   return { node, clients, clientUrls, peerUrls, removed: peers.removed, tasks, scaleDown };
 }
 

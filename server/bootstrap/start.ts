@@ -3,7 +3,7 @@ import { resolveSrv } from 'node:dns/promises';
 import type { ServerConfig } from '../config/config.js';
 import type { RunningServer } from '../host/running-server.js';
 import { ownVersion } from '../host/version.js';
-import { HttpDoor } from '../http/probe-server.js';
+import { ProbeServer } from '../http/probe-server.js';
 import { type Clock, systemClock } from '../lib/clock.js';
 import { type Logger, silentLogger } from '../lib/logger.js';
 import { apiAccess, type ReadScale, scaleReader } from '../membership/stateful-set.js';
@@ -62,14 +62,14 @@ async function createContext(config: ServerConfig, dependencies: ServerDependenc
   checkEtcdData(config, logger);
   const tokens = await tokenSchemeOf(config);
   logger.info('starting', { version: ownVersion(), name, dataDir });
-  const measures = new Stats(systemClock);
-  const diskCalls = new DiskCalls(systemClock, (ms, isSynced) => measures.wrote(ms, isSynced));
+  const stats = new Stats(systemClock);
+  const diskCalls = new DiskCalls(systemClock, (ms, isSynced) => stats.wrote(ms, isSynced));
   const certificates = await openCertificates(config, logger).catch((error: unknown) => {
     throw startFailure(error);
   });
-  const probes = new HttpDoor(() => diskCalls.longestMs, certificates.client, new CloseLog(systemClock, logger));
+  const probes = new ProbeServer(() => diskCalls.longestMs, certificates.client, new CloseLog(systemClock, logger));
   const writtenBytes = (): number => diskCalls.writtenBytes;
-  const page = new MetricsPage({ measures, writtenBytes, certificates, clock: systemClock, logger });
+  const page = new MetricsPage({ stats, writtenBytes, certificates, clock: systemClock, logger });
   probes.routes.add('/metrics', () => page.answer());
   return {
     logger,
@@ -77,7 +77,7 @@ async function createContext(config: ServerConfig, dependencies: ServerDependenc
     clock,
     certificates,
     probes,
-    measures,
+    stats,
     page,
     tokens,
     diskCalls,

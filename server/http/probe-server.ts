@@ -29,7 +29,7 @@ const serverOptions = {
   connectionsCheckingInterval: 1_000,
 } as const;
 
-export class HttpDoor {
+export class ProbeServer {
   /** The routes of this server. The client port serves them too. */
   readonly routes = new Routes();
   readonly #servers: Server[] = [];

@@ -27,7 +27,7 @@ export interface PeersParts {
   readonly certificates: Certificates | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly measures: PeerStatsTable;
+  readonly stats: PeerStatsTable;
 }
 
 export class Peers {
@@ -39,7 +39,7 @@ export class Peers {
   #leads: () => boolean = () => false;
 
   constructor(parts: PeersParts) {
-    const { identity, founders, machine, config, certificates, clock, logger, measures } = parts;
+    const { identity, founders, machine, config, certificates, clock, logger, stats } = parts;
     const { clusterId, memberId } = identity;
     this.#parts = parts;
     this.#machine = () => machine;
@@ -58,7 +58,7 @@ export class Peers {
       onRemoved: this.#removed.resolve,
       clock,
       logger,
-      measures,
+      stats,
     });
   }
 

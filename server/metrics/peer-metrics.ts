@@ -105,8 +105,10 @@ function addFollowers(metrics: MetricSet, { node, peers, clock }: PeerMetricsPar
     () =>
       node.core.role !== 'leader'
         ? []
-        : [...peers.all()].flatMap(([id, { heardAt }]) =>
-            heardAt === undefined ? [] : [[{ To: id.toString(16) }, (clock.now() - heardAt) / 1000] as const],
+        : [...peers.all()].flatMap(([id, { lastContactAt }]) =>
+            lastContactAt === undefined
+              ? []
+              : [[{ To: id.toString(16) }, (clock.now() - lastContactAt) / 1000] as const],
           ),
   );
 }

@@ -16,11 +16,11 @@ import {
   servedServices,
 } from './client-services.js';
 import type { StreamListener } from './grpc-js/stream-hook.js';
-import { RequestGate } from './call/request-limiter.js';
+import { RequestLimiter } from './call/request-limiter.js';
 import { createGrpcServer, type GrpcServerKind } from './grpc/connections.js';
 import { Health } from './admin/health-service.js';
 import { Listeners } from './listener/listeners.js';
-import { type InProcessTransport, LocalDoor } from './call/in-process.js';
+import { type InProcessTransport, InProcessServer } from './call/in-process.js';
 import { ReadThrottle } from './call/read-throttle.js';
 import type { SessionSource } from './session/session-port.js';
 import { MethodRegistry } from './call/registry.js';
@@ -73,20 +73,20 @@ const lingerMs = 250;
 export async function startClientServer(options: ClientServerOptions): Promise<ClientServer> {
   const { member, clock, logger, certificates } = options;
   const methods = new MethodRegistry();
-  const gate = new RequestGate();
-  const services = registerClientServices(methods, gate, options);
+  const limiter = new RequestLimiter();
+  const services = registerClientServices(methods, limiter, options);
   const names = servedServices.map(({ fullName }) => fullName);
   const health = new Health(methods, member, names);
   const reflection = options.enableReflection ? await import('./admin/reflection.js') : undefined;
 
-  const inProcess = new LocalDoor(clock, methods);
+  const inProcess = new InProcessServer(clock, methods);
   const plainHttp = options.plainHttp?.(inProcess, options.leases);
   const server = createGrpcServer(options.grpcServer, {
     methods,
     clock,
     logger,
     receiveBytesMax: options.maxRequestBytes + receiveOverheadBytes,
-    budget: gate,
+    budget: limiter,
     windowBytes: WINDOW_BYTES,
     // The throttle waits for real I/O, so it uses the system clock even if a test has frozen the member's clock.
     throttle: new ReadThrottle(systemClock, options.backlog ?? (() => 0)),

@@ -37,11 +37,11 @@ import { serveLeases } from './lease/lease-service.js';
 import { serveLocks } from './coordination/lock-service.js';
 import { LongCalls } from './call/long-calls.js';
 import { serveMaintenance } from './admin/maintenance-service.js';
-import type { RequestGate } from './call/request-limiter.js';
+import type { RequestLimiter } from './call/request-limiter.js';
 import type { SessionSource } from './session/session-port.js';
 import { serveSessions } from './session/session-service.js';
 import { MemberSessions } from './session/session-source.js';
-import { StreamEnds } from './call/stream-ends.js';
+import { StreamGuard } from './call/stream-guard.js';
 import { UnaryCalls } from './call/unary-calls.js';
 import { serveWatches } from './watch/watch-service.js';
 
@@ -65,7 +65,7 @@ export interface ClientServicesOptions {
   /** The interval of progress notifications for idle watchers that requested them. */
   readonly watchProgressIntervalMs: number;
   /** Collects the call metrics. Default: they are discarded. */
-  readonly measures?: CallStats;
+  readonly stats?: CallStats;
 }
 
 export interface ClientServices {
@@ -97,33 +97,33 @@ export const servedServices = [
 /** Registers every method of the client API, whichever transport will carry its calls. */
 export function registerClientServices(
   methods: MethodRegistry,
-  gate: RequestGate,
+  limiter: RequestLimiter,
   options: ClientServicesOptions,
 ): ClientServices {
-  const { member, leases, watches, clock, logger, measures = new CallStats() } = options;
-  const streams = new StreamCalls(methods, measures);
+  const { member, leases, watches, clock, logger, stats = new CallStats() } = options;
+  const streams = new StreamCalls(methods, stats);
   const longCalls = new LongCalls();
   const leaderLoss = new LeaderLoss(member, clock, options.electionMs);
   const { auth } = options;
-  const ends = new StreamEnds({ member, longCalls, leaderLoss, auth });
+  const guard = new StreamGuard({ member, longCalls, leaderLoss, auth });
   const calls = new UnaryCalls({
     methods,
-    gate,
+    limiter,
     longCalls,
     member,
     auth,
     ruleOf: accessRuleOf,
     clock,
     logger,
-    measures,
+    stats,
   });
   serveKv(calls, member, options);
-  serveLeases(calls, leases, { streams, gate, ends, logger });
+  serveLeases(calls, leases, { streams, limiter, guard, logger });
   const recipe = { kv: member, watches, leases };
   serveLocks(calls, recipe, options);
   const header = (revision: number) => watches.header(revision);
-  serveElections(calls, { ...recipe, streams, ends, logger, header }, options);
-  serveCoordination(calls, { grants: options.grants, streams, ends, logger }, options);
+  serveElections(calls, { ...recipe, streams, guard, logger, header }, options);
+  serveCoordination(calls, { grants: options.grants, streams, guard, logger }, options);
   serveCluster(calls, member.admin);
   serveMaintenance(calls, member.admin, {
     auth,
@@ -131,7 +131,7 @@ export function registerClientServices(
     quotaBytes: options.quotaBytes ?? 0,
     logger,
   });
-  serveBackups({ streams, member: member.admin, auth, ends, clock, logger });
+  serveBackups({ streams, member: member.admin, auth, guard, clock, logger });
   serveAuth(calls, auth);
   serveDiagnosis(calls, options.diagnosis);
   serveWatches({
@@ -139,12 +139,12 @@ export function registerClientServices(
     source: watches,
     clock,
     random: options.random,
-    measures,
+    stats,
     progressIntervalMs: options.watchProgressIntervalMs,
-    ends,
+    guard,
     fragmentBytes: options.maxRequestBytes + receiveOverheadBytes,
   });
-  const sessions = new MemberSessions({ ...options, gate, longCalls, limits: options, measures });
+  const sessions = new MemberSessions({ ...options, limiter, longCalls, limits: options, stats });
   serveSessions(streams, sessions, auth);
   // RangeStream is part of etcd's API but not implemented. The error names the method.
   const rangeStream = methodPath(KVDefinition, KVDefinition.methods.rangeStream);
@@ -155,7 +155,7 @@ export function registerClientServices(
   return {
     sessions,
     stop() {
-      const idle = gate.close();
+      const idle = limiter.close();
       longCalls.stop();
       leaderLoss.stop();
       return idle;

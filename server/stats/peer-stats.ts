@@ -9,7 +9,7 @@ export class PeerStats {
   /** Round-trip times of pings, which involve no disk I/O. */
   readonly roundTrips: Timings;
   /** The `clock.now()` of the last message from this peer, or undefined if there was none. */
-  heardAt: number | undefined;
+  lastContactAt: number | undefined;
   sentBytes = 0;
   receivedBytes = 0;
   /** Number of times that a send failed or the peer was unreachable. */

@@ -1,7 +1,7 @@
 /** Builds the member's services from the configuration and starts the client port. */
 import { randomInt } from 'node:crypto';
 import type { ServerConfig } from '../config/config.js';
-import type { HttpDoor } from '../http/probe-server.js';
+import type { ProbeServer } from '../http/probe-server.js';
 import type { Stats } from '../stats/stats.js';
 import { NodeAuthMember } from '../member/auth/auth-member.js';
 import type { NodeDiagnosis } from '../member/diagnosis/node-diagnosis.js';
@@ -23,14 +23,14 @@ export interface ClientPortParts extends Pick<NodeParts, 'clock' | 'random' | 'l
   readonly clusterId: bigint;
   readonly member: KvMember;
   readonly diagnosis: NodeDiagnosis;
-  readonly measures: Stats;
+  readonly stats: Stats;
   readonly tokens: TokenScheme;
   readonly certificates: PortCertificates;
-  readonly probes: HttpDoor;
+  readonly probes: ProbeServer;
 }
 
-export function openClientDoor(parts: ClientPortParts, config: ServerConfig): Promise<ClientServer> {
-  const { node, clusterId, member, measures, clock, random, logger, heap } = parts;
+export function openClientPort(parts: ClientPortParts, config: ServerConfig): Promise<ClientServer> {
+  const { node, clusterId, member, stats, clock, random, logger, heap } = parts;
   const { electionTimeoutMs: electionMs } = config;
   // Lease IDs use a secure generator. The one for timeouts has 32 bits, so members would draw equal IDs too often.
   const ids = { below: (bound: number) => randomInt(bound) };
@@ -56,11 +56,11 @@ export function openClientDoor(parts: ClientPortParts, config: ServerConfig): Pr
     watchProgressIntervalMs: config.watchProgressIntervalMs,
     diagnosis: parts.diagnosis,
     quotaBytes: config.quotaBackendBytes,
-    measures: measures.calls,
+    stats: stats.calls,
     backlog: () => {
       const { proposals, reads } = node.queues();
       return proposals + reads;
     },
-    traffic: measures.traffic,
+    traffic: stats.traffic,
   });
 }

@@ -9,12 +9,12 @@ export function securityWarnings(
   return listenClientUrls
     .filter((endpoint) => !isLoopback(endpoint))
     .flatMap((endpoint) => {
-      const asksForCertificates = isSecure(endpoint) && clientTls.requiresCallerCert;
+      const requiresCertificates = isSecure(endpoint) && clientTls.requiresCallerCert;
       return [
         ...(isSecure(endpoint)
           ? []
           : [`${endpoint.url} has no TLS: others on the network can read passwords and data`]),
-        ...(hasUsers || asksForCertificates
+        ...(hasUsers || requiresCertificates
           ? []
           : [`${endpoint.url} accepts unauthenticated clients: see etcdctl auth enable`]),
       ];

@@ -7,9 +7,9 @@ import { connect } from '../../client/index.js';
 import type { CallStatus, Connection, Stream, StreamHandler, Transport } from '../../client/transport/transport.js';
 import { seededRandom } from '../../server/lib/random.js';
 import { silentLogger } from '../../server/lib/logger.js';
-import { RequestGate } from '../../server/rpc/call/request-limiter.js';
+import { RequestLimiter } from '../../server/rpc/call/request-limiter.js';
 import { registerClientServices } from '../../server/rpc/client-services.js';
-import { LocalDoor } from '../../server/rpc/call/in-process.js';
+import { InProcessServer } from '../../server/rpc/call/in-process.js';
 import { type ClusterOptions, NodeCluster, TEST_OPTIONS } from '../server/node/node-cluster.js';
 import type { VirtualClock } from '../server/node/virtual-clock.js';
 
@@ -45,9 +45,9 @@ export class SdkCluster {
   }
 
   async start(id: bigint): Promise<void> {
-    const { kv, leases, sessions, grants, auth, diagnosis, stats: measures, process } = await this.nodes.start(id);
-    const door = new LocalDoor(process);
-    registerClientServices(door.methods, new RequestGate(), {
+    const { kv, leases, sessions, grants, auth, diagnosis, stats: stats, process } = await this.nodes.start(id);
+    const door = new InProcessServer(process);
+    registerClientServices(door.methods, new RequestLimiter(), {
       member: kv,
       watches: kv,
       leases,
@@ -55,7 +55,7 @@ export class SdkCluster {
       grants,
       auth,
       diagnosis,
-      measures: measures.calls,
+      stats: stats.calls,
       clock: process,
       random: seededRandom(this.#seed * 1_000 + Number(id)),
       logger: silentLogger,
@@ -94,14 +94,14 @@ export class FaultyNetwork implements Transport {
   /** Chooses the fault for each stream message, in both directions. */
   fault: (address: string, direction: 'request' | 'reply') => MessageFault = () => 'none';
   readonly #clock: VirtualClock;
-  readonly #doors = new Map<string, LocalDoor>();
+  readonly #doors = new Map<string, InProcessServer>();
   readonly #streams = new Set<FaultyStream>();
 
   constructor(clock: VirtualClock) {
     this.#clock = clock;
   }
 
-  listen(address: string, door: LocalDoor): void {
+  listen(address: string, door: InProcessServer): void {
     this.#doors.set(address, door);
   }
 

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { connect } from '../../client/index.js';
-import { askDescription } from '../../server/rpc/peer/describe.js';
+import { fetchDescription } from '../../server/rpc/peer/describe.js';
 import { freePort } from '../harness/ports.js';
 
 /** A Python stand-in for systemd that prints "listening", and then each notification that it receives. */
@@ -74,7 +74,7 @@ it.skipIf(!hasTools())('a member sends READY=1 once it serves, and not while it 
   start(0, { NOTIFY_SOCKET: socket });
   // Wait until the first member has started and is waiting for its peer.
   const isThere = (): Promise<boolean> =>
-    askDescription({ url: `http://127.0.0.1:${peers[0]}`, certificates: undefined }).then(
+    fetchDescription({ url: `http://127.0.0.1:${peers[0]}`, certificates: undefined }).then(
       () => true,
       () => false,
     );

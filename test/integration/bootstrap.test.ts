@@ -9,7 +9,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { connect } from '../../client/index.js';
 import { bootstrapOrJoin } from '../../server/bootstrap/bootstrap.js';
 import { createConfig } from '../../server/config/config.js';
-import { type Answers, verdictOf } from '../../server/bootstrap/new-cluster.js';
+import { type Responses, verdictOf } from '../../server/bootstrap/new-cluster.js';
 import { silentLogger } from '../../server/lib/logger.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
@@ -58,7 +58,7 @@ describe('the bootstrap decision, given the responses of two peers', () => {
     ['one belongs to another cluster, which has added this member', letIn, about(3n), 'lost'],
     ['one has another list of members', about(2n, 'd2', 5n), about(3n), 'wait'],
   ])('%s', (_, second, third, kind) => {
-    const answers: Answers = new Map([
+    const answers: Responses = new Map([
       ['m2', second],
       ['m3', third],
     ]);

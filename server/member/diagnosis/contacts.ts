@@ -36,8 +36,8 @@ export class Contacts {
     this.#parts = parts;
   }
 
-  heardAt(peer: NodeId): number | undefined {
-    return this.#parts.peerStats.all().get(peer)?.heardAt;
+  lastContactAt(peer: NodeId): number | undefined {
+    return this.#parts.peerStats.all().get(peer)?.lastContactAt;
   }
 
   /** Records that `peer` was sent a request that it should respond to immediately. */
@@ -49,11 +49,12 @@ export class Contacts {
   of(peer: NodeId, isLeader: boolean): Contact {
     const { transport, problemOf, clock, electionMs } = this.#parts;
     const now = clock.now();
-    const heardAt = this.heardAt(peer) ?? -Infinity;
+    const lastContactAt = this.lastContactAt(peer) ?? -Infinity;
     // Record the silence, so that it keeps its start time when this member later sends the peer requests.
-    if (isLeader && now - heardAt > electionMs / 2 && heardAt !== -Infinity) this.#expectedSince.set(peer, heardAt);
+    if (isLeader && now - lastContactAt > electionMs / 2 && lastContactAt !== -Infinity)
+      this.#expectedSince.set(peer, lastContactAt);
     if (transport.levelOf(peer) === undefined) {
-      const lastSign = Math.max(heardAt, this.#connectedAt.get(peer) ?? -Infinity);
+      const lastSign = Math.max(lastContactAt, this.#connectedAt.get(peer) ?? -Infinity);
       // At least 1, because on the wire 0 means that the peer was never reached.
       const silenceMs = lastSign === -Infinity ? undefined : Math.max(1, now - lastSign);
       return { isConnected: false, silenceMs, problem: problemOf(peer) };
@@ -65,7 +66,7 @@ export class Contacts {
   /** Returns how long an expected message from `peer` is overdue, or undefined if none is expected. */
   #silenceOf(peer: NodeId): number | undefined {
     const since = this.#expectedSince.get(peer);
-    const isExpected = since !== undefined && (this.heardAt(peer) ?? -Infinity) <= since;
+    const isExpected = since !== undefined && (this.lastContactAt(peer) ?? -Infinity) <= since;
     return isExpected ? this.#parts.clock.now() - since : undefined;
   }
 

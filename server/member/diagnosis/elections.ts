@@ -32,7 +32,7 @@ export class Elections {
   #leader: NodeId = 0n;
   #term: Term = 0;
   /** When this member last received a message from the current or most recent leader. */
-  #lastHeardAt: number;
+  #lastLeaderContactAt: number;
   /** Why the last leader was lost. */
   #loss = JUST_STARTED;
   /** A description of the leadership transfer in progress, if any. */
@@ -42,15 +42,15 @@ export class Elections {
 
   constructor(parts: ElectionsParts) {
     this.#parts = parts;
-    this.#lastHeardAt = parts.clock.now();
+    this.#lastLeaderContactAt = parts.clock.now();
   }
 
   /** Time since the last message from a leader, or 0 if this member is the leader. */
   get leaderSilenceMs(): number {
     const { node, contacts, clock } = this.#parts;
     if (node.leader === node.id) return 0;
-    const heardAt = node.leader === 0n ? undefined : contacts.heardAt(node.leader);
-    return clock.now() - (heardAt ?? this.#lastHeardAt);
+    const lastContactAt = node.leader === 0n ? undefined : contacts.lastContactAt(node.leader);
+    return clock.now() - (lastContactAt ?? this.#lastLeaderContactAt);
   }
 
   leadershipChanged(leader: NodeId, term: Term): void {
@@ -79,7 +79,7 @@ export class Elections {
 
   received(from: NodeId, message: Message): void {
     // Keep our own timestamp: a removed member's stats are dropped, and it may be the leader until then.
-    if (from === this.#leader) this.#lastHeardAt = this.#parts.clock.now();
+    if (from === this.#leader) this.#lastLeaderContactAt = this.#parts.clock.now();
     if (message.type === 'timeoutNow') this.#transfer = 'it is transferring leadership to this member';
     else if (message.type === 'voteRequest' && message.transfer) {
       this.#transfer = `it is transferring leadership to ${this.#parts.nameOf(from)}`;
@@ -130,7 +130,8 @@ export class Elections {
     if (former === 0n || this.#parts.node.leader !== 0n) return;
     const { node, contacts, clock, events, nameOf } = this.#parts;
     const reason = this.#transfer ?? this.#lossOf(former);
-    this.#lastHeardAt = former === node.id ? clock.now() : (contacts.heardAt(former) ?? this.#lastHeardAt);
+    this.#lastLeaderContactAt =
+      former === node.id ? clock.now() : (contacts.lastContactAt(former) ?? this.#lastLeaderContactAt);
     this.#leader = 0n;
     this.#loss = `${former === node.id ? 'this member' : nameOf(former)} is no longer the leader: ${reason}`;
     events.add('leader-lost', this.#loss);
@@ -143,7 +144,7 @@ export class Elections {
       if (node.machine.removedMembers.has(former)) return 'it was removed from the cluster';
       if (term > this.#term) return `there is an election in term ${term}`;
       const { problem } = contacts.of(former, true);
-      const silenceMs = clock.now() - (contacts.heardAt(former) ?? this.#lastHeardAt);
+      const silenceMs = clock.now() - (contacts.lastContactAt(former) ?? this.#lastLeaderContactAt);
       return `it has been silent for ${durationText(silenceMs)}${problem === undefined ? '' : ` (${problem})`}`;
     }
     if (diskCallMs() >= electionMs) return `its disk has not responded for ${durationText(diskCallMs())}`;

@@ -42,7 +42,7 @@ export class SpaceAlarm {
   /** The usage threshold of the last logged warning. */
   #warnedShare = 0;
   /** When the leader last had contact with each member that has an alarm. */
-  readonly #heardAt = new Map<bigint, number>();
+  readonly #lastContactAt = new Map<bigint, number>();
 
   constructor(parts: SpaceAlarmParts) {
     this.#parts = parts;
@@ -139,15 +139,16 @@ export class SpaceAlarm {
     const { node, clock } = this.#parts;
     const alarms = node.machine.alarms.all().filter(({ member, isOwn }) => isOwn && member !== node.id);
     if (node.leader !== node.id || alarms.length === 0) {
-      this.#heardAt.clear();
+      this.#lastContactAt.clear();
       return undefined;
     }
     const now = clock.now();
     const heard = node.status().peers.filter(({ recentActive }) => recentActive);
     for (const { member } of alarms) {
-      if (!this.#heardAt.has(member) || heard.some(({ id }) => id === member)) this.#heardAt.set(member, now);
+      if (!this.#lastContactAt.has(member) || heard.some(({ id }) => id === member))
+        this.#lastContactAt.set(member, now);
     }
-    const alarm = alarms.find(({ member }) => now - (this.#heardAt.get(member) ?? now) >= MISSING_MS);
+    const alarm = alarms.find(({ member }) => now - (this.#lastContactAt.get(member) ?? now) >= MISSING_MS);
     return alarm && { change: 'clear', alarm };
   }
 

@@ -14,7 +14,7 @@ import type { AuthMember } from '../../member/auth/auth-member.js';
 import type { Header, RequestOptions } from '../../member/member.js';
 import type { AuthChange } from '../../state/model/auth-change.js';
 import type { Permission, Right } from '../../state/model/auth-records.js';
-import { headerToWire } from '../kv/kv-answer.js';
+import { headerToWire } from '../kv/kv-response.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
 import { FLAT } from '../framing/wire-check.js';
 

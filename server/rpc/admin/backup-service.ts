@@ -9,7 +9,7 @@ import { withRequest } from '../call/message-stream.js';
 import { openStream, type ResponseWriter, type StreamOptions, type StreamPorts } from '../call/open-stream.js';
 import { methodPath } from '../call/registry.js';
 import { encodeWith } from '../framing/codec.js';
-import { headerToWire } from '../kv/kv-answer.js';
+import { headerToWire } from '../kv/kv-response.js';
 
 export interface BackupPorts extends StreamPorts {
   readonly member: Pick<Admin, 'openBackup'>;

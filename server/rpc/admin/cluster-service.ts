@@ -4,7 +4,7 @@ import { parseEndpointUrl } from '../../lib/endpoint-url.js';
 import { compareBigints } from '../../lib/bytes.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { ListedMember, Admin, MemberChange } from '../../member/member.js';
-import { headerToWire } from '../kv/kv-answer.js';
+import { headerToWire } from '../kv/kv-response.js';
 import { newMemberId } from './member-id.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
 

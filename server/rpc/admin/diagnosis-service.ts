@@ -19,7 +19,7 @@ import type { LastMinute } from '../../stats/timings.js';
 import { EVENTS_MAX } from '../../member/diagnosis/cluster-events.js';
 import type { Diagnosis, MemberReport, PeerView, SlowRequest } from '../../member/diagnosis/diagnosis.js';
 import { NOBODY } from '../../state/model/caller.js';
-import { headerToWire } from '../kv/kv-answer.js';
+import { headerToWire } from '../kv/kv-response.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
 
 const FOR_LEARNERS = { isForLearners: () => true };

@@ -15,7 +15,7 @@ import type { AlarmsReply, Admin, MemberStatus, RequestOptions } from '../../mem
 import type { Alarm } from '../../state/model/command.js';
 import { checkDowngrade } from './downgrade.js';
 import { wireErrors } from '../call/errors.js';
-import { headerToWire } from '../kv/kv-answer.js';
+import { headerToWire } from '../kv/kv-response.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
 
 /** The etcd cluster version that Downgrade responses report. */

@@ -80,7 +80,7 @@ const QUEUED_WRITES_MAX = 16;
 /** `write` also reports backpressure when this many bytes wait for the client. */
 const QUEUED_BYTES_MAX = 256 * 1024;
 
-export class LocalDoor implements InProcessTransport {
+export class InProcessServer implements InProcessTransport {
   readonly methods: MethodRegistry;
   readonly #clock: Clock;
   readonly #open = new Set<InProcessStream>();

@@ -5,12 +5,12 @@ import type { Caller } from '../../state/model/caller.js';
 import { wireStatusOf } from './errors.js';
 import type { MessageStream, StreamReader } from './message-stream.js';
 import type { StreamCalls } from './registry.js';
-import type { StreamEnds } from './stream-ends.js';
+import type { StreamGuard } from './stream-guard.js';
 
 /** The dependencies of a service's streaming methods. */
 export interface StreamPorts {
   readonly streams: StreamCalls;
-  readonly ends: StreamEnds;
+  readonly guard: StreamGuard;
   readonly logger: Logger;
 }
 
@@ -65,13 +65,13 @@ export class ResponseWriter implements Pick<StreamReader, 'drained' | 'closed'> 
  */
 export function openStream(
   stream: MessageStream,
-  { ends, logger }: StreamPorts,
+  { guard, logger }: StreamPorts,
   method: string,
   work: (writer: ResponseWriter, options: StreamOptions) => Promise<void>,
 ): ResponseWriter {
   const writer = new ResponseWriter(stream);
-  const unsubscribe = ends.subscribe(stream, (error) => writer.abort(error));
-  work(writer, { signal: writer.signal, caller: ends.callerOf(stream) })
+  const unsubscribe = guard.subscribe(stream, (error) => writer.abort(error));
+  work(writer, { signal: writer.signal, caller: guard.callerOf(stream) })
     .then(
       () => stream.end(),
       (error: unknown) => {

@@ -1,7 +1,7 @@
 /** Counts a partly received message against the memory limit, so that unfinished messages cannot exhaust memory. */
-import { countedBytesMin, type RequestGate } from './request-limiter.js';
+import { countedBytesMin, type RequestLimiter } from './request-limiter.js';
 
-export type MemoryBudget = Pick<RequestGate, 'reserve' | 'release'>;
+export type MemoryBudget = Pick<RequestLimiter, 'reserve' | 'release'>;
 
 /** A budget without a limit, for the peer port: each peer bounds its own send queues. */
 export const UNLIMITED: MemoryBudget = { reserve: () => undefined, release: () => undefined };

@@ -23,7 +23,7 @@ export const bytesHeldMax = Math.min(
 /** Unsent responses and partly received messages smaller than this are not counted against the memory limit. */
 export const countedBytesMin = 16 * 1024;
 
-export class RequestGate {
+export class RequestLimiter {
   #inFlight = 0;
   #bytesHeld = 0;
   #isClosed = false;

@@ -17,7 +17,7 @@ import { type MethodRegistry, methodPath } from './registry.js';
 import { decodeMessage, encodeMessage, type MessageType } from '../framing/codec.js';
 import { wireStatusOf, type WireStatus } from './errors.js';
 import type { LongCalls } from './long-calls.js';
-import { countedBytesMin, type RequestGate } from './request-limiter.js';
+import { countedBytesMin, type RequestLimiter } from './request-limiter.js';
 import type { UnaryCall } from './unary-call.js';
 import { FLAT, type MessageShape } from '../framing/wire-check.js';
 
@@ -87,7 +87,7 @@ interface ServedMethod<Request, Response> extends Required<MethodTraits<Request>
 
 export interface CallsPorts {
   readonly methods: MethodRegistry;
-  readonly gate: RequestGate;
+  readonly limiter: RequestLimiter;
   readonly longCalls: LongCalls;
   readonly member: Pick<Member, 'isReady' | 'isLearner'>;
   readonly auth: Pick<AuthMember, 'callerOf' | 'nameOf' | 'allow' | 'allowLocally'>;
@@ -95,7 +95,7 @@ export interface CallsPorts {
   readonly ruleOf: (path: string) => AccessRule;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly measures: CallStats;
+  readonly stats: CallStats;
 }
 
 export class UnaryCalls {
@@ -111,9 +111,9 @@ export class UnaryCalls {
     handler: UnaryHandler<Request, Response>,
     { shape = FLAT, read = noFastPath, isForLearners = never }: MethodTraits<Request> = {},
   ): void {
-    const { methods, ruleOf, measures } = this.#ports;
+    const { methods, ruleOf, stats } = this.#ports;
     const path = methodPath(service, method);
-    const methodStats = measures.method(path, 'unary');
+    const methodStats = stats.method(path, 'unary');
     const served = { path, rule: ruleOf(path), method, handler, shape, read, isForLearners, methodStats };
     methods.unary.set(path, (call) => void this.#serve(call, served));
   }
@@ -121,13 +121,13 @@ export class UnaryCalls {
   /** Serves one call. Rejects only with an InvariantError, which is left unhandled so that it ends the process. */
   async #serve<Request, Response>(call: UnaryCall, served: ServedMethod<Request, Response>): Promise<void> {
     const bytes = call.request.length;
-    const { gate, member, clock, auth, logger } = this.#ports;
+    const { limiter, member, clock, auth, logger } = this.#ports;
     const { method, handler, shape, methodStats, path } = served;
     const startedAt = clock.now();
     methodStats.started += 1;
     let context: Context | undefined;
     const fail = (status: WireStatus): void => {
-      this.#ports.measures.refused(status.quorateCode ?? '');
+      this.#ports.stats.refused(status.quorateCode ?? '');
       const hasWaited = context?.hasWaited === true;
       // A deadline that expires while waiting for a lock counts as a cancellation, so that it does not trigger alerts.
       const code = hasWaited && status.code === codes.DEADLINE_EXCEEDED ? codes.CANCELLED : status.code;
@@ -135,7 +135,7 @@ export class UnaryCalls {
       call.fail(status);
     };
     try {
-      gate.enter(bytes);
+      limiter.enter(bytes);
     } catch (error) {
       return fail(wireStatusOf(error));
     }
@@ -157,14 +157,14 @@ export class UnaryCalls {
       encoded = Buffer.isBuffer(response) ? response : encodeMessage(method.responseType, response);
       if (served.rule === 'change') audit(logger, { path, user, credentials: call.credentials }, 'done');
     } catch (error) {
-      gate.leave(bytes + (context?.reserved ?? 0));
+      limiter.leave(bytes + (context?.reserved ?? 0));
       const status = this.#statusOf(error, method.name, call.credentials);
       if (served.rule === 'change') audit(logger, { path, user, credentials: call.credentials }, status.details);
       return fail(status);
     }
     const held = bytes + context.reserved;
-    if (encoded.length < countedBytesMin || call.isClosed) gate.leave(held);
-    else leaveOnceSent(gate, call, held, context.reserved === 0 ? encoded.length : 0);
+    if (encoded.length < countedBytesMin || call.isClosed) limiter.leave(held);
+    else leaveOnceSent(limiter, call, held, context.reserved === 0 ? encoded.length : 0);
     methodStats.end(0, clock.now() - startedAt, context.hasWaited, encoded.length, call.credentials);
     call.respond(encoded);
   }
@@ -206,9 +206,9 @@ class Context implements CallContext {
   reserved = 0;
   hasWaited = false;
   readonly #call: UnaryCall;
-  readonly #ports: Pick<CallsPorts, 'clock' | 'gate' | 'longCalls'>;
+  readonly #ports: Pick<CallsPorts, 'clock' | 'limiter' | 'longCalls'>;
 
-  constructor(call: UnaryCall, caller: Caller, ports: Pick<CallsPorts, 'clock' | 'gate' | 'longCalls'>) {
+  constructor(call: UnaryCall, caller: Caller, ports: Pick<CallsPorts, 'clock' | 'limiter' | 'longCalls'>) {
     this.#call = call;
     this.#ports = ports;
     this.requestBytes = call.request.length;
@@ -221,9 +221,9 @@ class Context implements CallContext {
   }
 
   reserve(bytes: number): void {
-    const { gate } = this.#ports;
+    const { limiter } = this.#ports;
     if (this.isGone) throw new QuorateError('CANCELED');
-    gate.reserve(bytes);
+    limiter.reserve(bytes);
     this.reserved += bytes;
   }
 
@@ -267,10 +267,10 @@ class Context implements CallContext {
  * Keeps a call with a large response in flight until the response is sent, so that shutdown waits for it. `held` is the
  * request size plus the reservation; `responseBytes` is the size of a response that had no reservation.
  */
-function leaveOnceSent(gate: RequestGate, call: UnaryCall, held: number, responseBytes: number): void {
-  gate.hold(responseBytes);
+function leaveOnceSent(limiter: RequestLimiter, call: UnaryCall, held: number, responseBytes: number): void {
+  limiter.hold(responseBytes);
   call.onClosed(() => {
-    gate.release(responseBytes);
-    gate.leave(held);
+    limiter.release(responseBytes);
+    limiter.leave(held);
   });
 }

@@ -13,7 +13,7 @@ import { traceFields } from '../../lib/trace-context.js';
 import { DESCRIBE_NAMES_MAX, EVERY_NAME, FORCE_REASON_MAX, type GrantMember } from '../../member/grant-member.js';
 import { LINEARIZABLE, SERIALIZABLE } from '../../member/consistency.js';
 import { decodeMessage, encodeMessage } from '../framing/codec.js';
-import { acquireToWire, describeToWire, pageToWire, queueToWire } from './grant-answer.js';
+import { acquireToWire, describeToWire, pageToWire, queueToWire } from './grant-response.js';
 import {
   acquireFrom,
   changeFrom,
@@ -24,7 +24,7 @@ import {
   proclaimFrom,
   releaseFrom,
 } from './grant-request.js';
-import { headerToWire } from '../kv/kv-answer.js';
+import { headerToWire } from '../kv/kv-response.js';
 import { assertFits, type KvLimits } from '../kv/kv-service.js';
 import { openStream, type ResponseWriter, type StreamOptions, type StreamPorts } from '../call/open-stream.js';
 import type { UnaryCalls } from '../call/unary-calls.js';

@@ -8,12 +8,12 @@ import type { Header } from '../../member/member.js';
 import { enqueueBytes } from '../../member/concurrency/key-queue.js';
 import { decodeMessage, encodeMessage } from '../framing/codec.js';
 import { withRequest } from '../call/message-stream.js';
-import { headerToWire, keyValueToWire } from '../kv/kv-answer.js';
+import { headerToWire, keyValueToWire } from '../kv/kv-response.js';
 import { assertFits, type KvLimits } from '../kv/kv-service.js';
 import type { LockPorts } from './lock-service.js';
 import { openStream, type StreamPorts } from '../call/open-stream.js';
 import { withLease } from '../lease/own-lease.js';
-import { untyped } from './untyped-refusal.js';
+import { untyped } from './unknown-status.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
 import { FLAT } from '../framing/wire-check.js';
 

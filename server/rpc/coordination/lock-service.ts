@@ -3,11 +3,11 @@ import { LockDefinition } from '@quorate/proto/etcd/lock.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import type { Member } from '../../member/member.js';
 import { type KeyQueueParts, enqueueBytes, KeyQueue } from '../../member/concurrency/key-queue.js';
-import { headerToWire } from '../kv/kv-answer.js';
+import { headerToWire } from '../kv/kv-response.js';
 import { assertFits, type KvLimits } from '../kv/kv-service.js';
 import { deleteRangeFrom } from '../kv/kv-request.js';
 import { type OwnLeases, withLease } from '../lease/own-lease.js';
-import { untyped } from './untyped-refusal.js';
+import { untyped } from './unknown-status.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
 
 export interface LockPorts extends KeyQueueParts {

@@ -11,7 +11,7 @@ import {
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Member } from '../../member/member.js';
 import { isReadOnlyTxn } from '../../state/read-only-txn.js';
-import { deleteRangeToWire, headerToWire, putToWire, rangeToWire, txnToWire } from './kv-answer.js';
+import { deleteRangeToWire, headerToWire, putToWire, rangeToWire, txnToWire } from './kv-response.js';
 import { compactFrom, deleteRangeFrom, putFrom, rangeFrom, txnFrom } from './kv-request.js';
 import {
   bytesOf,
@@ -21,7 +21,7 @@ import {
   encodeLargeTxn,
   needsSlices,
   needsSlicesOfWrite,
-} from './large-answer.js';
+} from './large-response.js';
 import { txnRequestShape } from './kv-shapes.js';
 import { readPut } from './put-reader.js';
 import type { CallContext, UnaryCalls, UnaryHandler } from '../call/unary-calls.js';

@@ -10,7 +10,7 @@ import { wireStatusOf, type WireStatus } from '../call/errors.js';
 import type { MessageStream, StreamReader } from '../call/message-stream.js';
 import { MessageBundle } from '../framing/message-bundle.js';
 import { decodeRenewal, RenewalEncoder } from './renewal-codec.js';
-import type { RequestGate } from '../call/request-limiter.js';
+import type { RequestLimiter } from '../call/request-limiter.js';
 
 export const renewalsPerStreamMax = 1_024;
 
@@ -24,7 +24,7 @@ interface Renewal {
 export interface KeepAliveParts {
   readonly leases: Pick<LeaseMember, 'keepAlive'>;
   readonly caller: Caller;
-  readonly gate: RequestGate;
+  readonly limiter: RequestLimiter;
   /** Called once when the stream ends. `status` is set if the member ended it with an error. */
   readonly ended: (status: WireStatus | undefined) => void;
 }
@@ -69,10 +69,10 @@ export class KeepAliveStream implements StreamReader {
 
   message(bytes: Buffer): void {
     if (this.#isOver) return;
-    const { gate, leases, caller } = this.#parts;
+    const { limiter, leases, caller } = this.#parts;
     const address = this.#stream.credentials.address();
     try {
-      gate.enter(bytes.length);
+      limiter.enter(bytes.length);
     } catch (error) {
       this.refuse(error);
       return;
@@ -114,7 +114,7 @@ export class KeepAliveStream implements StreamReader {
         failure = error;
         break;
       }
-      this.#parts.gate.leave(bytes);
+      this.#parts.limiter.leave(bytes);
       bundle.add(this.#encoder.encode(result));
       decided += 1;
     }
@@ -130,7 +130,7 @@ export class KeepAliveStream implements StreamReader {
   #finish(status: WireStatus | undefined): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    for (const { bytes } of this.#waiting.splice(0)) this.#parts.gate.leave(bytes);
+    for (const { bytes } of this.#waiting.splice(0)) this.#parts.limiter.leave(bytes);
     this.#parts.ended(status);
   }
 }

@@ -2,14 +2,14 @@
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { bytesFrom } from '../../lib/bytes.js';
 import type { LeaseMember } from '../../member/lease-member.js';
-import { headerToWire } from '../kv/kv-answer.js';
+import { headerToWire } from '../kv/kv-response.js';
 import { KeepAliveStream } from './keep-alive-stream.js';
-import type { RequestGate } from '../call/request-limiter.js';
+import type { RequestLimiter } from '../call/request-limiter.js';
 import type { StreamPorts } from '../call/open-stream.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
 
 export interface LeasePorts extends StreamPorts {
-  readonly gate: RequestGate;
+  readonly limiter: RequestLimiter;
 }
 
 export function serveLeases(calls: UnaryCalls, leases: LeaseMember, ports: LeasePorts): void {
@@ -41,21 +41,21 @@ export function serveLeases(calls: UnaryCalls, leases: LeaseMember, ports: Lease
   serveKeepAlive(leases, ports);
 }
 
-function serveKeepAlive(leases: LeaseMember, { streams, gate, ends, logger }: LeasePorts): void {
+function serveKeepAlive(leases: LeaseMember, { streams, limiter, guard, logger }: LeasePorts): void {
   const { leaseKeepAlive } = LeaseDefinition.methods;
   streams.serve(LeaseDefinition, leaseKeepAlive, (stream) => {
     let unsubscribe = (): void => undefined;
     const keepAlive = new KeepAliveStream(stream, {
       leases,
-      caller: ends.callerOf(stream),
-      gate,
+      caller: guard.callerOf(stream),
+      limiter,
       ended: (status) => {
         unsubscribe();
         if (status?.isUnexpected === true)
           logger.error('request failed with an unexpected error', { method: leaseKeepAlive.name });
       },
     });
-    unsubscribe = ends.subscribe(stream, (error) => keepAlive.refuse(error));
+    unsubscribe = guard.subscribe(stream, (error) => keepAlive.refuse(error));
     return keepAlive;
   });
 }

@@ -8,7 +8,7 @@ import { WireWriter } from '../../lib/wire-writer.js';
 import type { LeaseKeepAliveReply } from '../../member/lease-member.js';
 import type { Header } from '../../member/member.js';
 import { decodeMessage, encodeMessage } from '../framing/codec.js';
-import { headerToWire } from '../kv/kv-answer.js';
+import { headerToWire } from '../kv/kv-response.js';
 import type { Message } from '../framing/message-bundle.js';
 
 /** LeaseKeepAliveRequest.ID: field 1, a varint. */

@@ -40,12 +40,12 @@ export interface PeerTarget {
 }
 
 /** Fetches a member's encoded DescribeReply. Rejects if the member does not respond. */
-export function askDescription(target: PeerTarget): Promise<Buffer> {
+export function fetchDescription(target: PeerTarget): Promise<Buffer> {
   return callPeer(target, DESCRIBE_PATH, EMPTY, TIMEOUT_MS);
 }
 
 /** Requests that a member add this process to its cluster. Rejects with the member's reason if it refuses. */
-export async function askAdmission(target: PeerTarget, request: AdmitRequest): Promise<void> {
+export async function requestAdmission(target: PeerTarget, request: AdmitRequest): Promise<void> {
   await callPeer(target, ADMIT_PATH, encodeMessage(AdmitRequest, request), ADMIT_TIMEOUT_MS);
 }
 
@@ -75,7 +75,7 @@ const NO_MEMBER_YET = { code: status.UNAVAILABLE, details: 'no member yet' };
  * Serves the peer port during bootstrap, while this process has no data and is not a member yet. It always uses
  * grpc-js.
  */
-export class DescriptionDoor {
+export class BootstrapPeerServer {
   readonly #server: GrpcJsServer;
   readonly #listeners: Listeners;
 

@@ -24,7 +24,7 @@ import { isErrorCode } from '../call/errors.js';
 /** Incremented when the meaning of a frame changes. Peers with different versions reject each other. */
 export const PEER_PROTOCOL_VERSION = 1;
 
-export type PeerLane = 'control' | 'bulk';
+export type PeerChannel = 'control' | 'bulk';
 
 export interface PeerIdentity {
   readonly clusterId: bigint;
@@ -78,7 +78,7 @@ export function decodeFrame(bytes: Buffer): wire.PeerFrame {
 /**
  * Returns the channel for a message. Entries and proposals use `bulk`, so heartbeats and votes never wait behind them.
  */
-export function laneOf(message: PeerMessage): PeerLane {
+export function channelOf(message: PeerMessage): PeerChannel {
   if (message.kind === 'forward') return 'bulk';
   return message.kind === 'raft' && message.message.type === 'appendRequest' ? 'bulk' : 'control';
 }

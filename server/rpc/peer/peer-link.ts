@@ -16,7 +16,7 @@ import { type DialHandler, OutgoingStream } from '../grpc/client-stream.js';
 import type { GrpcServerKind } from '../grpc/connections.js';
 import { GrpcJsPeerStream } from './grpc-js-stream.js';
 import { EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX } from './peer-client.js';
-import { decodeFrame, encodeFrames, helloFrame, type PeerIdentity, type PeerLane, sizeOf } from './peer-frames.js';
+import { decodeFrame, encodeFrames, helloFrame, type PeerIdentity, type PeerChannel, sizeOf } from './peer-frames.js';
 
 /** The limits and timeouts of one link. */
 const LINK_LIMITS = {
@@ -33,7 +33,7 @@ const LINK_LIMITS = {
 export interface PeerLinkParts {
   readonly identity: PeerIdentity;
   readonly peer: bigint;
-  readonly lane: PeerLane;
+  readonly lane: PeerChannel;
   /** Returns the peer's current URLs. Connection attempts rotate through them. */
   readonly urls: () => readonly string[];
   readonly certificates: Certificates | undefined;

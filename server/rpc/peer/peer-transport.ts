@@ -25,10 +25,10 @@ import {
   hello,
   helloFrame,
   helloRefusal,
-  laneOf,
+  channelOf,
   messagesFrom,
   type PeerIdentity,
-  type PeerLane,
+  type PeerChannel,
   REMOVED,
   removalOf,
 } from './peer-frames.js';
@@ -39,7 +39,7 @@ import { PeerLink } from './peer-link.js';
 import { serveState, type StateSource } from './state-fetch.js';
 
 const SNAPSHOT_PATH = methodPath(PeerDefinition, PeerDefinition.methods.installSnapshot);
-const CHANNELS: readonly PeerLane[] = ['control', 'bulk'];
+const CHANNELS: readonly PeerChannel[] = ['control', 'bulk'];
 /** The HTTP/2 receive window: enough for 1.6 Gbit/s at a round trip of 40 ms. */
 const WINDOW_BYTES = 8 * 1024 * 1024;
 /** A snapshot transfer is canceled if it makes no progress for this long. */
@@ -68,18 +68,18 @@ export interface PeerTransportParts {
   readonly clock: Clock;
   readonly logger: Logger;
   /** Collects the per-peer metrics. Default: they are discarded. */
-  readonly measures?: PeerStatsTable;
+  readonly stats?: PeerStatsTable;
 }
 
 export class GrpcPeerTransport implements PeerTransport {
   readonly #parts: PeerTransportParts;
   readonly #server: GrpcServer;
-  readonly #links = new Map<bigint, Readonly<Record<PeerLane, PeerLink>>>();
+  readonly #links = new Map<bigint, Readonly<Record<PeerChannel, PeerLink>>>();
   /** The URLs that each peer advertised in its hello. */
   readonly #advertisedUrls = new Map<bigint, readonly string[]>();
   /** The sender's member ID for each incoming stream that has passed the hello. */
   readonly #senders = new Map<MessageStream, bigint>();
-  readonly #measures: PeerStatsTable;
+  readonly #stats: PeerStatsTable;
   #peers: PeerUrls;
   #removed: ReadonlySet<bigint> = new Set();
   #listeners: Listeners | undefined;
@@ -89,7 +89,7 @@ export class GrpcPeerTransport implements PeerTransport {
   constructor(parts: PeerTransportParts) {
     this.#parts = parts;
     this.#peers = parts.peers;
-    this.#measures = parts.measures ?? new PeerStatsTable(parts.clock);
+    this.#stats = parts.stats ?? new PeerStatsTable(parts.clock);
     const { describe, admit, openState, clock, logger } = parts;
     const methods = new MethodRegistry();
     methods.streams.set(EXCHANGE_PATH, (stream) => this.#exchange(stream));
@@ -135,14 +135,14 @@ export class GrpcPeerTransport implements PeerTransport {
     ];
     if (receiver === undefined || this.#links.has(peer) || urls().length === 0) return;
     const { identity, certificates, grpcServer, clock, logger, onRemoved } = this.#parts;
-    const peerStats = this.#measures.of(peer);
+    const peerStats = this.#stats.of(peer);
     const broken = (reason: string): void => {
       peerStats.sendFailures += 1;
       receiver.unreachable(peer);
       if (reason.includes(REMOVED)) onRemoved?.();
     };
     const parts = { identity, peer, urls, certificates, grpcServer, clock, logger, broken, peerStats };
-    const link = (lane: PeerLane): PeerLink => new PeerLink({ ...parts, lane });
+    const link = (lane: PeerChannel): PeerLink => new PeerLink({ ...parts, lane });
     const links = { control: link('control'), bulk: link('bulk') };
     this.#links.set(peer, links);
     for (const lane of CHANNELS) links[lane].start();
@@ -152,12 +152,12 @@ export class GrpcPeerTransport implements PeerTransport {
     const links = this.#links.get(peer);
     this.#links.delete(peer);
     this.#advertisedUrls.delete(peer);
-    this.#measures.forget(peer);
+    this.#stats.forget(peer);
     for (const lane of CHANNELS) links?.[lane].stop();
   }
 
   send(to: bigint, message: PeerMessage): void {
-    this.#links.get(to)?.[laneOf(message)].send(message);
+    this.#links.get(to)?.[channelOf(message)].send(message);
   }
 
   levelOf(peer: bigint): number | undefined {
@@ -173,7 +173,7 @@ export class GrpcPeerTransport implements PeerTransport {
     const url = this.#links.get(to)?.control.url;
     if (url === undefined) throw new Error(`no address of member ${to.toString(16)}`);
     const client = peerClient(url, this.#parts.certificates);
-    const { snapshots } = this.#measures.of(to);
+    const { snapshots } = this.#stats.of(to);
     try {
       const index = await this.#stream(client, to, snapshot);
       snapshots.sent += 1;
@@ -245,7 +245,7 @@ export class GrpcPeerTransport implements PeerTransport {
             this.#deliver(from, messagesFrom(bytes));
           }
         } catch (error) {
-          if (from !== undefined && this.#links.has(from)) this.#measures.of(from).receiveFailures += 1;
+          if (from !== undefined && this.#links.has(from)) this.#stats.of(from).receiveFailures += 1;
           this.#refuse(stream, String(error));
         }
       },
@@ -285,8 +285,8 @@ export class GrpcPeerTransport implements PeerTransport {
 
   #countReceived(from: bigint, bytes: number): void {
     if (!this.#links.has(from)) return;
-    const peerStats = this.#measures.of(from);
-    peerStats.heardAt = this.#parts.clock.now();
+    const peerStats = this.#stats.of(from);
+    peerStats.lastContactAt = this.#parts.clock.now();
     peerStats.receivedBytes += bytes;
   }
 
@@ -332,7 +332,7 @@ export class GrpcPeerTransport implements PeerTransport {
     const refusal = helloRefusal(opening?.hello, this.#parts.identity, (id) => this.#removed.has(id));
     if (opening?.hello === undefined || refusal !== undefined) throw new Error(refusal);
     const { from } = opening.hello;
-    const snapshots = this.#links.has(from) ? this.#measures.of(from).snapshots : undefined;
+    const snapshots = this.#links.has(from) ? this.#stats.of(from).snapshots : undefined;
     try {
       const snapshot = { from, term: safeInteger(opening.term), chunks: dataOf(chunks) };
       const index = await receiver.receiveSnapshot(snapshot);

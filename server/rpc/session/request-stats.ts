@@ -25,16 +25,16 @@ const KINDS: Readonly<Record<Exclude<RequestCase, 'cancel'>, string>> = {
 };
 
 export class SessionRequestStats {
-  readonly #measures: CallStats;
+  readonly #stats: CallStats;
   readonly #byCase: Readonly<Record<string, MethodStats>>;
   readonly #unknown: MethodStats;
   readonly #waits: MethodStats;
 
-  constructor(measures: CallStats) {
-    this.#measures = measures;
-    this.#byCase = Object.fromEntries(Object.entries(KINDS).map(([name, kind]) => [name, measures.request(kind)]));
-    this.#unknown = measures.request('unknown');
-    this.#waits = measures.request(KINDS.grantAwait);
+  constructor(stats: CallStats) {
+    this.#stats = stats;
+    this.#byCase = Object.fromEntries(Object.entries(KINDS).map(([name, kind]) => [name, stats.request(kind)]));
+    this.#unknown = stats.request('unknown');
+    this.#waits = stats.request(KINDS.grantAwait);
   }
 
   /** Returns the stats for a kind of request. `name` is undefined for a kind that this release does not know. */
@@ -50,6 +50,6 @@ export class SessionRequestStats {
   }
 
   refused(code: string): void {
-    this.#measures.refused(code);
+    this.#stats.refused(code);
   }
 }

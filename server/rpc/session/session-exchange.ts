@@ -25,9 +25,9 @@ import { type Caller, NOBODY } from '../../state/model/caller.js';
 import { MalformedMessage } from '../framing/codec.js';
 import { wireErrors } from '../call/errors.js';
 import type { LongCalls } from '../call/long-calls.js';
-import type { RequestGate } from '../call/request-limiter.js';
+import type { RequestLimiter } from '../call/request-limiter.js';
 import type { SessionRequestStats } from './request-stats.js';
-import type { Content } from './session-answers.js';
+import type { Content } from './reply-content.js';
 import { failureOf } from './session-failure.js';
 import { goodbyeFrame, leadershipFrame, readClientFrame, type SizedRequest, welcomeFrame } from './session-frames.js';
 import type { SessionExchange, SessionSink } from './session-port.js';
@@ -42,11 +42,11 @@ export interface ExchangeParts {
   readonly member: Pick<Member, 'isLearner'>;
   readonly sessions: SessionMember;
   readonly requests: SessionRequests;
-  readonly gate: RequestGate;
+  readonly limiter: RequestLimiter;
   readonly longCalls: LongCalls;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly measures: SessionRequestStats;
+  readonly stats: SessionRequestStats;
 }
 
 /** The requests that arrived in one frame. */
@@ -101,7 +101,7 @@ export class Exchange implements SessionExchange {
   #unsubscribe = noop;
 
   constructor(sink: SessionSink, parts: ExchangeParts, caller: Caller, origin: Origin) {
-    const { gate, clock, longCalls } = parts;
+    const { limiter, clock, longCalls } = parts;
     this.#caller = caller;
     this.#address = origin.address();
     this.#origin = origin;
@@ -109,7 +109,7 @@ export class Exchange implements SessionExchange {
     this.#parts = parts;
     this.#replies = new SessionReplies({
       sink,
-      gate,
+      limiter,
       clock,
       idle: () => this.#maybeEnd(),
       failed: (error) => this.#onUnexpectedError(error),
@@ -252,7 +252,7 @@ export class Exchange implements SessionExchange {
 
   #enterGate(bytes: number): QuorateError | undefined {
     try {
-      this.#parts.gate.enter(bytes);
+      this.#parts.limiter.enter(bytes);
       return undefined;
     } catch (error) {
       if (error instanceof QuorateError) return error;
@@ -318,7 +318,7 @@ export class Exchange implements SessionExchange {
       frame,
       isWrite: request.sequence !== 0n,
       traceparent: request.traceparent,
-      methodStats: this.#parts.measures.of(request.request?.$case),
+      methodStats: this.#parts.stats.of(request.request?.$case),
       startedAt: this.#parts.clock.now(),
       abandon: noop,
       isAnswered: false,
@@ -328,9 +328,9 @@ export class Exchange implements SessionExchange {
   }
 
   #record({ methodStats, startedAt, traceparent }: InFlight, code: status): void {
-    const { clock, measures } = this.#parts;
+    const { clock, stats } = this.#parts;
     const origin = traceparent === '' ? this.#origin : { address: () => this.#address, traceparent: () => traceparent };
-    methodStats.end(code, clock.now() - startedAt, measures.waitsByDesign(methodStats), 0, origin);
+    methodStats.end(code, clock.now() - startedAt, stats.waitsByDesign(methodStats), 0, origin);
   }
 
   /** Cancels a request in flight. If its reply is already queued, the client still receives the reply. */
@@ -355,7 +355,7 @@ export class Exchange implements SessionExchange {
     const known = error instanceof QuorateError ? error : this.#unexpected(error, entry.traceparent);
     // End the exchange, so that the client logs in again and resends. Failing one write would leave a sequence gap.
     if (LOGIN_CODES.has(known.code)) return this.#end(known);
-    this.#parts.measures.refused(known.code);
+    this.#parts.stats.refused(known.code);
     const failure = failureOf(known, entry.isWrite, this.#parts.sessions.revision);
     this.#reply(entry, failureContent(failure), wireErrors[known.code].status);
   }
@@ -379,7 +379,7 @@ export class Exchange implements SessionExchange {
   }
 
   #leaveGate({ refusal, bytes }: Frame): void {
-    if (refusal === undefined) this.#parts.gate.leave(bytes);
+    if (refusal === undefined) this.#parts.limiter.leave(bytes);
   }
 
   #flow(): void {

@@ -15,7 +15,7 @@ import {
 import { bytesFieldSize, varintFieldSize, varintSize, WireWriter } from '../../lib/wire-writer.js';
 import { encodeMessage, MalformedMessage } from '../framing/codec.js';
 import { txnRequestShape } from '../kv/kv-shapes.js';
-import { type PlainResponse, plainReplySize, writePlainReply } from './plain-answer.js';
+import { type PlainResponse, plainReplySize, writePlainReply } from './plain-response.js';
 import { type PlainPut, readPlainPuts } from './plain-puts.js';
 import { FLAT, type MessageShape, wireFault } from '../framing/wire-check.js';
 

@@ -6,8 +6,8 @@ import type { Failure } from '@quorate/proto/quorate/v1/session.js';
 import type { Clock } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { soon } from '../../lib/soon.js';
-import { countedBytesMin, type RequestGate } from '../call/request-limiter.js';
-import { type Content, small } from './session-answers.js';
+import { countedBytesMin, type RequestLimiter } from '../call/request-limiter.js';
+import { type Content, small } from './reply-content.js';
 import { type FramedReply, largeReplyFrame, repliesFrame } from './session-frames.js';
 import type { SessionSink } from './session-port.js';
 
@@ -25,7 +25,7 @@ export interface PendingReply {
 
 export interface SessionRepliesParts {
   readonly sink: SessionSink;
-  readonly gate: Pick<RequestGate, 'hold' | 'release'>;
+  readonly limiter: Pick<RequestLimiter, 'hold' | 'release'>;
   readonly clock: Pick<Clock, 'defer' | 'wallTime'>;
   /** Called when no reply is queued or being encoded. */
   readonly idle: () => void;
@@ -198,12 +198,12 @@ export class SessionReplies {
   #hold({ content: { bytes } }: PendingReply): void {
     if (bytes < countedBytesMin) return;
     this.#held += bytes;
-    this.#parts.gate.hold(bytes);
+    this.#parts.limiter.hold(bytes);
   }
 
   #release(bytes: number): void {
     this.#held -= bytes;
-    if (bytes > 0) this.#parts.gate.release(bytes);
+    if (bytes > 0) this.#parts.limiter.release(bytes);
   }
 }
 

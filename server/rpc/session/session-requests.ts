@@ -18,12 +18,12 @@ import {
 } from '../../member/session-member.js';
 import type { Stamp } from '../../state/model/command.js';
 import { isReadOnlyTxn } from '../../state/read-only-txn.js';
-import { awaitToWire } from '../coordination/grant-answer.js';
+import { awaitToWire } from '../coordination/grant-response.js';
 import { acquireFrom, placeFrom, proclaimFrom, releaseFrom } from '../coordination/grant-request.js';
-import { headerToWire } from '../kv/kv-answer.js';
+import { headerToWire } from '../kv/kv-response.js';
 import { checkedPut, compactFrom, deleteRangeFrom, putFrom, rangeFrom, txnFrom } from '../kv/kv-request.js';
 import { assertFits, type KvLimits } from '../kv/kv-service.js';
-import { type Content, rangeContent, small, txnContent, writeContent } from './session-answers.js';
+import { type Content, rangeContent, small, txnContent, writeContent } from './reply-content.js';
 import type { PlainPut } from './plain-puts.js';
 import type { SizedRequest } from './session-frames.js';
 

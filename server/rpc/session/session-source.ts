@@ -11,12 +11,12 @@ import type { SessionExchange, SessionSink, SessionSource } from './session-port
 import { SessionRequestStats } from './request-stats.js';
 import { SessionRequests } from './session-requests.js';
 
-export interface SessionSourceParts extends Omit<ExchangeParts, 'requests' | 'member' | 'measures'> {
+export interface SessionSourceParts extends Omit<ExchangeParts, 'requests' | 'member' | 'stats'> {
   readonly member: Member;
   readonly leases: LeaseMember;
   readonly grants: GrantMember;
   readonly limits: KvLimits;
-  readonly measures: CallStats;
+  readonly stats: CallStats;
 }
 
 const LOCAL: Origin = { address: () => HERE };
@@ -25,7 +25,7 @@ export class MemberSessions implements SessionSource {
   readonly #parts: ExchangeParts;
 
   constructor(parts: SessionSourceParts) {
-    this.#parts = { ...parts, requests: new SessionRequests(parts), measures: new SessionRequestStats(parts.measures) };
+    this.#parts = { ...parts, requests: new SessionRequests(parts), stats: new SessionRequestStats(parts.stats) };
   }
 
   open(sink: SessionSink, caller = NOBODY, origin = LOCAL): SessionExchange {

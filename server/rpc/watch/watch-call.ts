@@ -13,7 +13,7 @@ import { decodeMessage } from '../framing/codec.js';
 import { wireStatusOf } from '../call/errors.js';
 import type { MessageStream, StreamReader } from '../call/message-stream.js';
 import { type Message, MessageBundle } from '../framing/message-bundle.js';
-import { eventBytes, type WatchEncoder } from './watch-answer.js';
+import { eventBytes, type WatchEncoder } from './watch-response.js';
 import { handleRequest, watchRequestShape } from './watch-request.js';
 
 export interface WatchCallParts {
@@ -21,7 +21,7 @@ export interface WatchCallParts {
   readonly caller: Caller;
   readonly clock: Clock;
   readonly random: Random;
-  readonly measures: Pick<CallStats, 'refused'>;
+  readonly stats: Pick<CallStats, 'refused'>;
   readonly progressIntervalMs: number;
   readonly encoder: WatchEncoder;
   /** Called once when the call ends, whichever side ends it. */
@@ -98,14 +98,13 @@ export class WatchCall implements StreamReader {
 
   /** Writes one bundle of queued outputs. Returns false if nothing was queued. */
   #writeSome(): boolean {
-    const { encoder, measures } = this.#parts;
+    const { encoder, stats } = this.#parts;
     const bundle = new MessageBundle();
     while (!bundle.isFull) {
       const output = this.#stream.take();
       if (output === undefined) break;
       // A rejected watcher does not end the stream, so the stream's status would not count this error.
-      if ('reason' in output)
-        measures.refused(output.reason === 'tooManyWatchers' ? 'TOO_MANY_REQUESTS' : output.reason);
+      if ('reason' in output) stats.refused(output.reason === 'tooManyWatchers' ? 'TOO_MANY_REQUESTS' : output.reason);
       if (output.kind === 'events' && output.events.length > sliceEvents && !encoder.knows(output)) {
         this.#write(bundle);
         this.#encodeSliced(output, 0);

@@ -5,8 +5,8 @@ import type { Random } from '../../lib/random.js';
 import type { CallStats } from '../../stats/call-stats.js';
 import type { WatchSource } from '../../member/member.js';
 import type { StreamCalls } from '../call/registry.js';
-import type { StreamEnds } from '../call/stream-ends.js';
-import { WatchEncoder } from './watch-answer.js';
+import type { StreamGuard } from '../call/stream-guard.js';
+import { WatchEncoder } from './watch-response.js';
 import { WatchCall } from './watch-call.js';
 
 export interface WatchServiceOptions {
@@ -14,20 +14,25 @@ export interface WatchServiceOptions {
   readonly source: WatchSource;
   readonly clock: Clock;
   readonly random: Random;
-  readonly measures: Pick<CallStats, 'refused'>;
+  readonly stats: Pick<CallStats, 'refused'>;
   /** The interval of progress notifications for idle watchers that requested them. Up to 10 % of jitter is added. */
   readonly progressIntervalMs: number;
-  readonly ends: StreamEnds;
+  readonly guard: StreamGuard;
   /** Responses are split at this size for watchers that allow fragments. */
   readonly fragmentBytes: number;
 }
 
-export function serveWatches({ streams, ends, fragmentBytes, ...parts }: WatchServiceOptions): void {
+export function serveWatches({ streams, guard, fragmentBytes, ...parts }: WatchServiceOptions): void {
   const encoder = new WatchEncoder({ headerAt: (revision) => parts.source.header(revision), fragmentBytes });
   streams.serve(WatchDefinition, WatchDefinition.methods.watch, (stream) => {
     let unsubscribe = (): void => undefined;
-    const call = new WatchCall(stream, { ...parts, encoder, caller: ends.callerOf(stream), over: () => unsubscribe() });
-    unsubscribe = ends.subscribe(stream, (error) => call.end(error));
+    const call = new WatchCall(stream, {
+      ...parts,
+      encoder,
+      caller: guard.callerOf(stream),
+      over: () => unsubscribe(),
+    });
+    unsubscribe = guard.subscribe(stream, (error) => call.end(error));
     return call;
   });
 }

@@ -6,7 +6,7 @@ import { systemClock } from '../../../server/lib/clock.js';
 import { type Logger, silentLogger } from '../../../server/lib/logger.js';
 import { ClientHttp } from '../../../server/http/client-http.js';
 import { OriginCheck, type OriginCheckOptions } from '../../../server/http/origin-check.js';
-import { HttpDoor } from '../../../server/http/probe-server.js';
+import { ProbeServer } from '../../../server/http/probe-server.js';
 import { type ServedMember, type ServedOptions, serveMember } from '../rpc/served-member.js';
 
 export interface Answered {
@@ -39,7 +39,7 @@ export async function openPort({
   logger = silentLogger,
   ...options
 }: PortOptions = {}): Promise<ClientPort> {
-  const { routes } = new HttpDoor(() => 0);
+  const { routes } = new ProbeServer(() => 0);
   const rules = new OriginCheck({ origins: [], hosts: [], ...originCheck });
   const served = await serveMember({
     logger,

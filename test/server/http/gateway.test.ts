@@ -82,10 +82,10 @@ describe('a call', () => {
   });
 
   it('names its trace in the header that browsers and libraries send', async () => {
-    const measures = new CallStats();
+    const stats = new CallStats();
     const traces: unknown[] = [];
-    measures.onSlow(0, ({ name, origin }) => traces.push([name, origin.traceparent?.()]));
-    const traced = await openPort({ measures });
+    stats.onSlow(0, ({ name, origin }) => traces.push([name, origin.traceparent?.()]));
+    const traced = await openPort({ stats });
     const traceparent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
     await traced.ask('/v3/kv/range', { method: 'POST', headers: { traceparent }, body: '{"key":"aw=="}' });
     await traced.close();

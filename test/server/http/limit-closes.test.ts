@@ -6,7 +6,7 @@ import { type AddressInfo, connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterEach, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { HttpDoor } from '../../../server/http/probe-server.js';
+import { ProbeServer } from '../../../server/http/probe-server.js';
 import { logLimitCloses } from '../../../server/http/limit-closes.js';
 import { type Clock, systemClock } from '../../../server/lib/clock.js';
 import { endpointUrl } from '../../../server/lib/endpoint-url.js';
@@ -49,7 +49,7 @@ it('logs oversized HTTP/1.1 headers, and still responds with 431', async () => {
 });
 
 it('logs oversized headers on the metrics port', async () => {
-  const door = new HttpDoor(() => 0, undefined, new CloseLog(systemClock, logger));
+  const door = new ProbeServer(() => 0, undefined, new CloseLog(systemClock, logger));
   cleanups.push(() => door.close());
   await door.listen([endpointUrl('127.0.0.1', 0)]);
   expect((await fetch(`${door.urls[0]}/livez`, { headers: { x: 'x'.repeat(9_000) } })).status).toBe(431);

@@ -2,13 +2,13 @@ import { request } from 'node:http';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { HttpDoor } from '../../../server/http/probe-server.js';
+import { ProbeServer } from '../../../server/http/probe-server.js';
 import { createDeferred } from '../../../server/lib/deferred.js';
 import { endpointUrl, parseEndpointUrl } from '../../../server/lib/endpoint-url.js';
 import type { Check, Health } from '../../../server/member/health.js';
 import { ListenError } from '../../../server/rpc/listener/listeners.js';
 
-let door: HttpDoor;
+let door: ProbeServer;
 let url: string;
 let diskCallMs: number;
 let checks: readonly Check[];
@@ -16,7 +16,7 @@ let readProblem: Health['readProblem'];
 
 beforeEach(async () => {
   diskCallMs = 0;
-  door = new HttpDoor(() => diskCallMs);
+  door = new ProbeServer(() => diskCallMs);
   await door.listen([endpointUrl('127.0.0.1', 0)]);
   url = door.urls[0] ?? '';
   checks = [{ name: 'voter', problem: undefined }];
@@ -149,7 +149,7 @@ it('closes at once, whoever is connected', async () => {
 });
 
 it('an address that is taken is a ListenError, and the others are free again', async () => {
-  const second = new HttpDoor(() => 0);
+  const second = new ProbeServer(() => 0);
   const both = [endpointUrl('127.0.0.1', 0), parseEndpointUrl(url)];
   await expect(second.listen(both)).rejects.toBeInstanceOf(ListenError);
   await second.close();

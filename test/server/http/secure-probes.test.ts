@@ -3,7 +3,7 @@ import { get, type RequestOptions } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeAll, expect, it } from 'vitest';
 import { createConfig } from '../../../server/config/config.js';
-import { HttpDoor } from '../../../server/http/probe-server.js';
+import { ProbeServer } from '../../../server/http/probe-server.js';
 import { systemClock } from '../../../server/lib/clock.js';
 import { endpointUrl } from '../../../server/lib/endpoint-url.js';
 import { silentLogger } from '../../../server/lib/logger.js';
@@ -30,7 +30,7 @@ async function open(options: object): Promise<string> {
     ...options,
   });
   const certificates = new Certificates({ settings, clock: systemClock, logger: silentLogger });
-  const door = new HttpDoor(() => 0, certificates);
+  const door = new ProbeServer(() => 0, certificates);
   ends.push(
     () => door.close(),
     () => certificates.close(),

@@ -350,7 +350,7 @@ export class NodeCluster {
     const target = this.#receivers.get(to);
     if (target === undefined || this.#cut.has(`${from}>${to}`)) return;
     target.process.run(() => {
-      target.stats.peers.of(from).heardAt = target.process.now();
+      target.stats.peers.of(from).lastContactAt = target.process.now();
       take(target.receiver);
     });
   }

@@ -15,11 +15,11 @@ import { openAuth } from './open-auth.js';
 import { GrpcClient, putting, request } from './session-client.js';
 import { WatchClient } from './watch-client.js';
 
-const measures = new CallStats();
+const stats = new CallStats();
 let fixture: TestServer;
 
 beforeAll(async () => {
-  fixture = await TestServer.open({ measures });
+  fixture = await TestServer.open({ stats });
 });
 afterAll(() => fixture.close());
 
@@ -38,7 +38,7 @@ function over(measure: MethodStats): Promise<void> {
 }
 
 it('counts unary calls by how they ended, whatever carried them', async () => {
-  const range = measures.method('/etcdserverpb.KV/Range', 'unary');
+  const range = stats.method('/etcdserverpb.KV/Range', 'unary');
   const ask = (key: string, metadata = {}): Promise<unknown> =>
     fixture.call(KVDefinition, KVDefinition.methods.range, RangeRequest.fromPartial({ key: Buffer.from(key) }), {
       metadata,
@@ -48,7 +48,7 @@ it('counts unary calls by how they ended, whatever carried them', async () => {
   await ask('k', { hasleader: 'false' });
   expect((await refusalOf(ask(''))).quorateCode).toBe('EMPTY_KEY');
   expect(counted(range)).toEqual({ begun: 3, 'code 0': 2, 'code 3': 1, timed: 3 });
-  expect(measures.refusals.get('EMPTY_KEY')).toBe(1);
+  expect(stats.refusals.get('EMPTY_KEY')).toBe(1);
   await new Promise<void>((resolve) => {
     const bytes = Buffer.from(RangeRequest.encode(RangeRequest.fromPartial({ key: Buffer.from('k') })).finish());
     fixture.server.inProcess.unary('/etcdserverpb.KV/Range', bytes, { timeoutMs: 5_000 }, () => resolve());
@@ -60,7 +60,7 @@ it('leaves out how long a lock waited', async () => {
   fixture.leases.failure = new QuorateError('NO_LEADER');
   const request = LockRequest.fromPartial({ name: Buffer.from('a') });
   await refusalOf(fixture.call(LockDefinition, LockDefinition.methods.lock, request));
-  const lock = measures.method('/v3lockpb.Lock/Lock', 'unary');
+  const lock = stats.method('/v3lockpb.Lock/Lock', 'unary');
   expect(lock.started).toBe(1);
   expect(lock.durations.count).toBe(0);
 });
@@ -75,7 +75,7 @@ it('takes a client that waited for a lock until its deadline for one that has ca
       throw signal?.reason;
     },
   };
-  const busy = await TestServer.open({ measures: counts, grants });
+  const busy = await TestServer.open({ stats: counts, grants });
   const wish = { attempt: 'one', names: [Buffer.from('a')], lease: 1n };
   const bytes = GrantAcquireRequest.encode(GrantAcquireRequest.fromPartial(wish)).finish();
   const told = await new Promise<string>((resolve) => {
@@ -89,7 +89,7 @@ it('takes a client that waited for a lock until its deadline for one that has ca
 });
 
 it('takes a client that hangs up for one that has cancelled its stream', async () => {
-  const watch = measures.method('/etcdserverpb.Watch/Watch', 'bidi_stream');
+  const watch = stats.method('/etcdserverpb.Watch/Watch', 'bidi_stream');
   const client = new WatchClient(fixture.client);
   client.create('k');
   await until(() => watch.received === 1);
@@ -114,7 +114,7 @@ it('counts what streams are refused, and watches of a stream that goes on', asyn
     if (isKnown) return NOBODY;
     throw new QuorateError('INVALID_AUTH_TOKEN');
   };
-  const guarded = await TestServer.open({ measures: refused, watches, auth: { ...openAuth, callerOf } });
+  const guarded = await TestServer.open({ stats: refused, watches, auth: { ...openAuth, callerOf } });
   const client = new WatchClient(guarded.client);
   client.create('k');
   await client.told(1);
@@ -129,13 +129,13 @@ it('counts what streams are refused, and watches of a stream that goes on', asyn
 });
 
 it('counts the stream of a session and its requests', async () => {
-  const exchange = measures.method('/quorate.v1.Session/Exchange', 'bidi_stream');
+  const exchange = stats.method('/quorate.v1.Session/Exchange', 'bidi_stream');
   const client = new GrpcClient(fixture.client);
   client.open();
   await client.until(() => client.heard.welcome !== undefined);
   client.send([request(1, putting(''))]);
   await client.until(() => client.heard.replies.length === 1);
-  expect(counted(measures.request('put'))).toMatchObject({ 'code 3': 1, timed: 1 });
+  expect(counted(stats.request('put'))).toMatchObject({ 'code 3': 1, timed: 1 });
   client.call.end();
   await over(exchange);
   expect([exchange.received, exchange.sent]).toEqual([2, 2]);

@@ -88,7 +88,7 @@ export async function serveMember({
     logger: silentLogger,
     options: { ...TEST_OPTIONS, heartbeatMs: 20, electionMs, checkInvariants: false },
   });
-  const measures = new Stats(systemClock);
+  const stats = new Stats(systemClock);
   const kv = new KvMember(node, store, systemClock, 0xc1n);
   const leases = new NodeLeaseMember({
     node,
@@ -103,13 +103,13 @@ export async function serveMember({
     leases,
     sessions: new NodeSessionMember({ node, clock: systemClock, clusterId: 0xc1n, kv, leases }),
     grants: new NodeGrantMember({ node, clock: systemClock, clusterId: 0xc1n }),
-    measures: measures.calls,
+    stats: stats.calls,
     diagnosis: plainDiagnosis({
       node,
       store,
       kv,
       transport,
-      stats: measures,
+      stats: stats,
       clock: systemClock,
       clusterId: 0xc1n,
       electionMs,

@@ -13,15 +13,15 @@ const SPAN = 'b7ad6b7169203331';
 const traceparent = `00-${TRACE}-${SPAN}-01`;
 const fields = { trace_id: TRACE, span_id: SPAN };
 
-const measures = new CallStats();
+const stats = new CallStats();
 const audited: (LogFields | undefined)[] = [];
 const ended: string[] = [];
 let fixture: TestServer;
 
 beforeAll(async () => {
   const info = (message: string, said?: LogFields): void => void (message === 'audit' && audited.push(said));
-  measures.onSlow(0, ({ name, origin }) => ended.push(`${name} ${origin.traceparent?.()}`));
-  fixture = await TestServer.open({ measures }, { ...silentLogger, info });
+  stats.onSlow(0, ({ name, origin }) => ended.push(`${name} ${origin.traceparent?.()}`));
+  fixture = await TestServer.open({ stats }, { ...silentLogger, info });
 });
 beforeEach(() => {
   audited.length = 0;

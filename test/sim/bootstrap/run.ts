@@ -2,7 +2,7 @@
  * A small separate simulator for cluster bootstrap. In an order drawn from the seed, members start, query each other,
  * crash and lose their disks. The decisions come from the real bootstrap code; disks and responses are simulated.
  */
-import { type Answers, BootstrapRounds, type Question, type Verdict } from '../../../server/bootstrap/new-cluster.js';
+import { type Responses, BootstrapRounds, type Question, type Verdict } from '../../../server/bootstrap/new-cluster.js';
 import { noPeerHasData } from '../../../server/bootstrap/join.js';
 import type { Random } from '../../../server/lib/random.js';
 import type { NodeId } from '../../../server/raft/types.js';
@@ -19,7 +19,7 @@ import { chance, pick, streamOf } from '../plan/draws.js';
 export interface Rounds {
   /** The initial members' disks that this member reports to its peers. */
   readonly founders: BootstrapDisks;
-  evaluate(answers: Answers): Verdict;
+  evaluate(answers: Responses): Verdict;
 }
 
 export interface BootstrapOptions {

@@ -420,7 +420,7 @@ const doorMutants: readonly Mutant[] = [
     hazard: 'A part of a batch passes for all of it.',
     replacements: [
       {
-        file: 'rpc/watch/watch-answer.ts',
+        file: 'rpc/watch/watch-response.ts',
         find: '(place < fragments.length - 1 ? [moreField] : [])',
         replace: '(place < fragments.length - 2 ? [moreField] : [])',
       },

@@ -17,7 +17,7 @@ import type { GrpcStatus } from '../../../server/rpc/call/errors.js';
 import { IGNORING_READER, type MessageStream } from '../../../server/rpc/call/message-stream.js';
 import type { MessageBundle } from '../../../server/rpc/framing/message-bundle.js';
 import { FRAME_HEADER_BYTES } from '../../../server/rpc/framing/message-frame.js';
-import { WatchEncoder } from '../../../server/rpc/watch/watch-answer.js';
+import { WatchEncoder } from '../../../server/rpc/watch/watch-response.js';
 import { WatchCall } from '../../../server/rpc/watch/watch-call.js';
 import type { DeleteCause, Event, KeyValue } from '../../../server/state/model/result.js';
 import { noCredentials } from '../../server/rpc/open-auth.js';
@@ -47,7 +47,7 @@ export class GrpcWatch implements ServedWatch {
       caller: 0,
       clock: process,
       random,
-      measures: { refused: () => undefined },
+      stats: { refused: () => undefined },
       progressIntervalMs,
       encoder,
       over,

@@ -17,13 +17,13 @@ import { LeaderLoss } from '../../../server/rpc/call/leader-loss.js';
 import { serveLeases } from '../../../server/rpc/lease/lease-service.js';
 import type { LongCalls } from '../../../server/rpc/call/long-calls.js';
 import { MessageBundle } from '../../../server/rpc/framing/message-bundle.js';
-import type { RequestGate } from '../../../server/rpc/call/request-limiter.js';
-import { StreamEnds } from '../../../server/rpc/call/stream-ends.js';
+import type { RequestLimiter } from '../../../server/rpc/call/request-limiter.js';
+import { StreamGuard } from '../../../server/rpc/call/stream-guard.js';
 import { UnaryCalls } from '../../../server/rpc/call/unary-calls.js';
 import { serveWatches } from '../../../server/rpc/watch/watch-service.js';
 import type { ServedStream, StreamOutlet } from './client-stream.js';
 import type { SimProcess } from './member-clock.js';
-import { memberAuth, memberDoor, noCredentials } from '../../server/rpc/open-auth.js';
+import { memberAuth, memberCallPorts, noCredentials } from '../../server/rpc/open-auth.js';
 
 const OK: CallStatus = { name: 'OK', text: '', wasSent: true };
 const LIMITS = { maxRequestBytes: 1_572_864, maxTxnOps: 128 };
@@ -42,7 +42,7 @@ export interface SdkStreamsParts extends SdkStreamsOptions {
   readonly leases: LeaseMember;
   readonly grants: GrantMember;
   readonly process: SimProcess;
-  readonly gate: RequestGate;
+  readonly limiter: RequestLimiter;
   readonly longCalls: LongCalls;
 }
 
@@ -51,19 +51,19 @@ export class SdkStreams {
   readonly #leaderLoss: LeaderLoss;
 
   constructor(parts: SdkStreamsParts) {
-    const { member, leases, grants, process: clock, gate, longCalls, renewing, electionMs, random } = parts;
+    const { member, leases, grants, process: clock, limiter, longCalls, renewing, electionMs, random } = parts;
     this.#leaderLoss = new LeaderLoss(member, clock, electionMs);
-    const ends = new StreamEnds({ member, longCalls, leaderLoss: this.#leaderLoss, auth: memberAuth });
+    const guard = new StreamGuard({ member, longCalls, leaderLoss: this.#leaderLoss, auth: memberAuth });
     const methods = this.#methods;
-    const streams = new StreamCalls(methods, memberDoor.measures);
+    const streams = new StreamCalls(methods, memberCallPorts.stats);
     const logger = silentLogger;
-    const calls = new UnaryCalls({ methods, gate, longCalls, member, ...memberDoor, clock, logger });
-    serveLeases(calls, watched(leases, renewing), { streams, gate, ends, logger });
-    serveCoordination(calls, { grants, streams, ends, logger }, LIMITS);
+    const calls = new UnaryCalls({ methods, limiter, longCalls, member, ...memberCallPorts, clock, logger });
+    serveLeases(calls, watched(leases, renewing), { streams, limiter, guard, logger });
+    serveCoordination(calls, { grants, streams, guard, logger }, LIMITS);
     const { maxRequestBytes: fragmentBytes } = LIMITS;
-    const { measures } = memberDoor;
+    const { stats } = memberCallPorts;
     const progressIntervalMs = PROGRESS_MS;
-    serveWatches({ streams, source: member, clock, random, measures, progressIntervalMs, ends, fragmentBytes });
+    serveWatches({ streams, source: member, clock, random, stats, progressIntervalMs, guard, fragmentBytes });
   }
 
   /** Opens a stream. Returns undefined if the method is unknown. */

@@ -32,8 +32,8 @@ import type { GrpcStatus } from '../../../server/rpc/call/errors.js';
 import { LeaderLoss } from '../../../server/rpc/call/leader-loss.js';
 import { IGNORING_READER, type MessageStream } from '../../../server/rpc/call/message-stream.js';
 import { LongCalls } from '../../../server/rpc/call/long-calls.js';
-import { RequestGate } from '../../../server/rpc/call/request-limiter.js';
-import { StreamEnds } from '../../../server/rpc/call/stream-ends.js';
+import { RequestLimiter } from '../../../server/rpc/call/request-limiter.js';
+import { StreamGuard } from '../../../server/rpc/call/stream-guard.js';
 import type { UnaryCall } from '../../../server/rpc/call/unary-call.js';
 import { UnaryCalls } from '../../../server/rpc/call/unary-calls.js';
 import type {
@@ -44,7 +44,7 @@ import type {
 } from '../../../server/state/model/command.js';
 import type { GrantEntry } from '../../../server/state/model/grant-entry.js';
 import type { SimProcess } from './member-clock.js';
-import { noCredentials, memberAuth, memberDoor } from '../../server/rpc/open-auth.js';
+import { noCredentials, memberAuth, memberCallPorts } from '../../server/rpc/open-auth.js';
 
 const LIMITS = { maxRequestBytes: 1_572_864, maxTxnOps: 128 };
 
@@ -64,9 +64,9 @@ export class ServedGrants {
   constructor({ kv, grants, process, electionMs }: ServedGrantsParts) {
     this.#process = process;
     const methods = this.#methods;
-    const streams = new StreamCalls(methods, memberDoor.measures);
-    const [longCalls, logger, gate] = [this.#longCalls, silentLogger, new RequestGate()];
-    const ends = new StreamEnds({
+    const streams = new StreamCalls(methods, memberCallPorts.stats);
+    const [longCalls, logger, limiter] = [this.#longCalls, silentLogger, new RequestLimiter()];
+    const guard = new StreamGuard({
       member: kv,
       longCalls,
       leaderLoss: new LeaderLoss(kv, process, electionMs),
@@ -74,14 +74,14 @@ export class ServedGrants {
     });
     const calls = new UnaryCalls({
       methods,
-      gate,
+      limiter,
       longCalls,
       member: kv,
-      ...memberDoor,
+      ...memberCallPorts,
       clock: process,
       logger,
     });
-    serveCoordination(calls, { grants, streams, ends, logger }, LIMITS);
+    serveCoordination(calls, { grants, streams, guard, logger }, LIMITS);
   }
 
   /** Acquires a grant. A request that may wait resolves only once it is granted. */

@@ -7,7 +7,7 @@ import type { LeaseMember } from '../../../server/member/lease-member.js';
 import type { SessionMember } from '../../../server/member/session-member.js';
 import { MEMBER } from '../../../server/state/model/caller.js';
 import { LongCalls } from '../../../server/rpc/call/long-calls.js';
-import { RequestGate } from '../../../server/rpc/call/request-limiter.js';
+import { RequestLimiter } from '../../../server/rpc/call/request-limiter.js';
 import { CallStats } from '../../../server/stats/call-stats.js';
 import { MemberSessions } from '../../../server/rpc/session/session-source.js';
 import type { ServedStream, StreamMember, StreamOutlet } from './client-stream.js';
@@ -34,7 +34,7 @@ export interface SessionEndpointParts {
 export class SessionEndpoint implements StreamMember {
   readonly process: SimProcess;
   readonly #parts: SessionEndpointParts;
-  readonly #gate = new RequestGate();
+  readonly #limiter = new RequestLimiter();
   readonly #longCalls = new LongCalls();
   readonly #exchanges: MemberSessions;
   readonly #streams: SdkStreams | undefined;
@@ -49,13 +49,13 @@ export class SessionEndpoint implements StreamMember {
       grants,
       sessions,
       limits: LIMITS,
-      gate: this.#gate,
+      limiter: this.#limiter,
       longCalls: this.#longCalls,
       clock,
       logger: silentLogger,
-      measures: new CallStats(),
+      stats: new CallStats(),
     });
-    const streamParts = { member, leases, grants, process: clock, gate: this.#gate, longCalls: this.#longCalls };
+    const streamParts = { member, leases, grants, process: clock, limiter: this.#limiter, longCalls: this.#longCalls };
     this.#streams = parts.streams && new SdkStreams({ ...streamParts, ...parts.streams });
   }
 
@@ -82,7 +82,7 @@ export class SessionEndpoint implements StreamMember {
 
   /** Ends every stream because the member is shutting down. */
   stop(): void {
-    void this.#gate.close();
+    void this.#limiter.close();
     this.#longCalls.stop();
     this.#streams?.stop();
   }

@@ -7,7 +7,7 @@ import type { Random } from '../../../server/lib/random.js';
 import type { PeerMessage, StateCheck } from '../../../server/node/ports.js';
 import { describeMessage } from '../../server/raft/describe.js';
 import type { Message, NodeId } from '../../../server/raft/types.js';
-import { encodeFrames, laneOf, messagesFrom, type PeerLane } from '../../../server/rpc/peer/peer-frames.js';
+import { encodeFrames, channelOf, messagesFrom, type PeerChannel } from '../../../server/rpc/peer/peer-frames.js';
 import { between, chance, longTail, pick, streamOf } from '../plan/draws.js';
 import type { FaultCounts } from './fault-counts.js';
 import type { Incarnation } from './host.js';
@@ -38,7 +38,7 @@ interface Link {
   /** Extra latency of every message: the sum of all active slowdowns. */
   slowMs: number;
   /** Arrival time of the latest message on each channel, in time units. Ordered messages never arrive before it. */
-  readonly lastAt: Record<PeerLane, number>;
+  readonly lastAt: Record<PeerChannel, number>;
 }
 
 const LATENCY_MS = { from: 0.1, to: 1 } as const;
@@ -117,7 +117,7 @@ export class SimNetwork {
     if (link.slowMs > 0) counts.add('slowLink');
     let at = time.now + Math.ceil(ms * UNITS_PER_MS);
     if (isOrdered) {
-      const lane = laneOf(envelope.message);
+      const lane = channelOf(envelope.message);
       at = Math.max(at, link.lastAt[lane]);
       link.lastAt[lane] = at;
     }

@@ -2,14 +2,14 @@ import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { IGNORING_READER, type MessageStream } from '../../../../server/rpc/call/message-stream.js';
 import { wireStatusOf } from '../../../../server/rpc/call/errors.js';
-import { LocalDoor, type LocalStatus } from '../../../../server/rpc/call/in-process.js';
+import { InProcessServer, type LocalStatus } from '../../../../server/rpc/call/in-process.js';
 import { MessageBundle } from '../../../../server/rpc/framing/message-bundle.js';
 import type { UnaryCall } from '../../../../server/rpc/call/unary-call.js';
 import { VirtualClock } from '../../node/virtual-clock.js';
 
 class Setup {
   readonly clock = new VirtualClock();
-  readonly door = new LocalDoor(this.clock);
+  readonly door = new InProcessServer(this.clock);
   readonly calls: UnaryCall[] = [];
   readonly streams: MessageStream[] = [];
   readonly ends: string[] = [];
@@ -32,7 +32,7 @@ class Setup {
     return this.door.unary(method, Buffer.from('ask'), { timeoutMs: 500, metadata }, this.note);
   }
 
-  stream(method = '/a/Stream', metadata = {}): ReturnType<LocalDoor['stream']> {
+  stream(method = '/a/Stream', metadata = {}): ReturnType<InProcessServer['stream']> {
     return this.door.stream(method, metadata, {
       onMessage: (bytes) => this.ends.push(`message ${bytes.toString()}`),
       onEnd: this.note,

@@ -7,9 +7,9 @@ import { systemClock } from '../../../../server/lib/clock.js';
 import { createGrpcServer } from '../../../../server/rpc/grpc/connections.js';
 import { IGNORING_READER } from '../../../../server/rpc/call/message-stream.js';
 import { MethodRegistry } from '../../../../server/rpc/call/registry.js';
-import { bytesHeldMax, RequestGate } from '../../../../server/rpc/call/request-limiter.js';
+import { bytesHeldMax, RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
 
-const budget = new RequestGate();
+const budget = new RequestLimiter();
 const nothing = (): void => undefined;
 const methods = new MethodRegistry();
 methods.unary.set('/a/Call', nothing);

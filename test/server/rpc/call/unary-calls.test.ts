@@ -5,7 +5,7 @@ import { systemClock } from '../../../../server/lib/clock.js';
 import { createDeferred } from '../../../../server/lib/deferred.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { LongCalls } from '../../../../server/rpc/call/long-calls.js';
-import { bytesHeldMax, RequestGate } from '../../../../server/rpc/call/request-limiter.js';
+import { bytesHeldMax, RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
 import { MethodRegistry } from '../../../../server/rpc/call/registry.js';
 import { registerMethods } from '../../../../server/rpc/grpc-js/calls.js';
 import type { ServeUnary } from '../../../../server/rpc/call/unary-call.js';
@@ -14,7 +14,7 @@ import { noCredentials, openCallPorts } from '../open-auth.js';
 
 const passBytes = (bytes: Buffer): Buffer => bytes;
 const server = new Server();
-const gate = new RequestGate();
+const limiter = new RequestLimiter();
 const methods = new MethodRegistry();
 const serveRange: ServeUnary = (call) => methods.unary.get('/etcdserverpb.KV/Range')?.(call);
 let answer: (context: CallContext) => Promise<RangeResponse | Buffer>;
@@ -23,7 +23,7 @@ let client: Client;
 beforeAll(async () => {
   const calls = new UnaryCalls({
     methods,
-    gate,
+    limiter,
     longCalls: new LongCalls(),
     member: { isReady: true, isLearner: false },
     ...openCallPorts,
@@ -61,16 +61,16 @@ describe('what a call makes this member hold', () => {
     answer = () => pending.promise;
     const key = Buffer.concat([Buffer.from([0x0a, 0x64]), Buffer.alloc(100, 0x6b)]);
     const called = call(key);
-    await expect.poll(() => gate.bytesHeld).toBe(102);
+    await expect.poll(() => limiter.bytesHeld).toBe(102);
     pending.resolve(Buffer.alloc(0));
     await called;
-    expect(gate.bytesHeld).toBe(0);
+    expect(limiter.bytesHeld).toBe(0);
   });
 
   it('is a large answer until its stream is closed', async () => {
     const held: number[] = [];
-    const hold = gate.hold.bind(gate);
-    gate.hold = (bytes) => {
+    const hold = limiter.hold.bind(limiter);
+    limiter.hold = (bytes) => {
       held.push(bytes);
       hold(bytes);
     };
@@ -79,23 +79,23 @@ describe('what a call makes this member hold', () => {
       await call(Buffer.from([0x0a, 0x01, 0x6b]));
     }
     expect(held).toEqual([16 * 1024, 1024 * 1024]);
-    await expect.poll(() => gate.bytesHeld).toBe(0);
+    await expect.poll(() => limiter.bytesHeld).toBe(0);
   });
 
   it('is room for an answer before that is made, which is refused where there is none', async () => {
     const held: number[] = [];
     answer = (context) => {
       context.reserve(bytesHeldMax - 1_000);
-      held.push(gate.bytesHeld);
+      held.push(limiter.bytesHeld);
       return Promise.resolve(Buffer.alloc(100_000));
     };
     await call(Buffer.from([0x0a, 0x01, 0x6b]));
     expect(held[0]).toBeGreaterThanOrEqual(bytesHeldMax - 1_000);
-    await expect.poll(() => gate.bytesHeld).toBe(0);
-    gate.hold(1_001);
+    await expect.poll(() => limiter.bytesHeld).toBe(0);
+    limiter.hold(1_001);
     await expect(call(Buffer.from([0x0a, 0x01, 0x6b]))).rejects.toThrow('RESOURCE_EXHAUSTED');
-    gate.release(1_001);
-    expect(gate.bytesHeld).toBe(0);
+    limiter.release(1_001);
+    expect(limiter.bytesHeld).toBe(0);
   });
 
   it('is room for an answer until that is made, also when the caller has gone', async () => {
@@ -107,19 +107,19 @@ describe('what a call makes this member hold', () => {
     const closed: (() => void)[] = [];
     const call = { ...abandonable, isClosed: false, onClosed: (listener: () => void) => closed.push(listener) };
     serveRange(call);
-    await expect.poll(() => gate.bytesHeld).toBeGreaterThan(1_000_000);
+    await expect.poll(() => limiter.bytesHeld).toBeGreaterThan(1_000_000);
     call.isClosed = true;
     for (const listener of closed) listener();
-    expect(gate.bytesHeld).toBeGreaterThan(1_000_000);
+    expect(limiter.bytesHeld).toBeGreaterThan(1_000_000);
     pending.resolve(Buffer.alloc(1_000_000));
-    await expect.poll(() => gate.bytesHeld).toBe(0);
+    await expect.poll(() => limiter.bytesHeld).toBe(0);
   });
 
   it('is nothing when it fails', async () => {
     answer = () => Promise.reject(new Error('no'));
     await expect(call(Buffer.from([0x0a, 0x01, 0x6b]))).rejects.toThrow('quorate: internal error');
     await expect(call(Buffer.from([0x0a, 0x05]))).rejects.toThrow('unexpected EOF');
-    expect(gate.bytesHeld).toBe(0);
+    expect(limiter.bytesHeld).toBe(0);
   });
 });
 
@@ -148,7 +148,7 @@ it('a member that stops waits until a large answer was sent', async () => {
   });
   await answered.promise;
   let isIdle = false;
-  const idle = gate.close().then(() => (isIdle = true));
+  const idle = limiter.close().then(() => (isIdle = true));
   await new Promise(setImmediate);
   expect(isIdle).toBe(false);
   for (const listener of closed) listener();

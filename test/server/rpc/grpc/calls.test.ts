@@ -10,7 +10,7 @@ import { type MessageStream, type StreamReader, withRequest } from '../../../../
 import { ResponseWriter } from '../../../../server/rpc/call/open-stream.js';
 import { MethodRegistry } from '../../../../server/rpc/call/registry.js';
 import { ReadThrottle } from '../../../../server/rpc/call/read-throttle.js';
-import { RequestGate } from '../../../../server/rpc/call/request-limiter.js';
+import { RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
 import type { UnaryCall } from '../../../../server/rpc/call/unary-call.js';
 
 const LARGE = Buffer.from(Array.from({ length: 900_001 }, (_, at) => at % 251));
@@ -21,7 +21,7 @@ let server: Server;
 let sockets: Socket[];
 let connections: GrpcServer;
 let client: Client;
-let gate: RequestGate;
+let limiter: RequestLimiter;
 let unary: UnaryCall[];
 let cancelled = 0;
 
@@ -49,7 +49,7 @@ const count = withRequest((stream, request) => {
 async function start(kind: GrpcServerKind): Promise<void> {
   unary = [];
   cancelled = 0;
-  gate = new RequestGate();
+  limiter = new RequestLimiter();
   const methods = new MethodRegistry();
   methods.streams.set('/a/Echo', echo).set('/a/Count', count);
   methods.unary.set('/a/Same', (call) => call.respond(call.request)).set('/a/Wait', (call) => unary.push(call));
@@ -57,7 +57,7 @@ async function start(kind: GrpcServerKind): Promise<void> {
     methods,
     clock: systemClock,
     receiveBytesMax: BYTES_MAX,
-    budget: gate,
+    budget: limiter,
     windowBytes: 2 ** 21,
     throttle: new ReadThrottle(systemClock, () => 0),
   });
@@ -79,7 +79,7 @@ afterEach(async () => {
   for (const socket of sockets) socket.destroy();
   await once(server.close(), 'close');
   connections.close();
-  await expect.poll(() => gate.bytesHeld).toBe(0);
+  await expect.poll(() => limiter.bytesHeld).toBe(0);
 });
 
 const SERVERS = ['builtin', 'grpc-js'] as const;

@@ -14,13 +14,13 @@ import { duplexPair } from '../../../../server/rpc/grpc-js/duplex-pair.js';
 import { MethodRegistry } from '../../../../server/rpc/call/registry.js';
 import { writeFramed } from '../../../../server/rpc/framing/message-frame.js';
 import { ReadThrottle } from '../../../../server/rpc/call/read-throttle.js';
-import { RequestGate } from '../../../../server/rpc/call/request-limiter.js';
+import { RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
 import { PREFACE } from '../http2/loopback.js';
 
 const SEEDS = 300;
 const HEADERS = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' };
 
-const gate = new RequestGate();
+const limiter = new RequestLimiter();
 const methods = new MethodRegistry();
 const plain: Http2Server = createServer((_, response) => response.end('plain'));
 const connections = new GrpcConnections(
@@ -29,7 +29,7 @@ const connections = new GrpcConnections(
     receiveBytesMax: 100_000,
     windowBytes: 2 ** 21,
     throttle: new ReadThrottle(systemClock, () => 0),
-    budget: gate,
+    budget: limiter,
     methods,
   },
   (connection) => plain.emit('connection', connection),
@@ -124,7 +124,7 @@ it(`${SEEDS} damaged connections cost nobody else anything`, async () => {
     expect(heard, `seed ${seed}`).toBeLessThan(1_000_000);
     near.destroy();
     for (let turns = 0; turns < 3; turns += 1) await turn();
-    expect(gate.bytesHeld, `seed ${seed}`).toBe(0);
+    expect(limiter.bytesHeld, `seed ${seed}`).toBe(0);
   }
   await callAll();
 });

@@ -16,7 +16,7 @@ import { InvariantError } from '../../../../server/lib/assert.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import type { KeyValue } from '../../../../server/state/model/result.js';
-import { encodeLargeRange } from '../../../../server/rpc/kv/large-answer.js';
+import { encodeLargeRange } from '../../../../server/rpc/kv/large-response.js';
 import { answerBytesMax } from '../../../../server/rpc/call/request-limiter.js';
 import { encodeMessage } from '../../../../server/rpc/framing/codec.js';
 import { TestServer, type Refused, refusalOf } from '../test-server.js';

@@ -6,7 +6,7 @@ import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.js';
 import { KeepAliveStream } from '../../../../server/rpc/lease/keep-alive-stream.js';
 import type { MessageBundle } from '../../../../server/rpc/framing/message-bundle.js';
-import { RequestGate } from '../../../../server/rpc/call/request-limiter.js';
+import { RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
 import { IGNORING_READER, type MessageStream } from '../../../../server/rpc/call/message-stream.js';
 import { noCredentials } from '../open-auth.js';
 import { FakeLeases } from '../fake-leases.js';
@@ -39,7 +39,7 @@ function start(onKeepAlive: FakeLeases['onKeepAlive']): FakeCall {
   call.reader = new KeepAliveStream(call, {
     leases,
     caller: 0,
-    gate: new RequestGate(),
+    limiter: new RequestLimiter(),
     ended: () => undefined,
   });
   return call;

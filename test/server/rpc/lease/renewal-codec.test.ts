@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Header } from '../../../../server/member/member.js';
 import { decodeMessage, encodeMessage, MalformedMessage } from '../../../../server/rpc/framing/codec.js';
-import { headerToWire } from '../../../../server/rpc/kv/kv-answer.js';
+import { headerToWire } from '../../../../server/rpc/kv/kv-response.js';
 import { decodeRenewal, RenewalEncoder } from '../../../../server/rpc/lease/renewal-codec.js';
 
 const int64 = fc.oneof(

@@ -1,7 +1,7 @@
 import { createServer } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { askDescription } from '../../../../server/rpc/peer/describe.js';
+import { fetchDescription } from '../../../../server/rpc/peer/describe.js';
 import { freePort } from '../../../harness/ports.js';
 import { fetchState } from '../../../../server/rpc/peer/state-fetch.js';
 import { hello } from '../../../../server/rpc/peer/peer-frames.js';
@@ -27,7 +27,7 @@ it('a call to a peer fails at the connect deadline and closes its socket', async
 it('a client that is closed after a failed call leaves no connection to a peer that starts later', async () => {
   const port = await freePort();
   const sockets = recordSockets(port);
-  const failed = askDescription({ url: `http://127.0.0.1:${port}`, certificates: undefined });
+  const failed = fetchDescription({ url: `http://127.0.0.1:${port}`, certificates: undefined });
   await expect(failed).rejects.toThrow('ECONNREFUSED');
   const peer = createServer((socket) => socket.on('error', () => undefined).resume()).listen(port, '127.0.0.1');
   onTestFinished(() => void peer.close());

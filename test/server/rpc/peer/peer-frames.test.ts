@@ -7,7 +7,7 @@ import { message } from '../../node/arbitraries.js';
 import {
   decodeFrame,
   encodeFrames as encodePieces,
-  laneOf,
+  channelOf,
   messagesFrom,
   sizeOf,
 } from '../../../../server/rpc/peer/peer-frames.js';
@@ -40,7 +40,7 @@ describe('frames of the core', () => {
         expect(frames.flatMap(messagesFrom)).toEqual(sent);
         for (const frame of frames) {
           const inIt = messagesFrom(frame);
-          if (inIt.some((one) => laneOf(one) === 'bulk')) expect(inIt).toHaveLength(1);
+          if (inIt.some((one) => channelOf(one) === 'bulk')) expect(inIt).toHaveLength(1);
         }
       }),
     );
@@ -92,7 +92,7 @@ describe('frames about states', () => {
     fc.assert(
       fc.property(check, (sent) => {
         expect(encodeFrames([sent]).flatMap(messagesFrom)).toEqual([sent]);
-        expect(laneOf(sent)).toBe('control');
+        expect(channelOf(sent)).toBe('control');
       }),
     );
   });
@@ -114,7 +114,7 @@ describe('frames about leases', () => {
       fc.property(fc.array(fc.oneof(questions, answers), { maxLength: 4 }), (messages) => {
         const arrived = encodeFrames(messages).flatMap(messagesFrom);
         expect(arrived).toEqual(messages);
-        for (const message of messages) expect(laneOf(message)).toBe('control');
+        for (const message of messages) expect(channelOf(message)).toBe('control');
       }),
     );
   });

@@ -18,7 +18,7 @@ interface Peer {
   readonly heard: string[];
   readonly logged: string[];
   readonly url: string;
-  readonly measures: PeerStatsTable;
+  readonly stats: PeerStatsTable;
 }
 
 const running: GrpcPeerTransport[] = [];
@@ -41,11 +41,11 @@ async function listen(
 ): Promise<Peer> {
   const logged: string[] = [];
   const parts = { identity: { memberId, clusterId, peerUrls }, listen: [endpointUrl('127.0.0.1', port)], peers };
-  const measures = new PeerStatsTable(systemClock);
-  const transport = new GrpcPeerTransport({ grpcServer, ...parts, clock, logger: loggerTo(logged), measures });
+  const stats = new PeerStatsTable(systemClock);
+  const transport = new GrpcPeerTransport({ grpcServer, ...parts, clock, logger: loggerTo(logged), stats });
   running.push(transport);
   await transport.listen();
-  return { transport, heard: [], logged, url: transport.listening[0]?.url ?? '', measures };
+  return { transport, heard: [], logged, url: transport.listening[0]?.url ?? '', stats };
 }
 
 function describeMessage(message: PeerMessage): string {
@@ -173,7 +173,7 @@ describe('members', () => {
     const port = await freePort();
     const one = await listen(1n, 7n, new Map([[2n, [`http://127.0.0.1:${port}`]]]), { clock: onlyOnce });
     await one.transport.start(receiver);
-    await expect.poll(() => one.measures.of(2n).sendFailures).toBe(2);
+    await expect.poll(() => one.stats.of(2n).sendFailures).toBe(2);
     const two = await listen(2n, 7n, new Map([[1n, [one.url]]]), { port });
     await two.transport.start(receiver);
     await expect.poll(() => one.transport.levelOf(2n)).toBe(FEATURE_LEVEL);
@@ -181,18 +181,18 @@ describe('members', () => {
 
   it('measure their links, and forget a member that was removed', async () => {
     const [one, two] = await pair([7n, 7n]);
-    const link = one.measures.of(2n);
-    expect(link).toMatchObject({ heardAt: undefined, sentBytes: 0, sendFailures: 0 });
+    const link = one.stats.of(2n);
+    expect(link).toMatchObject({ lastContactAt: undefined, sentBytes: 0, sendFailures: 0 });
     await expect.poll(() => one.transport.levelOf(2n)).toBe(FEATURE_LEVEL);
     one.transport.send(2n, { kind: 'raft', message: heartbeat(1n, 2n, 1) });
-    await expect.poll(() => two.measures.of(1n).receivedBytes).toBeGreaterThan(0);
-    expect(link.sentBytes).toBe(two.measures.of(1n).receivedBytes);
-    expect(two.measures.of(1n).heardAt).toBeLessThanOrEqual(systemClock.now());
+    await expect.poll(() => two.stats.of(1n).receivedBytes).toBeGreaterThan(0);
+    expect(link.sentBytes).toBe(two.stats.of(1n).receivedBytes);
+    expect(two.stats.of(1n).lastContactAt).toBeLessThanOrEqual(systemClock.now());
     await expect.poll(() => link.roundTrips.lifetime.count).toBeGreaterThan(0);
     await two.transport.stop();
     await expect.poll(() => link.sendFailures).toBeGreaterThan(0);
     one.transport.update(new Map(), new Set([2n]));
-    expect([...one.measures.all().keys()]).toEqual([]);
+    expect([...one.stats.all().keys()]).toEqual([]);
   });
 
   it('hear a caller that says nowhere how it is reached', async () => {

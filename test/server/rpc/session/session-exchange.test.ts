@@ -11,10 +11,10 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { CallStats } from '../../../../server/stats/call-stats.js';
-import { encodeLargeRange } from '../../../../server/rpc/kv/large-answer.js';
+import { encodeLargeRange } from '../../../../server/rpc/kv/large-response.js';
 import { encodeMessage } from '../../../../server/rpc/framing/codec.js';
 import { LongCalls } from '../../../../server/rpc/call/long-calls.js';
-import { bytesHeldMax, RequestGate } from '../../../../server/rpc/call/request-limiter.js';
+import { bytesHeldMax, RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
 import { requestsInFlightMax } from '../../../../server/rpc/session/session-exchange.js';
 import { MemberSessions } from '../../../../server/rpc/session/session-source.js';
 import type { KeyValue } from '../../../../server/state/model/result.js';
@@ -38,25 +38,25 @@ let clock: VirtualClock;
 let member: FakeMember;
 let sessions: FakeSessions;
 let leases: FakeLeases;
-let gate: RequestGate;
+let limiter: RequestLimiter;
 let longCalls: LongCalls;
 let source: MemberSessions;
 let errors: string[];
-let measures: CallStats;
+let stats: CallStats;
 
 beforeEach(() => {
   clock = new VirtualClock();
   member = new FakeMember();
   sessions = new FakeSessions();
   leases = new FakeLeases();
-  gate = new RequestGate();
+  limiter = new RequestLimiter();
   longCalls = new LongCalls();
   errors = [];
   const logger = { ...silentLogger, error: (message: string) => errors.push(message) };
   const limits = { maxRequestBytes: 1000, maxTxnOps: 2 };
-  measures = new CallStats();
+  stats = new CallStats();
   const grants = NO_GRANTS;
-  source = new MemberSessions({ member, sessions, leases, grants, gate, longCalls, clock, logger, limits, measures });
+  source = new MemberSessions({ member, sessions, leases, grants, limiter, longCalls, clock, logger, limits, stats });
 });
 
 /** Promises have had their say. */
@@ -191,7 +191,7 @@ describe('a frame that makes no sense', () => {
     expect(goodbye(client)).toBe('INVALID_FRAME NOT_APPLIED');
     expect(client.heard.isEnded).toBe(true);
     expect(sessions.writes[0]?.isAbandoned).toBe(true);
-    expect(gate.bytesHeld).toBe(0);
+    expect(limiter.bytesHeld).toBe(0);
     sessions.answerWrites();
     await settle();
     expect(client.heard.replies).toEqual([]);
@@ -433,7 +433,7 @@ describe('a request that is given up', () => {
     answer(0);
     await settle();
     expect(client.heard.replies.map(({ number }) => Number(number))).toEqual([2]);
-    expect(gate.bytesHeld).toBe(0);
+    expect(limiter.bytesHeld).toBe(0);
   });
 
   it('is none of an unknown number, and none that was answered', async () => {
@@ -466,7 +466,7 @@ describe('what a client can make a member hold', () => {
     await settle();
     expect(client.heard.replies).toHaveLength(requestsInFlightMax + 39);
     expect(client.isPaused).toBe(false);
-    expect(gate.bytesHeld).toBe(0);
+    expect(limiter.bytesHeld).toBe(0);
   });
 
   it('is not more because the client takes no replies', async () => {
@@ -516,20 +516,20 @@ describe('what a client can make a member hold', () => {
     answer(1);
     await settle();
     expect(goodbye(client)).toMatch(/^INVALID_FRAME/);
-    expect(gate.bytesHeld).toBe(0);
+    expect(limiter.bytesHeld).toBe(0);
   });
 
   it('is bounded for all clients by the gate, which refuses each request of a frame', async () => {
     const client = await opened();
     const other = await opened();
-    gate.hold(bytesHeldMax);
+    limiter.hold(bytesHeldMax);
     client.send(puts(1, 2));
     await settle();
     expect([1, 2].map((number) => client.heard.failureOf(number))).toEqual([
       'TOO_MANY_REQUESTS NOT_APPLIED again',
       'TOO_MANY_REQUESTS NOT_APPLIED again',
     ]);
-    gate.release(bytesHeldMax);
+    limiter.release(bytesHeldMax);
     other.send(puts(1, 1));
     expect(sessions.writes).toHaveLength(1);
   });
@@ -538,20 +538,20 @@ describe('what a client can make a member hold', () => {
     const client = await opened();
     client.takesMore = false;
     client.send([request(1, reading('a')), request(2, reading('b'))]);
-    const frame = gate.bytesHeld;
+    const frame = limiter.bytesHeld;
     answer(0, kv(100_000));
     answer(1, kv(100_000));
     await settle();
     expect(client.heard.replies).toHaveLength(1);
-    expect(gate.bytesHeld).toBeGreaterThan(200_000 + frame);
+    expect(limiter.bytesHeld).toBeGreaterThan(200_000 + frame);
     client.exchange.drained();
     await settle();
-    expect(gate.bytesHeld).toBeGreaterThan(100_000);
-    expect(gate.bytesHeld).toBeLessThan(150_000);
+    expect(limiter.bytesHeld).toBeGreaterThan(100_000);
+    expect(limiter.bytesHeld).toBeLessThan(150_000);
     client.exchange.close();
-    expect(gate.bytesHeld).toBe(0);
+    expect(limiter.bytesHeld).toBe(0);
     client.exchange.drained();
-    expect(gate.bytesHeld).toBe(0);
+    expect(limiter.bytesHeld).toBe(0);
   });
 });
 
@@ -561,11 +561,11 @@ it('a large answer counts until it is encoded, also when the client has gone', a
   answer(0, kv(300_000), kv(300_000));
   answer(1, kv(300_000));
   await settle();
-  expect(gate.bytesHeld).toBeGreaterThan(900_000);
+  expect(limiter.bytesHeld).toBeGreaterThan(900_000);
   client.exchange.close();
-  expect(gate.bytesHeld).toBeGreaterThan(600_000);
-  expect(gate.bytesHeld).toBeLessThan(700_000);
-  await expect.poll(() => gate.bytesHeld).toBe(0);
+  expect(limiter.bytesHeld).toBeGreaterThan(600_000);
+  expect(limiter.bytesHeld).toBeLessThan(700_000);
+  await expect.poll(() => limiter.bytesHeld).toBe(0);
 });
 
 describe('replies', () => {
@@ -596,7 +596,7 @@ describe('replies', () => {
     expect(client.heard.replyTo(1)).toMatchObject({ $case: 'range', value: { count: 300n } });
     const large = client.heard.replyTo(1);
     expect(large?.$case === 'range' && large.value.kvs.length).toBe(300);
-    expect(gate.bytesHeld).toBe(0);
+    expect(limiter.bytesHeld).toBe(0);
   });
 
   it('say what time it is when they are written, in whole milliseconds', async () => {
@@ -680,7 +680,7 @@ describe('an exchange ends', () => {
   it('when the member stops: what is in flight is answered, what came later is refused, and then it says why', async () => {
     const client = await opened();
     client.send(puts(1, 2));
-    const stopped = gate.close();
+    const stopped = limiter.close();
     longCalls.stop();
     expect(client.isPaused).toBe(true);
     client.send(puts(3, 1));
@@ -700,7 +700,7 @@ describe('an exchange ends', () => {
   it('when the member stops, and those that were not taken are told so', async () => {
     const client = await opened();
     client.send(puts(1, requestsInFlightMax + 2));
-    void gate.close();
+    void limiter.close();
     longCalls.stop();
     await settle();
     expect(client.heard.failureOf(requestsInFlightMax + 2)).toBe('STOPPED NOT_APPLIED again');
@@ -739,7 +739,7 @@ describe('an exchange ends', () => {
     client.exchange.close();
     client.exchange.close();
     expect(sessions.writes.every(({ isAbandoned }) => isAbandoned)).toBe(true);
-    expect(gate.bytesHeld).toBe(0);
+    expect(limiter.bytesHeld).toBe(0);
     await settle();
     expect(client.heard.replies).toEqual([]);
     longCalls.stop();
@@ -753,7 +753,7 @@ describe('an exchange ends', () => {
     client.exchange.close();
     await settle();
     expect(client.heard.frames).toEqual([]);
-    expect([sessions.writes, sessions.listeners.size, gate.bytesHeld]).toEqual([[], 0, 0]);
+    expect([sessions.writes, sessions.listeners.size, limiter.bytesHeld]).toEqual([[], 0, 0]);
   });
 });
 
@@ -766,5 +766,5 @@ it('an empty frame of requests only settles', async () => {
   expect(sessions.writes[0]?.stamp.settled).toBe(5);
   sessions.answerWrites();
   await settle();
-  expect(gate.bytesHeld).toBe(0);
+  expect(limiter.bytesHeld).toBe(0);
 });

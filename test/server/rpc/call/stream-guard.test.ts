@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { systemClock } from '../../../../server/lib/clock.js';
 import { LeaderLoss } from '../../../../server/rpc/call/leader-loss.js';
 import { LongCalls } from '../../../../server/rpc/call/long-calls.js';
-import { StreamEnds } from '../../../../server/rpc/call/stream-ends.js';
+import { StreamGuard } from '../../../../server/rpc/call/stream-guard.js';
 import { FakeMember } from '../fake-member.js';
 import { noCredentials, openAuth } from '../open-auth.js';
 
@@ -11,7 +11,7 @@ const needsLeader = true;
 function start() {
   const member = new FakeMember();
   const longCalls = new LongCalls();
-  const ends = new StreamEnds({
+  const guard = new StreamGuard({
     member,
     longCalls,
     leaderLoss: new LeaderLoss(member, systemClock, 1),
@@ -19,7 +19,7 @@ function start() {
   });
   const told: string[] = [];
   const subscribe = (requiresLeader = false) =>
-    ends.subscribe({ credentials: noCredentials, requiresLeader }, ({ code }) => told.push(code));
+    guard.subscribe({ credentials: noCredentials, requiresLeader }, ({ code }) => told.push(code));
   return { member, longCalls, told, subscribe };
 }
 

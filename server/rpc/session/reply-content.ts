@@ -5,8 +5,8 @@ import type { Reply } from '@quorate/proto/quorate/v1/session.js';
 import type { LeaseGrantReply } from '../../member/lease-member.js';
 import type { DeleteRangeReply, RangeReply, TxnReply } from '../../member/member.js';
 import type { WriteReply } from '../../member/session-member.js';
-import { acquireToWire } from '../coordination/grant-answer.js';
-import { deleteRangeToWire, headerToWire, putToWire, rangeToWire, txnToWire } from '../kv/kv-answer.js';
+import { acquireToWire } from '../coordination/grant-response.js';
+import { deleteRangeToWire, headerToWire, putToWire, rangeToWire, txnToWire } from '../kv/kv-response.js';
 import {
   bytesOf,
   bytesOfOps,
@@ -15,8 +15,8 @@ import {
   encodeLargeTxn,
   needsSlices,
   type Reader,
-} from '../kv/large-answer.js';
-import { isPlainRange, type PlainResponse } from './plain-answer.js';
+} from '../kv/large-response.js';
+import { isPlainRange, type PlainResponse } from './plain-response.js';
 import { responseField } from './session-frames.js';
 
 /** The payload of one reply. `bytes` is its estimated encoded size. */

@@ -19,7 +19,7 @@ export interface StreamGuardParts {
   readonly auth: StreamAuth;
 }
 
-export class StreamEnds {
+export class StreamGuard {
   readonly #member: Pick<Member, 'isLearner'>;
   readonly #longCalls: LongCalls;
   readonly #leaderLoss: LeaderLoss;

@@ -10,7 +10,7 @@ import type { KeyValue } from '../../state/model/result.js';
 import { encodeMessage, encodeWith } from '../framing/codec.js';
 import { answerBytesMax } from '../call/request-limiter.js';
 import { nextSlice } from '../call/time-slices.js';
-import { deleteRangeToWire, headerToWire, keyValueToWire, opHeader, opToWire, rangeToWire } from './kv-answer.js';
+import { deleteRangeToWire, headerToWire, keyValueToWire, opHeader, opToWire, rangeToWire } from './kv-response.js';
 
 /** The bytes encoded in one slice, which takes about half a millisecond. */
 const sliceBytes = 256 * 1024;

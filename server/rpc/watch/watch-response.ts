@@ -11,7 +11,7 @@ import type { Header, WatchBatch, WatchFault, WatchOutput, WatchRefusal, WatchSp
 import type { DeleteCause, Event } from '../../state/model/result.js';
 import { encodeWith } from '../framing/codec.js';
 import { wireErrors } from '../call/errors.js';
-import { headerToWire, keyValueToWire } from '../kv/kv-answer.js';
+import { headerToWire, keyValueToWire } from '../kv/kv-response.js';
 import type { Message } from '../framing/message-bundle.js';
 
 /** The `cancel_reason` for each rejected watch request. Clients match some of these texts exactly. */

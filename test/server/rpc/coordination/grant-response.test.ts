@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { QueueReply } from '../../../../server/member/grant-member.js';
-import { describeToWire } from '../../../../server/rpc/coordination/grant-answer.js';
+import { describeToWire } from '../../../../server/rpc/coordination/grant-response.js';
 import type { GrantEntry } from '../../../../server/state/model/grant-entry.js';
 import { acquire } from '../../state/grant-commands.js';
 

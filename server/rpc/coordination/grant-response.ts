@@ -12,7 +12,7 @@ import { bytesFrom } from '../../lib/bytes.js';
 import type { AcquireReply, AwaitReply, QueuesReply, GrantReply, QueueReply } from '../../member/grant-member.js';
 import type { RankedName } from '../../member/grant-ranking.js';
 import type { GrantEntry } from '../../state/model/grant-entry.js';
-import { headerToWire } from '../kv/kv-answer.js';
+import { headerToWire } from '../kv/kv-response.js';
 
 export function acquireToWire({ place, ...result }: AcquireReply): GrantAcquireResponse {
   return { ...grantToWire(result), place: BigInt(place) };

@@ -1,7 +1,7 @@
 import { WatchResponse } from '@quorate/proto/etcd/watch.js';
 import { describe, expect, it } from 'vitest';
 import type { Message } from '../../../../server/rpc/framing/message-bundle.js';
-import { WatchEncoder } from '../../../../server/rpc/watch/watch-answer.js';
+import { WatchEncoder } from '../../../../server/rpc/watch/watch-response.js';
 import type { WatchBatch, WatchOutput } from '../../../../server/member/member.js';
 import type { Event } from '../../../../server/state/model/result.js';
 import { spec } from '../../watch/hub-kit.js';

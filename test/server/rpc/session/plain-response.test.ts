@@ -3,8 +3,8 @@ import { RangeResponse } from '@quorate/proto/etcd/kv.js';
 import { type Replies, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { putToWire, rangeToWire } from '../../../../server/rpc/kv/kv-answer.js';
-import { isPlainRange } from '../../../../server/rpc/session/plain-answer.js';
+import { putToWire, rangeToWire } from '../../../../server/rpc/kv/kv-response.js';
+import { isPlainRange } from '../../../../server/rpc/session/plain-response.js';
 import {
   responseField,
   type FramedReply,
