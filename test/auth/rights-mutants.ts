@@ -46,7 +46,7 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: AUTHORIZE,
-        find: "this.#rights.mayRead(compare.target === 'grant' ? placesOf(compare.key) : compare)",
+        find: "this.#rights.mayRead(compare.target === 'grant' ? lockKeysOf(compare.key) : compare)",
         replace: "compare.target === 'grant' || this.#rights.mayRead(compare)",
       },
     ],
@@ -111,7 +111,7 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: AUTHORIZE,
-        find: 'return this.#grounds.leases.everyKey(action.id, (key) => rights.mayRead(keyOf(key)));',
+        find: 'return this.#state.leases.everyKey(action.id, (key) => rights.mayRead(keyOf(key)));',
         replace: 'return true;',
       },
     ],
@@ -157,7 +157,7 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues of any name told',
     hazard: 'Who holds what, and why, is known to everybody.',
-    replacements: [{ file: AUTHORIZE, find: 'return this.#mayLookAt(action);', replace: 'return true;' }],
+    replacements: [{ file: AUTHORIZE, find: 'return this.#mayReadGrants(action);', replace: 'return true;' }],
   },
   {
     name: 'end of a range of names not looked at',
@@ -212,8 +212,8 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: REQUESTS,
-        find: '      this.assertAllowed(action, options);\n      return look();',
-        replace: '      return look();',
+        find: '      this.assertAllowed(action, options);\n      return query();',
+        replace: '      return query();',
       },
     ],
   },

@@ -18,8 +18,8 @@ export const CRON_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: SCHEDULE,
-        find: "  #turn = { what: '', at: 0 };\n",
-        replace: "  #turn = { what: '', at: 0 };\n  #beganAt: number | undefined;\n",
+        find: "  #claimDelay = { what: '', at: 0 };\n",
+        replace: "  #claimDelay = { what: '', at: 0 };\n  #beganAt: number | undefined;\n",
       },
       {
         file: SCHEDULE,
@@ -62,8 +62,8 @@ export const CRON_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'client/cron/schedule-state.ts',
-        find: 'return [{ slot, attempt: run.attempt + 1, at, noted }];',
-        replace: 'return [{ slot, attempt: run.attempt, at, noted }];',
+        find: 'return [{ slot, attempt: run.attempt + 1, at, recordRevision }];',
+        replace: 'return [{ slot, attempt: run.attempt, at, recordRevision }];',
       },
     ],
   },
@@ -73,8 +73,8 @@ export const CRON_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'client/cron/calendar.ts',
-        find: 'this.#asked > decided && this.#asked <= now ? this.#asked : undefined;',
-        replace: 'this.#asked <= now ? this.#asked : undefined;',
+        find: 'this.#triggered > decided && this.#triggered <= now',
+        replace: 'this.#triggered <= now',
       },
     ],
   },

@@ -80,12 +80,12 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: TABLE,
-        find: '    const known = this.#attempts.get(wish.attempt);',
+        find: '    const known = this.#attempts.get(request.attempt);',
         replace: '    const known = [...this.#attempts.values()].find(({ place }) => place < 0);',
       },
       {
         file: TABLE,
-        find: "      assert(!this.#attempts.has(entry.attempt), 'an attempt that is there twice', { place: entry.place });\n",
+        find: "      assert(!this.#attempts.has(entry.attempt), 'duplicate attempt ID', { place: entry.place });\n",
         replace: '',
       },
     ],
@@ -114,8 +114,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
       },
       {
         file: QUEUE,
-        find: '    return this.#turn(entry) === 0 && this.#fits(entry);',
-        replace: "    return (entry.mode === 'shared' || this.#turn(entry) === 0) && this.#fits(entry);",
+        find: '    return this.#indexOf(entry) === 0 && this.#fits(entry);',
+        replace: "    return (entry.mode === 'shared' || this.#indexOf(entry) === 0) && this.#fits(entry);",
       },
     ],
   },
@@ -242,7 +242,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: TABLE,
-        find: '    this.#insert({ ...entry, barsUntilMs: BAR_NOT_BEGUN });',
+        find: '    this.#insert({ ...entry, barsUntilMs: DELAY_NOT_STARTED });',
         replace: '    this.#insert({ ...entry, barsUntilMs: Math.max(1, timeMs + entry.lockDelayMs) });',
       },
       {
@@ -253,7 +253,11 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
       { file: TABLE, find: "    this.#end(entry, 'released');", replace: "    this.#end(entry, 'released', timeMs);" },
       { file: TABLE, find: "    this.#end(entry, 'forced');", replace: "    this.#end(entry, 'forced', timeMs);" },
       { file: TABLE, find: '?? []) this.#end(entry, end);', replace: '?? []) this.#end(entry, end, timeMs);' },
-      { file: TABLE, find: "this.#end(entry, 'barOver');", replace: "this.#end(entry, 'barOver', timeMs);" },
+      {
+        file: TABLE,
+        find: "this.#end(entry, 'lockDelayOver');",
+        replace: "this.#end(entry, 'lockDelayOver', timeMs);",
+      },
     ],
   },
   {
@@ -262,8 +266,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: TABLE,
-        find: '    this.#insert({ ...entry, barsUntilMs: BAR_NOT_BEGUN });',
-        replace: '    this.#insert({ ...entry, barsUntilMs: BAR_TOLD_ONCE });',
+        find: '    this.#insert({ ...entry, barsUntilMs: DELAY_NOT_STARTED });',
+        replace: '    this.#insert({ ...entry, barsUntilMs: DELAY_STARTING });',
       },
     ],
   },

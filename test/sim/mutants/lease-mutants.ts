@@ -7,30 +7,30 @@ const WRITER = 'state/mvcc/revision-writer.ts';
 const TABLE = 'state/lease/lease-table.ts';
 
 /** The lease table's own assertions: what hangs where is not looked at any more. */
-const TABLE_ASSERTS_NOTHING: readonly Replacement[] = [
+const WITHOUT_TABLE_ASSERTIONS: readonly Replacement[] = [
   {
     file: TABLE,
-    find: "    assert(!this.#attached.has(id), 'a lease ends while keys hang on it', { id });",
+    find: "    assert(!this.#attached.has(id), 'removed lease still has keys', { id });",
     replace: '    this.#attached.delete(id);',
   },
   {
     file: TABLE,
-    find: "    assert(wasThere, 'a key leaves a lease that it did not hang on', { id });",
+    find: "    assert(wasThere, 'detached key was not attached to this lease', { id });",
     replace: '    if (attached === undefined || !wasThere) return;',
   },
   {
     file: TABLE,
-    find: "    for (const id of this.#attached.keys()) assert(this.#leases.has(id), 'a key hangs on a lease that is not', { id });",
+    find: "    for (const id of this.#attached.keys()) assert(this.#leases.has(id), 'key is attached to an unknown lease', { id });",
     replace: '',
   },
 ];
 
 /** A deposed leader goes on counting, and whatever it says about leases is carried to its successor. */
-const DEPOSED_GOES_ON: readonly Replacement[] = [
+const DEPOSED_LEADER_CONTINUES: readonly Replacement[] = [
   {
     file: 'node/lease/leases.ts',
-    find: 'if (this.#keeper !== undefined && !this.#isInOffice()) {',
-    replace: "if (this.#keeper !== undefined && raft.role === 'leader' && !this.#isInOffice()) {",
+    find: 'if (this.#keeper !== undefined && !this.#isKeeperCurrent()) {',
+    replace: "if (this.#keeper !== undefined && raft.role === 'leader' && !this.#isKeeperCurrent()) {",
   },
   {
     file: 'node/lease/leases.ts',
@@ -40,9 +40,9 @@ const DEPOSED_GOES_ON: readonly Replacement[] = [
       "    const propose: KeeperParts['propose'] = (command) => {\n" +
       '      const placed = raft.proposeOwn(encode(command));\n' +
       "      if (placed.ok || !('leases' in command)) return placed;\n" +
-      '      const word = `${command.kind} ${command.leases.map(({ id }) => id).join()}`;\n' +
-      '      if (!sent.has(word)) this.#parts.forward(command);\n' +
-      '      sent.add(word);\n' +
+      '      const key = `${command.kind} ${command.leases.map(({ id }) => id).join()}`;\n' +
+      '      if (!sent.has(key)) this.#parts.forward(command);\n' +
+      '      sent.add(key);\n' +
       '      return placed;\n' +
       '    };',
   },
@@ -73,7 +73,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
         find: 'command.term === entryTerm ? leasesEndedBy(store, command) : [];',
         replace: 'leasesEndedBy(store, command);',
       },
-      ...DEPOSED_GOES_ON,
+      ...DEPOSED_LEADER_CONTINUES,
     ],
   },
   {
@@ -86,7 +86,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
         find: 'const named of term === entryTerm ? leases : []) {\n    const { remainingMs } = named;',
         replace: 'const named of leases) {\n    const { remainingMs } = named;',
       },
-      ...DEPOSED_GOES_ON,
+      ...DEPOSED_LEADER_CONTINUES,
     ],
   },
   {
@@ -103,7 +103,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   {
     name: 'renewal answered by a deposed leader',
     hazard: 'A leader renews without asking its quorum whether it still leads.',
-    replacements: [{ file: KEEPER, find: 'this.#arrived.push(question);', replace: 'this.#answer(question);' }],
+    replacements: [{ file: KEEPER, find: 'this.#arrived.push(request);', replace: 'this.#serve(request);' }],
   },
   {
     name: 'renewal answered by a follower',
@@ -111,10 +111,10 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'node/lease/leases.ts',
-        find: '    this.#asks.add(ask, deadline, waiter);',
+        find: '    this.#requests.add(request, deadline, waiter);',
         replace:
-          '    const known = this.#parts.state().leases.get(ask.id);\n' +
-          '    if (!ask.renew || known === undefined) this.#asks.add(ask, deadline, waiter);\n' +
+          '    const known = this.#parts.state().leases.get(request.id);\n' +
+          '    if (!request.renew || known === undefined) this.#requests.add(request, deadline, waiter);\n' +
           '    else waiter.answered({ ttlMs: known.ttlMs, leftMs: known.ttlMs });',
       },
     ],
@@ -125,8 +125,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: KEEPER,
-        find: 'else if (ending !== undefined) ending.push(question);',
-        replace: 'else if (ending !== undefined) this.#renew(lease, question);',
+        find: 'else if (ending !== undefined) ending.push(request);',
+        replace: 'else if (ending !== undefined) this.#renew(lease, request);',
       },
     ],
   },
@@ -161,20 +161,24 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     name: 'nothing is noted of leases',
     hazard: 'Nobody writes down what is left of a long lease: with every new leader it begins anew.',
     replacements: [
-      { file: KEEPER, find: '    if (notes.length === 0) return;', replace: '    if (notes.length >= 0) return;' },
+      {
+        file: KEEPER,
+        find: '    if (checkpoints.length === 0) return;',
+        replace: '    if (checkpoints.length >= 0) return;',
+      },
     ],
   },
   {
     name: 'renewal leaves the note in the log',
     hazard: 'A lease is renewed, and the next leader goes by what was left of it before.',
     replacements: [
-      { file: KEEPER, find: 'lease.remainingMs > 0 || this.#note?.ids.has(id) === true || ', replace: '' },
+      { file: KEEPER, find: 'lease.remainingMs > 0 || this.#checkpoint?.ids.has(id) === true || ', replace: '' },
     ],
   },
   {
     name: 'note on its way forgotten at a renewal',
     hazard: 'A lease is renewed while a note of what was left of it is in flight, and the next leader goes by that.',
-    replacements: [{ file: KEEPER, find: 'this.#note?.ids.has(id) === true || ', replace: '' }],
+    replacements: [{ file: KEEPER, find: 'this.#checkpoint?.ids.has(id) === true || ', replace: '' }],
   },
   {
     name: 'expiry overtakes a renewal',
@@ -182,7 +186,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'node/lease/lease-deadlines.ts',
-        find: '      if (timed.deadline <= now) due.push(timed);\n      else this.giveBack(timed);',
+        find: '      if (timed.deadline <= now) due.push(timed);\n      else this.requeue(timed);',
         replace: '      due.push(timed);',
       },
     ],
@@ -208,7 +212,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: KEEPER,
-        find: '      for (const timed of over) this.#deadlines.giveBack(timed);\n      return;',
+        find: '      for (const timed of expired) this.#deadlines.requeue(timed);\n      return;',
         replace: '      return;',
       },
     ],
@@ -218,7 +222,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     hazard: 'What was left of a lease before this process was paused is told after it.',
     replacements: [
       {
-        file: 'node/lease/lease-asks.ts',
+        file: 'node/lease/lease-requests.ts',
         find: 'if (now - pending.sentAt > this.#staleMs) {',
         replace: 'if (this.#staleMs < 0) {',
       },
@@ -244,7 +248,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
         find: 'store.leases.keysOf(id)',
         replace: 'store.leases.keysOf(id).slice(1)',
       },
-      ...TABLE_ASSERTS_NOTHING,
+      ...WITHOUT_TABLE_ASSERTIONS,
     ],
   },
   {
@@ -256,7 +260,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
         find: "const { events, writes } = endKeys(store, id, 'leaseRevoked', prepared);",
         replace: 'store.leases.remove(id);\n  const [events, writes]: [Event[], StateWrite[]] = [[], []];',
       },
-      ...TABLE_ASSERTS_NOTHING,
+      ...WITHOUT_TABLE_ASSERTIONS,
     ],
   },
   {
@@ -273,7 +277,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
         find: 'store.leases.keysOf(id)',
         replace: 'store.leases.keysOf(id).filter((key) => store.live(key) !== undefined)',
       },
-      ...TABLE_ASSERTS_NOTHING,
+      ...WITHOUT_TABLE_ASSERTIONS,
     ],
   },
   {
@@ -285,7 +289,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
         find: 'const exists = lease === 0n || store.leases.get(lease) !== undefined;',
         replace: 'const exists = lease === 0n || store.leases.size >= 0;',
       },
-      ...TABLE_ASSERTS_NOTHING,
+      ...WITHOUT_TABLE_ASSERTIONS,
     ],
   },
   {

@@ -1,6 +1,7 @@
 /** All mutants of the simulator, in the order in which they are reported. */
 import { CRON_MUTANTS } from './cron-mutants.js';
 import { GRANT_MUTANTS } from './grant-mutants.js';
+import { HASH_MUTANTS } from './hash-mutants.js';
 import { LEASE_MUTANTS } from './lease-mutants.js';
 import { LEVEL_MUTANTS } from './level-mutants.js';
 import { MEMBERSHIP_MUTANTS } from './membership-mutants.js';
@@ -12,7 +13,6 @@ import { SESSION_MUTANTS } from './session-mutants.js';
 import { SPACE_MUTANTS } from './space-mutants.js';
 import { STATE_MUTANTS } from './state-mutants.js';
 import { STORAGE_MUTANTS } from './storage-mutants.js';
-import { SUM_MUTANTS } from './sum-mutants.js';
 import { USER_MUTANTS } from './user-mutants.js';
 import { WATCH_MUTANTS } from './watch-mutants.js';
 
@@ -31,5 +31,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...CRON_MUTANTS,
   ...USER_MUTANTS,
   ...SPACE_MUTANTS,
-  ...SUM_MUTANTS,
+  ...HASH_MUTANTS,
 ];

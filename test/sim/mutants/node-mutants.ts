@@ -8,8 +8,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'node/read/reads.ts',
-        find: 'this.#confirmed.push({ index: state.index, waiters, askedAt });',
-        replace: 'this.#confirmed.push({ index: Math.min(state.index, 0), waiters, askedAt });',
+        find: 'this.#confirmed.push({ index: state.index, waiters, requestedAt });',
+        replace: 'this.#confirmed.push({ index: Math.min(state.index, 0), waiters, requestedAt });',
       },
     ],
   },
@@ -80,7 +80,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
       },
       {
         file: 'node/propose/proposals.ts',
-        find: "this.#fail(proposal, new QuorateError('PROPOSAL_DROPPED', 'another leader took its place in the log'));",
+        find: "this.#fail(proposal, new QuorateError('PROPOSAL_DROPPED', 'a new leader overwrote the log entry'));",
         replace: 'continue;',
       },
     ],
@@ -113,8 +113,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'node/propose/forwards.ts',
-        find: 'if (key.term <= this.#bornTerm || key.term < this.#term) return false;',
-        replace: 'if (key.term <= this.#bornTerm || key.term <= this.#term) return true;',
+        find: 'if (key.term <= this.#startupTerm || key.term < this.#term) return false;',
+        replace: 'if (key.term <= this.#startupTerm || key.term <= this.#term) return true;',
       },
     ],
   },
@@ -135,8 +135,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'node/propose/proposals.ts',
-        find: "new QuorateError('OUTCOME_UNKNOWN', 'a snapshot replaced the log it stood in')",
-        replace: "new QuorateError('PROPOSAL_DROPPED', 'a snapshot replaced the log it stood in')",
+        find: "new QuorateError('OUTCOME_UNKNOWN', 'a snapshot replaced the log before the result was known')",
+        replace: "new QuorateError('PROPOSAL_DROPPED', 'a snapshot replaced the log before the result was known')",
       },
     ],
   },
@@ -179,7 +179,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'node/raft-node.ts',
-        find: 'const mustWait = ready.mustSync || this.#lane.isSyncing;',
+        find: 'const mustWait = ready.mustSync || this.#saveQueue.isSyncing;',
         replace: 'const mustWait = ready.mustSync;',
       },
     ],
@@ -196,7 +196,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
       },
       {
         file: 'node/persist/housekeeping.ts',
-        find: 'const durableIndex = lane.durablePoint.index;',
+        find: 'const durableIndex = saveQueue.durablePoint.index;',
         replace: 'const durableIndex = raft.appliedIndex;',
       },
       {

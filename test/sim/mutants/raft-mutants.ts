@@ -359,8 +359,8 @@ const progressMutants: readonly Mutant[] = [
     replacements: [
       {
         file: 'raft/leader.ts',
-        find: "if (progress.match < core.log.lastIndex && progress.mode !== 'snapshot') nudge",
-        replace: 'if (progress.match > core.log.lastIndex) nudge',
+        find: "if (progress.match < core.log.lastIndex && progress.mode !== 'snapshot')",
+        replace: 'if (progress.match > core.log.lastIndex)',
       },
     ],
   },

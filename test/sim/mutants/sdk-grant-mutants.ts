@@ -27,7 +27,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: KEPT,
-        find: '    tenure.idle = undefined;\n    return grant;',
+        find: '    entry.idle = undefined;\n    return grant;',
         replace: '    return grant;',
       },
     ],
@@ -143,13 +143,17 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   {
     name: 'attempt given up is not given back',
     hazard: 'Its lease is shared and lives on: nobody ever gets past it.',
-    replacements: [{ file: ACQUIRE, find: 'void giveBack(ports, id, use);', replace: 'use.end(true);' }],
+    replacements: [{ file: ACQUIRE, find: 'void releaseAbandoned(ports, id, use);', replace: 'use.end(true);' }],
   },
   {
     name: 'release in doubt left to its lease',
     hazard: 'Others of the process keep that alive, and may wait for the very lock.',
     replacements: [
-      { file: GRANT, find: '        void giveBack(ports, attempt, use);\n', replace: '        use.end(false);\n' },
+      {
+        file: GRANT,
+        find: '        void releaseAbandoned(ports, attempt, use);\n',
+        replace: '        use.end(false);\n',
+      },
       {
         file: GRANT,
         find: 'release(ports, attempt, use, options, to)',
@@ -163,11 +167,11 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: ACQUIRE,
-        find: 'const place = await untilAnswered(ports, { signal, timeout }, (options) => caller.call(request, options));',
+        find: 'const place = await withRetries(ports, { signal, timeout }, (options) => caller.call(request, options));',
         replace:
           'const place = await caller.call(request, { signal, timeout: 2_000 }).catch(() => {\n' +
           '    Object.assign(attempt, { id: randomId(ports.random, ATTEMPT_WORDS) });\n' +
-          '    return caller.call(grantAcquire(wishOf(attempt, lease)), { signal, timeout });\n' +
+          '    return caller.call(grantAcquire(acquireFieldsOf(attempt, lease)), { signal, timeout });\n' +
           '  });',
       },
       { file: ACQUIRE, find: '      attempt: id,\n      token,', replace: '      attempt: attempt.id,\n      token,' },
@@ -179,8 +183,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: ACQUIRE,
-        find: '  return attempted(ports, wanted, false, options);\n',
-        replace: '  return attempted(ports, wanted, false, options).catch(() => null);\n',
+        find: '  return attempted(ports, spec, false, options);\n',
+        replace: '  return attempted(ports, spec, false, options).catch(() => null);\n',
       },
     ],
   },
@@ -239,9 +243,9 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'client/api/txn.ts',
-        find: "throw new QuorateError('FENCED', { detail: 'a grant that the transaction requires is not current' });",
+        find: "throw new QuorateError('FENCED', { detail: 'a grant that the transaction requires is no longer held' });",
         replace:
-          "throw new QuorateError('FENCED', { outcome: 'unknown', detail: 'a grant that the transaction requires is not current' });",
+          "throw new QuorateError('FENCED', { outcome: 'unknown', detail: 'a grant that the transaction requires is no longer held' });",
       },
     ],
   },

@@ -6,10 +6,10 @@ const SESSION = 'state/session/session.ts';
 const LEDGER = 'client/core/session-ledger.ts';
 
 /** The session's own assertions: which replies are there is not looked at any more. */
-const SESSION_ASSERTS_NOTHING: readonly Replacement[] = [
+const WITHOUT_SESSION_ASSERTIONS: readonly Replacement[] = [
   {
     file: SESSION,
-    find: "    assert(sequence === this.next, 'a write of a session is applied out of turn', { sequence, next: this.next });\n",
+    find: "    assert(sequence === this.next, 'session write applied out of order', { sequence, next: this.next });\n",
     replace: '',
   },
   {
@@ -34,7 +34,7 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
         find: '        assertIntact(record);\n',
         replace: '        assertIntact(record);\n        if (record.subkey[0] === stateTable.reply) continue;\n',
       },
-      ...SESSION_ASSERTS_NOTHING,
+      ...WITHOUT_SESSION_ASSERTIONS,
     ],
   },
   {
@@ -43,8 +43,8 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'node/apply/applier.ts',
-        find: '  /** Events of one revision, in order. */',
-        replace: '  readonly now: () => number;\n  /** Events of one revision, in order. */',
+        find: '  readonly knownLevel: number;',
+        replace: '  readonly now: () => number;\n  readonly knownLevel: number;',
       },
       {
         file: 'node/apply/applier.ts',
@@ -89,7 +89,7 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: LEDGER,
-        find: "        entry.outcome = outcomeAfter(entry.outcome, 'lost');\n        this.#sendAgain(entry);\n      } else {",
+        find: "        entry.outcome = outcomeAfter(entry.outcome, 'lost');\n        this.#retryWrite(entry);\n      } else {",
         replace:
           '        this.#open[entry.sequence % this.#open.length] = undefined;\n' +
           '        this.#window.abandoned(entry.sequence);\n' +
@@ -124,12 +124,12 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     hazard: 'What a client has settled takes the reply after it along. The session looks away.',
     replacements: [
       { file: SESSION, find: 'if (sequence > settled) break;', replace: 'if (sequence > settled + 1) break;' },
-      ...SESSION_ASSERTS_NOTHING,
+      ...WITHOUT_SESSION_ASSERTIONS,
     ],
   },
   {
     name: 'session that has ended lives again',
-    hazard: 'A write of a session that is not there any more begins it anew, with nothing remembered.',
+    hazard: 'A write of a session that is not there any more begins it fields, with nothing remembered.',
     replacements: [
       {
         file: TABLE,
@@ -139,8 +139,8 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
           '    const bytesBefore',
         replace:
           '    const applied = sequence - 1;\n' +
-          "    const anew = { id, clientName: '', ttlMs: 60_000, settled: applied, applied, contactMs: this.#timeMs };\n" +
-          '    const session = this.#sessions.get(id) ?? new Session({ ...anew, user });\n' +
+          "    const fields = { id, clientName: '', ttlMs: 60_000, settled: applied, applied, contactMs: this.#timeMs };\n" +
+          '    const session = this.#sessions.get(id) ?? new Session({ ...fields, user });\n' +
           '    this.#sessions.set(id, session);\n' +
           '    const bytesBefore',
       },
@@ -151,7 +151,7 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     hazard: 'A write is taken although the one before it is missing. The session looks away.',
     replacements: [
       { file: TABLE, find: 'return sequence === next ? undefined', replace: 'return sequence >= next ? undefined' },
-      ...SESSION_ASSERTS_NOTHING,
+      ...WITHOUT_SESSION_ASSERTIONS,
     ],
   },
   {
@@ -163,7 +163,7 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
         find: "if (reply !== undefined) return { kind: 'known', reply, writes };",
         replace: "if (reply !== undefined) return { kind: 'apply' };",
       },
-      ...SESSION_ASSERTS_NOTHING,
+      ...WITHOUT_SESSION_ASSERTIONS,
     ],
   },
   {
@@ -205,8 +205,8 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: LEDGER,
-        find: "        entry.outcome = outcomeAfter(entry.outcome, 'lost');\n        this.#sendAgain(entry);\n      } else {",
-        replace: '        this.#sendAgain(entry);\n      } else {',
+        find: "        entry.outcome = outcomeAfter(entry.outcome, 'lost');\n        this.#retryWrite(entry);\n      } else {",
+        replace: '        this.#retryWrite(entry);\n      } else {',
       },
     ],
   },

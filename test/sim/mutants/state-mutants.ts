@@ -51,8 +51,8 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'node/apply/applier.ts',
-        find: '  /** Events of one revision, in order. */',
-        replace: '  readonly wallTime: () => number;\n  /** Events of one revision, in order. */',
+        find: '  readonly knownLevel: number;',
+        replace: '  readonly wallTime: () => number;\n  readonly knownLevel: number;',
       },
       {
         file: 'node/apply/applier.ts',

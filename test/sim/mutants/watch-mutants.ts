@@ -20,8 +20,8 @@ const hubMutants: readonly Mutant[] = [
     replacements: [
       {
         file: 'watch/watch-hub.ts',
-        find: 'if (collected !== undefined && stream.hasRoom) stream.tell(watcher, collected);',
-        replace: 'if (collected !== undefined && stream.isOpen) stream.tell(watcher, collected);',
+        find: 'if (collected !== undefined && stream.hasRoom) stream.enqueueEvents(watcher, collected);',
+        replace: 'if (collected !== undefined && stream.isOpen) stream.enqueueEvents(watcher, collected);',
       },
     ],
   },
@@ -42,15 +42,15 @@ const hubMutants: readonly Mutant[] = [
     replacements: [
       {
         file: 'watch/watch-hub.ts',
-        find: 'if (collected !== undefined && stream.hasRoom) stream.tell(watcher, collected);',
+        find: 'if (collected !== undefined && stream.hasRoom) stream.enqueueEvents(watcher, collected);',
         replace:
           'if (collected !== undefined && stream.hasRoom)\n' +
-          '        for (const event of collected.events) stream.tell(watcher, new EventRun(event));',
+          '        for (const event of collected.events) stream.enqueueEvents(watcher, new EventRun(event));',
       },
       {
         file: 'watch/watch-stream.ts',
-        find: 'waiting.saidBefore === this.#said &&',
-        replace: 'waiting.saidBefore > this.#said &&',
+        find: 'waiting.controlCount === this.#controlCount &&',
+        replace: 'waiting.controlCount > this.#controlCount &&',
       },
     ],
   },
@@ -71,8 +71,8 @@ const hubMutants: readonly Mutant[] = [
     replacements: [
       {
         file: 'watch/watch-hub.ts',
-        find: 'if (watcher.next > this.#revision) this.#leaveBehind(watcher);',
-        replace: 'if (watcher.next >= this.#revision) this.#leaveBehind(watcher);',
+        find: 'if (watcher.next > this.#revision) this.#stopLagging(watcher);',
+        replace: 'if (watcher.next >= this.#revision) this.#stopLagging(watcher);',
       },
     ],
   },
@@ -93,9 +93,9 @@ const hubMutants: readonly Mutant[] = [
     replacements: [
       {
         file: 'watch/watch-hub.ts',
-        find: 'if (!isConcerned || (collected !== undefined && !stream.hasRoom)) continue;\n        if (collected !== undefined) stream.tell(watcher, collected);',
+        find: 'if (!isInSlice || (collected !== undefined && !stream.hasRoom)) continue;\n        if (collected !== undefined) stream.enqueueEvents(watcher, collected);',
         replace:
-          'if (!isConcerned) continue;\n        if (collected !== undefined && stream.hasRoom) stream.tell(watcher, collected);',
+          'if (!isInSlice) continue;\n        if (collected !== undefined && stream.hasRoom) stream.enqueueEvents(watcher, collected);',
       },
     ],
   },
@@ -116,8 +116,8 @@ const hubMutants: readonly Mutant[] = [
     replacements: [
       {
         file: 'watch/watch-hub.ts',
-        find: 'const told = withHonestPrevKv(events);',
-        replace: 'const told = events;',
+        find: 'const visible = withPrevKvBeforeRevision(events);',
+        replace: 'const visible = events;',
       },
     ],
   },
@@ -194,8 +194,8 @@ const streamMutants: readonly Mutant[] = [
     replacements: [
       {
         file: 'watch/watch-stream.ts',
-        find: 'for (const watcher of this.#watchers.values()) if (!watcher.isToldUpTo(revision)) return;',
-        replace: 'if (![...this.#watchers.values()].some((watcher) => watcher.isToldUpTo(revision))) return;',
+        find: 'for (const watcher of this.#watchers.values()) if (!watcher.isSyncedTo(revision)) return;',
+        replace: 'if (![...this.#watchers.values()].some((watcher) => watcher.isSyncedTo(revision))) return;',
       },
     ],
   },
@@ -238,9 +238,9 @@ const streamMutants: readonly Mutant[] = [
     replacements: [
       {
         file: 'watch/watch-stream.ts',
-        find: "    this.#forget(watcher);\n    this.#say({ kind: 'canceled', watchId: id, revision: this.#host.revision, compactRevision: 0 });",
+        find: "    this.#remove(watcher);\n    this.#enqueueControl({ kind: 'canceled', watchId: id, revision: this.#host.revision, compactRevision: 0 });",
         replace:
-          "    this.#watchers.delete(id);\n    this.#say({ kind: 'canceled', watchId: id, revision: this.#host.revision, compactRevision: 0 });",
+          "    this.#watchers.delete(id);\n    this.#enqueueControl({ kind: 'canceled', watchId: id, revision: this.#host.revision, compactRevision: 0 });",
       },
     ],
   },
@@ -261,7 +261,7 @@ const streamMutants: readonly Mutant[] = [
     replacements: [
       {
         file: 'watch/watch-stream.ts',
-        find: 'for (const watcher of this.#watchers.values()) this.#forget(watcher);',
+        find: 'for (const watcher of this.#watchers.values()) this.#remove(watcher);',
         replace: '',
       },
     ],
@@ -378,7 +378,7 @@ const historyMutants: readonly Mutant[] = [
     replacements: [
       {
         file: 'watch/watch-hub.ts',
-        find: 'this.#fallBehind(watcher, Math.max(watcher.next, told + 1));',
+        find: 'this.#fallBehind(watcher, Math.max(watcher.next, published + 1));',
         replace: 'this.#fallBehind(watcher, Math.max(watcher.next, revision + 1));',
       },
     ],
@@ -414,7 +414,7 @@ const historyMutants: readonly Mutant[] = [
 ];
 
 /** What the gRPC door makes of it. */
-const doorMutants: readonly Mutant[] = [
+const grpcMutants: readonly Mutant[] = [
   {
     name: 'fragments that do not say so',
     hazard: 'A part of a batch passes for all of it.',
@@ -430,7 +430,7 @@ const doorMutants: readonly Mutant[] = [
     name: 'batches joined over what was said between them',
     hazard: 'Events overtake the mark, the end or the creation that was said before them.',
     replacements: [
-      { file: 'watch/watch-stream.ts', find: '      waiting.saidBefore === this.#said &&\n', replace: '' },
+      { file: 'watch/watch-stream.ts', find: '      waiting.controlCount === this.#controlCount &&\n', replace: '' },
     ],
   },
   {
@@ -448,9 +448,13 @@ const doorMutants: readonly Mutant[] = [
     name: 'call that is drained is not filled again',
     hazard: 'Once a reader was slow it is told nothing more, until something new happens.',
     replacements: [
-      { file: 'rpc/watch/watch-call.ts', find: "    call.on('drain', () => this.#pump());\n", replace: '' },
+      {
+        file: 'rpc/watch/watch-call.ts',
+        find: '    this.#isFull = false;\n    this.#pump();\n',
+        replace: '    this.#isFull = false;\n',
+      },
     ],
   },
 ];
 
-export const WATCH_MUTANTS: readonly Mutant[] = [...hubMutants, ...streamMutants, ...historyMutants, ...doorMutants];
+export const WATCH_MUTANTS: readonly Mutant[] = [...hubMutants, ...streamMutants, ...historyMutants, ...grpcMutants];

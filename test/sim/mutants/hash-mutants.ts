@@ -1,7 +1,7 @@
 /** Bugs in how members compare their states, and one that only the comparison finds at once. */
 import type { Mutant } from './mutant.js';
 
-export const SUM_MUTANTS: readonly Mutant[] = [
+export const HASH_MUTANTS: readonly Mutant[] = [
   {
     name: 'one member applies a command differently',
     hazard: 'Some members write another time to live of a lease to their disks than they have in memory.',
@@ -35,8 +35,8 @@ export const SUM_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'node/apply/hash-check.ts',
-        find: 'const own = store.sums.at(index);\n    if (own === undefined) return;',
-        replace: 'const own = store.sums.latest;',
+        find: 'const own = store.hashes.at(index);\n    if (own === undefined) return;',
+        replace: 'const own = store.hashes.latest;',
       },
     ],
   },
@@ -46,8 +46,8 @@ export const SUM_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'node/apply/hash-check.ts',
-        find: 'this.#reached.set(id, raft.commitIndex);',
-        replace: 'this.#reached.set(id, 0);',
+        find: 'this.#connected.set(id, raft.commitIndex);',
+        replace: 'this.#connected.set(id, 0);',
       },
     ],
   },
