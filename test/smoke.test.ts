@@ -7,7 +7,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../client/index.js';
 import { createConfig, startServer } from '../server/index.js';
 import { freePort } from './harness/ports.js';
-import { ask } from './integration/members-client.js';
+import { callMember } from './integration/members-client.js';
 
 it('a lock and a write survive the loss of the leader', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-smoke-'));
@@ -39,7 +39,9 @@ it('a lock and a write survive the loss of the leader', async () => {
   const first = await holder.mutex('job').acquire();
   await holder.kv.put('progress', 'half');
 
-  const statuses = await Promise.all(servers.map((server) => ask(server, MaintenanceDefinition.methods.status, {})));
+  const statuses = await Promise.all(
+    servers.map((server) => callMember(server, MaintenanceDefinition.methods.status, {})),
+  );
   const leaders = servers.filter((_, index) => statuses[index]?.leader === statuses[index]?.header?.memberId);
   expect(leaders).toHaveLength(1);
   await leaders[0]?.stop();

@@ -5,13 +5,13 @@ import { Permission_Type } from '@quorate/proto/etcd/permission.js';
 import { Cluster } from '../harness/cluster.js';
 import { callOn } from '../server/rpc/call-on.js';
 import { measureLogins } from './logins.js';
-import { endBoth, patience, sideBySide, type SideBySideOptions } from './side-by-side.js';
+import { endBoth, longRaftTimeouts, sideBySide, type SideBySideOptions } from './side-by-side.js';
 
 /** Number of roles of the benchmark user, like an employee in several teams with one key prefix each. */
 const ROLES = 20;
 
 export async function runAuth(options: SideBySideOptions): Promise<string> {
-  const shared = { program: 'quorate', nodeArgs: options.nodeArgs, extraArgs: patience } as const;
+  const shared = { program: 'quorate', nodeArgs: options.nodeArgs, extraArgs: longRaftTimeouts } as const;
   const open = await Cluster.start(shared);
   const guarded = await Cluster.start(shared);
   try {

@@ -26,7 +26,7 @@ const PUTS_AT_A_TIME = 16;
 /** Duration of the baseline put measurement: about as long as a backup takes. */
 const PUTS_ALONE_MS = 7_000;
 const START_MS_MAX = 300_000;
-const ELSEWHERE = '/dev/shm';
+const TMPFS = '/dev/shm';
 const MB = 1_000_000;
 
 export interface BackupOptions {
@@ -58,7 +58,7 @@ interface Puts {
 
 export async function runBackups({ programs, rounds, keys, nodeArgs }: BackupOptions): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-backups-'));
-  const elsewhere = await mkdtemp(join(ELSEWHERE, 'quorate-backups-'));
+  const backupFolder = await mkdtemp(join(TMPFS, 'quorate-backups-'));
   const clusters: Cluster[] = [];
   try {
     for (const program of programs) {
@@ -73,7 +73,7 @@ export async function runBackups({ programs, rounds, keys, nodeArgs }: BackupOpt
       for (const place of round % 2 === 0 ? order : order.reverse()) {
         const [cluster, own] = [clusters[place], puts[place]];
         if (cluster === undefined || own === undefined) continue;
-        const places = { file: join(elsewhere, 'backup.db'), folder: join(folder, `${place}-${round}`) };
+        const places = { file: join(backupFolder, 'backup.db'), folder: join(folder, `${place}-${round}`) };
         figures[place]?.push(await measure(cluster, { puts: own, keys, ...places }));
       }
     }
@@ -81,7 +81,7 @@ export async function runBackups({ programs, rounds, keys, nodeArgs }: BackupOpt
     return aligned([header, ...ROWS.map((row) => rowOf(row, figures)), ...putRows(puts)]);
   } finally {
     await Promise.all(clusters.map((cluster) => cluster.end()));
-    for (const each of [folder, elsewhere]) await rm(each, { recursive: true, force: true });
+    for (const each of [folder, backupFolder]) await rm(each, { recursive: true, force: true });
   }
 }
 

@@ -9,22 +9,22 @@ const CALLS = 500_000;
 const ROUNDS = 21;
 
 export function countingReport(): string {
-  const measures = new CallStats();
-  const folders = new HotPrefixes(systemClock);
+  const stats = new CallStats();
+  const prefixes = new HotPrefixes(systemClock);
   // Vary the method: in production, consecutive calls rarely find the same method's counters in the CPU cache.
-  const methods = Array.from({ length: 64 }, (_, place) => measures.method(`/bench/${place}`, 'unary'));
+  const methods = Array.from({ length: 64 }, (_, place) => stats.method(`/bench/${place}`, 'unary'));
   const keys = Array.from({ length: 64 }, (_, place) => `/registry/pods/namespace-${place}/name`);
-  measures.onSlow(100, () => undefined);
+  stats.onSlow(100, () => undefined);
   const origin = { address: (): string => '' };
   const round = (): number => {
     const before = process.cpuUsage();
     for (let call = 0; call < CALLS; call += 1) {
-      const measure = methods[(call * 7) % methods.length];
+      const method = methods[(call * 7) % methods.length];
       const begunAt = systemClock.now();
-      if (measure === undefined) continue;
-      measure.started += 1;
-      folders.add(keys[(call * 7) % keys.length] ?? '', true);
-      measure.end(0, systemClock.now() - begunAt, false, 100, origin);
+      if (method === undefined) continue;
+      method.started += 1;
+      prefixes.add(keys[(call * 7) % keys.length] ?? '', true);
+      method.end(0, systemClock.now() - begunAt, false, 100, origin);
     }
     const { user, system } = process.cpuUsage(before);
     return (user + system) / CALLS;

@@ -30,9 +30,9 @@ export class KeepAliveLoad {
   readonly #requests: Buffer;
   readonly #ends: readonly number[];
   /** The bytes received so far of an incomplete response, including its prefix. */
-  #begun: Buffer = Buffer.alloc(0);
-  #asked = 0;
-  #answered = 0;
+  #partial: Buffer = Buffer.alloc(0);
+  #sent = 0;
+  #received = 0;
   #goal = 0;
   #reached = (): void => undefined;
   #failed: (error: Error) => void = () => undefined;
@@ -63,8 +63,8 @@ export class KeepAliveLoad {
         broken(String(error));
         return;
       }
-      this.#ask();
-      if (this.#answered >= this.#goal) this.#reached();
+      this.#sendRequests();
+      if (this.#received >= this.#goal) this.#reached();
     });
   }
 
@@ -76,7 +76,7 @@ export class KeepAliveLoad {
     await new Promise<void>((resolve, reject) => {
       this.#reached = resolve;
       this.#failed = reject;
-      this.#ask();
+      this.#sendRequests();
     });
     const { utilization } = performance.eventLoopUtilization(before);
     return { perSecond: (renewals * 1_000) / (performance.now() - startedAt), clientBusy: utilization };
@@ -88,35 +88,36 @@ export class KeepAliveLoad {
     this.#session.close();
   }
 
-  #ask(): void {
-    const until = Math.min(this.#goal, this.#answered + inFlight);
-    if (until - this.#asked < atOnceMin && until < this.#goal) return;
+  #sendRequests(): void {
+    const until = Math.min(this.#goal, this.#received + inFlight);
+    if (until - this.#sent < atOnceMin && until < this.#goal) return;
     const { length } = this.#ids;
-    while (this.#asked < until) {
-      const from = this.#asked % length;
-      const count = Math.min(until - this.#asked, length - from);
+    while (this.#sent < until) {
+      const from = this.#sent % length;
+      const count = Math.min(until - this.#sent, length - from);
       this.#stream.write(this.#requests.subarray(this.#ends[from - 1] ?? 0, this.#ends[from + count - 1]));
-      this.#asked += count;
+      this.#sent += count;
     }
   }
 
   #take(chunk: Buffer): void {
-    const bytes = this.#begun.length === 0 ? chunk : Buffer.concat([this.#begun, chunk]);
+    const bytes = this.#partial.length === 0 ? chunk : Buffer.concat([this.#partial, chunk]);
     let at = 0;
     while (bytes.length - at >= frameHeaderBytes) {
       const end = at + frameHeaderBytes + bytes.readUInt32BE(at + 1);
       if (end > bytes.length) break;
-      if (this.#answered % checkedEvery === 0) this.#check(bytes.subarray(at + frameHeaderBytes, end));
-      this.#answered += 1;
+      if (this.#received % checkedEvery === 0) this.#check(bytes.subarray(at + frameHeaderBytes, end));
+      this.#received += 1;
       at = end;
     }
-    this.#begun = bytes.subarray(at);
+    this.#partial = bytes.subarray(at);
   }
 
   #check(message: Buffer): void {
     const { ID, TTL } = LeaseKeepAliveResponse.decode(message);
-    const asked = this.#ids[this.#answered % this.#ids.length];
-    if (ID !== asked || TTL !== this.#ttl) throw new Error(`expected lease ${asked}, got ${ID} with TTL ${TTL} s`);
+    const expected = this.#ids[this.#received % this.#ids.length];
+    if (ID !== expected || TTL !== this.#ttl)
+      throw new Error(`expected lease ${expected}, got ${ID} with TTL ${TTL} s`);
   }
 }
 

@@ -20,11 +20,11 @@ export interface LockLoadOptions {
   /** Number of clients, each with its own connection. */
   readonly clients: number;
   /** Number of concurrent acquire/release loops per client. */
-  readonly lanes: number;
+  readonly loops: number;
   /** `own`: each loop has its own lock. `one`: all loops contend for one lock. */
   readonly locks: 'own' | 'one';
   /** Whether Quorate's clients cache uncontended locks between uses (`keepFor`). etcd3 has no equivalent. */
-  readonly areKept?: boolean;
+  readonly areCached?: boolean;
 }
 
 export interface LockResult {
@@ -35,7 +35,7 @@ export interface LockResult {
   readonly p99Ms: number;
 }
 
-type Question =
+type Request =
   | { readonly kind: 'open'; readonly options: LockLoadOptions }
   | { readonly kind: 'run'; readonly seconds: number }
   /** Acquires the lock of each loop and keeps holding it. */
@@ -57,12 +57,12 @@ const awaitMs = 60_000;
 const keptMs = 10_000;
 
 export class LockLoad {
-  readonly #process = new RemoteProcess<Question>(fileURLToPath(import.meta.url));
+  readonly #process = new RemoteProcess<Request>(fileURLToPath(import.meta.url));
 
   static async start(options: LockLoadOptions): Promise<LockLoad> {
     const load = new LockLoad();
     try {
-      await load.#process.ask<void>({ kind: 'open', options });
+      await load.#process.call<void>({ kind: 'open', options });
     } catch (error) {
       load.kill();
       throw error;
@@ -71,16 +71,16 @@ export class LockLoad {
   }
 
   run(seconds: number): Promise<LockResult> {
-    return this.#process.ask<LockResult>({ kind: 'run', seconds });
+    return this.#process.call<LockResult>({ kind: 'run', seconds });
   }
 
   hold(ttl: number): Promise<void> {
-    return this.#process.ask<void>({ kind: 'hold', ttlSeconds: ttl });
+    return this.#process.call<void>({ kind: 'hold', ttlSeconds: ttl });
   }
 
   /** Waits for the lock of each loop. Returns the acquisition times in ms of the machine's monotonic clock. */
   takenAt(ttl: number): Promise<readonly number[]> {
-    return this.#process.ask<readonly number[]>({ kind: 'await', ttlSeconds: ttl });
+    return this.#process.call<readonly number[]>({ kind: 'await', ttlSeconds: ttl });
   }
 
   /** Kills the child process, to simulate a crash. */
@@ -89,7 +89,7 @@ export class LockLoad {
   }
 
   end(): Promise<void> {
-    return this.#process.ask<void>({ kind: 'close' });
+    return this.#process.call<void>({ kind: 'close' });
   }
 }
 
@@ -98,11 +98,11 @@ export function machineMs(): number {
   return Number(process.hrtime.bigint()) / 1e6;
 }
 
-async function openQuorate(endpoint: string, areKept: boolean): Promise<LockClient> {
+async function openQuorate(endpoint: string, areCached: boolean): Promise<LockClient> {
   const client = await connect(endpoint, { timeout: 30_000 });
   const kept = new Map<string, Mutex>();
   const mutexOf = (name: string): Mutex => {
-    if (!areKept) return client.mutex(name);
+    if (!areCached) return client.mutex(name);
     const mutex = kept.get(name) ?? client.mutex(name, { keepFor: keptMs });
     kept.set(name, mutex);
     return mutex;
@@ -135,23 +135,23 @@ function openEtcd(endpoint: string): LockClient {
   };
 }
 
-class Takers {
+class LockWorkload {
   readonly #clients: readonly LockClient[];
-  readonly #lanes: readonly { readonly client: LockClient; readonly name: string }[];
+  readonly #loops: readonly { readonly client: LockClient; readonly name: string }[];
 
-  private constructor(clients: readonly LockClient[], { lanes, locks }: LockLoadOptions) {
+  private constructor(clients: readonly LockClient[], { loops, locks }: LockLoadOptions) {
     this.#clients = clients;
-    const all = clients.flatMap((client) => Array.from({ length: lanes }, () => client));
-    this.#lanes = all.map((client, place) => ({ client, name: locks === 'own' ? `lock-${place}` : 'lock' }));
+    const all = clients.flatMap((client) => Array.from({ length: loops }, () => client));
+    this.#loops = all.map((client, place) => ({ client, name: locks === 'own' ? `lock-${place}` : 'lock' }));
   }
 
-  static async open(options: LockLoadOptions): Promise<Takers> {
-    const { program, endpoint, clients, areKept = false } = options;
+  static async open(options: LockLoadOptions): Promise<LockWorkload> {
+    const { program, endpoint, clients, areCached = false } = options;
     const opened: LockClient[] = [];
     for (let place = 0; place < clients; place += 1) {
-      opened.push(program === 'etcd' ? openEtcd(endpoint) : await openQuorate(endpoint, areKept));
+      opened.push(program === 'etcd' ? openEtcd(endpoint) : await openQuorate(endpoint, areCached));
     }
-    return new Takers(opened, options);
+    return new LockWorkload(opened, options);
   }
 
   async run(seconds: number): Promise<LockResult> {
@@ -159,12 +159,12 @@ class Takers {
     const startedAt = performance.now();
     const until = startedAt + seconds * 1_000;
     await this.#all(async (client, name) => {
-      for (let askedAt = performance.now(); askedAt < until; ) {
-        const giveBack = await client.take(name, ttlSeconds);
-        await giveBack();
+      for (let sentAt = performance.now(); sentAt < until; ) {
+        const release = await client.take(name, ttlSeconds);
+        await release();
         const now = performance.now();
-        cyclesMs.push(now - askedAt);
-        askedAt = now;
+        cyclesMs.push(now - sentAt);
+        sentAt = now;
       }
     });
     const elapsedMs = performance.now() - startedAt;
@@ -182,12 +182,12 @@ class Takers {
 
   async takenAt(ttl: number): Promise<readonly number[]> {
     const taken: number[] = [];
-    const givers = await this.#all(async (client, name) => {
-      const giveBack = await client.take(name, ttl);
+    const releases = await this.#all(async (client, name) => {
+      const release = await client.take(name, ttl);
       taken.push(machineMs());
-      return giveBack;
+      return release;
     });
-    await Promise.all(givers.map((giveBack) => giveBack()));
+    await Promise.all(releases.map((release) => release()));
     return taken;
   }
 
@@ -196,25 +196,25 @@ class Takers {
   }
 
   #all<Result>(work: (client: LockClient, name: string) => Promise<Result>): Promise<readonly Result[]> {
-    return Promise.all(this.#lanes.map(({ client, name }) => work(client, name)));
+    return Promise.all(this.#loops.map(({ client, name }) => work(client, name)));
   }
 }
 
-function serveTakers(): void {
-  let takers: Takers | undefined;
-  serve(async (question: Question): Promise<unknown> => {
-    if (question.kind === 'open') {
-      takers = await Takers.open(question.options);
+function serveWorkload(): void {
+  let workload: LockWorkload | undefined;
+  serve(async (request: Request): Promise<unknown> => {
+    if (request.kind === 'open') {
+      workload = await LockWorkload.open(request.options);
       return undefined;
     }
-    if (takers === undefined) throw new Error('not open');
-    if (question.kind === 'run') return takers.run(question.seconds);
-    if (question.kind === 'hold') return takers.hold(question.ttlSeconds);
-    if (question.kind === 'await') return takers.takenAt(question.ttlSeconds);
-    await takers.close();
+    if (workload === undefined) throw new Error('not open');
+    if (request.kind === 'run') return workload.run(request.seconds);
+    if (request.kind === 'hold') return workload.hold(request.ttlSeconds);
+    if (request.kind === 'await') return workload.takenAt(request.ttlSeconds);
+    await workload.close();
     setImmediate(() => process.disconnect());
     return undefined;
   });
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) serveTakers();
+if (process.argv[1] === fileURLToPath(import.meta.url)) serveWorkload();

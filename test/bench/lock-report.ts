@@ -4,7 +4,7 @@ import type { DeathFigure, LockFigure, LockFigures } from './lock.js';
 import { aligned } from './report.js';
 
 /** Target for each load: the minimum median of the per-round throughput ratios, Quorate to etcd. */
-const least: Readonly<Record<string, number>> = {
+const minRatios: Readonly<Record<string, number>> = {
   'one client, one cached lock': 5,
   'one client, 64 locks': 5,
   '32 clients, one lock': 3,
@@ -33,16 +33,16 @@ function cellsOf(row: readonly LockFigure[]): readonly string[] {
     spreadOf(rounds.map(({ p99Ms }) => p99Ms)).median.toFixed(2),
   ]);
   const ratio = ratioOf(row);
-  return [row[0]?.load ?? '', ...cells, ...(ratio === undefined ? [] : [inWords(ratio)])];
+  return [row[0]?.load ?? '', ...cells, ...(ratio === undefined ? [] : [format(ratio)])];
 }
 
 function verdictOf(row: readonly LockFigure[]): readonly string[] {
   const load = row[0]?.load ?? '';
-  const asked = least[load];
+  const target = minRatios[load];
   const ratio = ratioOf(row);
-  if (ratio === undefined || asked === undefined) return [];
-  const word = ratio.median >= asked ? 'reached' : 'MISSED ';
-  return [`${word}  ${load}: at least ${asked} x: ${inWords(ratio)}`];
+  if (ratio === undefined || target === undefined) return [];
+  const word = ratio.median >= target ? 'reached' : 'MISSED ';
+  return [`${word}  ${load}: at least ${target} x: ${format(ratio)}`];
 }
 
 function deathLines({ program, p50Ms, p99Ms, count }: DeathFigure): readonly string[] {
@@ -63,14 +63,6 @@ function ratioOf(row: readonly LockFigure[]) {
   );
 }
 
-function inWords({
-  median,
-  min,
-  max,
-}: {
-  readonly median: number;
-  readonly min: number;
-  readonly max: number;
-}): string {
+function format({ median, min, max }: { readonly median: number; readonly min: number; readonly max: number }): string {
   return `${median.toFixed(2)} (${min.toFixed(2)}-${max.toFixed(2)})`;
 }

@@ -40,11 +40,11 @@ export interface LockFigures {
 type Load = Omit<LockLoadOptions, 'program' | 'endpoint'>;
 
 const loads: readonly (Load & { readonly name: string })[] = [
-  { name: 'one client, one lock', clients: 1, lanes: 1, locks: 'own' },
-  { name: 'one client, one cached lock', clients: 1, lanes: 1, locks: 'own', areKept: true },
-  { name: 'one client, 64 locks', clients: 1, lanes: 64, locks: 'own' },
-  { name: '64 clients, a lock each', clients: 64, lanes: 1, locks: 'own' },
-  { name: '32 clients, one lock', clients: 32, lanes: 1, locks: 'one' },
+  { name: 'one client, one lock', clients: 1, loops: 1, locks: 'own' },
+  { name: 'one client, one cached lock', clients: 1, loops: 1, locks: 'own', areCached: true },
+  { name: 'one client, 64 locks', clients: 1, loops: 64, locks: 'own' },
+  { name: '64 clients, a lock each', clients: 64, loops: 1, locks: 'own' },
+  { name: '32 clients, one lock', clients: 32, loops: 1, locks: 'one' },
 ];
 const warmUpSeconds = 2;
 const deaths = 5;
@@ -123,9 +123,9 @@ class LockContender {
 
   async killHolders(): Promise<DeathFigure> {
     const late: number[] = [];
-    const waiters = await this.load({ clients: locksPerDeath, lanes: 1, locks: 'own' });
+    const waiters = await this.load({ clients: locksPerDeath, loops: 1, locks: 'own' });
     for (let death = 0; death < deaths; death += 1) {
-      const holders = await this.load({ clients: locksPerDeath, lanes: 1, locks: 'own' });
+      const holders = await this.load({ clients: locksPerDeath, loops: 1, locks: 'own' });
       await holders.hold(deathTtlSeconds);
       const taken = waiters.takenAt(deathTtlSeconds);
       await delay(deathAfterMs + (death * deathTtlSeconds * 1_000) / (3 * deaths));

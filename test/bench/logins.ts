@@ -14,7 +14,7 @@ import { RemoteProcess, serve } from './remote-process.js';
 /** `other` is the baseline: calls without a password at the same rate, to show the delay that logins do not cause. */
 const kinds = { first: 'first logins', again: 'logins with a cached password', other: 'other calls' };
 
-interface Question {
+interface Request {
   readonly kind: keyof typeof kinds;
   readonly address: string;
 }
@@ -31,7 +31,7 @@ const { userAdd, userGrantRole, roleAdd, authEnable, authenticate, authStatus } 
 export async function measureLogins(): Promise<string> {
   const urls = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
   const server = await startServer(createConfig({ 'data-dir': ':memory:', ...urls }));
-  const callers = new RemoteProcess<Question>(fileURLToPath(import.meta.url));
+  const callers = new RemoteProcess<Request>(fileURLToPath(import.meta.url));
   try {
     const address = (server.clientUrls[0] ?? '').replace('http://', '');
     const client = new Client(address, credentials.createInsecure());
@@ -49,7 +49,7 @@ export async function measureLogins(): Promise<string> {
     for (const kind of ['first', 'again', 'other', 'again', 'other'] as const) {
       const loop = monitorEventLoopDelay({ resolution: RESOLUTION_MS });
       loop.enable();
-      const perSecond = await callers.ask<number>({ kind, address });
+      const perSecond = await callers.call<number>({ kind, address });
       loop.disable();
       const [p99, max] = [loop.percentile(99), loop.max].map((nanos) => (nanos / 1e6 - RESOLUTION_MS).toFixed(1));
       lines.push(`${kinds[kind]}: ${perSecond.toFixed(0)}/s; event loop delay: max ${max} ms, p99 ${p99} ms`);
@@ -62,7 +62,7 @@ export async function measureLogins(): Promise<string> {
 }
 
 /** Sends first logins all at once, and the other kinds at a fixed rate. Returns the calls per second. */
-async function logIn({ kind, address }: Question): Promise<number> {
+async function logIn({ kind, address }: Request): Promise<number> {
   const client = new Client(address, credentials.createInsecure());
   const startedAt = performance.now();
   const count = kind === 'first' ? USERS : PER_SECOND * SECONDS;
@@ -81,4 +81,4 @@ async function logIn({ kind, address }: Question): Promise<number> {
   return count / ((performance.now() - startedAt) / 1_000);
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) serve<Question>(logIn);
+if (process.argv[1] === fileURLToPath(import.meta.url)) serve<Request>(logIn);

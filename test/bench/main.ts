@@ -21,7 +21,7 @@ import { parseArgs } from 'node:util';
 import { type Program, requirePeer } from '../harness/etcd.js';
 import { runAuth } from './auth.js';
 import { runBackups } from './backup.js';
-import { besideBusy } from './busy-processes.js';
+import { withBusyProcesses } from './busy-processes.js';
 import type { Operation } from './contender.js';
 import { countingReport } from './counting.js';
 import { runLeases } from './lease.js';
@@ -114,7 +114,7 @@ async function unary(): Promise<void> {
   );
   const busy = values.beside === undefined ? 0 : positive('beside', values.beside);
   const measure = () => runUnary({ programs, operations, inFlights, seconds, rounds, nodeArgs });
-  console.log(tableOf(await besideBusy(busy, measure)));
+  console.log(tableOf(await withBusyProcesses(busy, measure)));
 }
 
 async function sdk(): Promise<void> {

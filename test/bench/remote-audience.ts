@@ -4,22 +4,22 @@
  */
 import { fileURLToPath } from 'node:url';
 import { RemoteProcess, serve } from './remote-process.js';
-import { type Arrivals, type AudienceOptions, type Told, WatchAudience } from './watch-audience.js';
+import { type Arrivals, type AudienceOptions, type Received, WatchAudience } from './watch-audience.js';
 
-type Question =
+type Request =
   | { readonly kind: 'open'; readonly options: AudienceOptions }
   | { readonly kind: 'received'; readonly events: number }
   | { readonly kind: 'recordArrivals' }
   | { readonly kind: 'takeArrivals' };
 
 export class RemoteAudience {
-  readonly #process = new RemoteProcess<Question>(fileURLToPath(import.meta.url));
+  readonly #process = new RemoteProcess<Request>(fileURLToPath(import.meta.url));
 
   /** Resolves once all watchers are created. */
   static async start(options: AudienceOptions): Promise<RemoteAudience> {
     const audience = new RemoteAudience();
     try {
-      await audience.#process.ask<void>({ kind: 'open', options });
+      await audience.#process.call<void>({ kind: 'open', options });
     } catch (error) {
       audience.end();
       throw error;
@@ -27,16 +27,16 @@ export class RemoteAudience {
     return audience;
   }
 
-  told(events: number): Promise<Told> {
-    return this.#process.ask<Told>({ kind: 'received', events });
+  received(events: number): Promise<Received> {
+    return this.#process.call<Received>({ kind: 'received', events });
   }
 
   recordArrivals(): Promise<void> {
-    return this.#process.ask<void>({ kind: 'recordArrivals' });
+    return this.#process.call<void>({ kind: 'recordArrivals' });
   }
 
   takeArrivals(): Promise<Arrivals> {
-    return this.#process.ask<Arrivals>({ kind: 'takeArrivals' });
+    return this.#process.call<Arrivals>({ kind: 'takeArrivals' });
   }
 
   end(): void {
@@ -46,15 +46,15 @@ export class RemoteAudience {
 
 function serveAudience(): void {
   let audience: WatchAudience | undefined;
-  const fail = serve(async (question: Question): Promise<unknown> => {
-    if (question.kind === 'open') {
-      audience = new WatchAudience(question.options, (error) => fail(error.message));
+  const fail = serve(async (request: Request): Promise<unknown> => {
+    if (request.kind === 'open') {
+      audience = new WatchAudience(request.options, (error) => fail(error.message));
       return audience.created();
     }
     if (audience === undefined) throw new Error('not open');
-    switch (question.kind) {
+    switch (request.kind) {
       case 'received':
-        return audience.told(question.events);
+        return audience.received(request.events);
       case 'recordArrivals':
         return audience.recordArrivals();
       case 'takeArrivals':

@@ -1,11 +1,11 @@
 /** Runs a child process that handles requests one at a time, so that the measured code has its own event loop. */
 import { type ChildProcess, fork } from 'node:child_process';
 
-type Answer = { readonly result: unknown } | { readonly failure: string };
+type Response = { readonly result: unknown } | { readonly failure: string };
 
-const answerMs = 60_000;
+const responseTimeoutMs = 60_000;
 
-export class RemoteProcess<Question extends { readonly kind: string }> {
+export class RemoteProcess<Request extends { readonly kind: string }> {
   readonly #process: ChildProcess;
 
   /** Forks `file`, which must call `serve`. `nodeArgs` are added to the Node.js flags of this process. */
@@ -13,20 +13,23 @@ export class RemoteProcess<Question extends { readonly kind: string }> {
     this.#process = fork(file, { serialization: 'advanced', execArgv: [...process.execArgv, ...nodeArgs] });
   }
 
-  ask<T>(question: Question): Promise<T> {
+  call<T>(request: Request): Promise<T> {
     return new Promise<T>((resolve, reject) => {
-      const timer = setTimeout(() => settle({ failure: `no response within ${answerMs} ms` }), answerMs);
+      const timer = setTimeout(
+        () => settle({ failure: `no response within ${responseTimeoutMs} ms` }),
+        responseTimeoutMs,
+      );
       const exited = (): void => settle({ failure: 'the child process exited' });
-      const settle = (answer: Answer): void => {
+      const settle = (answer: Response): void => {
         clearTimeout(timer);
         this.#process.off('message', settle);
         this.#process.off('exit', exited);
-        if ('failure' in answer) reject(new Error(`no valid figure: ${question.kind}: ${answer.failure}`));
+        if ('failure' in answer) reject(new Error(`no valid figure: ${request.kind}: ${answer.failure}`));
         else resolve(answer.result as T);
       };
       this.#process.on('message', settle);
       this.#process.on('exit', exited);
-      this.#process.send(question);
+      this.#process.send(request);
     });
   }
 
@@ -36,11 +39,11 @@ export class RemoteProcess<Question extends { readonly kind: string }> {
 }
 
 /** Handles the requests of the parent process. Returns a function that reports a failure to the parent. */
-export function serve<Question>(answer: (question: Question) => Promise<unknown>): (reason: string) => void {
-  const send = (told: Answer): void => void process.send?.(told);
+export function serve<Request>(answer: (request: Request) => Promise<unknown>): (reason: string) => void {
+  const send = (response: Response): void => void process.send?.(response);
   const fail = (reason: string): void => send({ failure: reason });
-  process.on('message', (question: Question) => {
-    void answer(question).then(
+  process.on('message', (request: Request) => {
+    void answer(request).then(
       (result) => send({ result }),
       (error: unknown) => fail(String(error)),
     );

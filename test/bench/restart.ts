@@ -31,20 +31,20 @@ export interface RestartOptions {
 export async function runRestarts({ programs, rounds, keyCounts, nodeArgs }: RestartOptions): Promise<string> {
   const rows: string[][] = [];
   for (const keys of keyCounts) {
-    const clusters = await founded(programs, 1, keys, nodeArgs);
+    const clusters = await startFilledClusters(programs, 1, keys, nodeArgs);
     for (const ending of ['SIGTERM', 'SIGKILL'] as const) {
-      rows.push(rowOf(`first read, ${keys} keys, ${ending}`, await taken(clusters, rounds, ending, READ)));
+      rows.push(rowOf(`first read, ${keys} keys, ${ending}`, await measureRestarts(clusters, rounds, ending, READ)));
     }
     await Promise.all(clusters.map((cluster) => cluster.end()));
   }
-  const clusters = await founded(programs, 3, CLUSTER_KEYS, nodeArgs);
-  rows.push(rowOf(`three members, first write, SIGKILL`, await taken(clusters, rounds, 'SIGKILL', WRITE)));
+  const clusters = await startFilledClusters(programs, 3, CLUSTER_KEYS, nodeArgs);
+  rows.push(rowOf(`three members, first write, SIGKILL`, await measureRestarts(clusters, rounds, 'SIGKILL', WRITE)));
   await Promise.all(clusters.map((cluster) => cluster.end()));
   const header = ['restart', ...programs.flatMap((program) => [`${program} ms`, '(min-max)']), 'quorate/etcd'];
   return aligned([header, ...rows]);
 }
 
-async function founded(
+async function startFilledClusters(
   programs: readonly Program[],
   size: number,
   keys: number,
@@ -75,7 +75,7 @@ const WRITE: FirstCall = {
 };
 
 /** Returns each cluster's restart times in ms, one per round. The order of the clusters is reversed every round. */
-async function taken(
+async function measureRestarts(
   clusters: readonly Cluster[],
   rounds: number,
   ending: Ending,

@@ -34,7 +34,7 @@ export interface SdkResult {
   readonly clientMicros: number;
 }
 
-type Question =
+type Request =
   | { readonly kind: 'open'; readonly options: LoadOptions }
   | { readonly kind: 'run'; readonly seconds: number }
   | { readonly kind: 'close' };
@@ -55,7 +55,7 @@ export function keyOf(caller: number): string {
 }
 
 export class SdkLoad {
-  readonly #process: RemoteProcess<Question>;
+  readonly #process: RemoteProcess<Request>;
 
   private constructor(nodeArgs: readonly string[]) {
     this.#process = new RemoteProcess(fileURLToPath(import.meta.url), nodeArgs);
@@ -65,7 +65,7 @@ export class SdkLoad {
   static async start(options: LoadOptions, nodeArgs: readonly string[]): Promise<SdkLoad> {
     const load = new SdkLoad(nodeArgs);
     try {
-      await load.#process.ask<void>({ kind: 'open', options });
+      await load.#process.call<void>({ kind: 'open', options });
     } catch (error) {
       load.#process.end();
       throw error;
@@ -74,12 +74,12 @@ export class SdkLoad {
   }
 
   run(seconds: number): Promise<SdkResult> {
-    return this.#process.ask<SdkResult>({ kind: 'run', seconds });
+    return this.#process.call<SdkResult>({ kind: 'run', seconds });
   }
 
   /** Closes the client, after which the child process exits. */
   end(): Promise<void> {
-    return this.#process.ask<void>({ kind: 'close' });
+    return this.#process.call<void>({ kind: 'close' });
   }
 }
 
@@ -158,24 +158,24 @@ class Callers {
   }
 
   async #callUntil(until: number, key: string, latencies: number[]): Promise<void> {
-    for (let askedAt = performance.now(); askedAt < until; ) {
+    for (let sentAt = performance.now(); sentAt < until; ) {
       await this.#call(key);
       const now = performance.now();
-      latencies.push(now - askedAt);
-      askedAt = now;
+      latencies.push(now - sentAt);
+      sentAt = now;
     }
   }
 }
 
 function serveCallers(): void {
   let callers: Callers | undefined;
-  serve(async (question: Question): Promise<unknown> => {
-    if (question.kind === 'open') {
-      callers = await Callers.open(question.options);
+  serve(async (request: Request): Promise<unknown> => {
+    if (request.kind === 'open') {
+      callers = await Callers.open(request.options);
       return undefined;
     }
     if (callers === undefined) throw new Error('not open');
-    if (question.kind === 'run') return callers.run(question.seconds);
+    if (request.kind === 'run') return callers.run(request.seconds);
     await callers.close();
     setImmediate(() => process.disconnect());
     return undefined;

@@ -100,10 +100,10 @@ function verdictOf(goal: Goal, rows: readonly Row[]): readonly string[] {
   const spread = row === undefined ? undefined : spreadOver(row, goal.of);
   if (spread === undefined) return [];
   const isReached = spread.median >= (least ?? -Infinity) && spread.median <= (most ?? Infinity);
-  const asked = least === undefined ? `at most ${most} ${unit}` : `at least ${least} ${unit}`;
+  const target = least === undefined ? `at most ${most} ${unit}` : `at least ${least} ${unit}`;
   const range = `${spread.min.toFixed(2)}-${spread.max.toFixed(2)}`;
   const found = `${spread.median.toFixed(2)} ${unit} (${range})`;
-  return [`${isReached ? 'reached' : 'MISSED '}  ${operation} at ${inFlight}, ${what}: ${asked}: ${found}`];
+  return [`${isReached ? 'reached' : 'MISSED '}  ${operation} at ${inFlight}, ${what}: ${target}: ${found}`];
 }
 
 /** Returns the median and range of `of` over the rounds, or undefined unless both programs were measured. */

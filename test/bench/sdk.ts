@@ -40,7 +40,7 @@ export interface SdkRound extends SdkResult {
 const warmUpCalls = 20_000;
 const warmUpSecondsMax = 45;
 /** Long Raft timeouts prevent spurious elections on a busy machine. They do not affect request latency. */
-const patience = ['--heartbeat-interval', '500', '--election-timeout', '5000'];
+const longRaftTimeouts = ['--heartbeat-interval', '500', '--election-timeout', '5000'];
 /** The unit of CPU times in /proc/PID/stat: 1/100 s on every architecture. */
 const microsPerTick = 10_000;
 
@@ -100,7 +100,7 @@ class SdkContender {
   }
 
   static async start(program: Program, nodeArgs: readonly string[]): Promise<SdkContender> {
-    const cluster = await Cluster.start({ program, nodeArgs, extraArgs: patience });
+    const cluster = await Cluster.start({ program, nodeArgs, extraArgs: longRaftTimeouts });
     return new SdkContender(cluster, await cluster.untilSettled());
   }
 

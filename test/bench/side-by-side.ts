@@ -20,7 +20,7 @@ export interface SideBySideOptions {
 
 /** Long enough for V8 to optimize the request path. */
 const WARM_UP_SECONDS = 4;
-export const patience: readonly string[] = ['--heartbeat-interval=500', '--election-timeout=5000'];
+export const longRaftTimeouts: readonly string[] = ['--heartbeat-interval=500', '--election-timeout=5000'];
 
 export interface Target extends Pick<LoadOptions, 'endpoint' | 'tls' | 'auth'> {
   readonly cluster: Cluster;

@@ -3,7 +3,7 @@ import { Authority } from '../harness/certificates.js';
 import { Cluster } from '../harness/cluster.js';
 import { freePort } from '../harness/ports.js';
 import { secureArgs } from '../harness/secure-members.js';
-import { endBoth, patience, sideBySide, type SideBySideOptions } from './side-by-side.js';
+import { endBoth, longRaftTimeouts, sideBySide, type SideBySideOptions } from './side-by-side.js';
 
 export async function runTls(options: SideBySideOptions): Promise<string> {
   const authority = new Authority();
@@ -11,7 +11,7 @@ export async function runTls(options: SideBySideOptions): Promise<string> {
   // The test harness connects in plaintext, so each member gets a second client port for TLS.
   const securePorts = new Map<string, number>();
   for (const name of ['m1', 'm2', 'm3']) securePorts.set(name, await freePort());
-  const shared = { program: 'quorate', nodeArgs: options.nodeArgs, extraArgs: patience } as const;
+  const shared = { program: 'quorate', nodeArgs: options.nodeArgs, extraArgs: longRaftTimeouts } as const;
   const plain = await Cluster.start(shared);
   const secure = await Cluster.start({
     ...shared,

@@ -55,7 +55,7 @@ export async function runWan(rounds: number): Promise<string> {
       await delay(LOST_MS);
       await miss();
       links.delay(cluster.members.indexOf(laggard), delayMs);
-      const tookMs = await timed(() => returned(laggard, near.stats().seenRevision));
+      const tookMs = await timed(() => resumeAndCatchUp(laggard, near.stats().seenRevision));
       const count = (await snapshotsOf(laggard)) - before;
       if (count !== snapshots) throw new Error(`no valid figure: ${count} snapshots instead of ${snapshots}`);
       return tookMs;
@@ -120,7 +120,7 @@ async function outgrowLog(client: Client): Promise<void> {
 }
 
 /** Resumes a paused member, and resolves once it has applied `revision`. */
-function returned(member: ClusterMember, revision: number): Promise<true> {
+function resumeAndCatchUp(member: ClusterMember, revision: number): Promise<true> {
   member.resume();
   return until('the follower to catch up', CATCH_UP_MS, async () =>
     ((await member.status())?.revision ?? 0) >= revision ? true : undefined,

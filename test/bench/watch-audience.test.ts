@@ -35,13 +35,13 @@ async function gather(revisions: number): Promise<{
 it('counts the events of every watcher on every stream', async () => {
   const { canned, audience } = await gather(50);
   canned.play();
-  expect(await audience.told(50 * 12)).toMatchObject({ messages: 50 * 12 });
+  expect(await audience.received(50 * 12)).toMatchObject({ messages: 50 * 12 });
 });
 
 it('fails on a duplicate event', async () => {
   const { canned, audience, failed } = await gather(5);
   canned.play();
-  await audience.told(5 * 12);
+  await audience.received(5 * 12);
   canned.play();
   expect((await failed).message).toBe('watcher 0 got revision 1000, not 1005');
 });

@@ -14,7 +14,7 @@ export interface AudienceOptions {
   readonly keys: readonly (readonly string[])[];
 }
 
-export interface Told {
+export interface Received {
   /** Number of responses with events since the watchers were created. */
   readonly messages: number;
   /** Arrival time of the last event, in ms of the machine's monotonic clock. */
@@ -65,7 +65,7 @@ export class WatchAudience {
   }
 
   /** Resolves once the watchers have received `events` events in total since they were created. */
-  async told(events: number): Promise<Told> {
+  async received(events: number): Promise<Received> {
     const atMs = await this.#until(() => this.#events >= events);
     if (this.#events > events) this.#fail(new Error(`${this.#events} events, not ${events}`));
     return { messages: this.#messages, atMs };
@@ -103,11 +103,11 @@ export class WatchAudience {
   #until(reached: () => boolean): Promise<number> {
     return new Promise((resolve) => {
       this.#goal = { reached, resolve };
-      this.#lookAtGoal();
+      this.#checkGoal();
     });
   }
 
-  #lookAtGoal(): void {
+  #checkGoal(): void {
     if (this.#goal?.reached() !== true) return;
     const { resolve } = this.#goal;
     this.#goal = undefined;
@@ -133,7 +133,7 @@ export class WatchAudience {
       this.#messages += 1;
       if (this.#arrivals !== undefined) this.#record(this.#arrivals, firstRevision, lastRevision);
     }
-    this.#lookAtGoal();
+    this.#checkGoal();
   }
 
   #record(arrivals: Map<number, number[]>, first: number, last: number): void {

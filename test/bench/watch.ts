@@ -93,7 +93,7 @@ export async function measureAudience(): Promise<number> {
   const audience = await audienceOf(canned.endpoint, () => 'hot');
   const startedAt = nowMs();
   canned.play();
-  const { atMs } = await audience.told(burstPuts * watchers);
+  const { atMs } = await audience.received(burstPuts * watchers);
   audience.end();
   canned.end();
   return (burstPuts * watchers * 1_000) / (atMs - startedAt);
@@ -128,7 +128,7 @@ class Subject {
   readonly #delays: Delays[] = [];
   readonly #idle: Idle[] = [];
   #audience: RemoteAudience | undefined;
-  #told = 0;
+  #expectedEvents = 0;
   #messages = 0;
 
   private constructor(cluster: Cluster, endpoint: string, pid: number) {
@@ -166,7 +166,7 @@ class Subject {
       acknowledgedAtMs.set(revision, nowMs());
       await delay(pacedIntervalMs);
     }
-    await this.#untilTold(audience, pacedPuts);
+    await this.#untilReceived(audience, pacedPuts);
     const delays: number[] = [];
     for (const [revision, times] of await audience.takeArrivals()) {
       const since = acknowledgedAtMs.get(revision) ?? Number.NaN;
@@ -228,7 +228,7 @@ class Subject {
     const messagesBefore = this.#messages;
     const startedAt = nowMs();
     await this.#put('hot', puts, inFlight);
-    const endedAt = await this.#untilTold(audience, puts);
+    const endedAt = await this.#untilReceived(audience, puts);
     const events = puts * watchers;
     return {
       inFlight,
@@ -238,9 +238,9 @@ class Subject {
   }
 
   /** Waits for the events of `puts` more puts, and returns the arrival time of the last event. */
-  async #untilTold(audience: RemoteAudience, puts: number): Promise<number> {
-    this.#told += puts * watchers;
-    const { messages, atMs } = await audience.told(this.#told);
+  async #untilReceived(audience: RemoteAudience, puts: number): Promise<number> {
+    this.#expectedEvents += puts * watchers;
+    const { messages, atMs } = await audience.received(this.#expectedEvents);
     this.#messages = messages;
     return atMs;
   }

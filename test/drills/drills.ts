@@ -1,10 +1,10 @@
 /** All drills, in execution order. */
 import type { Drill } from './drill.js';
-import { firstStart } from './founding.js';
+import { firstStart } from './bootstrap.js';
 import { newAddresses, noMajority, sleep } from './outages.js';
 import { scaling } from './scaling.js';
 import { brokenPod, otherOptions, peersWithTls, rollingUpdate } from './updates.js';
-import { lateOption, lostVolumes, newMachines, restoredBackup, survivor } from './volumes.js';
+import { lateOption, lostVolumes, newMachines, restoredBackup, forceNewCluster } from './volumes.js';
 
 export const DRILLS: readonly Drill[] = [
   firstStart,
@@ -16,7 +16,7 @@ export const DRILLS: readonly Drill[] = [
   rollingUpdate,
   brokenPod,
   noMajority,
-  survivor,
+  forceNewCluster,
   lateOption,
   otherOptions,
   peersWithTls,

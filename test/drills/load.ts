@@ -4,7 +4,7 @@ import { seededRandom } from '../../server/lib/random.js';
 import { until } from '../harness/cluster.js';
 import { History, isAcknowledged } from '../e2e/history.js';
 import { violationsOf } from '../e2e/history-checks.js';
-import { judge } from '../e2e/mutex/cycle.js';
+import { checkCycles } from '../e2e/mutex/cycle.js';
 import { readTimeline } from '../e2e/timeline.js';
 import { Writers } from '../e2e/writers.js';
 import { LockUsers } from './lock-users.js';
@@ -24,7 +24,7 @@ export interface LoadReport {
   /** Longest time without a successful write. */
   readonly outageMs: number;
   readonly writes: number;
-  readonly turns: number;
+  readonly lockCycles: number;
   /** Error messages of the failed @quorate/client calls. */
   readonly failures: readonly string[];
   readonly longestCallMs: number;
@@ -77,7 +77,7 @@ export class Load {
     const members = await timelinesOf(pods);
     const written = operations.filter(isAcknowledged);
     const { cycles, register, failures, longestCallMs } = this.#lockUsers;
-    const { lost, overlaps, tokens } = judge(cycles, register);
+    const { lost, overlaps, tokens } = checkCycles(cycles, register);
     return {
       outageMs: longestSilence(
         written.map((operation) => operation.endMs),
@@ -85,7 +85,7 @@ export class Load {
         endMs,
       ),
       writes: written.length,
-      turns: cycles.length,
+      lockCycles: cycles.length,
       failures,
       longestCallMs,
       violations: [
@@ -94,7 +94,7 @@ export class Load {
         ...(lost === 0 ? [] : [`lock: ${lost} protected updates were lost`]),
         ...overlaps.slice(0, SHOWN_MAX).map((overlap) => `lock: two holders: ${overlap}`),
         ...tokens.slice(0, SHOWN_MAX).map((pair) => `lock: fencing tokens do not increase: ${pair}`),
-        ...(await divisions(pods)),
+        ...(await clusterMismatches(pods)),
       ],
     };
   }
@@ -120,7 +120,7 @@ async function timelinesOf(pods: readonly Pod[]) {
 }
 
 /** Returns one violation for each pod whose cluster ID or member list differs from the first pod's. */
-async function divisions(pods: readonly Pod[]): Promise<readonly string[]> {
+async function clusterMismatches(pods: readonly Pod[]): Promise<readonly string[]> {
   const [first, ...others] = await Promise.all(pods.map(clusterAt));
   return others
     .filter(({ text }) => text !== first?.text)

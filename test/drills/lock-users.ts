@@ -48,8 +48,11 @@ export class LockUsers {
   }
 
   static async start(options: LockUsersOptions): Promise<LockUsers> {
-    const wishes = { connectTimeout: CONNECT_TIMEOUT_MS, logger: silentLogger };
-    return new LockUsers(options, await Promise.all(options.endpoints.map((endpoint) => connect(endpoint, wishes))));
+    const clientOptions = { connectTimeout: CONNECT_TIMEOUT_MS, logger: silentLogger };
+    return new LockUsers(
+      options,
+      await Promise.all(options.endpoints.map((endpoint) => connect(endpoint, clientOptions))),
+    );
   }
 
   get register(): number {

@@ -12,14 +12,14 @@ import { firstSeed } from '../harness/seed.js';
 import type { Drill, DrillOptions } from './drill.js';
 import { DRILLS } from './drills.js';
 import type { LoadReport } from './load.js';
-import { isIsolated, obstacle, runIsolated } from './pods/isolation.js';
+import { isIsolated, missingRequirement, runIsolated } from './pods/isolation.js';
 import { PACE } from './pods/probing.js';
 import { Stage } from './stage.js';
 
 /** Timeout of one drill. The duration of --silence is added to it. */
 const LIMIT_MS = 400_000;
 /** Longest write outage allowed in a smooth drill. An election takes a second, or several on a busy machine. */
-const HITCH_MS_MAX = 10_000;
+const SMOOTH_OUTAGE_MS_MAX = 10_000;
 
 const { values } = parseArgs({
   options: {
@@ -36,7 +36,7 @@ if (!(silenceMs > 0) || unknown.length > 0) {
   process.exit(2);
 }
 if (!isIsolated) {
-  const reason = obstacle();
+  const reason = missingRequirement();
   if (reason !== undefined) console.error(`the drills cannot run here: ${reason}`);
   process.exit(reason === undefined ? await runIsolated() : 2);
 }
@@ -61,7 +61,7 @@ async function isPassed(drill: Drill, options: DrillOptions): Promise<boolean> {
     const late = delay(LIMIT_MS + options.silenceMs, undefined, { ref: false }).then(() => {
       throw new Error('the drill timed out');
     });
-    faults = await Promise.race([playAndJudge(drill, stage, options), late]);
+    faults = await Promise.race([runAndCheck(drill, stage, options), late]);
   } catch (error) {
     faults = [error instanceof Error ? error.message : String(error)];
   }
@@ -71,22 +71,25 @@ async function isPassed(drill: Drill, options: DrillOptions): Promise<boolean> {
   return faults.length === 0;
 }
 
-async function playAndJudge(drill: Drill, stage: Stage, options: DrillOptions): Promise<readonly string[]> {
+async function runAndCheck(drill: Drill, stage: Stage, options: DrillOptions): Promise<readonly string[]> {
   await drill.run(stage, options);
-  const report = await stage.judge();
-  console.log(`  ${inWords(report)}`);
-  return [...report.violations, ...(drill.isSmooth ? hitches(report) : [])];
+  const report = await stage.verify();
+  console.log(`  ${format(report)}`);
+  return [...report.violations, ...(drill.isSmooth ? disruptions(report) : [])];
 }
 
-function hitches({ failures, outageMs }: LoadReport): readonly string[] {
+function disruptions({ failures, outageMs }: LoadReport): readonly string[] {
   const outage = `no write succeeded for ${outageMs.toFixed(0)} ms`;
-  return [...failures.map((failure) => `a call failed: ${failure}`), ...(outageMs > HITCH_MS_MAX ? [outage] : [])];
+  return [
+    ...failures.map((failure) => `a call failed: ${failure}`),
+    ...(outageMs > SMOOTH_OUTAGE_MS_MAX ? [outage] : []),
+  ];
 }
 
-function inWords({ outageMs, writes, turns, failures, longestCallMs }: LoadReport): string {
+function format({ outageMs, writes, lockCycles, failures, longestCallMs }: LoadReport): string {
   const seconds = (ms: number): string => `${(ms / 1_000).toFixed(2)} s`;
   return (
-    `longest time without a successful write: ${seconds(outageMs)}; ${writes} writes, ${turns} lock cycles; ` +
+    `longest time without a successful write: ${seconds(outageMs)}; ${writes} writes, ${lockCycles} lock cycles; ` +
     `${failures.length} @quorate/client calls failed, the longest took ${seconds(longestCallMs)}`
   );
 }

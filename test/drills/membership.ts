@@ -1,11 +1,11 @@
 /** Queries the cluster membership as each pod reports it. */
 import { until } from '../harness/cluster.js';
-import { ask, memberList } from '../integration/members-client.js';
+import { callMember, memberList } from '../integration/members-client.js';
 import type { Pod } from './pods/pod.js';
 
 const SETTLE_MS = 60_000;
 
-const listAt = ({ clientUrl }: Pod) => ask({ clientUrls: [clientUrl] }, memberList, { linearizable: true });
+const listAt = ({ clientUrl }: Pod) => callMember({ clientUrls: [clientUrl] }, memberList, { linearizable: true });
 
 /** Returns a pod's cluster ID and member IDs as text, which is equal for all members of one cluster. */
 export async function clusterAt(pod: Pod): Promise<{ readonly name: string; readonly text: string }> {
@@ -20,13 +20,13 @@ export async function idOf({ client }: Pod): Promise<string> {
 
 /** Waits until the cluster's members are exactly these pods, all as voters. */
 export async function untilVoters(pods: readonly Pod[]): Promise<void> {
-  const [asked] = pods;
-  if (asked === undefined) throw new Error('expected at least one pod');
+  const [first] = pods;
+  if (first === undefined) throw new Error('expected at least one pod');
   const wanted = pods.map(({ name }) => name).join();
   let seen = 'unknown';
   try {
     await until('the voters', SETTLE_MS, async () => {
-      const { members } = await listAt(asked);
+      const { members } = await listAt(first);
       seen = members
         .map(({ name, isLearner }) => `${name}${isLearner ? ' (learner)' : ''}`)
         .sort()
@@ -39,7 +39,7 @@ export async function untilVoters(pods: readonly Pod[]): Promise<void> {
 }
 
 /** Returns the peer URLs of all members, as the first pod reports them. */
-export async function peerUrls([asked]: readonly Pod[]): Promise<readonly string[]> {
-  if (asked === undefined) throw new Error('expected at least one pod');
-  return (await listAt(asked)).members.flatMap(({ peerURLs }) => peerURLs);
+export async function peerUrls([first]: readonly Pod[]): Promise<readonly string[]> {
+  if (first === undefined) throw new Error('expected at least one pod');
+  return (await listAt(first)).members.flatMap(({ peerURLs }) => peerURLs);
 }

@@ -5,7 +5,7 @@ import { until } from '../harness/cluster.js';
 import type { Drill } from './drill.js';
 import { idOf } from './membership.js';
 
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 const SERVE_MS_MAX = 5_000;
 
 export const newAddresses: Drill = {
@@ -21,9 +21,9 @@ export const newAddresses: Drill = {
       const answers = await Promise.all(set.pods.map(({ client }) => client.status().catch(() => undefined)));
       return answers.filter((answer) => answer !== undefined).length > 1 ? true : undefined;
     };
-    await until('a majority to start', PATIENCE_MS, started);
+    await until('a majority to start', TIMEOUT_MS, started);
     const startMs = performance.now();
-    await until('an answer', PATIENCE_MS, () =>
+    await until('an answer', TIMEOUT_MS, () =>
       Promise.any(set.pods.map(({ client }) => client.range({ key: 'any' }, SERVE_MS_MAX))).catch(() => undefined),
     );
     const tookMs = performance.now() - startMs;

@@ -52,7 +52,7 @@ export class Stage {
   }
 
   /** Waits until all pods are ready, then stops the workload and checks it. A container restart is a violation. */
-  async judge(): Promise<LoadReport> {
+  async verify(): Promise<LoadReport> {
     if (this.#load === undefined) throw new Error('the drill has not begun');
     await this.set.untilReady();
     const load = this.#load;

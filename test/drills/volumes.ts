@@ -12,7 +12,7 @@ import { idOf, untilVoters } from './membership.js';
 import type { StatefulSet } from './pods/stateful-set.js';
 import { withArguments } from './pods/set-spec.js';
 
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 /** How long writes must keep failing: well over one election timeout. */
 const SILENCE_MS = 4_000;
 
@@ -32,7 +32,7 @@ export const lostVolumes: Drill = {
     await set.lose(2);
     await load.untilWritten();
     await set.delete(1, { withVolume: true });
-    await staysSilent(set, load, 1);
+    await expectNoWrites(set, load, 1);
     await set.schedule(2);
     await set.untilReady();
 
@@ -42,7 +42,7 @@ export const lostVolumes: Drill = {
     await set.lose(0, 1);
     await set.loseVolume(1);
     await set.schedule(1, 2);
-    await staysSilent(set, load, 1);
+    await expectNoWrites(set, load, 1);
     await set.schedule(0);
     await set.untilReady();
     await load.untilWritten();
@@ -50,12 +50,12 @@ export const lostVolumes: Drill = {
 };
 
 /** Asserts that pod `number` logs what it is waiting for, and that no write is acknowledged. */
-async function staysSilent(set: StatefulSet, load: Load, number: number): Promise<void> {
+async function expectNoWrites(set: StatefulSet, load: Load, number: number): Promise<void> {
   const waits = /waiting (to join the cluster|for the other initial members).*|"reasons":.*waiting/;
   const lines = async (): Promise<number> =>
     (await readFile(set.logOf(number), 'utf8')).split('\n').filter((line) => waits.test(line)).length;
   const earlier = await lines();
-  await until(`pod ${number} to log why it waits`, PATIENCE_MS, async () =>
+  await until(`pod ${number} to log why it waits`, TIMEOUT_MS, async () =>
     (await lines()) > earlier ? true : undefined,
   );
   await assert.rejects(load.untilWritten(SILENCE_MS), /no write was acknowledged/);
@@ -69,7 +69,7 @@ export const restoredBackup: Drill = {
     const { set } = stage;
     await stage.begin();
     // The workload stops before the backup, so the restored cluster must have every key.
-    assert.deepEqual((await stage.judge()).violations, []);
+    assert.deepEqual((await stage.verify()).violations, []);
     const before = await keysAt(set.pod(1).clientUrl);
     const backup = join(stage.folder, 'backup.db');
     await writeFile(backup, await backUp({ clientUrls: [set.pod(1).clientUrl] }));
@@ -122,8 +122,8 @@ export const newMachines: Drill = {
 
 const FORCED = '--force-new-cluster';
 
-export const survivor: Drill = {
-  name: 'survivor',
+export const forceNewCluster: Drill = {
+  name: 'force-new-cluster',
   claim: `${FORCED} recovers from the last volume, and is harmless if it stays set`,
   isSmooth: false,
   async run(stage) {
@@ -156,7 +156,7 @@ export const lateOption: Drill = {
     const old = set.pod(2);
     // The update waits for pod 2, which waits for pod 0. An operator must delete pod 0 to unblock it.
     const deleteFirst = async (): Promise<void> => {
-      await until('the update to begin', PATIENCE_MS, async () =>
+      await until('the update to begin', TIMEOUT_MS, async () =>
         set.pods.length === 3 && !set.pods.includes(old) ? true : undefined,
       );
       await set.delete(0);

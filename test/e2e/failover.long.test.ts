@@ -15,7 +15,7 @@ import type { AppendRecord } from '../checkers/append-op.js';
 import { registersIn } from '../checkers/linearizable-register.js';
 import { type Cluster, withCluster } from '../harness/cluster.js';
 import { type Program, requirePeer } from '../harness/etcd.js';
-import { describeSpread, rankExcess, spreadOf } from './figures.js';
+import { describeSpread, mannWhitneyZ, spreadOf } from './figures.js';
 import { History, isAcknowledged } from './history.js';
 import { violationsOf } from './history-checks.js';
 import { type Round, runKillCycle, type Victim } from './kill-cycle.js';
@@ -70,7 +70,7 @@ async function killAndCheck(cluster: Cluster, history: History): Promise<void> {
   const { operations, appends } = history;
   const startMs = performance.now();
   const violations = violationsOf({ operations, appends, members, firstRevision });
-  reportJudgement(cluster.program, history, violations.length, performance.now() - startMs);
+  reportChecks(cluster.program, history, violations.length, performance.now() - startMs);
   expect(someOfEach(violations)).toEqual([]);
   expect(new Set(Object.values(hashes)).size, `hashes at ${revision}: ${JSON.stringify(hashes)}`).toBe(1);
   expect(operations.filter(isAcknowledged).length).toBeGreaterThan(acknowledgedMin);
@@ -101,7 +101,7 @@ function reportKills(program: Program, kills: readonly Round[]): void {
   console.log(`  of a follower: ${recoveries('follower')}; of all members, from their restart: ${recoveries('all')}`);
 }
 
-function reportJudgement(program: Program, { operations, appends }: History, violations: number, tookMs: number): void {
+function reportChecks(program: Program, { operations, appends }: History, violations: number, tookMs: number): void {
   const outcomes = { ok: 0, failed: 0, unknown: 0 };
   for (const { outcome } of operations) outcomes[outcome.kind] += 1;
   console.log(
@@ -118,7 +118,7 @@ describe.runIf(isExploring && hasSubject() && requirePeer('etcd'))(`${subject}: 
     const outages = await withCluster({ program: subject }, (ours) =>
       withCluster({ program: 'etcd' }, (theirs) => alternate(ours, theirs, random)),
     );
-    const excess = rankExcess(outages.ours, outages.theirs);
+    const excess = mannWhitneyZ(outages.ours, outages.theirs);
     console.log(
       `no writes after the leader's death: ${subject} ${describeSpread(spreadOf(outages.ours))}; ` +
         `etcd ${describeSpread(spreadOf(outages.theirs))}; ours rank ${excess.toFixed(1)} deviations above`,

@@ -24,7 +24,7 @@ export function percentile(values: readonly number[], share: number): number {
  * Returns the z-score of the Mann-Whitney U test, which is positive if `values` tend to be larger than `others`. Each
  * sample needs at least eight values. For samples from one distribution, the score exceeds 3 about once in 1,000.
  */
-export function rankExcess(values: readonly number[], others: readonly number[]): number {
+export function mannWhitneyZ(values: readonly number[], others: readonly number[]): number {
   let above = 0;
   for (const value of values) {
     for (const other of others) above += value > other ? 1 : value === other ? 0.5 : 0;

@@ -105,11 +105,11 @@ describe('history checks', () => {
     const late = kv('r0', '4', 6, 2, 3);
     const after = { revision: 6, current: [b, kv('e', '8', 5), late, won], past: [first, second] };
     const between = operation(35, put('e', '8'), written(5));
-    const told = [...operations.slice(0, 4), between];
-    expect(violationsOf(evidence({ operations: told, members: { m1: after } }))).toEqual([]);
+    const history = [...operations.slice(0, 4), between];
+    expect(violationsOf(evidence({ operations: history, members: { m1: after } }))).toEqual([]);
   });
 
-  const planted: readonly (readonly [string, Evidence, readonly RegExp[]])[] = [
+  const faults: readonly (readonly [string, Evidence, readonly RegExp[]])[] = [
     [
       'an acknowledged write that is lost',
       everywhere({ current: [fourth, won] }),
@@ -181,9 +181,9 @@ describe('history checks', () => {
     ['a store that was not empty at first', evidence({ firstRevision: 2 }), [/revision order/]],
   ];
 
-  it.each(planted)('reject %s', (_name, bad, complaints) => {
-    const said = violationsOf(bad).join('\n');
-    for (const complaint of complaints) expect(said).toMatch(complaint);
+  it.each(faults)('reject %s', (_name, bad, complaints) => {
+    const report = violationsOf(bad).join('\n');
+    for (const complaint of complaints) expect(report).toMatch(complaint);
   });
 
   it('refuse to judge without a member', () => {

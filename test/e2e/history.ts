@@ -68,15 +68,15 @@ export class History {
     return new Promise((resolve, reject) => {
       const settle = (operation?: Operation): void => {
         clearTimeout(timer);
-        this.#waiting.delete(look);
+        this.#waiting.delete(onOperation);
         if (operation === undefined) reject(new Error(`no write was acknowledged for ${timeoutMs} ms`));
         else resolve(operation);
       };
-      const look = (operation: Operation): void => {
+      const onOperation = (operation: Operation): void => {
         if (isAcknowledged(operation) && operation.startMs >= startedSince) settle(operation);
       };
       const timer = setTimeout(settle, timeoutMs);
-      this.#waiting.add(look);
+      this.#waiting.add(onOperation);
     });
   }
 

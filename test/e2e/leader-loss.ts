@@ -27,7 +27,7 @@ export async function measureLeaderDeath(cluster: Cluster, random: Random): Prom
   return endMs - killedMs;
 }
 
-export interface Departure {
+export interface Shutdown {
   readonly exit: ProcessExit | undefined;
   /** Time from SIGTERM until the process exits. */
   readonly exitMs: number;
@@ -36,7 +36,7 @@ export interface Departure {
 }
 
 /** Stops the leader of a stable cluster with SIGTERM and measures the effect on writes. Does not restart it. */
-export async function measureLeaderDeparture(cluster: Cluster): Promise<Departure> {
+export async function measureLeaderShutdown(cluster: Cluster): Promise<Shutdown> {
   const { leader, followers } = await cluster.untilSettled();
   const probes = new Probes(followers);
   await delay(warmUpMs);

@@ -19,7 +19,7 @@ const MANY_KEYS = 100_000;
 
 type Load = (endpoint: string, until: number) => Promise<void>;
 
-export interface LoadQuestion {
+export interface LoadRequest {
   readonly kind: keyof typeof LOADS;
   readonly endpoint: string;
   readonly ms: number;
@@ -59,7 +59,7 @@ async function leaveUnread(endpoint: string, until: number): Promise<void> {
 /** Writes many keys, deletes them in one request and compacts their history. */
 async function deleteAndCompact(endpoint: string, until: number): Promise<void> {
   const client = new RawClient(endpoint);
-  const ask = async (method: string, message: Uint8Array): Promise<Buffer> => {
+  const call = async (method: string, message: Uint8Array): Promise<Buffer> => {
     const answer = await client.call(`/etcdserverpb.KV/${method}`, message);
     if (!answer.ok) throw new Error(answer.text);
     return answer.bytes;
@@ -67,9 +67,9 @@ async function deleteAndCompact(endpoint: string, until: number): Promise<void> 
   const all = DeleteRangeRequest.fromPartial({ key: keyOf(0), rangeEnd: keyOf(MANY_KEYS) });
   while (performance.now() < until) {
     await fill(endpoint, MANY_KEYS, 100);
-    const { header } = DeleteRangeResponse.decode(await ask('DeleteRange', DeleteRangeRequest.encode(all).finish()));
+    const { header } = DeleteRangeResponse.decode(await call('DeleteRange', DeleteRangeRequest.encode(all).finish()));
     const history = CompactionRequest.fromPartial({ revision: header?.revision ?? 0n, physical: true });
-    await ask('Compact', CompactionRequest.encode(history).finish());
+    await call('Compact', CompactionRequest.encode(history).finish());
   }
   client.close();
 }
@@ -84,4 +84,4 @@ const LOADS = {
 
 // The load should keep the members busy without taking CPU time from them.
 setPriority(constants.priority.PRIORITY_LOW);
-serve(({ kind, endpoint, ms }: LoadQuestion) => LOADS[kind](endpoint, performance.now() + ms));
+serve(({ kind, endpoint, ms }: LoadRequest) => LOADS[kind](endpoint, performance.now() + ms));

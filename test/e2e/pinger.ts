@@ -9,7 +9,7 @@ import { RawClient } from '../harness/raw-client.js';
 
 const PAUSE_MS = 10;
 
-export type PingerQuestion =
+export type PingerRequest =
   | { readonly kind: 'start'; readonly endpoint: string }
   /** Stops the reads and returns their latencies in ms. */
   | { readonly kind: 'stop' };
@@ -43,13 +43,13 @@ async function ping(endpoint: string): Promise<readonly number[]> {
 if (process.platform === 'linux' && mayRaisePriority()) {
   for (const thread of readdirSync('/proc/self/task')) setPriority(Number(thread), MEASURING_PRIORITY);
 }
-serve(async (question: PingerQuestion) => {
-  if (question.kind === 'stop') {
+serve(async (request: PingerRequest) => {
+  if (request.kind === 'stop') {
     isOver = true;
     return pinging;
   }
   isOver = false;
-  pinging = ping(question.endpoint);
+  pinging = ping(request.endpoint);
   // Prevent an unhandled rejection. The `stop` request reports the error.
   pinging.catch(() => undefined);
   return undefined;

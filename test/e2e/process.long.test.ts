@@ -10,7 +10,7 @@ import { withCluster } from '../harness/cluster.js';
 import { type MemberSpec, planMembers, quorateMain, requirePeer, startMember, untilServing } from '../harness/etcd.js';
 import { mayRaisePriority } from '../harness/priority.js';
 import type { ProcessExit, RunningProcess } from '../harness/process.js';
-import { measureLeaderDeparture } from './leader-loss.js';
+import { measureLeaderShutdown } from './leader-loss.js';
 import { hasSubject, subject } from './subject.js';
 
 const electionTimeoutMs = 1_000;
@@ -132,7 +132,7 @@ describe.runIf(hasSubject())(`${subject}: three members`, () => {
 
   it('keep accepting writes while the leader shuts down', { timeout: testTimeoutMs }, async () => {
     await withCluster({ program: subject }, async (cluster) => {
-      const { exit, exitMs, longestGapMs } = await measureLeaderDeparture(cluster);
+      const { exit, exitMs, longestGapMs } = await measureLeaderShutdown(cluster);
       console.log(
         `${subject}: the leader left in ${exitMs.toFixed(0)} ms; no writes for ${longestGapMs.toFixed(0)} ms`,
       );

@@ -47,15 +47,15 @@ function hasTools(): boolean {
 function run(command: string, args: readonly string[], environment: NodeJS.ProcessEnv = {}): () => string {
   const child = spawn(command, args, { env: { ...process.env, ...environment }, stdio: ['ignore', 'pipe', 'inherit'] });
   children.push(child);
-  let said = '';
-  child.stdout.on('data', (bytes: Buffer) => (said += bytes.toString()));
-  return () => said;
+  let output = '';
+  child.stdout.on('data', (bytes: Buffer) => (output += bytes.toString()));
+  return () => output;
 }
 
 it.skipIf(!hasTools())('a member sends READY=1 once it serves, and not while it waits for peers', async () => {
   const socket = join(folder, 'notify');
-  const heard = run('python3', ['-c', RECEIVER, socket]);
-  await expect.poll(heard, { timeout: 60_000 }).toBe('listening\n');
+  const notifications = run('python3', ['-c', RECEIVER, socket]);
+  await expect.poll(notifications, { timeout: 60_000 }).toBe('listening\n');
   const [client, ...peers] = await Promise.all([1, 2, 3].map(() => freePort()));
   const cluster = peers.map((port, place) => `m${place}=http://127.0.0.1:${port}`).join();
   const start = (place: number, environment: NodeJS.ProcessEnv): void => {
@@ -79,9 +79,9 @@ it.skipIf(!hasTools())('a member sends READY=1 once it serves, and not while it 
       () => false,
     );
   await expect.poll(isThere, { timeout: 60_000 }).toBe(true);
-  expect(heard()).toBe('listening\n');
+  expect(notifications()).toBe('listening\n');
   start(1, {});
-  await expect.poll(heard, { timeout: 60_000 }).toContain('READY=1');
+  await expect.poll(notifications, { timeout: 60_000 }).toContain('READY=1');
   const sdk = await connect(`127.0.0.1:${client}`, { timeout: 60_000 });
   await sdk.kv.put('k', 'v');
   await sdk.close();

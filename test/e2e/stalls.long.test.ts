@@ -8,8 +8,8 @@ import { RemoteProcess } from '../bench/remote-process.js';
 import { withCluster } from '../harness/cluster.js';
 import { isExploring } from '../harness/seed.js';
 import { percentile } from './figures.js';
-import type { LoadQuestion } from './loads.js';
-import type { PingerQuestion } from './pinger.js';
+import type { LoadRequest } from './loads.js';
+import type { PingerRequest } from './pinger.js';
 
 const TYPESCRIPT = ['--conditions=quorate-source', '--import', 'tsx'];
 const LOADS = [
@@ -18,7 +18,7 @@ const LOADS = [
   'unread responses of 20 MB',
   'values of 1 MiB',
   'deleting and compacting 100,000 keys',
-] as const satisfies readonly LoadQuestion['kind'][];
+] as const satisfies readonly LoadRequest['kind'][];
 const LOAD_MS = 10_000;
 /** The p99.9 rests on a few samples, and varies by this factor between two runs of either program. */
 const RATIO_MAX = 2;
@@ -29,12 +29,12 @@ async function delaysOf(program: 'etcd' | 'quorate'): Promise<readonly number[]>
   await withCluster({ program }, async (cluster) => {
     const { leader, term } = await cluster.untilSettled();
     const { endpoint } = leader.spec;
-    const pinger = new RemoteProcess<PingerQuestion>(join(import.meta.dirname, 'pinger.ts'), TYPESCRIPT);
-    const loader = new RemoteProcess<LoadQuestion>(join(import.meta.dirname, 'loads.ts'), TYPESCRIPT);
-    const delayBeside = async (kind: LoadQuestion['kind']): Promise<number> => {
-      await pinger.ask({ kind: 'start', endpoint });
-      await loader.ask({ kind, endpoint, ms: LOAD_MS });
-      return percentile(await pinger.ask<readonly number[]>({ kind: 'stop' }), 0.999);
+    const pinger = new RemoteProcess<PingerRequest>(join(import.meta.dirname, 'pinger.ts'), TYPESCRIPT);
+    const loader = new RemoteProcess<LoadRequest>(join(import.meta.dirname, 'loads.ts'), TYPESCRIPT);
+    const delayBeside = async (kind: LoadRequest['kind']): Promise<number> => {
+      await pinger.call({ kind: 'start', endpoint });
+      await loader.call({ kind, endpoint, ms: LOAD_MS });
+      return percentile(await pinger.call<readonly number[]>({ kind: 'stop' }), 0.999);
     };
     for (const load of LOADS) {
       // A newly started process is slower for a few seconds, so report the two runs separately.

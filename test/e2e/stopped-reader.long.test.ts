@@ -54,7 +54,7 @@ it.runIf(isExploring)(
       await write(writer, puts);
       await delay(Math.max(0, stoppedMs - (performance.now() - stoppedAt)));
       const after = await settledBytes(member.process.pid);
-      const toldWhileStopped = revisions.length;
+      const receivedWhilePaused = revisions.length;
       call.resume();
       await until('every event', 240_000, async () => (revisions.length >= puts ? true : undefined));
       call.cancel();
@@ -63,7 +63,7 @@ it.runIf(isExploring)(
 
       const growth = after - before;
       console.log(`grew by ${(growth / mebibyte).toFixed(1)} MiB from ${(before / mebibyte).toFixed(0)} MiB`);
-      expect(toldWhileStopped).toBeLessThan(puts / 10);
+      expect(receivedWhilePaused).toBeLessThan(puts / 10);
       const [first = 0] = revisions;
       expect(revisions).toEqual(Array.from({ length: puts }, (_, at) => first + at));
       expect(growth).toBeLessThan(growthMaxBytes);

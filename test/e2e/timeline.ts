@@ -7,7 +7,7 @@ import type { KeyValue } from '../checkers/operation.js';
 import type { MemberClient } from '../harness/cluster-client.js';
 
 const pageSize = 2_000;
-const lanes = 32;
+const concurrency = 32;
 const readTimeoutMs = 20_000;
 
 /** Reads the history up to `revision`, which the member must have applied. Past versions are sorted by revision. */
@@ -16,7 +16,7 @@ export async function readTimeline(client: MemberClient, revision: number): Prom
   const past: KeyValue[] = [];
   const waiting = current.filter(({ version }) => version > 1);
   await Promise.all(
-    Array.from({ length: lanes }, async () => {
+    Array.from({ length: concurrency }, async () => {
       for (let kv = waiting.pop(); kv !== undefined; kv = waiting.pop()) past.push(...(await readPast(client, kv)));
     }),
   );

@@ -39,7 +39,7 @@ it.runIf(isExploring)('4 GB of unread responses use a bounded amount of member m
     const statuses: string[] = [];
     const streams = Array.from({ length: answers }, () => askWithoutReading(session, rangeOfBig, statuses));
     let most = 0;
-    for (let look = 0; look < 50; look += 1) {
+    for (let sample = 0; sample < 50; sample += 1) {
       await delay(200);
       most = Math.max(most, await residentBytes(pid));
     }

@@ -116,7 +116,7 @@ describe('a history of the load', () => {
   it('is wrong when an acknowledged write is gone from every member', () => {
     const { key } = putsAcknowledged().at(-3)?.call ?? {};
     const without = withHeld((held) => ({ ...held, current: held.current.filter((kv) => kv.key !== key) }));
-    expect(said(without)).toEqual(['revision order', 'members']);
+    expect(failedCheckers(without)).toEqual(['revision order', 'members']);
   });
 
   it('is wrong when one member lacks a write', () => {
@@ -124,20 +124,20 @@ describe('a history of the load', () => {
     const { m1 } = recorded.members;
     if (m1 === undefined) throw new Error('no member');
     const members = { ...recorded.members, m2: { ...m1, current: m1.current.filter((kv) => kv.key !== key) } };
-    expect(said({ ...recorded, members })).toEqual(['members']);
+    expect(failedCheckers({ ...recorded, members })).toEqual(['members']);
   });
 
   it('is wrong when a write that was refused is there', () => {
     const [operation] = putsAcknowledged();
     const outcome = { kind: 'failed', code: 'UNAVAILABLE: etcdserver: no leader' } as const;
-    expect(said(withOperation(operation, { outcome }))).toEqual(['revision order', 'members']);
+    expect(failedCheckers(withOperation(operation, { outcome }))).toEqual(['revision order', 'members']);
   });
 
   it('is wrong when two writes have swapped their revisions', () => {
     const [one, , other] = putsAcknowledged();
     const swapped = withOperation(one, { outcome: other.outcome });
     const both = withOperation(other, { outcome: one.outcome }, swapped);
-    expect(said(both)).toEqual(['revision order', 'members']);
+    expect(failedCheckers(both)).toEqual(['revision order', 'members']);
   });
 
   it('is wrong when a read of a register shows what had been overwritten before', () => {
@@ -145,7 +145,7 @@ describe('a history of the load', () => {
     const { outcome } = read;
     if (outcome.kind !== 'ok') throw new Error('not answered');
     const answer = { kind: 'range', kvs: [stale], more: false, count: 1 } as const;
-    expect(said(withOperation(read, { outcome: { ...outcome, answer } }))).toEqual([
+    expect(failedCheckers(withOperation(read, { outcome: { ...outcome, answer } }))).toEqual([
       'revision order',
       'linearizability',
     ]);
@@ -155,7 +155,7 @@ describe('a history of the load', () => {
     const [read, stale] = staleRead();
     const answer = { kind: 'range', kvs: [stale], more: false, count: 1 } as const;
     const outcome = { kind: 'ok', revision: stale.modRevision, answer } as const;
-    expect(said(withOperation(read, { outcome }))).toEqual(['revision order', 'linearizability']);
+    expect(failedCheckers(withOperation(read, { outcome }))).toEqual(['revision order', 'linearizability']);
   });
 
   it('is wrong when a transaction over lists misses what was appended before', () => {
@@ -164,12 +164,14 @@ describe('a history of the load', () => {
     const appended = appends[index];
     if (appended === undefined) throw new Error('no list was read');
     const ops = appended.ops.map((op) => (op.kind === 'read' ? { ...op, list: op.list.slice(0, -1) } : op));
-    expect(said({ ...recorded, appends: appends.with(index, { ...appended, ops }) })).toEqual(['append cycles']);
+    expect(failedCheckers({ ...recorded, appends: appends.with(index, { ...appended, ops }) })).toEqual([
+      'append cycles',
+    ]);
   });
 });
 
 /** Returns the names of the checkers that report a violation. */
-function said(evidence: Evidence): readonly string[] {
+function failedCheckers(evidence: Evidence): readonly string[] {
   return [...new Set(violationsOf(evidence).map((violation) => violation.slice(0, violation.indexOf(':'))))];
 }
 

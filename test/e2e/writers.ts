@@ -9,7 +9,7 @@ import type { Operation } from '../checkers/operation.js';
 import type { History } from './history.js';
 import { LoadKeys } from './load-keys.js';
 import { type CallTarget, type SentCall, send } from './member-calls.js';
-import { drawPlay, type Turn } from './plays.js';
+import { randomAction, type ActionContext } from './actions.js';
 
 const callTimeoutMs = 1_000;
 /** Maximum pause between a client's actions. It keeps the load and the history small enough for two cores. */
@@ -49,7 +49,7 @@ interface Shared extends Omit<WriterOptions, 'count'> {
   newestRevision: number;
 }
 
-class Writer implements Turn {
+class Writer implements ActionContext {
   readonly client: number;
   readonly #shared: Shared;
   /** Index of the member that receives the next call, modulo the number of members. */
@@ -72,7 +72,7 @@ class Writer implements Turn {
 
   async run(isStopped: () => boolean): Promise<void> {
     while (!isStopped()) {
-      await drawPlay(this.random)(this);
+      await randomAction(this.random)(this);
       await delay(this.random.below(pauseMsMax));
     }
   }
@@ -94,7 +94,7 @@ class Writer implements Turn {
     this.#shared.history.addAppend(append);
   }
 
-  async ask(call: SentCall): Promise<Operation> {
+  async execute(call: SentCall): Promise<Operation> {
     const { members, history, keys } = this.#shared;
     const member = members[this.#place % members.length];
     if (member === undefined) throw new Error('writers need members');

@@ -37,18 +37,18 @@ function start(name: string, url: string, others: readonly string[]): Promise<Ru
 it('the member does not bootstrap a second cluster, and rejoins as a new member', async () => {
   const urlOf = async (): Promise<string> => `http://127.0.0.1:${await freePort()}`;
   const [a, b, c] = [await urlOf(), await urlOf(), await urlOf()];
-  const founder = await start('a', a, []);
+  const first = await start('a', a, []);
   const join = async (name: string, url: string): Promise<RunningServer> => {
-    await change(founder, memberAdd, { peerURLs: [url], isLearner: false });
+    await change(first, memberAdd, { peerURLs: [url], isLearner: false });
     const member = await start(name, url, [`a=${a}`]);
-    await untilVoting(member, founder);
+    await untilVoting(member, first);
     return member;
   };
   const second = await join('b', b);
   await join('c', c);
   const client = await connect(second, { timeout: 30_000 });
   await client.kv.put('k', 'kept');
-  await founder.stop();
+  await first.stop();
   const emptied = start('a', a, []);
   await expect.poll(() => lines.some((line) => line.startsWith('a: the cluster knows this member'))).toBe(true);
   expect(await Promise.race([emptied, Promise.resolve('it waits')])).toBe('it waits');

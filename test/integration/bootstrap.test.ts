@@ -17,7 +17,7 @@ import { podAdvice } from '../../server/bootstrap/startup-wait.js';
 import type { Description } from '../../server/storage/codec/description.js';
 import { MemoryIdentityFile, writeIdentity } from '../../server/storage/data-dir/identity.js';
 import { freePort } from '../harness/ports.js';
-import { ask, change, idOf, memberAdd, memberList, memberRemove } from './members-client.js';
+import { callMember, change, idOf, memberAdd, memberList, memberRemove } from './members-client.js';
 
 const CLUSTER = 9n;
 const member = (id: bigint) => ({ id, name: `m${id}`, peerUrls: [`http://m${id}:1`], clientUrls: [] });
@@ -27,7 +27,7 @@ const about = (id: bigint, disk = `d${id}`, clusterId = CLUSTER): Description =>
   members: [],
   founders: new Map([[id, disk]]),
 });
-const founded = (founders: readonly (readonly [bigint, string])[], clusterId = CLUSTER): Description => ({
+const bootstrapped = (founders: readonly (readonly [bigint, string])[], clusterId = CLUSTER): Description => ({
   clusterId,
   members: [member(1n), member(2n)],
   founders: new Map(founders),
@@ -37,7 +37,7 @@ const all = [
   [2n, 'd2'],
   [3n, 'd3'],
 ] as const;
-const other = { ...founded(all, 7n), members: [member(8n)] };
+const other = { ...bootstrapped(all, 7n), members: [member(8n)] };
 const gone = { ...member(1n), name: '', peerUrls: [], isRemoved: true } as const;
 const letIn = { ...other, members: [member(8n), { ...member(5n), name: '', peerUrls: ['http://m1:1'] }] };
 const restored = { ...other, members: [member(8n), gone] };
@@ -47,12 +47,17 @@ describe('the bootstrap decision, given the responses of two peers', () => {
     ['all are about to bootstrap', about(2n), about(3n), 'ready'],
     ['one is unreachable', about(2n), 'connection refused', 'wait'],
     ['all are unreachable', 'connection refused', 'timeout', 'wait'],
-    ['one has bootstrapped with this disk', founded(all), about(3n), 'bootstrapped'],
-    ['one has bootstrapped with this disk, and the other is unreachable', founded(all), 'timeout', 'bootstrapped'],
-    ['one knows this member with another disk', founded([[1n, 'older']]), about(3n), 'lost'],
-    ['one knows this disk, and the other knows an older disk', founded(all), founded([[1n, 'older']]), 'lost'],
-    ['one runs a release that recorded no disk IDs', founded([]), about(3n), 'lost'],
-    ['the cluster has grown since, and knows the name', founded([], 5n), about(3n), 'lost'],
+    ['one has bootstrapped with this disk', bootstrapped(all), about(3n), 'bootstrapped'],
+    ['one has bootstrapped with this disk, and the other is unreachable', bootstrapped(all), 'timeout', 'bootstrapped'],
+    ['one knows this member with another disk', bootstrapped([[1n, 'older']]), about(3n), 'lost'],
+    [
+      'one knows this disk, and the other knows an older disk',
+      bootstrapped(all),
+      bootstrapped([[1n, 'older']]),
+      'lost',
+    ],
+    ['one runs a release that recorded no disk IDs', bootstrapped([]), about(3n), 'lost'],
+    ['the cluster has grown since, and knows the name', bootstrapped([], 5n), about(3n), 'lost'],
     ['one belongs to another cluster', other, about(3n), 'wait'],
     ['one was restored from a backup, without this member', restored, about(3n), 'lost'],
     ['one belongs to another cluster, which has added this member', letIn, about(3n), 'lost'],
@@ -183,7 +188,7 @@ describe('three members', () => {
     await Promise.all(['a', 'b', 'c'].map(stop));
     const again = start('c', undefined, { 'force-new-cluster': true });
     await Promise.all([again, start('a'), start('b')]);
-    const { members } = await ask(await again, memberList, { linearizable: true });
+    const { members } = await callMember(await again, memberList, { linearizable: true });
     expect(members).toHaveLength(3);
   });
 
@@ -205,11 +210,11 @@ describe('three members', () => {
     urls = { ...urls, d: url };
     // The new member has the flag too, because all pods of a StatefulSet get the same flags.
     await start('d', undefined, { 'initial-cluster-state': 'existing', 'force-new-cluster': true });
-    await expect.poll(async () => (await ask(alone, memberList, { linearizable: true })).members.length).toBe(2);
+    await expect.poll(async () => (await callMember(alone, memberList, { linearizable: true })).members.length).toBe(2);
     await stop('a');
     // The flag is still set, but must not remove the new member.
     const again = await start('a', undefined, { 'force-new-cluster': true });
-    const { members } = await ask(again, memberList, { linearizable: true });
+    const { members } = await callMember(again, memberList, { linearizable: true });
     expect(members).toHaveLength(2);
     expect(lines.filter((line) => line.includes('the only member of its cluster'))).toHaveLength(1);
   });
@@ -218,7 +223,7 @@ describe('three members', () => {
     const servers = ['a', 'b', 'c'].map((name) => start(name, undefined, { 'force-new-cluster': true }));
     await write('a', 'v');
     for (const server of await Promise.all(servers)) {
-      expect((await ask(server, memberList, { linearizable: true })).members).toHaveLength(3);
+      expect((await callMember(server, memberList, { linearizable: true })).members).toHaveLength(3);
     }
   });
 });
@@ -231,11 +236,11 @@ it('a member that crashed while joining tries to join again, and does not bootst
   const file = new MemoryIdentityFile();
   const joined = { clusterId: CLUSTER, memberId: 7n, engine: 'memory', founders: new Map(), isAlone: false } as const;
   await writeIdentity(file, { ...joined, phase: 'creating' });
-  const beginning = bootstrapOrJoin(config, 'memory', file, {
+  const starting = bootstrapOrJoin(config, 'memory', file, {
     certificates: undefined,
     logger: silentLogger,
     signal: AbortSignal.abort(),
     resolveSrv: () => Promise.reject(new Error('unexpected DNS query')),
   });
-  await expect(beginning).rejects.toMatchObject({ reason: 'stopped' });
+  await expect(starting).rejects.toMatchObject({ reason: 'stopped' });
 });

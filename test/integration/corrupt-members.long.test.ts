@@ -20,7 +20,7 @@ import { startServer } from '../../server/server.js';
 import { type Random, seededRandom } from '../../server/lib/random.js';
 import { freePort } from '../harness/ports.js';
 import { firstSeed, runs } from '../harness/seed.js';
-import { ask, untilVoting } from './members-client.js';
+import { callMember, untilVoting } from './members-client.js';
 
 const TRIALS = runs({ always: 4, exploring: 100 });
 const RUNNING_TRIALS = runs({ always: 1, exploring: 10 });
@@ -119,8 +119,8 @@ it(`${RUNNING_TRIALS} bits that flip while the member runs are found within a mi
     await untilVoting(c, a);
     const what = await flipBit(join(folder, 'c'), random, /\.(sst|ldb)$/);
     const end = c.done;
-    const patience = AbortSignal.timeout(60_000);
-    while (!patience.aborted && (await Promise.race([end, delay(1_000, 'runs')])) === 'runs') {
+    const timeout = AbortSignal.timeout(60_000);
+    while (!timeout.aborted && (await Promise.race([end, delay(1_000, 'runs')])) === 'runs') {
       const [own, others] = await Promise.all([hashOf(c).catch(() => undefined), hashOf(a)]);
       if (own !== undefined) expect(own, what).toEqual(others);
     }
@@ -133,7 +133,7 @@ it(`${RUNNING_TRIALS} bits that flip while the member runs are found within a mi
 const { hashKV } = MaintenanceDefinition.methods;
 
 async function hashOf(server: RunningServer): Promise<unknown> {
-  const answer = await ask(server, hashKV, { revision: 0n });
+  const answer = await callMember(server, hashKV, { revision: 0n });
   return [answer.hash, answer.compactRevision];
 }
 

@@ -18,7 +18,7 @@ beforeEach(async () => {
 afterEach(() => rm(folder, { recursive: true }));
 
 /** Flips a bit in every copy of `value` in the table files. The Raft log holds a copy too. */
-async function damage(value: Buffer): Promise<void> {
+async function corrupt(value: Buffer): Promise<void> {
   const names = await readdir(folder, { recursive: true });
   let count = 0;
   for (const file of names.filter((name) => name.endsWith('.sst')).map((name) => join(folder, name))) {
@@ -62,7 +62,7 @@ it('a read that finds corruption stops the member before the next scrub', async 
   });
   // A restart flushes the engine's write-ahead log to table files.
   await using(async ({ kv }, { done }) => {
-    await damage(value);
+    await corrupt(value);
     const read = kv.get('k', { consistency: { revision: former }, timeout: 500 });
     expect(await read.catch((error: unknown) => error)).toBeInstanceOf(Error);
     expect(await Promise.race([done, delay(10_000, 'it runs')])).toBe('badDataDir');

@@ -52,12 +52,12 @@ function connect(server: RunningServer | undefined): Client {
 it('the last of three members reports why it has no leader', async () => {
   await startThree();
   const client = connect(running[2]);
-  const ask = (): Promise<LookResponse> => callOn(client, DiagnosisDefinition, look, {});
-  await expect.poll(async () => (await ask()).leader).not.toBe(0n);
-  await expect.poll(async () => (await ask()).peers.map(({ name }) => name).sort()).toEqual(['a', 'b']);
+  const getReport = (): Promise<LookResponse> => callOn(client, DiagnosisDefinition, look, {});
+  await expect.poll(async () => (await getReport()).leader).not.toBe(0n);
+  await expect.poll(async () => (await getReport()).peers.map(({ name }) => name).sort()).toEqual(['a', 'b']);
   // A leader can be elected before all peers are connected.
-  await expect.poll(async () => (await ask()).peers.every(({ isConnected }) => isConnected)).toBe(true);
-  const well = await ask();
+  await expect.poll(async () => (await getReport()).peers.every(({ isConnected }) => isConnected)).toBe(true);
+  const well = await getReport();
   expect(well).toMatchObject({ name: 'c', engine: 'memory', warnings: [], diskBytes: 0n });
 
   await Promise.all(running.splice(0, 2).map((server) => server.stop()));
@@ -65,7 +65,7 @@ it('the last of three members reports why it has no leader', async () => {
   // Poll, because leadership may have moved briefly while the two members stopped.
   let left = well;
   const isAlone = async (): Promise<boolean> => {
-    left = await ask();
+    left = await getReport();
     return left.warnings.length > 0 && left.peers.every(({ problem }) => problem.includes('ECONNREFUSED'));
   };
   await expect.poll(isAlone, { interval: 200 }).toBe(true);

@@ -42,11 +42,11 @@ it('logs the peer URL of the added member if it differs from its own', async () 
     'initial-advertise-peer-urls': `http://127.0.0.1:${ownPort}`,
   });
   const asked = new AbortController();
-  const said = new Promise((resolve) => {
+  const logged = new Promise((resolve) => {
     const logger = { ...silentLogger, warn: (_: string, facts?: object) => resolve(JSON.stringify(facts)) };
     joinCluster(config, { certificates: undefined, logger, signal: asked.signal }).catch(() => undefined);
   });
-  expect(await said).toContain('it expects a new member at http://10.0.0.4:2380');
+  expect(await logged).toContain('it expects a new member at http://10.0.0.4:2380');
   asked.abort();
 });
 

@@ -10,12 +10,12 @@ import { callOn } from '../server/rpc/call-on.js';
 
 export const { memberList, memberAdd, memberRemove, memberPromote, memberUpdate } = ClusterDefinition.methods;
 
-const MISSES_ONE = /unhealthy cluster|is not connected/;
+const MEMBER_UNREACHABLE = /unhealthy cluster|is not connected/;
 
-type Asked = Pick<RunningServer, 'clientUrls'>;
+type Target = Pick<RunningServer, 'clientUrls'>;
 
-export async function ask<Request, Response>(
-  server: Asked,
+export async function callMember<Request, Response>(
+  server: Target,
   method: UnaryMethod<Request, Response>,
   request: Request,
 ): Promise<Response> {
@@ -30,22 +30,22 @@ export async function ask<Request, Response>(
 
 /** Sends a membership change, with retries while the leader rejects it as unsafe, which happens on a busy machine. */
 export function change<Request, Response>(
-  server: Asked,
+  server: Target,
   method: UnaryMethod<Request, Response>,
   request: Request,
 ): Promise<Response> {
   return until('the leader to reach all members', settleTimeoutMs, async () => {
     try {
-      return await ask(server, method, request);
+      return await callMember(server, method, request);
     } catch (error: unknown) {
-      if (MISSES_ONE.test(String(error))) return undefined;
+      if (MEMBER_UNREACHABLE.test(String(error))) return undefined;
       throw error;
     }
   });
 }
 
-export async function idOf(server: Asked, peerUrl: string): Promise<bigint> {
-  const { members } = await ask(server, memberList, { linearizable: true });
+export async function idOf(server: Target, peerUrl: string): Promise<bigint> {
+  const { members } = await callMember(server, memberList, { linearizable: true });
   return members.find(({ peerURLs }) => peerURLs.includes(peerUrl))?.ID ?? 0n;
 }
 
@@ -54,7 +54,7 @@ export async function untilVoting(server: RunningServer, leader: RunningServer):
   const { status } = MaintenanceDefinition.methods;
   await expect
     .poll(async () => {
-      const [own, first] = await Promise.all([ask(server, status, {}), ask(leader, status, {})]);
+      const [own, first] = await Promise.all([callMember(server, status, {}), callMember(leader, status, {})]);
       return own.raftAppliedIndex === first.raftAppliedIndex && own.leader !== 0n && !own.isLearner;
     })
     .toBe(true);

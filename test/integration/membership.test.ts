@@ -6,7 +6,7 @@ import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { freePort } from '../harness/ports.js';
 import {
-  ask,
+  callMember,
   change,
   idOf,
   memberAdd,
@@ -17,7 +17,7 @@ import {
   untilVoting,
 } from './members-client.js';
 
-interface Place {
+interface MemberSpec {
   readonly name: string;
   readonly peerUrl: string;
 }
@@ -31,13 +31,13 @@ afterEach(async () => {
   running.clear();
 });
 
-async function placeOf(name: string): Promise<Place> {
+async function planMember(name: string): Promise<MemberSpec> {
   return { name, peerUrl: `http://127.0.0.1:${await freePort()}` };
 }
 
 async function start(
-  { name, peerUrl }: Place,
-  cluster: readonly Place[],
+  { name, peerUrl }: MemberSpec,
+  cluster: readonly MemberSpec[],
   state = 'existing',
   change: (config: ServerConfig) => ServerConfig = (config) => config,
 ): Promise<RunningServer> {
@@ -64,12 +64,12 @@ async function sdkOf(server: RunningServer): Promise<Sdk> {
 }
 
 async function namesAt(server: RunningServer): Promise<readonly string[]> {
-  const { members } = await ask(server, memberList, { linearizable: true });
+  const { members } = await callMember(server, memberList, { linearizable: true });
   return members.map(({ name, isLearner }) => `${name}${isLearner ? ' (learner)' : ''}`).sort();
 }
 
-async function founded(count: number): Promise<readonly [readonly Place[], readonly RunningServer[]]> {
-  const places = await Promise.all(['a', 'b', 'c', 'd', 'e'].slice(0, count).map(placeOf));
+async function startCluster(count: number): Promise<readonly [readonly MemberSpec[], readonly RunningServer[]]> {
+  const places = await Promise.all(['a', 'b', 'c', 'd', 'e'].slice(0, count).map(planMember));
   return [places, await Promise.all(places.map((place) => start(place, places, 'new')))];
 }
 
@@ -81,10 +81,10 @@ const refusalOf = (work: Promise<unknown>): Promise<unknown> =>
 
 describe('a single member', () => {
   it('grows to three, of which two go on when the first one is gone', async () => {
-    const [[a], [first]] = (await founded(1)) as [[Place], [RunningServer]];
+    const [[a], [first]] = (await startCluster(1)) as [[MemberSpec], [RunningServer]];
     const client = await sdkOf(first);
     await client.kv.put('k', 'before');
-    const places = [a, await placeOf('b'), await placeOf('c')];
+    const places = [a, await planMember('b'), await planMember('c')];
     const joined: RunningServer[] = [];
     for (const place of places.slice(1)) {
       const { member } = await change(first, memberAdd, { peerURLs: [place.peerUrl], isLearner: false });
@@ -104,15 +104,15 @@ describe('a single member', () => {
 
 describe('three members', () => {
   it('replace one that has died, and the newcomer has all data', async () => {
-    const [places, servers] = await founded(3);
+    const [places, servers] = await startCluster(3);
     const [first, , third] = servers as [RunningServer, RunningServer, RunningServer];
     await (await sdkOf(first)).kv.put('k', 'v');
-    const [, , dead] = places as [Place, Place, Place];
+    const [, , dead] = places as [MemberSpec, MemberSpec, MemberSpec];
     const id = await idOf(first, dead.peerUrl);
     await third.stop();
     running.delete('c');
-    await expect.poll(() => refusalOf(ask(first, memberRemove, { ID: id }))).toMatch(/done|member not found/);
-    const place = await placeOf('d');
+    await expect.poll(() => refusalOf(callMember(first, memberRemove, { ID: id }))).toMatch(/done|member not found/);
+    const place = await planMember('d');
     await change(first, memberAdd, { peerURLs: [place.peerUrl], isLearner: false });
     const newcomer = await start(place, [...places.slice(0, 2), place]);
     await untilVoting(newcomer, first);
@@ -121,11 +121,11 @@ describe('three members', () => {
   });
 
   it('admit members that join automatically, also to replace one that lost its disk', async () => {
-    const [places, servers] = await founded(3);
+    const [places, servers] = await startCluster(3);
     const [first, second] = servers as [RunningServer, RunningServer];
-    const [, b] = places as [Place, Place];
+    const [, b] = places as [MemberSpec, MemberSpec];
     const byItself = (config: ServerConfig): ServerConfig => ({ ...config, joinsByItself: true });
-    const newcomer = await placeOf('d');
+    const newcomer = await planMember('d');
     await untilVoting(await start(newcomer, [...places, newcomer], 'existing', byItself), first);
     const former = await idOf(first, b.peerUrl);
     await second.stop();
@@ -136,7 +136,7 @@ describe('three members', () => {
   });
 
   it('move to three other machines one by one, and a client that writes all the while follows them', async () => {
-    const [places, servers] = await founded(3);
+    const [places, servers] = await startCluster(3);
     const endpoints = servers.flatMap(({ clientUrls }) => clientUrls);
     const client = await connect(endpoints, { timeout: 60_000 });
     clients.push(client);
@@ -148,7 +148,7 @@ describe('three members', () => {
     })();
     let all = [...places];
     for (const [at, old] of places.entries()) {
-      const place = await placeOf(`new-${at}`);
+      const place = await planMember(`new-${at}`);
       all = [...all, place];
       const leader = [...running.values()].at(-1) as RunningServer;
       await change(leader, memberAdd, { peerURLs: [place.peerUrl], isLearner: false });
@@ -172,13 +172,13 @@ describe('three members', () => {
   });
 
   it('notify a removed member, which then stops', async () => {
-    const [places, servers] = await founded(3);
+    const [places, servers] = await startCluster(3);
     const [first, second, third] = servers as [RunningServer, RunningServer, RunningServer];
     for (const [server, place] of [
       [third, places[2]],
       [first, places[0]],
     ] as const) {
-      await change(second, memberRemove, { ID: await idOf(second, (place as Place).peerUrl) });
+      await change(second, memberRemove, { ID: await idOf(second, (place as MemberSpec).peerUrl) });
       expect(await server.done).toBe('removed');
     }
     expect(await namesAt(second)).toEqual(['b']);
@@ -186,44 +186,46 @@ describe('three members', () => {
   });
 
   it('respond to a request that removes the receiving member', async () => {
-    const [places, servers] = await founded(3);
+    const [places, servers] = await startCluster(3);
     const [first, second] = servers as [RunningServer, RunningServer, RunningServer];
     for (const [at, server] of [first, second].entries()) {
-      const id = await idOf(server, (places[at] as Place).peerUrl);
+      const id = await idOf(server, (places[at] as MemberSpec).peerUrl);
       const { members } = await change(server, memberRemove, { ID: id });
-      expect(members.map(({ name }) => name)).toEqual(expect.not.arrayContaining([(places[at] as Place).name]));
+      expect(members.map(({ name }) => name)).toEqual(expect.not.arrayContaining([(places[at] as MemberSpec).name]));
       expect(members).toHaveLength(2 - at);
       expect(await server.done).toBe('removed');
     }
   });
 
   it("reject invalid changes and changes that would lose quorum, with etcd's errors", async () => {
-    const [places, servers] = await founded(3);
+    const [places, servers] = await startCluster(3);
     const [first, , third] = servers as [RunningServer, RunningServer, RunningServer];
-    const [a, b, c] = places as [Place, Place, Place];
+    const [a, b, c] = places as [MemberSpec, MemberSpec, MemberSpec];
     const add = (urls: readonly string[], isLearner = false): Promise<unknown> =>
-      refusalOf(ask(first, memberAdd, { peerURLs: [...urls], isLearner }));
+      refusalOf(callMember(first, memberAdd, { peerURLs: [...urls], isLearner }));
     await expect.poll(() => add([a.peerUrl])).toBe('etcdserver: Peer URLs already exists');
     expect(await add([])).toBe('etcdserver: given member URLs are invalid');
     expect(await add(['nonsense'])).toBe('etcdserver: given member URLs are invalid');
-    expect(await refusalOf(ask(first, memberRemove, { ID: 1n }))).toBe('etcdserver: member not found');
+    expect(await refusalOf(callMember(first, memberRemove, { ID: 1n }))).toBe('etcdserver: member not found');
     const voter = await idOf(first, b.peerUrl);
-    expect(await refusalOf(ask(first, memberPromote, { ID: voter }))).toBe(
+    expect(await refusalOf(callMember(first, memberPromote, { ID: voter }))).toBe(
       'etcdserver: can only promote a learner member',
     );
     const taken = { ID: voter, peerURLs: [a.peerUrl] };
-    expect(await refusalOf(ask(first, memberUpdate, taken))).toBe('etcdserver: Peer URLs already exists');
+    expect(await refusalOf(callMember(first, memberUpdate, taken))).toBe('etcdserver: Peer URLs already exists');
     expect(await add(['http://127.0.0.1:1'], true)).toBe('done');
     expect(await add(['http://127.0.0.1:2'], true)).toBe('etcdserver: too many learner members in cluster');
     const learner = await idOf(first, 'http://127.0.0.1:1');
-    expect(await refusalOf(ask(first, memberPromote, { ID: learner }))).toBe(
+    expect(await refusalOf(callMember(first, memberPromote, { ID: learner }))).toBe(
       'etcdserver: can only promote a learner member which is in sync with leader',
     );
-    expect(await refusalOf(ask(first, memberRemove, { ID: learner }))).toBe('done');
+    expect(await refusalOf(callMember(first, memberRemove, { ID: learner }))).toBe('done');
     await third.stop();
     running.delete('c');
     // With two of three members up, only the member that is down may be removed.
-    await expect.poll(() => refusalOf(ask(first, memberRemove, { ID: voter }))).toBe('etcdserver: unhealthy cluster');
-    expect(await refusalOf(ask(first, memberRemove, { ID: await idOf(first, c.peerUrl) }))).toBe('done');
+    await expect
+      .poll(() => refusalOf(callMember(first, memberRemove, { ID: voter })))
+      .toBe('etcdserver: unhealthy cluster');
+    expect(await refusalOf(callMember(first, memberRemove, { ID: await idOf(first, c.peerUrl) }))).toBe('done');
   });
 });

@@ -11,7 +11,7 @@ import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { connect } from '../../client/index.js';
 import { freePort } from '../harness/ports.js';
-import { ask, memberList } from './members-client.js';
+import { callMember, memberList } from './members-client.js';
 
 let folder: string;
 let running: RunningServer[] = [];
@@ -65,16 +65,16 @@ const IGNORED = 'using the identity in the data directory: the bootstrap flags a
 it('a single member keeps its data when its peer URLs, its token and its initial cluster change', async () => {
   const first = await freePort();
   const second = await freePort();
-  const founding = {
+  const initial = {
     'listen-peer-urls': `http://127.0.0.1:${first}`,
     'initial-cluster': `default=http://127.0.0.1:${first}`,
   };
-  expect(await valueAt(await start(founding), 'v')).toBe('v');
+  expect(await valueAt(await start(initial), 'v')).toBe('v');
   await stopAll();
-  expect(await valueAt(await start(founding))).toBe('v');
+  expect(await valueAt(await start(initial))).toBe('v');
   expect(lines).not.toContain(IGNORED);
   await stopAll();
-  const moved = { ...founding, 'listen-peer-urls': `http://127.0.0.1:${second}`, 'initial-cluster-token': 'other' };
+  const moved = { ...initial, 'listen-peer-urls': `http://127.0.0.1:${second}`, 'initial-cluster-token': 'other' };
   expect(await valueAt(await start(moved))).toBe('v');
   expect(lines.filter((line) => line === IGNORED)).toHaveLength(1);
 });
@@ -128,7 +128,7 @@ it('a member with --peer-service updates its peer URL in the cluster', async () 
   const server = await startAt(url);
   await expect
     .poll(async () =>
-      (await ask(server, memberList, { linearizable: true })).members.flatMap(({ peerURLs }) => peerURLs),
+      (await callMember(server, memberList, { linearizable: true })).members.flatMap(({ peerURLs }) => peerURLs),
     )
     .toEqual([url]);
 });

@@ -58,7 +58,7 @@ async function stop(name: Name): Promise<void> {
 }
 
 /** Flips one bit in the engine's newest write-ahead log, which holds the last entries. */
-async function damage(name: Name): Promise<void> {
+async function corrupt(name: Name): Promise<void> {
   const engine = join(folder, name, 'classic-level');
   const file =
     (await readdir(engine))
@@ -79,7 +79,7 @@ it('joins again with the data of the others, and keeps what was damaged until it
   const url = urls.get('c') ?? '';
   const former = await idOf(a, url);
   await stop('c');
-  await damage('c');
+  await corrupt('c');
   // Retry, because the peers may not have noticed yet that the member is down.
   await expect
     .poll(async () =>
@@ -107,7 +107,7 @@ it('stays as it is when the others are no majority, or damaged as well', async (
   for (let key = 0; key < 50; key += 1) await client.kv.put(`k${key}`, 'v');
   await client.close();
   await Promise.all([stop('b'), stop('c')]);
-  await damage('c');
+  await corrupt('c');
   await expect(start('c')).rejects.toMatchObject({ reason: 'badDataDir' });
   await stop('a');
   await expect(start('c')).rejects.toMatchObject({ reason: 'badDataDir' });
@@ -123,19 +123,19 @@ it('joins again also as the first member of a restored cluster, which no flag na
   await Promise.all(NAMES.map(stop));
   await Promise.all(NAMES.map((name) => rm(join(folder, name), { recursive: true })));
   const places = ['--name=a', `--data-dir=${join(folder, 'a')}`, `--initial-advertise-peer-urls=${urls.get('a')}`];
-  const told = await restored(
+  const result = await restored(
     file,
     ...places,
     `--initial-cluster=${initialCluster()}`,
     '--storage-engine=classic-level',
   );
-  expect(told).toMatchObject({ reason: 'stopped', error: '' });
+  expect(result).toMatchObject({ reason: 'stopped', error: '' });
   const a = await start('a');
   const b = await start('b');
   await untilVoting(b, a);
   await untilVoting(await start('c'), a);
   await stop('a');
-  await damage('a');
+  await corrupt('a');
   await expect
     .poll(() =>
       start('a').then(

@@ -53,10 +53,10 @@ describe('a cluster that is restored', () => {
     await client.close();
     await former.stop();
 
-    const told = await restored(backupFile(), '--data-dir', join(folder, 'restored'));
-    expect(told).toMatchObject({ reason: 'stopped', error: '' });
-    expect(told.out).toContain(`restored revision ${kept.revision}`);
-    expect(told.out).toContain('1 locks');
+    const result = await restored(backupFile(), '--data-dir', join(folder, 'restored'));
+    expect(result).toMatchObject({ reason: 'stopped', error: '' });
+    expect(result.out).toContain(`restored revision ${kept.revision}`);
+    expect(result.out).toContain('1 locks');
 
     const next = await connect(await start('restored'));
     const found = await next.kv.get('k');
@@ -75,8 +75,8 @@ describe('a cluster that is restored', () => {
 
   it('keeps all history when nothing was written after the backup', async () => {
     const dataDir = join(folder, 'moved');
-    const told = await restored(backupFile(), `--data-dir=${dataDir}`, '--bump-revision=0');
-    expect(told).toMatchObject({ reason: 'stopped', error: '' });
+    const result = await restored(backupFile(), `--data-dir=${dataDir}`, '--bump-revision=0');
+    expect(result).toMatchObject({ reason: 'stopped', error: '' });
     const client = await connect(await start('moved'));
     expect(text((await client.kv.get('k', { consistency: { revision: first.revision } }))?.value)).toBe('one');
     expect((await client.kv.put('new', 'x')).revision).toBe(first.revision + 2);
@@ -84,9 +84,9 @@ describe('a cluster that is restored', () => {
   });
 
   it('never overwrites the data of a member', async () => {
-    const told = await restored(backupFile(), '--data-dir', join(folder, 'former'));
-    expect(told.reason).toBe('badDataDir');
-    expect(told.error).toContain('use an empty directory');
+    const result = await restored(backupFile(), '--data-dir', join(folder, 'former'));
+    expect(result.reason).toBe('badDataDir');
+    expect(result.error).toContain('use an empty directory');
   });
 });
 
@@ -127,8 +127,8 @@ describe('a backup that cannot be restored', () => {
     expect(at).toBeGreaterThan(0);
     await writeFile(file, signed(flipped(database, at)));
     const dataDir = join(folder, 'half');
-    const told = await restored(file, '--data-dir', dataDir);
-    expect([told.reason, told.error]).toEqual(['badBackup', expect.stringContaining('bucket quorate, entry 0a')]);
+    const result = await restored(file, '--data-dir', dataDir);
+    expect([result.reason, result.error]).toEqual(['badBackup', expect.stringContaining('bucket quorate, entry 0a')]);
     await expect(start('half')).rejects.toMatchObject({
       reason: 'badDataDir',
       message: expect.stringContaining('restore'),

@@ -17,7 +17,7 @@ import { startServer } from '../../server/server.js';
 import { seededRandom } from '../../server/lib/random.js';
 import { freePort } from '../harness/ports.js';
 import { firstSeed, runs } from '../harness/seed.js';
-import { ask, memberList, untilVoting } from './members-client.js';
+import { callMember, memberList, untilVoting } from './members-client.js';
 import { backUp, restored } from './restoring.js';
 
 const RESTORES = runs({ always: 3, exploring: 100 });
@@ -110,9 +110,9 @@ it(`${RESTORES} restores reuse no revision or token, and lose no saved data`, as
     await Promise.all([loaded, client.close({ timeout: 1_000 })]);
 
     const flags = ['--name=a', `--initial-cluster=${initialCluster}`, `--initial-advertise-peer-urls=${urls.a}`];
-    const told = await restored(file, `--data-dir=${join(folder, `a${trial}`)}`, ...flags);
-    expect(told, label).toMatchObject({ reason: 'stopped', error: '' });
-    const saved = Number(/restored revision (\d+)/.exec(told.out)?.[1]);
+    const result = await restored(file, `--data-dir=${join(folder, `a${trial}`)}`, ...flags);
+    expect(result, label).toMatchObject({ reason: 'stopped', error: '' });
+    const saved = Number(/restored revision (\d+)/.exec(result.out)?.[1]);
     a = await start('a', `a${trial}`);
     // Start b with its data directory from the old cluster.
     b = await start('b', `b${trial - 1}`);
@@ -124,12 +124,12 @@ it(`${RESTORES} restores reuse no revision or token, and lose no saved data`, as
     const { token } = await next.mutex('after').acquire();
     expect(token, label).toBeGreaterThan(witness.token);
     Object.assign(witness, { revision, token, puts: new Map() });
-    const { members } = await ask(a, memberList, { linearizable: true });
+    const { members } = await callMember(a, memberList, { linearizable: true });
     expect(
       members.map(({ name }) => name),
       label,
     ).toEqual(['a']);
-    expect((await ask(b, MaintenanceDefinition.methods.status, {})).leader, label).toBe(0n);
+    expect((await callMember(b, MaintenanceDefinition.methods.status, {})).leader, label).toBe(0n);
     await Promise.all([next.close(), b.stop()]);
     b = await start('b', `b${trial}`);
     await untilVoting(b, a);

@@ -16,13 +16,13 @@ export async function backUp(server: Pick<RunningServer, 'clientUrls'>): Promise
   return Buffer.concat(blobs);
 }
 
-export interface Told {
+export interface RestoreResult {
   readonly reason: string;
   readonly out: string;
   readonly error: string;
 }
 
-export async function restored(...args: readonly string[]): Promise<Told> {
+export async function restored(...args: readonly string[]): Promise<RestoreResult> {
   let [out, error] = ['', ''];
   const reason = await restore({
     args,

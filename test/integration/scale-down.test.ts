@@ -10,9 +10,9 @@ import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { freePort } from '../harness/ports.js';
-import { ask, change, memberList, memberRemove } from './members-client.js';
+import { callMember, change, memberList, memberRemove } from './members-client.js';
 
-const FOUNDING = 3;
+const BOOTSTRAP_SIZE = 3;
 
 let folder: string;
 let replicas: number;
@@ -22,8 +22,8 @@ const pods = new Map<number, RunningServer>();
 beforeEach(async () => {
   folder = mkdtempSync(join(tmpdir(), 'quorate-scale-'));
   urls = await Promise.all(Array.from({ length: 4 }, async () => `http://127.0.0.1:${await freePort()}`));
-  replicas = FOUNDING;
-  await scaleTo(FOUNDING);
+  replicas = BOOTSTRAP_SIZE;
+  await scaleTo(BOOTSTRAP_SIZE);
 });
 
 afterEach(async () => {
@@ -35,8 +35,8 @@ afterEach(async () => {
 
 /** Starts a member with the configuration that `--peer-service` produces, using ports instead of DNS names. */
 async function start(number: number): Promise<void> {
-  const founding = urls.slice(0, FOUNDING).map((url, place) => `q-${place}=${url}`);
-  const isFounding = number < FOUNDING;
+  const initial = urls.slice(0, BOOTSTRAP_SIZE).map((url, place) => `q-${place}=${url}`);
+  const isInitialMember = number < BOOTSTRAP_SIZE;
   const config = createConfig({
     name: `q-${number}`,
     'data-dir': dataOf(number),
@@ -46,8 +46,8 @@ async function start(number: number): Promise<void> {
     'listen-client-urls': 'http://127.0.0.1:0',
     'listen-peer-urls': urls[number],
     'initial-advertise-peer-urls': urls[number],
-    'initial-cluster': [...founding, ...(isFounding ? [] : [`q-${number}=${urls[number]}`])].join(),
-    'initial-cluster-state': isFounding ? 'new' : 'existing',
+    'initial-cluster': [...initial, ...(isInitialMember ? [] : [`q-${number}=${urls[number]}`])].join(),
+    'initial-cluster-state': isInitialMember ? 'new' : 'existing',
   });
   const readScale = () => Promise.resolve({ firstNumber: 0, replicas, isDeleted: false });
   pods.set(number, await startServer({ ...config, joinsByItself: true, leavesOnScaleDown: true }, { readScale }));
@@ -66,7 +66,7 @@ async function scaleTo(count: number): Promise<void> {
 }
 
 async function voters(): Promise<readonly string[]> {
-  const { members } = await ask(pods.get(0) as RunningServer, memberList, { linearizable: true });
+  const { members } = await callMember(pods.get(0) as RunningServer, memberList, { linearizable: true });
   return members.map(({ name, isLearner }) => `${name}${isLearner ? ' (learner)' : ''}`).sort();
 }
 
@@ -94,7 +94,7 @@ it('a set that shrinks to one pod and grows again has the right voters and all d
 it('a set that is scaled to zero keeps its members', async () => {
   await value('before');
   await scaleTo(0);
-  await scaleTo(FOUNDING);
+  await scaleTo(BOOTSTRAP_SIZE);
   expect(await voters()).toEqual(['q-0', 'q-1', 'q-2']);
   expect(await value()).toBe('before');
 });
@@ -103,12 +103,12 @@ it('a removed member joins as a new member at its next start', async () => {
   // Members publish their names shortly after they start.
   await expect.poll(voters).toEqual(['q-0', 'q-1', 'q-2']);
   const first = pods.get(0) as RunningServer;
-  const { members } = await ask(first, memberList, { linearizable: true });
+  const { members } = await callMember(first, memberList, { linearizable: true });
   const former = members.find(({ name }) => name === 'q-1')?.ID ?? 0n;
   await change(first, memberRemove, { ID: former });
   expect(await pods.get(1)?.done).toBe('removed');
   await start(1);
   await expect.poll(voters).toEqual(['q-0', 'q-1', 'q-2']);
-  const { members: next } = await ask(first, memberList, { linearizable: true });
+  const { members: next } = await callMember(first, memberList, { linearizable: true });
   expect(next.some(({ ID }) => ID === former)).toBe(false);
 });

@@ -40,7 +40,7 @@ async function place(...names: readonly string[]): Promise<void> {
 function start(
   name: string,
   joinsByItself = true,
-  founding = Object.keys(urls).filter((each) => !each.startsWith('late')),
+  initial = Object.keys(urls).filter((each) => !each.startsWith('late')),
   signal = new AbortController().signal,
 ) {
   const config = createConfig({
@@ -50,8 +50,8 @@ function start(
     'election-timeout': 500,
     'listen-client-urls': 'http://127.0.0.1:0',
     'listen-peer-urls': urls[name],
-    'initial-cluster': [...new Set([...founding, name])].map((each) => `${each}=${urls[each]}`).join(),
-    'initial-cluster-state': founding.includes(name) ? 'new' : 'existing',
+    'initial-cluster': [...new Set([...initial, name])].map((each) => `${each}=${urls[each]}`).join(),
+    'initial-cluster-state': initial.includes(name) ? 'new' : 'existing',
   });
   const log = (text: string): number => lines.push(`${name}: ${text}`);
   const logger = { ...silentLogger, info: log, warn: log, error: log };
@@ -153,12 +153,12 @@ it('three members wait for a later member whose pod exists but does not respond 
   // A host name that resolves stands for a pod that exists.
   urls = { ...urls, late: urls['late']?.replace('127.0.0.1', 'localhost') ?? '' };
   folder = mkdtempSync(join(tmpdir(), 'quorate-second-bootstrap-'));
-  const founding = ['a', 'b', 'c'].map((name) => start(name));
+  const initial = ['a', 'b', 'c'].map((name) => start(name));
   const isWaitedFor = (): boolean => lines.some((line) => line.includes('waiting for the other initial members'));
   await expect.poll(isWaitedFor).toBe(true);
   // `late` reports that it has no data, which unblocks the bootstrap.
   const late = await start('late');
-  await Promise.all(founding);
+  await Promise.all(initial);
   await untilVoting(late, late);
   await stop('a', 'b', 'c', 'late');
   lines = [];

@@ -11,10 +11,10 @@ import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { Authority } from '../harness/certificates.js';
 import { freePort } from '../harness/ports.js';
-import { ask, change, idOf, memberAdd, memberList, memberUpdate, untilVoting } from './members-client.js';
+import { callMember, change, idOf, memberAdd, memberList, memberUpdate, untilVoting } from './members-client.js';
 
 /** Long client timeouts, for a busy machine. */
-const PATIENT = { timeout: 60_000, connectTimeout: 60_000 };
+const LONG_TIMEOUTS = { timeout: 60_000, connectTimeout: 60_000 };
 
 type Options = Partial<Record<OptionName, unknown>>;
 
@@ -25,7 +25,7 @@ let authority: Authority;
 let folder: string;
 let ports: Readonly<Record<Name, number>>;
 const running = new Map<Name, RunningServer>();
-const said: string[] = [];
+const logged: string[] = [];
 
 beforeAll(() => {
   authority = new Authority();
@@ -34,7 +34,7 @@ beforeAll(() => {
 afterEach(async () => {
   await Promise.all([...running.values()].map((server) => server.stop()));
   running.clear();
-  said.length = 0;
+  logged.length = 0;
   rmSync(folder, { recursive: true });
 });
 
@@ -53,7 +53,7 @@ function certificateOf(name: Name): Options {
 
 async function start(name: Name, options: Options, scheme = 'https'): Promise<RunningServer> {
   const say = (text: string, facts?: object): void =>
-    void said.push(`${name}: ${text} ${Object.values(facts ?? {}).join(' ')}`);
+    void logged.push(`${name}: ${text} ${Object.values(facts ?? {}).join(' ')}`);
   const logger: Logger = { debug: () => undefined, info: say, warn: say, error: say };
   const config = createConfig({
     name,
@@ -79,12 +79,14 @@ async function stop(name: Name): Promise<void> {
 it('members bootstrap, tolerate a failure, and send a snapshot to a fourth member', async () => {
   await begin();
   const short = { 'snapshot-count': 10, 'snapshot-catchup-entries': 0 };
-  const founders = ['a', 'b', 'c'] as const;
-  const [first, second] = await Promise.all(founders.map((name) => start(name, { ...certificateOf(name), ...short })));
+  const initialMembers = ['a', 'b', 'c'] as const;
+  const [first, second] = await Promise.all(
+    initialMembers.map((name) => start(name, { ...certificateOf(name), ...short })),
+  );
   expect(first?.peerUrls).toEqual([urlOf('a')]);
   const client = await connect(
-    founders.flatMap((name) => running.get(name)?.clientUrls ?? []),
-    PATIENT,
+    initialMembers.flatMap((name) => running.get(name)?.clientUrls ?? []),
+    LONG_TIMEOUTS,
   );
   for (let count = 0; count < 50; count += 1) await client.kv.put(`k${count}`, 'v');
   await stop('a');
@@ -96,53 +98,55 @@ it('members bootstrap, tolerate a failure, and send a snapshot to a fourth membe
   const joining = { 'initial-cluster': cluster, 'initial-cluster-state': 'existing' };
   const fourth = await start('d', { ...certificateOf('d'), ...short, ...joining });
   await untilVoting(fourth, asked);
-  const own = await connect(fourth, PATIENT);
+  const own = await connect(fourth, LONG_TIMEOUTS);
   expect((await own.kv.get('k', { consistency: 'serializable' }))?.text()).toBe('after');
-  expect(said.filter((line) => line.includes('caller refused'))).toEqual([]);
-  expect(said.join('\n')).toMatch(/d: .*snapshot/);
+  expect(logged.filter((line) => line.includes('caller refused'))).toEqual([]);
+  expect(logged.join('\n')).toMatch(/d: .*snapshot/);
   await Promise.all([own.close(), client.close()]);
 });
 
 it('members bootstrap with self-signed certificates, and reuse them after a restart', async () => {
   await begin();
-  const founders = ['a', 'b', 'c'] as const;
+  const initialMembers = ['a', 'b', 'c'] as const;
   const own = { 'peer-auto-tls': true, 'auto-tls': true, 'listen-client-urls': 'https://127.0.0.1:0' };
-  const [first] = await Promise.all(founders.map((name) => start(name, own)));
-  const client = await connect(first as RunningServer, PATIENT);
+  const [first] = await Promise.all(initialMembers.map((name) => start(name, own)));
+  const client = await connect(first as RunningServer, LONG_TIMEOUTS);
   await client.kv.put('k', 'v');
   await client.close();
   await stop('a');
   const ca = readFileSync(join(folder, 'a/fixtures/client/cert.pem'));
-  const again = await connect((await start('a', own)).clientUrls, { tls: { ca }, ...PATIENT });
+  const again = await connect((await start('a', own)).clientUrls, { tls: { ca }, ...LONG_TIMEOUTS });
   expect((await again.kv.get('k'))?.text()).toBe('v');
   await again.close();
-  expect(said.filter((line) => line.includes('generated a self-signed certificate'))).toHaveLength(2 * founders.length);
+  expect(logged.filter((line) => line.includes('generated a self-signed certificate'))).toHaveLength(
+    2 * initialMembers.length,
+  );
 });
 
 it('members switch from plaintext to TLS one at a time, without a failed write', async () => {
   await begin();
-  const founders = ['a', 'b', 'c'] as const;
+  const initialMembers = ['a', 'b', 'c'] as const;
   const clientPorts = { a: await freePort(), b: await freePort(), c: await freePort() };
   const at = (name: 'a' | 'b' | 'c'): Options => ({
     'listen-client-urls': `http://127.0.0.1:${clientPorts[name]}`,
-    'initial-cluster': founders.map((other) => `${other}=${urlOf(other, 'http')}`).join(),
+    'initial-cluster': initialMembers.map((other) => `${other}=${urlOf(other, 'http')}`).join(),
   });
-  await Promise.all(founders.map((name) => start(name, at(name), 'http')));
+  await Promise.all(initialMembers.map((name) => start(name, at(name), 'http')));
   const client = await connect(
-    founders.map((name) => `127.0.0.1:${clientPorts[name]}`),
-    PATIENT,
+    initialMembers.map((name) => `127.0.0.1:${clientPorts[name]}`),
+    LONG_TIMEOUTS,
   );
   let isOver = false;
   let writes = 0;
   const writing = (async () => {
     for (; !isOver; writes += 1) await client.kv.put('count', String(writes));
   })();
-  for (const name of founders) {
+  for (const name of initialMembers) {
     await stop(name);
     await start(name, { ...at(name), ...certificateOf(name) }, 'http');
     await client.kv.put('k', name);
   }
-  for (const name of founders) {
+  for (const name of initialMembers) {
     const server = running.get(name) as RunningServer;
     const id = await idOf(server, urlOf(name, 'http'));
     await change(server, memberUpdate, { ID: id, peerURLs: [urlOf(name)] });
@@ -152,9 +156,9 @@ it('members switch from plaintext to TLS one at a time, without a failed write',
   }
   isOver = true;
   await writing;
-  const { members } = await ask(running.get('a') as RunningServer, memberList, { linearizable: true });
+  const { members } = await callMember(running.get('a') as RunningServer, memberList, { linearizable: true });
   expect(members.flatMap(({ peerURLs }) => peerURLs).toSorted()).toEqual(
-    founders.map((name) => urlOf(name)).toSorted(),
+    initialMembers.map((name) => urlOf(name)).toSorted(),
   );
   await client.close();
   expect(writes).toBeGreaterThan(10);

@@ -10,7 +10,7 @@ const WRITERS = 3;
 const LOCKERS = 2;
 const WRITER = 'writer/';
 /** Long enough that no call times out on a busy machine. */
-const patienceMs = 120_000;
+const waitTimeoutMs = 120_000;
 
 export class Load {
   readonly #clients: readonly Client[];
@@ -36,18 +36,18 @@ export class Load {
     };
     this.#work = [
       ...Array.from({ length: WRITERS }, (_, writer) => this.#write(client(writer), writer)),
-      ...Array.from({ length: LOCKERS }, (_, locker) => this.#takeTurns(client(locker))),
+      ...Array.from({ length: LOCKERS }, (_, locker) => this.#incrementUnderLock(client(locker))),
       this.#follow(),
     ];
   }
 
   static async start(endpoints: readonly string[]): Promise<Load> {
-    const options = { timeout: patienceMs, connectTimeout: patienceMs };
+    const options = { timeout: waitTimeoutMs, connectTimeout: waitTimeoutMs };
     const clients = await Promise.all(endpoints.map(() => connect(endpoints, options)));
     const [first] = clients;
     if (first === undefined) throw new Error('a load needs endpoints');
     const watch = first.watch({ prefix: WRITER }, { from: revision(1) });
-    return new Load(clients, await first.mutex('kept').acquire({ ttl: patienceMs }), watch);
+    return new Load(clients, await first.mutex('kept').acquire({ ttl: waitTimeoutMs }), watch);
   }
 
   /** Resolves once every writer has written `writes` more values and the lock was acquired `turns` more times. */
@@ -56,7 +56,7 @@ export class Load {
     const tokens = this.#tokens.length + turns;
     const isReached = (): boolean =>
       goals.every((goal, writer) => (this.#written[writer] ?? 0) >= goal) && this.#tokens.length >= tokens;
-    const reached = until('the workload to make progress', patienceMs, async () => isReached() || undefined);
+    const reached = until('the workload to make progress', waitTimeoutMs, async () => isReached() || undefined);
     await Promise.race([reached, Promise.all(this.#work)]);
   }
 
@@ -66,7 +66,7 @@ export class Load {
     const { length } = this.#work;
     await Promise.all(this.#work.slice(0, length - 1));
     const isSeen = (): boolean => this.#written.every((value, writer) => value === this.#seen[writer]);
-    await until('the watch to see the last values', patienceMs, async () => isSeen() || undefined);
+    await until('the watch to see the last values', waitTimeoutMs, async () => isSeen() || undefined);
     this.#watch.close();
     await Promise.all(this.#work);
     const [client] = this.#clients;
@@ -90,7 +90,7 @@ export class Load {
   }
 
   /** Increments a counter under the lock. Two simultaneous holders would lose an increment. */
-  async #takeTurns(client: Client): Promise<void> {
+  async #incrementUnderLock(client: Client): Promise<void> {
     while (!this.#isOver) {
       await client.mutex('turns').run(
         async (lock) => {
@@ -102,7 +102,7 @@ export class Load {
             .commit();
           this.#tokens.push(lock.token);
         },
-        { ttl: patienceMs },
+        { ttl: waitTimeoutMs },
       );
     }
   }

@@ -13,7 +13,7 @@ import { readIdentity } from '../../server/storage/data-dir/identity.js';
 import { openMemberStore } from '../../server/storage/open-member-store.js';
 import { type MemberSpec, memberArguments } from '../harness/etcd.js';
 import { startProcess } from '../harness/process.js';
-import { unpackMembers } from './left-data.js';
+import { unpackMembers } from './released-data.js';
 import { buildRelease } from './old-release.js';
 
 const timeoutMs = 600_000;

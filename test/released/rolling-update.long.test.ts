@@ -6,7 +6,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { type Cluster, withCluster } from '../harness/cluster.js';
 import { quorateMain, requirePeer } from '../harness/etcd.js';
 import { runs } from '../harness/seed.js';
-import { runReleasedProgram } from './left-data.js';
+import { runReleasedProgram } from './released-data.js';
 import { Load } from './load.js';
 import { buildRelease } from './old-release.js';
 

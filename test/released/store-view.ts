@@ -11,7 +11,7 @@ import {
   GrantReleaseResponse,
 } from '@quorate/proto/quorate/v1/coordination.js';
 import { RawClient } from '../harness/raw-client.js';
-import type { RecordedKey, RecordedStore } from './left-data.js';
+import type { RecordedKey, RecordedStore } from './released-data.js';
 
 interface Codec<Request, Response> {
   readonly request: { encode(message: Request): { finish(): Uint8Array } };
@@ -30,9 +30,9 @@ export class StoreView {
 
   async store(revision: number): Promise<RecordedStore> {
     const range = { request: RangeRequest, response: RangeResponse };
-    const { header, kvs } = await this.#ask('/etcdserverpb.KV/Range', range, RangeRequest.fromPartial(everything));
+    const { header, kvs } = await this.#call('/etcdserverpb.KV/Range', range, RangeRequest.fromPartial(everything));
     const hash = { request: HashKVRequest, response: HashKVResponse };
-    const hashed = await this.#ask('/etcdserverpb.Maintenance/HashKV', hash, { revision: BigInt(revision) });
+    const hashed = await this.#call('/etcdserverpb.Maintenance/HashKV', hash, { revision: BigInt(revision) });
     return {
       revision: Number(header?.revision),
       keys: kvs.map(recorded),
@@ -45,10 +45,10 @@ export class StoreView {
   async leases(): Promise<readonly { readonly grantedTtl: number; readonly keys: readonly string[] }[]> {
     const all = { request: LeaseLeasesRequest, response: LeaseLeasesResponse };
     const one = { request: LeaseTimeToLiveRequest, response: LeaseTimeToLiveResponse };
-    const { leases } = await this.#ask('/etcdserverpb.Lease/LeaseLeases', all, {});
+    const { leases } = await this.#call('/etcdserverpb.Lease/LeaseLeases', all, {});
     return Promise.all(
       leases.map(async ({ ID }) => {
-        const lease = await this.#ask('/etcdserverpb.Lease/LeaseTimeToLive', one, { ID, keys: true });
+        const lease = await this.#call('/etcdserverpb.Lease/LeaseTimeToLive', one, { ID, keys: true });
         return { grantedTtl: Number(lease.grantedTTL), keys: lease.keys.map(String) };
       }),
     );
@@ -58,7 +58,7 @@ export class StoreView {
   async grants() {
     const describe = { request: GrantDescribeRequest, response: GrantDescribeResponse };
     const request = GrantDescribeRequest.fromPartial({ rangeEnd: Buffer.from('\0') });
-    const { queues } = await this.#ask('/quorate.v1.Coordination/Describe', describe, request);
+    const { queues } = await this.#call('/quorate.v1.Coordination/Describe', describe, request);
     return queues.map(({ name, granted, waiting }) => ({
       name: name.toString(),
       granted: granted.map(({ attempt, token, weight, capacity }) => ({
@@ -74,14 +74,14 @@ export class StoreView {
   async release(attempt: string): Promise<void> {
     const release = { request: GrantReleaseRequest, response: GrantReleaseResponse };
     const request = GrantReleaseRequest.fromPartial({ attempt });
-    await this.#ask('/quorate.v1.Coordination/Release', release, request);
+    await this.#call('/quorate.v1.Coordination/Release', release, request);
   }
 
   close(): void {
     this.#client.close();
   }
 
-  async #ask<Request, Response>(method: string, codec: Codec<Request, Response>, message: Request): Promise<Response> {
+  async #call<Request, Response>(method: string, codec: Codec<Request, Response>, message: Request): Promise<Response> {
     const answer = await this.#client.call(method, codec.request.encode(message).finish());
     if (!answer.ok) throw new Error(`${method}: ${answer.text}`);
     return codec.response.decode(answer.bytes);

@@ -8,7 +8,7 @@ import { connect } from '../../client/index.js';
 import { commands } from '../../ctl/spec/commands.js';
 import { startServer, TestClock } from '../../server/index.js';
 import { quorateMain, requirePeer, useMembers } from '../harness/etcd.js';
-import { releasedFile } from './left-data.js';
+import { releasedFile } from './released-data.js';
 
 const root = resolve(import.meta.dirname, '../..');
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');

@@ -11,7 +11,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 const root = resolve(import.meta.dirname, '../..');
 const tool = (name: string): string => join(root, 'node_modules/.bin', name);
 
-interface Plant {
+interface Violation {
   /** The file that contains the violation. Each violation has its own file. */
   readonly file: string;
   readonly text: string;
@@ -19,7 +19,7 @@ interface Plant {
 }
 
 /** Valid files that the violating files import. None of them may be reported. */
-const innocents: Readonly<Record<string, string>> = {
+const validFiles: Readonly<Record<string, string>> = {
   'package.json': '{ "name": "scratch", "type": "module", "devDependencies": { "vitest": "*" } }',
   'tsconfig.json': '{ "extends": "./tsconfig.base.json", "compilerOptions": { "types": [], "noEmit": true } }',
   'server/package.json': '{ "type": "module", "dependencies": { "rocksdb": "*", "zod": "*" } }',
@@ -68,13 +68,13 @@ const innocents: Readonly<Record<string, string>> = {
   'test/x.ts': 'export const x = 1;',
 };
 
-const imports = (file: string, target: string, rule: string): Plant => ({
+const imports = (file: string, target: string, rule: string): Violation => ({
   file,
   text: `import '${target}';\nexport const own = 1;`,
   rule,
 });
 
-const importPlants: readonly Plant[] = [
+const importViolations: readonly Violation[] = [
   imports('server/lib/to-raft.ts', '../raft/x.js', 'lib-imports-nothing'),
   imports('server/lib/to-builtin.ts', 'node:fs', 'lib-imports-nothing'),
   imports('server/raft/to-state.ts', '../state/x.js', 'raft-and-state-are-pure'),
@@ -161,7 +161,7 @@ const importPlants: readonly Plant[] = [
 
 const lines = (count: number, line: string): string => `${line}\n`.repeat(count);
 
-const lintPlants: readonly Plant[] = [
+const lintViolations: readonly Violation[] = [
   { file: 'client/core/clock.ts', text: 'export const now = (): number => Date.now();', rule: 'no-restricted-globals' },
   { file: 'server/raft/clock.ts', text: 'export const now = (): number => Date.now();', rule: 'no-restricted-globals' },
   { file: 'server/state/timer.ts', text: 'setTimeout(() => undefined, 1);', rule: 'no-restricted-globals' },
@@ -251,7 +251,7 @@ const lintPlants: readonly Plant[] = [
   },
 ];
 
-const typePlants: readonly Plant[] = [
+const typeViolations: readonly Violation[] = [
   { file: 'server/node/unchecked-index.ts', text: 'export const f = (x: string[]): string => x[0];', rule: 'TS2322' },
   {
     file: 'server/node/exact-optional.ts',
@@ -273,12 +273,12 @@ interface Report {
 }
 
 /** Creates a scratch directory with the project's tool configuration, the valid files and the violations. */
-async function layOut(plants: readonly Plant[]): Promise<string> {
+async function layOut(violations: readonly Violation[]): Promise<string> {
   const scratch = await mkdtemp(join(tmpdir(), 'quorate-house-'));
   for (const config of ['.oxlintrc.json', '.dependency-cruiser.json', 'biome.json', 'tsconfig.base.json']) {
     await cp(join(root, config), join(scratch, config));
   }
-  const files = [...Object.entries(innocents), ...plants.map(({ file, text }) => [file, text] as const)];
+  const files = [...Object.entries(validFiles), ...violations.map(({ file, text }) => [file, text] as const)];
   for (const [file, text] of files) {
     await mkdir(dirname(join(scratch, file)), { recursive: true });
     await writeFile(join(scratch, file), `${text}\n`);
@@ -318,25 +318,25 @@ const compile = async (cwd: string): Promise<readonly Report[]> =>
   );
 
 describe.each([
-  { name: 'layers', plants: importPlants, run: cruise },
-  { name: 'lint', plants: lintPlants, run: lint },
-  { name: 'types', plants: typePlants, run: compile },
-])('$name', ({ plants, run }) => {
+  { name: 'layers', violations: importViolations, run: cruise },
+  { name: 'lint', violations: lintViolations, run: lint },
+  { name: 'types', violations: typeViolations, run: compile },
+])('$name', ({ violations, run }) => {
   let scratch = '';
   let reports: readonly Report[] = [];
 
   beforeAll(async () => {
-    scratch = await layOut(plants);
+    scratch = await layOut(violations);
     reports = await run(scratch);
   });
   afterAll(() => rm(scratch, { recursive: true }));
 
-  it.each(plants)('$rule names $file', ({ file, rule }) => {
+  it.each(violations)('$rule names $file', ({ file, rule }) => {
     expect(reports).toContainEqual({ file, rule });
   });
 
   it('reports no valid file', () => {
-    expect(reports.filter(({ file }) => file in innocents)).toEqual([]);
+    expect(reports.filter(({ file }) => file in validFiles)).toEqual([]);
   });
 });
 
@@ -346,7 +346,7 @@ describe('settings', () => {
       await readFile(join(root, '.dependency-cruiser.json'), 'utf8'),
     );
     expect(forbidden.map(({ name }) => name).toSorted()).toEqual(
-      [...new Set(importPlants.map(({ rule }) => rule))].toSorted(),
+      [...new Set(importViolations.map(({ rule }) => rule))].toSorted(),
     );
   });
 

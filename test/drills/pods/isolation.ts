@@ -27,7 +27,7 @@ exec "$@"`;
 export const isIsolated: boolean = process.env[MARK] === '1';
 
 /** Returns the reason why the drills cannot run on this machine, or undefined if they can. */
-export function obstacle(): string | undefined {
+export function missingRequirement(): string | undefined {
   if (process.platform !== 'linux' || process.getuid?.() !== 0)
     return 'they need root on Linux, for network namespaces';
   const missing = NEEDED.filter((program) => spawnSync(program, ['--help']).error !== undefined);

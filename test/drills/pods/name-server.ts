@@ -18,7 +18,7 @@ export class NameServer {
   readonly #socket: Socket;
   readonly #lookUp: LookUp;
   readonly #cacheMs: number;
-  readonly #told = new Map<string, { readonly addresses: readonly string[] | undefined; readonly untilMs: number }>();
+  readonly #cache = new Map<string, { readonly addresses: readonly string[] | undefined; readonly untilMs: number }>();
 
   private constructor(socket: Socket, lookUp: LookUp, cacheMs: number) {
     this.#socket = socket;
@@ -54,10 +54,10 @@ export class NameServer {
 
   #addressesOf(name: string): readonly string[] | undefined {
     const nowMs = performance.now();
-    const known = this.#told.get(name);
+    const known = this.#cache.get(name);
     if (known !== undefined && known.untilMs > nowMs) return known.addresses;
     const addresses = this.#lookUp(name);
-    this.#told.set(name, { addresses, untilMs: nowMs + this.#cacheMs });
+    this.#cache.set(name, { addresses, untilMs: nowMs + this.#cacheMs });
     return addresses;
   }
 }

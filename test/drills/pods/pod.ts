@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { MemberClient } from '../../harness/cluster-client.js';
 import { quorateMain } from '../../harness/etcd.js';
 import { type RunningProcess, startProcess } from '../../harness/process.js';
-import { opinions, pause } from './probing.js';
+import { probeResults, pause } from './probing.js';
 import { type Container, environmentOf, type PodSpec, portOf, type Probe } from './set-spec.js';
 
 const run = promisify(execFile);
@@ -40,7 +40,7 @@ exec setpriv --reuid="$user" --regid="$group" --clear-groups --no-new-privs --bo
 const FIRST_BACKOFF_SECONDS = 10;
 const BACKOFF_SECONDS_MAX = 300;
 
-export interface PodPlace {
+export interface PodOptions {
   readonly name: string;
   /** The pod's IP address, which is never reused. */
   readonly address: string;
@@ -58,7 +58,7 @@ export interface PodPlace {
 export class Pod {
   readonly client: MemberClient;
   readonly clientUrl: string;
-  readonly #place: PodPlace;
+  readonly #options: PodOptions;
   readonly #container: Container;
   readonly #deleted = new AbortController();
   #process: RunningProcess;
@@ -66,28 +66,28 @@ export class Pod {
   #restarts = 0;
   readonly #ended: Promise<void>;
 
-  private constructor(place: PodPlace, process: RunningProcess) {
-    this.#place = place;
-    [this.#container] = place.spec.containers;
+  private constructor(options: PodOptions, process: RunningProcess) {
+    this.#options = options;
+    [this.#container] = options.spec.containers;
     this.#process = process;
-    const endpoint = `${place.address}:${portOf(this.#container, 'client')}`;
+    const endpoint = `${options.address}:${portOf(this.#container, 'client')}`;
     this.clientUrl = `http://${endpoint}`;
     this.client = new MemberClient(endpoint);
     this.#ended = this.#keepRunning();
   }
 
-  static async start(place: PodPlace): Promise<Pod> {
-    const link = `pod${place.address.split('.').slice(2).join('-')}`;
-    await run('sh', ['-c', CREATE_NETWORK, 'sh', place.name, link, place.address]);
-    return new Pod(place, await startContainer(place));
+  static async start(options: PodOptions): Promise<Pod> {
+    const link = `pod${options.address.split('.').slice(2).join('-')}`;
+    await run('sh', ['-c', CREATE_NETWORK, 'sh', options.name, link, options.address]);
+    return new Pod(options, await startContainer(options));
   }
 
   get name(): string {
-    return this.#place.name;
+    return this.#options.name;
   }
 
   get address(): string {
-    return this.#place.address;
+    return this.#options.address;
   }
 
   get isReady(): boolean {
@@ -134,7 +134,7 @@ export class Pod {
       if (this.#restarts > 0) await pause(Math.min(BACKOFF_SECONDS_MAX, seconds), signal);
       if (signal.aborted) return;
       this.#restarts += 1;
-      this.#process = await startContainer(this.#place);
+      this.#process = await startContainer(this.#options);
       if (signal.aborted) this.#process.signal('SIGKILL');
     }
   }
@@ -147,9 +147,9 @@ export class Pod {
 
   /** Runs a startup or liveness probe. If it fails, stops the container, which causes a restart, and returns false. */
   async #isAlive(probe: Probe, over: AbortSignal, isOnceEnough: boolean): Promise<boolean> {
-    for await (const isWell of opinions(this.#targetOf(probe), over)) {
-      if (isWell && isOnceEnough) return true;
-      if (!isWell) {
+    for await (const isHealthy of probeResults(this.#targetOf(probe), over)) {
+      if (isHealthy && isOnceEnough) return true;
+      if (!isHealthy) {
         await this.#endContainer();
         return false;
       }
@@ -158,8 +158,8 @@ export class Pod {
   }
 
   async #watchReadiness(probe: Probe, over: AbortSignal): Promise<void> {
-    for await (const isWell of opinions(this.#targetOf(probe), over)) {
-      this.#setReady(isWell && !this.#deleted.signal.aborted);
+    for await (const isHealthy of probeResults(this.#targetOf(probe), over)) {
+      this.#setReady(isHealthy && !this.#deleted.signal.aborted);
     }
   }
 
@@ -171,12 +171,12 @@ export class Pod {
   #setReady(isReady: boolean): void {
     if (isReady === this.#isReady) return;
     this.#isReady = isReady;
-    this.#place.onReadiness();
+    this.#options.onReadiness();
   }
 
   async #endContainer(): Promise<void> {
     const process = this.#process;
-    const kill = setTimeout(() => process.signal('SIGKILL'), this.#place.spec.terminationGracePeriodSeconds * 1_000);
+    const kill = setTimeout(() => process.signal('SIGKILL'), this.#options.spec.terminationGracePeriodSeconds * 1_000);
     await pause(this.#container.lifecycle.preStop.sleep.seconds, new AbortController().signal);
     process.signal('SIGTERM');
     await process.exited;
@@ -184,7 +184,7 @@ export class Pod {
   }
 }
 
-function startContainer({ name, spec, volume, logFile, account, environment }: PodPlace): Promise<RunningProcess> {
+function startContainer({ name, spec, volume, logFile, account, environment }: PodOptions): Promise<RunningProcess> {
   const [container] = spec.containers;
   const { runAsUser, runAsGroup } = spec.securityContext;
   const [{ mountPath }] = container.volumeMounts;

@@ -18,15 +18,15 @@ export async function pause(seconds: number, over: AbortSignal): Promise<void> {
 }
 
 /** Probes periodically. Yields true for each success, and false for each failure once `failureThreshold` is reached. */
-export async function* opinions({ url, probe }: Target, over: AbortSignal): AsyncGenerator<boolean> {
+export async function* probeResults({ url, probe }: Target, over: AbortSignal): AsyncGenerator<boolean> {
   for (let failures = 0; !over.aborted; await pause(probe.periodSeconds, over)) {
-    const isWell = await ask(url, probe.timeoutSeconds ?? 1);
-    failures = isWell ? 0 : failures + 1;
-    if (!over.aborted && (isWell || failures >= probe.failureThreshold)) yield isWell;
+    const isHealthy = await probeOnce(url, probe.timeoutSeconds ?? 1);
+    failures = isHealthy ? 0 : failures + 1;
+    if (!over.aborted && (isHealthy || failures >= probe.failureThreshold)) yield isHealthy;
   }
 }
 
-async function ask(url: string, timeoutSeconds: number): Promise<boolean> {
+async function probeOnce(url: string, timeoutSeconds: number): Promise<boolean> {
   try {
     const response = await fetch(url, { signal: AbortSignal.timeout(timeoutSeconds * 1_000), redirect: 'manual' });
     await response.body?.cancel();

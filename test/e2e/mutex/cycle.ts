@@ -16,7 +16,7 @@ export interface Cycle {
   readonly isOverdue: boolean;
 }
 
-export interface Judgement {
+export interface CheckResult {
   /** Number of increments missing from the counter. */
   readonly lost: number;
   /** One message for each pair of cycles that held the lock at the same time. */
@@ -27,13 +27,13 @@ export interface Judgement {
 }
 
 /** Checks the cycles. `count` is the final value of the counter, which started at 0. */
-export function judge(cycles: readonly Cycle[], count: number): Judgement {
+export function checkCycles(cycles: readonly Cycle[], count: number): CheckResult {
   const inOrder = cycles.toSorted((a, b) => a.fromUs - b.fromUs);
   const overlaps: string[] = [];
   const tokens: string[] = [];
   let last: Cycle | undefined;
   for (const cycle of inOrder) {
-    if (last !== undefined && cycle.fromUs < last.toUs) overlaps.push(`${inWords(last)} and ${inWords(cycle)}`);
+    if (last !== undefined && cycle.fromUs < last.toUs) overlaps.push(`${format(last)} and ${format(cycle)}`);
     const isAbove = last?.token === undefined || (cycle.token ?? -1) > last.token;
     if (last !== undefined && !isAbove) tokens.push(`${last.token}, then ${cycle.token}`);
     // After an overlap, compare the following cycles with the one that ends last.
@@ -47,6 +47,6 @@ export function judge(cycles: readonly Cycle[], count: number): Judgement {
   };
 }
 
-function inWords({ worker, fromUs, toUs, read, token }: Cycle): string {
+function format({ worker, fromUs, toUs, read, token }: Cycle): string {
   return `worker ${worker} from ${fromUs} to ${toUs} (read ${read}, token ${token})`;
 }

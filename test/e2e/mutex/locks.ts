@@ -16,7 +16,7 @@ export interface Held {
 
 export interface ExclusiveLock {
   /** Acquires the lock. Retries through any cluster failure, without a timeout. */
-  acquire(wish: { readonly ttlSeconds: number }): Promise<Held>;
+  acquire(options: { readonly ttlSeconds: number }): Promise<Held>;
   close(): void;
 }
 

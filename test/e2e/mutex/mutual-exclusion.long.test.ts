@@ -10,7 +10,7 @@ import { describe, expect, it } from 'vitest';
 import { type Cluster, until, withCluster } from '../../harness/cluster.js';
 import { isExploring } from '../../harness/seed.js';
 import { hasSubject, seed, subject } from '../subject.js';
-import { type Cycle, judge } from './cycle.js';
+import { type Cycle, checkCycles } from './cycle.js';
 import type { LockKind } from './locks.js';
 import { OutsideRegister } from './register.js';
 import { Workers } from './workers.js';
@@ -21,7 +21,7 @@ const killsMin = isExploring ? 3 : 2;
 /** Cycles to wait for before and after each leader kill, so that every kill happens while the lock is in use. */
 const cyclesBetween = 20;
 /** A run takes less than a minute on an idle machine, and several minutes on a busy one. */
-const patienceMs = 120_000;
+const waitTimeoutMs = 120_000;
 const timeoutMs = 400_000;
 
 interface Run {
@@ -42,19 +42,19 @@ async function run(kind: LockKind, cluster: Cluster): Promise<Run> {
     await workers.start();
     const more = (count: number): Promise<unknown> => {
       const goal = workers.cycles.length + count;
-      return until(`${count} more cycles`, patienceMs, async () => workers.cycles.length >= goal || undefined);
+      return until(`${count} more cycles`, waitTimeoutMs, async () => workers.cycles.length >= goal || undefined);
     };
     let [kills, duringOutages] = [0, 0];
     for (; kills < killsMin || workers.cycles.length < cyclesMin; kills += 1) {
       await more(cyclesBetween);
-      const { leader } = await cluster.untilLeadership(patienceMs);
+      const { leader } = await cluster.untilLeadership(waitTimeoutMs);
       const before = workers.cycles.length;
       leader.kill();
       await leader.exited();
       await more(cyclesBetween);
       duringOutages += workers.cycles.length - before;
       await leader.start();
-      await cluster.untilSettled(patienceMs);
+      await cluster.untilSettled(waitTimeoutMs);
     }
     await workers.finish();
     return { cycles: workers.cycles, count: register.read(), kills, duringOutages };
@@ -69,7 +69,7 @@ function report(kind: LockKind, { cycles, count, kills, duringOutages }: Run): v
     { length: workerCount },
     (_, worker) => cycles.filter((cycle) => cycle.worker === worker).length,
   );
-  const { lost, overlaps } = judge(cycles, count);
+  const { lost, overlaps } = checkCycles(cycles, count);
   const longest = Math.max(...cycles.map(({ fromUs, toUs }) => toUs - fromUs)) / 1e6;
   console.log(
     `${subject}, ${kind}: seed ${seed}, ${cycles.length} cycles (${each.join(', ')}), ${kills} leaders killed, ` +
@@ -87,7 +87,7 @@ describe.runIf(hasSubject())(`${subject}: five processes and one lock`, () => {
         const result = await run(kind, cluster);
         report(kind, result);
         const { cycles, count } = result;
-        expect(judge(cycles, count)).toEqual({ lost: 0, overlaps: [], tokens: [], overdue: 0 });
+        expect(checkCycles(cycles, count)).toEqual({ lost: 0, overlaps: [], tokens: [], overdue: 0 });
         expect(cycles.length).toBeGreaterThanOrEqual(cyclesMin);
         expect(new Set(cycles.map(({ worker }) => worker)).size).toBe(workerCount);
       });
@@ -98,7 +98,7 @@ describe.runIf(hasSubject())(`${subject}: five processes and one lock`, () => {
     await withCluster({ program: subject }, async (cluster) => {
       const result = await run('none', cluster);
       report('none', result);
-      const { lost, overlaps } = judge(result.cycles, result.count);
+      const { lost, overlaps } = checkCycles(result.cycles, result.count);
       expect(lost).toBeGreaterThan(0);
       expect(overlaps.length).toBeGreaterThan(0);
     });

@@ -19,7 +19,7 @@ const { leaseGrant, leaseRevoke } = LeaseDefinition.methods;
 const { lock, unlock } = LockDefinition.methods;
 
 /** Errors that mean the lease or its queue entry is gone, so the next attempt needs a new lease. */
-const fromTheStart = /requested lease not found|session is expired/;
+const leaseGone = /requested lease not found|session is expired/;
 
 export class ServiceLock implements ExclusiveLock {
   readonly #clients: readonly Client[];
@@ -65,7 +65,7 @@ export class ServiceLock implements ExclusiveLock {
         return (await callOn(client, LockDefinition, lock, { name: Buffer.from('mutex'), lease }, waitMs)).key;
       });
     } catch (error) {
-      if (fromTheStart.test(String(error))) return undefined;
+      if (leaseGone.test(String(error))) return undefined;
       throw error;
     }
   }
@@ -86,7 +86,7 @@ export class ServiceLock implements ExclusiveLock {
     }
     await this.#untilDone((client) => callOn(client, LeaseDefinition, leaseRevoke, { ID }, callMs)).catch(
       (error: unknown) => {
-        if (!fromTheStart.test(String(error))) throw error;
+        if (!leaseGone.test(String(error))) throw error;
       },
     );
   }
@@ -99,7 +99,7 @@ export class ServiceLock implements ExclusiveLock {
       try {
         return await call(client);
       } catch (error) {
-        if (!isPassing(error)) throw error;
+        if (!isTransient(error)) throw error;
         this.#place += 1;
         await pause(this.#random, retryMsMax);
       }
@@ -111,7 +111,7 @@ export class ServiceLock implements ExclusiveLock {
  * Returns whether another member may succeed: after a timeout, a lost connection or a lost leader. etcd's Lock service
  * reports leader problems with code 2 (UNKNOWN), so the message is checked too.
  */
-function isPassing(error: unknown): boolean {
+function isTransient(error: unknown): boolean {
   const { code, details } = error as ServiceError;
   return code === 4 || code === 14 || code === 1 || /request timed out|leader changed|^context /.test(details);
 }

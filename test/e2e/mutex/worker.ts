@@ -8,7 +8,7 @@ import type { Cycle } from './cycle.js';
 import { type ExclusiveLock, type Held, type LockKind, NoLock } from './locks.js';
 import { OutsideRegister } from './register.js';
 
-export interface WorkerOrder {
+export interface WorkerOptions {
   readonly worker: number;
   readonly kind: LockKind;
   readonly endpoints: readonly string[];
@@ -24,7 +24,7 @@ const abandonedMarginMs = 1_000;
 const workMsMax = 12;
 const restMsMax = 10;
 
-async function lockOf({ kind, endpoints, seed, worker }: WorkerOrder): Promise<ExclusiveLock> {
+async function lockOf({ kind, endpoints, seed, worker }: WorkerOptions): Promise<ExclusiveLock> {
   const random = seededRandom(seed + worker);
   if (kind === 'none') return new NoLock();
   if (kind === 'npm') return new (await import('./npm-lock.js')).NpmLock(endpoints, random);
@@ -33,13 +33,13 @@ async function lockOf({ kind, endpoints, seed, worker }: WorkerOrder): Promise<E
 
 const nowUs = (): number => Number(process.hrtime.bigint() / 1000n);
 
-async function run(order: WorkerOrder, isEnough: () => boolean): Promise<void> {
-  const random = seededRandom(order.seed - order.worker);
-  const register = new OutsideRegister(order.registerFile);
-  const lock = await lockOf(order);
+async function run(options: WorkerOptions, isStopped: () => boolean): Promise<void> {
+  const random = seededRandom(options.seed - options.worker);
+  const register = new OutsideRegister(options.registerFile);
+  const lock = await lockOf(options);
   process.send?.('ready');
-  for (let count = 1; !isEnough(); count += 1) {
-    const isToBeAbandoned = order.kind === 'service' && isAbandoned(order.worker, count);
+  for (let count = 1; !isStopped(); count += 1) {
+    const isToBeAbandoned = options.kind === 'service' && isAbandoned(options.worker, count);
     const held = await lock.acquire({ ttlSeconds: isToBeAbandoned ? abandonedTtlSeconds : ttlSeconds });
     const abandon = isToBeAbandoned ? held.abandon : undefined;
     const workMs = abandon === undefined ? 1 + random.below(workMsMax) : leftMs(held) - abandonedMarginMs;
@@ -51,7 +51,7 @@ async function run(order: WorkerOrder, isEnough: () => boolean): Promise<void> {
       if (leftMs(held) > 0) {
         register.write(read + 1);
         const cycle: Cycle = {
-          worker: order.worker,
+          worker: options.worker,
           fromUs,
           toUs: nowUs(),
           read,
@@ -72,12 +72,12 @@ function leftMs({ endsAtMs }: Held): number {
   return endsAtMs - performance.now();
 }
 
-let isEnough = false;
+let isStopped = false;
 process.on('message', () => {
-  isEnough = true;
+  isStopped = true;
 });
 // Exit if the parent dies.
 process.on('disconnect', () => process.exit());
-const order: WorkerOrder = JSON.parse(process.argv[2] ?? '');
-await run(order, () => isEnough);
+const options: WorkerOptions = JSON.parse(process.argv[2] ?? '');
+await run(options, () => isStopped);
 process.disconnect();

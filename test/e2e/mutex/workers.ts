@@ -2,7 +2,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { join } from 'node:path';
 import type { Cycle } from './cycle.js';
-import type { WorkerOrder } from './worker.js';
+import type { WorkerOptions } from './worker.js';
 
 /** Node.js flags to run TypeScript directly and resolve the workspace packages to their sources. */
 const nodeArgs = ['--conditions=quorate-source', '--import', 'tsx'];
@@ -15,9 +15,9 @@ export class Workers {
   readonly #ready: Promise<unknown>;
   readonly #ended: Promise<unknown>;
 
-  constructor(count: number, order: Omit<WorkerOrder, 'worker'>) {
+  constructor(count: number, options: Omit<WorkerOptions, 'worker'>) {
     this.#children = Array.from({ length: count }, (_, worker) => {
-      const child = fork(join(import.meta.dirname, 'worker.ts'), [JSON.stringify({ ...order, worker })], {
+      const child = fork(join(import.meta.dirname, 'worker.ts'), [JSON.stringify({ ...options, worker })], {
         execArgv: nodeArgs,
         stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
       });

@@ -12,7 +12,7 @@ import type { RunningServer } from '../../../server/host/running-server.js';
 import { startServer } from '../../../server/server.js';
 import { DnsServer } from '../../harness/dns-server.js';
 import { freePort } from '../../harness/ports.js';
-import { ask, change, memberAdd, memberList } from '../../integration/members-client.js';
+import { callMember, change, memberAdd, memberList } from '../../integration/members-client.js';
 
 const NAME = '_etcd-server._tcp.example.test';
 const SECURE = '_etcd-server-ssl._tcp.example.test';
@@ -70,22 +70,22 @@ async function stop(place: number): Promise<void> {
   await (await server)?.stop();
 }
 
-const untilSaid = (text: string): Promise<void> =>
+const untilLogged = (text: string): Promise<void> =>
   expect.poll(() => lines.some((line) => line.includes(text)), { timeout: 10_000 }).toBe(true);
 
 it('wait for their records, also for those that come late, and need none once they have data', async () => {
   dns.records.set(NAME, [record(1)]);
   const first = start(0);
-  await untilSaid(`${NAME} does not name this member, at http://127.0.0.1:${ports[0]}`);
+  await untilLogged(`${NAME} does not name this member, at http://127.0.0.1:${ports[0]}`);
   dns.records.set(NAME, [record(1), record(0)]);
-  await untilSaid('members found in DNS');
+  await untilLogged('members found in DNS');
   // m0 is now waiting for m1, which will see a third record.
   dns.records.set(NAME, [record(2), record(1), record(0)]);
   const others = [start(1), start(2)];
   const client = await connect(await first, { timeout: 30_000, connectTimeout: 30_000 });
   await client.kv.put('k', 'v');
   const namesAt = async (server: RunningServer): Promise<readonly string[]> =>
-    (await ask(server, memberList, { linearizable: true })).members.map(({ name }) => name).sort();
+    (await callMember(server, memberList, { linearizable: true })).members.map(({ name }) => name).sort();
   await expect.poll(async () => namesAt(await first)).toEqual(['m0', 'm1', 'm2']);
   await client.close();
 
@@ -101,7 +101,7 @@ it('find a cluster to join, which need not name them', async () => {
   const first = await start(0, blue);
   await change(first, memberAdd, { peerURLs: [`http://127.0.0.1:${ports[1]}`], isLearner: false });
   await start(1, { ...blue, 'initial-cluster-state': 'existing' });
-  const { members } = await ask(first, memberList, { linearizable: true });
+  const { members } = await callMember(first, memberList, { linearizable: true });
   expect(members).toHaveLength(2);
 });
 
@@ -114,7 +114,7 @@ it.each<[string, string, () => readonly string[], string]>([
   const stopping = new AbortController();
   const server = start(0, {}, stopping.signal);
   running.clear();
-  await untilSaid(reason.replace('PORT', String(ports[0])));
+  await untilLogged(reason.replace('PORT', String(ports[0])));
   stopping.abort();
   await expect(server).rejects.toMatchObject({ reason: 'stopped' });
 });

@@ -7,12 +7,12 @@ import { EngineError } from '../../../server/storage/engine/engine.js';
 const MIB = 1024 * 1024;
 
 function spaceOf(frees: readonly number[], size = 10_000 * MIB) {
-  const said: unknown[] = [];
+  const logged: unknown[] = [];
   const stop = new AbortController();
-  const looks = frees.map((free) => ({ free, size }));
-  const look = async () => looks.shift() ?? { free: size, size };
-  const logger = { ...silentLogger, error: (text: string, fields?: object) => said.push(text, fields) };
-  return { space: new DiskSpace('/data', { logger, signal: stop.signal }, 1, look), said, stop, looks };
+  const samples = frees.map((free) => ({ free, size }));
+  const readSpace = async () => samples.shift() ?? { free: size, size };
+  const logger = { ...silentLogger, error: (text: string, fields?: object) => logged.push(text, fields) };
+  return { space: new DiskSpace('/data', { logger, signal: stop.signal }, 1, readSpace), logged, stop, samples };
 }
 
 test('an engine that finds no space is opened again until it does', async () => {
@@ -21,7 +21,7 @@ test('an engine that finds no space is opened again until it does', async () => 
     Object.assign(new Error('write'), { code: 'ENOSPC' }),
     Object.assign(new Error('write'), { code: 'EDQUOT' }),
   ];
-  const { space, said } = spaceOf([]);
+  const { space, logged } = spaceOf([]);
   const opened = await space.opening(async () => {
     const failure = full.shift();
     if (failure !== undefined) throw failure;
@@ -29,17 +29,17 @@ test('an engine that finds no space is opened again until it does', async () => 
   });
   expect(opened).toBe('open');
   const reason = 'rocksdb: No space left on device';
-  expect(said).toEqual(['the disk is full: waiting for space', { dataDir: '/data', reason }]);
+  expect(logged).toEqual(['the disk is full: waiting for space', { dataDir: '/data', reason }]);
 });
 
 test('an engine is not opened again before there is more space', async () => {
-  const { space, looks } = spaceOf([5 * MIB, 5 * MIB, 4 * MIB, 5 * MIB, 6 * MIB, 0]);
-  const looksLeft: number[] = [];
+  const { space, samples } = spaceOf([5 * MIB, 5 * MIB, 4 * MIB, 5 * MIB, 6 * MIB, 0]);
+  const samplesLeft: number[] = [];
   await space.opening(async () => {
-    looksLeft.push(looks.length);
-    if (looksLeft.length === 1) throw new EngineError('NO_SPACE', 'rocksdb: No space left on device');
+    samplesLeft.push(samples.length);
+    if (samplesLeft.length === 1) throw new EngineError('NO_SPACE', 'rocksdb: No space left on device');
   });
-  expect(looksLeft).toEqual([6, 1]);
+  expect(samplesLeft).toEqual([6, 1]);
 });
 
 test('any other failure ends the start', async () => {
@@ -51,11 +51,11 @@ test('any other failure ends the start', async () => {
 test('a member begins with some space: 16 MiB, or a hundredth of a small disk', async () => {
   const large = spaceOf([0, 15 * MIB, 16 * MIB, 0]);
   await large.space.enough();
-  expect(large.looks.length).toBe(1);
-  expect(large.said[1]).toEqual({ dataDir: '/data', freeBytes: 0, neededBytes: 16 * MIB });
+  expect(large.samples.length).toBe(1);
+  expect(large.logged[1]).toEqual({ dataDir: '/data', freeBytes: 0, neededBytes: 16 * MIB });
   const small = spaceOf([0.5 * MIB, MIB, 0], 100 * MIB);
   await small.space.enough();
-  expect(small.looks.length).toBe(1);
+  expect(small.samples.length).toBe(1);
 });
 
 test('a disk that takes no more files is full', () => {
@@ -74,20 +74,20 @@ test('a member that is asked to stop waits no longer', async () => {
 });
 
 test('a state of another member is taken as long as the engine has room to write it once more', async () => {
-  const { space, said, looks } = spaceOf([500 * MIB, 30 * MIB, 29 * MIB, 31 * MIB, 63 * MIB, 64 * MIB, 0]);
+  const { space, logged, samples } = spaceOf([500 * MIB, 30 * MIB, 29 * MIB, 31 * MIB, 63 * MIB, 64 * MIB, 0]);
   await space.enoughForState(0);
   await space.enoughForState(30 * MIB);
   await space.enoughForState(30 * MIB);
-  expect(said[1]).toEqual({ dataDir: '/data', freeBytes: 29 * MIB, neededBytes: 30 * MIB });
+  expect(logged[1]).toEqual({ dataDir: '/data', freeBytes: 29 * MIB, neededBytes: 30 * MIB });
   await space.enoughForState(5_000 * MIB);
-  expect(looks.length).toBe(1);
+  expect(samples.length).toBe(1);
 });
 
 test('a state that did not fit is refused, and the next one waits for more space than there was', async () => {
   const full = Array.from({ length: 10 }, () => 20 * MIB);
-  const { space, looks } = spaceOf([60 * MIB, ...full, 60 * MIB, 75 * MIB, 76 * MIB, 0]);
+  const { space, samples } = spaceOf([60 * MIB, ...full, 60 * MIB, 75 * MIB, 76 * MIB, 0]);
   await space.enoughForState(0);
   await expect(space.enoughForState(40 * MIB)).rejects.toMatchObject({ name: 'SnapshotError', code: 'NO_SPACE' });
   await space.enoughForState(0);
-  expect(looks.length).toBe(1);
+  expect(samples.length).toBe(1);
 });

@@ -15,7 +15,7 @@ async function campaigns(
   draw = 0,
 ): Promise<readonly number[]> {
   const clock = new VirtualClock();
-  const asked: number[] = [];
+  const campaignTimes: number[] = [];
   const election = new FirstElection({
     node: {
       id: 1n,
@@ -23,7 +23,7 @@ async function campaigns(
       get leader() {
         return leader(clock.now());
       },
-      campaign: () => void asked.push(clock.now()),
+      campaign: () => void campaignTimes.push(clock.now()),
     },
     transport: { levelOf: (id) => (connected(clock.now()).includes(id) ? 2 : undefined) },
     clock,
@@ -34,7 +34,7 @@ async function campaigns(
   election.start();
   await clock.advance(3 * ELECTION_MS);
   election.stop();
-  return asked;
+  return campaignTimes;
 }
 
 it('campaigns within three heartbeats, and again if no leader is elected', async () => {

@@ -33,7 +33,7 @@ describe('a member whose pod stops', () => {
     const clock = new VirtualClock();
     const changes: MemberChange[] = [];
     const lines: string[] = [];
-    let asked = 0;
+    let reads = 0;
     const log = (text: string): number => lines.push(text);
     const left = leaveIfSurplus({
       name: 'q-3',
@@ -46,8 +46,8 @@ describe('a member whose pod stops', () => {
         },
       },
       readScale: () => {
-        const answer = answers[Math.min(asked, answers.length - 1)] as Scale | Error;
-        asked += 1;
+        const answer = answers[Math.min(reads, answers.length - 1)] as Scale | Error;
+        reads += 1;
         return answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer);
       },
       clock,

@@ -13,11 +13,11 @@ const read = (file: string): string => readFileSync(join(testdata, file), 'utf8'
 let server: Server;
 let access: ApiAccess;
 let answer: { readonly status: number; readonly body: string };
-let asked: { readonly url: string | undefined; readonly authorization: string | undefined }[] = [];
+let requests: { readonly url: string | undefined; readonly authorization: string | undefined }[] = [];
 
 beforeAll(async () => {
   server = createServer({ key: read('api-server.key'), cert: read('ca.crt') }, (request, response) => {
-    asked.push({ url: request.url, authorization: request.headers.authorization });
+    requests.push({ url: request.url, authorization: request.headers.authorization });
     response.writeHead(answer.status).end(answer.body);
   });
   await new Promise<void>((done) => server.listen(0, '127.0.0.1', done));
@@ -35,13 +35,13 @@ afterAll(() => {
 
 const scaleOf = (status: number, body: unknown) => {
   answer = { status, body: typeof body === 'string' ? body : JSON.stringify(body) };
-  asked = [];
+  requests = [];
   return scaleReader('my-quorate-12', access)();
 };
 
 it('requests the StatefulSet named by the pod, with the token of the pod', async () => {
   await scaleOf(200, { metadata: {}, spec: { replicas: 5 } });
-  expect(asked).toEqual([
+  expect(requests).toEqual([
     { url: '/apis/apps/v1/namespaces/prod/statefulsets/my-quorate', authorization: 'Bearer secret' },
   ]);
 });

@@ -6,7 +6,7 @@ import type { Operation, Range } from '../checkers/operation.js';
 import { type LoadKeys, ownSpan } from './load-keys.js';
 import type { SentCall } from './member-calls.js';
 
-export interface Turn {
+export interface ActionContext {
   readonly client: number;
   readonly random: Random;
   readonly keys: LoadKeys;
@@ -16,68 +16,70 @@ export interface Turn {
   readonly firstRevision: number;
   /** Returns the highest revision that any client has seen. */
   newestRevision(): number;
-  ask(call: SentCall): Promise<Operation>;
+  execute(call: SentCall): Promise<Operation>;
   addAppend(append: AppendRecord): void;
 }
 
-export type Play = (turn: Turn) => Promise<unknown>;
+export type Action = (context: ActionContext) => Promise<unknown>;
 
-const lookBackMax = 300;
+const historyDepthMax = 300;
 
-const putFresh: Play = (turn) => {
-  const value = turn.freshValue();
-  return turn.ask({ kind: 'put', key: `fresh/${value}`, value });
+const putFresh: Action = (context) => {
+  const value = context.freshValue();
+  return context.execute({ kind: 'put', key: `fresh/${value}`, value });
 };
 
-const putOwn: Play = (turn) => turn.ask({ kind: 'put', key: turn.keys.own(turn.client), value: turn.freshValue() });
+const putOwn: Action = (context) =>
+  context.execute({ kind: 'put', key: context.keys.own(context.client), value: context.freshValue() });
 
-const getOwn: Play = (turn) => turn.ask({ ...get(turn.keys.own(turn.client)), read: 'linearizable' });
+const getOwn: Action = (context) => context.execute({ ...get(context.keys.own(context.client)), read: 'linearizable' });
 
-const rangeOwn: Play = (turn) =>
-  turn.ask({ kind: 'range', ...ownSpan, revision: 0, limit: turn.random.below(4), read: readOf(turn) });
+const rangeOwn: Action = (context) =>
+  context.execute({ kind: 'range', ...ownSpan, revision: 0, limit: context.random.below(4), read: readOf(context) });
 
-const putRegister: Play = (turn) =>
-  turn.ask({ kind: 'put', key: turn.keys.register(turn.random), value: turn.freshValue() });
+const putRegister: Action = (context) =>
+  context.execute({ kind: 'put', key: context.keys.register(context.random), value: context.freshValue() });
 
-const getRegister: Play = (turn) => turn.ask({ ...get(turn.keys.register(turn.random)), read: readOf(turn) });
+const getRegister: Action = (context) =>
+  context.execute({ ...get(context.keys.register(context.random)), read: readOf(context) });
 
-const lookBack: Play = (turn) => {
-  const { client, random, keys } = turn;
-  const revision = Math.max(turn.firstRevision, turn.newestRevision() - random.below(lookBackMax));
+const readHistory: Action = (context) => {
+  const { client, random, keys } = context;
+  const revision = Math.max(context.firstRevision, context.newestRevision() - random.below(historyDepthMax));
   const where = random.below(2) === 0 ? { key: keys.own(client) } : ownSpan;
-  return turn.ask({ kind: 'range', ...where, revision, limit: 0, read: readOf(turn) });
+  return context.execute({ kind: 'range', ...where, revision, limit: 0, read: readOf(context) });
 };
 
 /** Compare-and-swap: reads a register, then writes it and a unique marker key if the register is unchanged. */
-const swap: Play = async (turn) => {
-  const key = turn.keys.register(turn.random);
-  const { outcome } = await turn.ask({ ...get(key), read: 'linearizable' });
+const swap: Action = async (context) => {
+  const key = context.keys.register(context.random);
+  const { outcome } = await context.execute({ ...get(key), read: 'linearizable' });
   if (outcome.kind !== 'ok' || outcome.answer.kind !== 'range') return;
-  const value = turn.freshValue();
-  await turn.ask({
+  const value = context.freshValue();
+  await context.execute({
     kind: 'txn',
     compares: [{ key, target: 'mod', is: 'equal', operand: outcome.answer.kvs[0]?.modRevision ?? 0 }],
     success: [
       { kind: 'put', key, value },
-      { kind: 'put', key: `won/${value}`, value: turn.freshValue() },
+      { kind: 'put', key: `won/${value}`, value: context.freshValue() },
     ],
     failure: [],
   });
 };
 
 /** Reads two or three lists in one transaction, then appends to some of them if all are unchanged. */
-const append: Play = async (turn) => {
-  const { client, random } = turn;
-  const names = turn.keys.lists(random);
-  const read = await turn.ask({ kind: 'txn', compares: [], success: names.map(get), failure: [] });
+const append: Action = async (context) => {
+  const { client, random } = context;
+  const names = context.keys.lists(random);
+  const read = await context.execute({ kind: 'txn', compares: [], success: names.map(get), failure: [] });
   const seen = listsIn(read, names);
   if (seen === undefined) return;
   const reads = seen.map(({ key, list }): AppendOp => ({ kind: 'read', key, list }));
-  turn.addAppend({ client, ops: reads, outcome: 'ok', startMs: read.startMs, endMs: read.endMs });
+  context.addAppend({ client, ops: reads, outcome: 'ok', startMs: read.startMs, endMs: read.endMs });
   const count = 1 + random.below(seen.length);
-  const added = seen.slice(0, count).map((list) => ({ ...list, element: turn.freshValue() }));
-  const written = await turn.ask(appendTxn(seen, added));
-  turn.addAppend({
+  const added = seen.slice(0, count).map((list) => ({ ...list, element: context.freshValue() }));
+  const written = await context.execute(appendTxn(seen, added));
+  context.addAppend({
     client,
     ops: [...reads, ...added.map(({ key, element }): AppendOp => ({ kind: 'append', key, element }))],
     outcome: appendOutcome(written),
@@ -87,7 +89,7 @@ const append: Play = async (turn) => {
 };
 
 /** The actions and their weights, in percent. */
-const mix: readonly (readonly [number, Play])[] = [
+const mix: readonly (readonly [number, Action])[] = [
   [32, putFresh],
   [14, putOwn],
   [6, getOwn],
@@ -96,13 +98,13 @@ const mix: readonly (readonly [number, Play])[] = [
   [10, getRegister],
   [12, swap],
   [8, append],
-  [6, lookBack],
+  [6, readHistory],
 ];
 
-export function drawPlay(random: Random): Play {
+export function randomAction(random: Random): Action {
   let left = random.below(mix.reduce((sum, [weight]) => sum + weight, 0));
-  for (const [weight, play] of mix) {
-    if (left < weight) return play;
+  for (const [weight, action] of mix) {
+    if (left < weight) return action;
     left -= weight;
   }
   throw new Error('the random number exceeds the total weight');
@@ -112,7 +114,7 @@ function get(key: string): Range {
   return { kind: 'range', key, revision: 0, limit: 0 };
 }
 
-function readOf({ random }: Turn): 'linearizable' | 'serializable' {
+function readOf({ random }: ActionContext): 'linearizable' | 'serializable' {
   return random.below(100) < 60 ? 'linearizable' : 'serializable';
 }
 

@@ -23,7 +23,7 @@ const lockOf = (lease: bigint) => Buffer.from(LockRequest.encode({ name, lease }
 const campaignOf = (lease: bigint) =>
   Buffer.from(CampaignRequest.encode({ name: Buffer.from('e'), lease, value: name }).finish());
 
-async function ask(client: RawClient, method: string, request: Uint8Array): Promise<Buffer> {
+async function call(client: RawClient, method: string, request: Uint8Array): Promise<Buffer> {
   const answer = await client.call(method, request);
   if (!answer.ok) throw new Error(`${method}: ${answer.text}`);
   return answer.bytes;
@@ -32,15 +32,15 @@ async function ask(client: RawClient, method: string, request: Uint8Array): Prom
 /** Acquires the lock and wins the election with lease 1. Also grants lease 2, for the waiters. */
 async function occupy(holder: RawClient): Promise<void> {
   for (const ID of [1n, 2n]) {
-    await ask(holder, '/etcdserverpb.Lease/LeaseGrant', LeaseGrantRequest.encode({ ID, TTL: 600n }).finish());
+    await call(holder, '/etcdserverpb.Lease/LeaseGrant', LeaseGrantRequest.encode({ ID, TTL: 600n }).finish());
   }
-  await ask(holder, '/v3lockpb.Lock/Lock', lockOf(1n));
-  await ask(holder, '/v3electionpb.Election/Campaign', campaignOf(1n));
+  await call(holder, '/v3lockpb.Lock/Lock', lockOf(1n));
+  await call(holder, '/v3electionpb.Election/Campaign', campaignOf(1n));
 }
 
 async function keysOf(client: RawClient): Promise<readonly string[]> {
   const everything = RangeRequest.fromPartial({ key: Buffer.from('\0'), rangeEnd: Buffer.from('\0'), keysOnly: true });
-  const bytes = await ask(client, '/etcdserverpb.KV/Range', RangeRequest.encode(everything).finish());
+  const bytes = await call(client, '/etcdserverpb.KV/Range', RangeRequest.encode(everything).finish());
   return RangeResponse.decode(bytes).kvs.map(({ key }) => key.toString());
 }
 

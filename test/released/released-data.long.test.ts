@@ -14,7 +14,7 @@ import { rocksdbRefusal, thisHost } from '../../server/storage/choose-engine.js'
 import { until } from '../harness/cluster.js';
 import { type MemberSpec, planMembers, quorateMain, requirePeer, startMember, untilServing } from '../harness/etcd.js';
 import type { RunningProcess } from '../harness/process.js';
-import { recordedStore, releasedFile, runReleasedProgram, unpackMembers } from './left-data.js';
+import { recordedStore, releasedFile, runReleasedProgram, unpackMembers } from './released-data.js';
 import { StoreView } from './store-view.js';
 
 const run = promisify(execFile);
